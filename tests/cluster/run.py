@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs the cluster tests: real processes, each test with its own directory, ports and time limit.
 
-usage: tests/cluster/run.py [--bin DIR] [-j N] [--smoke] [--list] [--keep] [PATTERN...]
+usage: tests/cluster/run.py [--suite NAME] [--bin DIR] [-j N] [--smoke] [--list] [--keep]
+                            [PATTERN...]
 Prints "ok NAME", "FAILED NAME" (with the ends of its logs) or "skipped NAME: why" for each test.
 """
 
@@ -30,9 +31,11 @@ SMOKE = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catc
          "truncate.checkpoint_then_truncate"]
 
 
-def discover():
+def discover(suite):
+    directory = os.path.join(ROOT, "tests", suite)
+    sys.path.insert(0, directory)
     tests = {}
-    for file in sorted(os.listdir(HERE)):
+    for file in sorted(os.listdir(directory)):
         if file.startswith("test_") and file.endswith(".py"):
             module = importlib.import_module(file[:-3])
             for name, function in inspect.getmembers(module, inspect.isfunction):
@@ -41,11 +44,11 @@ def discover():
     return tests
 
 
-def run_one(name, bin_dir, directory):
+def run_one(suite, name, bin_dir, directory):
     """Runs a test in this process. Returns 0 if it passed, 1 if it failed, 77 if it was skipped
     (reason on stdout)."""
     harness.die_with_parent()
-    function = discover()[name]
+    function = discover(suite)[name]
     test = harness.Test(bin_dir, directory)
     status = 0
     try:
@@ -88,7 +91,7 @@ def run_in_process(name, args, base, timeout):
     begin = time.monotonic()
     process = subprocess.Popen(
         [sys.executable, os.path.abspath(__file__), "--one", name, "--bin", args.bin,
-         "--dir", directory],
+         "--suite", args.suite, "--dir", directory],
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
     try:
         out, _ = process.communicate(timeout=timeout)
@@ -105,6 +108,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"),
                         help="where replogd and replog are (build/bin)")
+    parser.add_argument("--suite", default="cluster", choices=["cluster", "packages"],
+                        help="the directory in tests/ whose tests are run")
     parser.add_argument("-j", type=int, default=2, help="tests at a time")
     parser.add_argument("--smoke", action="store_true", help="a few tests only, for slow builds")
     parser.add_argument("--list", action="store_true", help="print the names")
@@ -116,10 +121,10 @@ def main():
     args = parser.parse_args()
     args.bin = os.path.abspath(args.bin)
     if args.one:
-        return run_one(args.one, args.bin, args.dir)
+        return run_one(args.suite, args.one, args.bin, args.dir)
 
     patterns = args.patterns + (SMOKE if args.smoke else [])
-    names = [n for n in discover()
+    names = [n for n in discover(args.suite)
              if not patterns or any(fnmatch.fnmatch(n, p) for p in patterns)]
     if args.list:
         print("\n".join(names))
@@ -140,13 +145,13 @@ def main():
             status = status if status in counts else 1
             counts[status] += 1
             if status == 0:
-                print(f"ok cluster {name} ({seconds:.1f} s)")
+                print(f"ok {args.suite} {name} ({seconds:.1f} s)")
                 for line in text.splitlines():  # measurements of the test
                     print("    " + line[:200])
             elif status == 77:
-                print(f"skipped cluster {name}: {text}")
+                print(f"skipped {args.suite} {name}: {text}")
             else:
-                print(f"FAILED cluster {name} ({seconds:.1f} s)")
+                print(f"FAILED {args.suite} {name} ({seconds:.1f} s)")
                 print("  " + "\n  ".join(text.splitlines()[-30:]))
                 tails(directory)
                 print(f"  -- everything is in {directory}")
@@ -155,7 +160,7 @@ def main():
                 shutil.rmtree(directory, ignore_errors=True)
     if not counts[1] and not args.keep:
         shutil.rmtree(base, ignore_errors=True)
-    print(f"cluster: {counts[0]} passed, {counts[1]} failed, {counts[77]} skipped")
+    print(f"{args.suite}: {counts[0]} passed, {counts[1]} failed, {counts[77]} skipped")
     return 1 if counts[1] else 0
 
 
