@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(replog VERSION 0.2.0 LANGUAGES C
+project(replog VERSION 0.3.0 LANGUAGES C
         DESCRIPTION "A replicated write-ahead log as a service")
 
 set(CMAKE_C_STANDARD 11)
@@ -14,6 +14,12 @@ endif()
 set(REPLOG_SANITIZE "" CACHE STRING "sanitizers, as -fsanitize= takes them: address,undefined or thread")
 option(REPLOG_COVERAGE "count lines for gcov" OFF)
 option(REPLOG_TESTS "build the tests" ON)
+option(REPLOG_SHARED "also build and install libreplog.so, as the Debian packages do" OFF)
+set(REPLOG_UNIT_DIR lib/systemd/system CACHE STRING "where the units of systemd are installed")
+if(REPLOG_SHARED)
+  set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+  add_compile_options(-fno-semantic-interposition) # keeps calls within a file inlined
+endif()
 
 include(GNUInstallDirs)
 find_package(PkgConfig REQUIRED)

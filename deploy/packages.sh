@@ -4,10 +4,11 @@
 set -euo pipefail
 
 usage() {
-    echo "usage: deploy/packages.sh [--tests] [--list]"
-    echo "  --tests   also what the tests need (cmocka, gRPC for Python and C++, clang and its tools,"
-    echo "            and for tests/torture file systems, nftables, iproute2 and strace)"
-    echo "  --list    print the names and install nothing"
+    echo "usage: deploy/packages.sh [--packages] [--image] [--tests] [--list]"
+    echo "  --packages  also the tools of deploy/package.sh, which builds Debian packages"
+    echo "  --image     also the tools of deploy/image.sh, which builds the container image"
+    echo "  --tests     all of these, and the libraries and tools that the tests need"
+    echo "  --list      print the names and install nothing"
 }
 
 build=(build-essential cmake ninja-build pkg-config
@@ -18,12 +19,17 @@ tests=(libcmocka-dev python3 python3-grpcio python3-protobuf
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     clang clang-tidy clang-format libclang-rt-dev procps
     e2fsprogs xfsprogs mount util-linux nftables iproute2 strace binutils openssl)
+packages=(debhelper)
+image=(mmdebstrap buildah)
+package_tests=(lintian systemd-container podman runc python3-yaml)
 
 wanted=("${build[@]}")
 list_only=0
 for arg in "$@"; do
     case $arg in
-    --tests) wanted+=("${tests[@]}") ;;
+    --packages) wanted+=("${packages[@]}") ;;
+    --image) wanted+=("${image[@]}") ;;
+    --tests) wanted+=("${tests[@]}" "${packages[@]}" "${image[@]}" "${package_tests[@]}") ;;
     --list) list_only=1 ;;
     -h | --help) usage; exit 0 ;;
     *) usage >&2; exit 2 ;;
