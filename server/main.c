@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -65,11 +66,14 @@ int main(int argc, char **argv) {
     sigset_t set;
     struct notify_start start;
     if (argc > 1 && strcmp(argv[1], "restore") == 0) return restore_main(argc - 1, argv + 1);
+    /* After start_again the name would be "exe", which pgrep and 'replog restore' do not find. */
+    (void)prctl(PR_SET_NAME, "replogd");
     block_signals(&set);
     enum options_outcome outcome = options_parse(argc, argv, &server.options, &err);
     if (outcome == OPTIONS_ASKED) return 0;
     if (outcome == OPTIONS_REFUSED) {
         (void)fprintf(stderr, "replogd: %s\nreplogd --help lists the options\n", err.text);
+        (void)notify_send(NULL, "cannot start: %s", err.text);
         return WRONG_SETTINGS;
     }
     log_set_level(server.options.log_level);

@@ -583,6 +583,7 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
     make_table(table, names);
     set_defaults(options);
     bool cluster_seen = false;
+    const char *file = NULL;
     for (int pass = 0; pass < 2; pass++) {
         optind = 0; /* makes glibc start again */
         opterr = 0;
@@ -603,6 +604,7 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
                                 argv[optind - 1]);
                 return OPTIONS_REFUSED;
             }
+            if (flag == OPT_CONFIG) file = optarg;
             if (take_flag(flag, optarg, pass == 0, &cluster_seen, options, err) != REPLOG_OK) {
                 return OPTIONS_REFUSED;
             }
@@ -612,5 +614,8 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
             return OPTIONS_REFUSED;
         }
     }
-    return check_together(options, err) == REPLOG_OK ? OPTIONS_RUN : OPTIONS_REFUSED;
+    replog_error why;
+    if (check_together(options, &why) == REPLOG_OK) return OPTIONS_RUN;
+    (void)error_set(err, why.status, "%s%s%s", file ? file : "", file ? ": " : "", why.text);
+    return OPTIONS_REFUSED;
 }

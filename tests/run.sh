@@ -75,6 +75,17 @@ build() {
     fi
 }
 
+# script NAME: runs deploy/NAME.sh as one test.
+script() {
+    if step 600 "$logs/$1.log" bash "deploy/$1.sh" --no-install; then
+        pass "$1"
+    else
+        fail "$1"
+        tail -n 40 "$logs/$1.log"
+        return 1
+    fi
+}
+
 # Counts and prints the lines "ok NAME", "FAILED NAME" and "skipped NAME: why" of a suite.
 count() {
     local log=$1 line seen=0
@@ -174,11 +185,12 @@ if [ "$fast" = 0 ]; then
     if build release; then
         suite cluster 1500 "$python" tests/cluster/run.py --bin build/bin -j 2
         section "quickstart"
-        if step 600 "$logs/quickstart.log" bash deploy/quickstart.sh --no-install; then
-            pass "quickstart"
-        else
-            fail "quickstart"
-            tail -n 40 "$logs/quickstart.log"
+        script quickstart
+
+        section "Debian packages and the container image"
+        if script package; then
+            if [ "$(id -u)" = 0 ]; then script image; else skip "image: needs root"; fi
+            suite packages 1200 "$python" tests/cluster/run.py --suite packages --timeout 900 -j 2
         fi
 
         section "simulator"

@@ -46,16 +46,12 @@ enum { DEFAULT_DAYS = 365 };
 static const char steps[] =
     "\n"
     "On each server HOST, as root, in a directory with its files:\n"
-    "    groupadd --system --force replog\n"
     "    install -D -m 644 -t /etc/replog ca.crt HOST.crt\n"
     "    install -m 640 -g replog -t /etc/replog HOST.key\n"
     "There, in section [replogd] of /etc/replog/replogd.conf:\n"
     "    tls_ca = /etc/replog/ca.crt\n"
     "    tls_cert = /etc/replog/HOST.crt\n"
-    "    tls_key = /etc/replog/HOST.key\n"
-    "And with 'systemctl edit replogd', so that the service can read the key:\n"
-    "    [Service]\n"
-    "    SupplementaryGroups=replog\n";
+    "    tls_key = /etc/replog/HOST.key\n";
 
 static void print_steps(const struct tls_issuer *issuer) {
     const char *dir = issuer->dir.path;

@@ -532,6 +532,7 @@ class Test:
         self.replogd = os.path.join(bin_dir, "replogd")
         self.replog = os.path.join(bin_dir, "replog")
         self.nodes = []
+        self.tallies = []  # functions that return the current counts of faults as {name: number}
 
     def run(self, *argv, timeout=30, stdin=None, env=None, cwd=None):
         begin = time.monotonic()

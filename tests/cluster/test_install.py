@@ -3,21 +3,14 @@ documentation."""
 
 import os
 import random
-import re
 import shutil
 import signal
 import subprocess
 import sys
 import time
 
+from documents import ROOT, blocks_of
 from harness import check, equal, needs, spawn
-
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-
-
-def blocks_of(document, language):
-    with open(os.path.join(ROOT, document), encoding="utf-8") as f:
-        return re.findall(rf"```{language}\n(.*?)```", f.read(), re.S)
 
 
 def installed(t):

@@ -109,6 +109,8 @@ def test_a_released_member_holds_nothing_back_and_receives_everything_again(t):
     absent.start()
     c.wait_equal(40)
     check("starting_again" in absent.log(), f"it began again: {absent.log()[-600:]}")
+    with open(f"/proc/{absent.pid}/comm", encoding="ascii") as f:
+        equal(f.read(), "replogd\n", "the name of the process")
     equal(c.cli("get", "k7", at=absent).ok().json[0]["value"], "w" * 3000, "its store")
     rest[0].kill()
     c.append("k", "the member counts again", call_ms=20000)

@@ -43,7 +43,6 @@ class Torture(harness.Test):
         self.tests_dir = os.path.join(os.path.dirname(bin_dir), "tests")
         self.seed, self.rng, self.seconds = seed, random.Random(seed), seconds
         self.disks, self.loads, self.children = [], [], []
-        self.tallies = []  # functions that return the current counts as {name: number}
         self.begun = time.monotonic()
 
     def program(self, name):

@@ -11,7 +11,6 @@ import shlex
 import shutil
 import signal
 import sys
-import textwrap
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -19,9 +18,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 
 import networks  # noqa: E402
 from common import SLOW, check, equal, spawn, wait  # noqa: E402
-from harness import Cluster  # noqa: E402
+from documents import commands_of  # noqa: E402
 
-PAGE = os.path.join(HERE, "..", "..", "docs", "operations.md")
 SUBNET = "10.0.0"
 BOUND = {"etc": "/etc/replog", "lib": "/var/lib/replog", "mnt": "/mnt"}
 ENTER = "".join(f"mkdir -p {place}; mount --bind $MACHINE/{name} {place}; "
@@ -43,17 +41,8 @@ esac
 """
 
 
-def page(title):
-    """Returns the indented blocks of a section, or of a paragraph that begins with **title**."""
-    with open(PAGE) as f:
-        text = f.read()
-    if f"\n**{title}**" in text:
-        part = re.split(r"\n\*\*[A-Z]", text.split(f"\n**{title}**")[1])[0]
-    else:
-        part = re.split(r"\n#", text.split(f"# {title}\n")[1])[0]
-    blocks = re.findall(r"\n\n((?:    .*\n|\n(?=    ))+)", part)
-    check(blocks, f"no commands under {title!r}")
-    return [textwrap.dedent(block) for block in blocks]
+def page(title, document="operations"):
+    return commands_of(f"docs/{document}.md", title)
 
 
 class Machines:
@@ -82,6 +71,7 @@ class Machines:
         host = f"{SUBNET}.{number}"
         for name in ("ca.crt", f"{host}.crt", f"{host}.key"):
             shutil.copy(os.path.join(certs, name), os.path.join(self.home(number), "etc"))
+        self.run(number, "touch /etc/replog/access.conf")
         for name, file in (("CA", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")):
             self.exports[f"REPLOG_TLS_{name}"] = os.path.join(certs, file)
 
@@ -173,14 +163,14 @@ def pages(t):
 
 
 def follow(t, m):
-    issue, conf, start, create = page("Three machines")
+    issue, _ = page("2. Create certificates", "install")
+    _, _, start = page("3. Start the members", "install")
+    profile, create = page("4. Create the cluster", "install")
     for number in (1, 2, 3):
         m.certify(number, issue)
-        m.configure(number, conf.replace("id = 1", f"id = {number}")
-                    .replace(f"{SUBNET}.1.", f"{SUBNET}.{number}."))
-        m.run(number, start)
+        m.run(number, f"ID={number} HOST={SUBNET}.{number}\n{start}")
+    m.exports |= dict(re.findall(r"(REPLOG_ENDPOINTS)=(.*)", profile))
     m.run(1, create)
-    m.exports |= dict(re.findall(r"^export (\w+)=(.*)$", create, re.M))
     appends = Appends(t, m)
     wait(lambda: os.path.exists(appends.path) and appends.count() > 20, 30, "appends")
     for block in page("Drop old records."):
