@@ -21,11 +21,46 @@ static enum MHD_Result send_buffer(struct MHD_Connection *connection, unsigned s
     return result;
 }
 
+static enum MHD_Result send_line(struct MHD_Connection *connection, unsigned status,
+                                 const char *line) {
+    struct buffer body = {0};
+    buffer_printf(&body, "%s\n", line);
+    return send_buffer(connection, status, "text/plain", &body);
+}
+
+static const char *not_serving(const struct server *s, const struct replica_view *view) {
+    return replica_is_draining(s->replica) ? "stopping" : replica_not_serving(view);
+}
+
+/* Returns why the cluster cannot rely on this member while another one is stopped, or NULL. */
+static const char *not_ready(struct server *s) {
+    struct replica_view view;
+    replica_view(s->replica, &view);
+    const char *why = not_serving(s, &view);
+    if (why) return why;
+    const struct config_member *self =
+        config_find_directory(&view.config, wal_identity(replica_log(s->replica)).incarnation);
+    if (!self || (self->role != MEMBER_VOTER && self->role != MEMBER_LEARNER))
+        return "this member is joining or leaving the cluster";
+    if (view.is_seeding) return "the store is being filled";
+    if (replica_is_damaged(s->replica)) return "the log is damaged";
+    if (view.space_low) return "disk space is low";
+    return view.is_current ? NULL : "the log is catching up";
+}
+
+static enum MHD_Result send_ready(struct server *s, struct MHD_Connection *connection) {
+    const char *why = not_ready(s);
+    if (!why) return send_line(connection, MHD_HTTP_OK, "ready");
+    struct buffer body = {0};
+    buffer_printf(&body, "not ready: %s\n", why);
+    return send_buffer(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "text/plain", &body);
+}
+
 static enum MHD_Result send_health(struct server *s, struct MHD_Connection *connection) {
     struct replica_view view;
     struct buffer body = {0};
     replica_view(s->replica, &view);
-    const char *why = replica_is_draining(s->replica) ? "stopping" : replica_not_serving(&view);
+    const char *why = not_serving(s, &view);
     if (why && view.refused[0]) {
         buffer_printf(&body, "not serving: %s: %s\n", why, view.refused);
     } else if (why) {
@@ -139,18 +174,21 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
         return MHD_YES;
     }
     *upload_bytes = 0; /* ignores a body */
-    struct buffer body = {0};
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
-        buffer_printf(&body, "only GET is supported\n");
-        return send_buffer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "text/plain", &body);
-    }
+    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+        return send_line(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is supported");
+    if (strcmp(url, "/live") == 0) return send_line(connection, MHD_HTTP_OK, "alive");
+    if (!atomic_load(&s->is_started))
+        return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
+                         "not serving: opening the log and the store, or waiting for disk space");
     if (strcmp(url, "/health") == 0) return send_health(s, connection);
+    if (strcmp(url, "/ready") == 0) return send_ready(s, connection);
     if (strcmp(url, "/") == 0) return send_page(s, connection);
     if (strcmp(url, "/metrics") == 0) {
+        struct buffer body = {0};
         metrics_render(s, &body);
         return send_buffer(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
                            &body);
     }
-    buffer_printf(&body, "not found; there are /, /health and /metrics\n");
-    return send_buffer(connection, MHD_HTTP_NOT_FOUND, "text/plain", &body);
+    return send_line(connection, MHD_HTTP_NOT_FOUND,
+                     "not found; there are /, /live, /health, /ready and /metrics");
 }

@@ -1,4 +1,4 @@
-/* http.h: serves /health, /metrics and a plain status page over HTTP, with libmicrohttpd. */
+/* http.h: serves /live, /health, /ready, /metrics and a plain status page, with libmicrohttpd. */
 #ifndef SERVER_HTTP_H
 #define SERVER_HTTP_H
 

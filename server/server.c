@@ -287,7 +287,7 @@ static void wait_for_space(struct server *s, const replog_error *why) {
 }
 
 /* Opens the log and the store. On a full disk, waits until there is space. Without them, the member
- * cannot answer anybody, so its ports stay closed. */
+ * cannot answer any call, so only its HTTP port is open. */
 static replog_status open_when_possible(struct server *s, replog_error *err) {
     replog_error ignored;
     for (bool had_space = false;;) {
@@ -365,6 +365,9 @@ replog_status server_start(struct server *s, replog_error *err) {
     limits_raise_files(s);
     replog_status status = open_tls(s, err);
     if (status == REPLOG_OK && s->tls) status = access_start(s, err);
+    /* /live must answer during a long start. A failure is reported by the second attempt below,
+     * because "the directory is in use" is the better message if this member runs already. */
+    if (status == REPLOG_OK) (void)http_start(s, NULL);
     if (status == REPLOG_OK) status = open_when_possible(s, err);
     if (!s->replica) return status; /* the pid file may be that of another process */
     if (status == REPLOG_OK) status = appends_start(s, err);
@@ -375,11 +378,12 @@ replog_status server_start(struct server *s, replog_error *err) {
      * requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
-    if (status == REPLOG_OK) status = http_start(s, err);
+    if (status == REPLOG_OK && !s->http) status = http_start(s, err);
     if (status != REPLOG_OK) {
         remove_pid(s);
         return status;
     }
+    atomic_store(&s->is_started, true);
     warn_if_insecure(s);
     log_event(&s->log, LOG_INFO, "serving", log_text("listen", s->options.listen),
               log_text("http", s->options.http));

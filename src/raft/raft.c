@@ -239,6 +239,10 @@ uint64_t raft_term(const struct raft *r) {
 uint64_t raft_leader(const struct raft *r) {
     return r->leader;
 }
+bool raft_is_current(const struct raft *r) {
+    return r->leader_contact_ms < r->current_until_ms;
+}
+
 uint64_t raft_commit(const struct raft *r) {
     return r->commit;
 }

@@ -97,6 +97,7 @@ struct raft {
     /* follower */
     uint64_t matched;           /* the log matches the leader's up to here, durable or not */
     uint64_t leader_contact_ms; /* time of the last leader's last message, or of the start */
+    uint64_t current_until_ms;  /* see raft_is_current */
     uint64_t leader_round;      /* highest round received from the leader */
     unsigned fast_prevotes;     /* number of early pre-votes still to be sent after the connection
                                    to the leader broke */

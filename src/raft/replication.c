@@ -403,6 +403,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *m, struct raft_effect
     uint64_t end = m->n_entries > 0 ? m->entries[m->n_entries - 1].last_seq : m->seq;
     r->matched = max_u64(r->matched, end);
     uint64_t commit = min_u64(m->commit_seq, r->matched);
+    if (commit == m->commit_seq) r->current_until_ms = r->now_ms + RAFT_CURRENT_MS;
     if (commit > r->commit) {
         r->commit = commit;
         raft_fx_push(fx, RAFT_FX_COMMIT)->commit.seq = commit;

@@ -426,6 +426,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     if (c->raft) {
         out->term = raft_term(c->raft);
         out->ready = raft_ready(c->raft);
+        out->is_current = out->ready || raft_is_current(c->raft);
         out->commit_seq = raft_commit(c->raft);
         out->durable_seq = raft_persisted(c->raft);
     }
