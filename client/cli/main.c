@@ -20,6 +20,7 @@ static const char usage[] =
     "  checkpoint  makes every member flush its store\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
     "  status      shows the cluster, its members, and what holds truncation back\n"
+    "  health      checks that one member can serve requests\n"
     "  init        creates the cluster, once, from the members that --cluster names\n"
     "  member      lists, adds, replaces and removes members\n"
     "  bench       measures appends or reads\n"
@@ -61,6 +62,7 @@ static const struct command commands[] = {
     {"checkpoint", cmd_checkpoint, help_checkpoint},
     {"truncate", cmd_truncate, help_truncate},
     {"status", cmd_status, help_status},
+    {"health", cmd_health, help_health},
     {"init", cmd_init, help_init},
     {"member", cmd_member, help_member},
     {"bench", cmd_bench, help_bench},
