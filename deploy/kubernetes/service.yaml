@@ -1,0 +1,16 @@
+# Gives each pod a name that outlasts its address: replog-1.replog.NAMESPACE.svc.
+apiVersion: v1
+kind: Service
+metadata:
+  name: replog
+  labels:
+    app.kubernetes.io/name: replog
+spec:
+  clusterIP: None
+  # Members become ready only after they have found each other.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: replog
+  ports:
+    - {name: replog, port: 7400, targetPort: replog}
+    - {name: https, port: 7450, targetPort: https}

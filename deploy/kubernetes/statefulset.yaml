@@ -1,0 +1,116 @@
+# The members. docs/containers.md creates the secret replog-tls, and then the cluster.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: replog
+  labels:
+    app.kubernetes.io/name: replog
+spec:
+  serviceName: replog
+  replicas: 3
+  # Pod replog-N is member N.
+  ordinals:
+    start: 1
+  # The first pod cannot become ready without a second one.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: replog
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: replog
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 7400
+        runAsGroup: 7400
+        fsGroup: 7400
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      # Two members on one node would fail together. Remove this for a trial on a single node.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: replog
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: replog
+      containers:
+        - name: replogd
+          image: localhost/replog:latest
+          imagePullPolicy: IfNotPresent
+          args:
+            - --config=/etc/replog/settings/replogd.conf
+            - --id=$(MEMBER)
+            - --advertise=replog-$(MEMBER).replog.$(NAMESPACE).svc:7400
+          env:
+            - name: MEMBER
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # For `kubectl exec POD -- replog ...`.
+            - {name: REPLOG_TLS_CA, value: /etc/replog/tls/ca.crt}
+            - {name: REPLOG_TLS_CERT, value: /etc/replog/tls/tls.crt}
+            - {name: REPLOG_TLS_KEY, value: /etc/replog/tls/tls.key}
+          ports:
+            - {name: replog, containerPort: 7400}
+            - {name: https, containerPort: 7450}
+          # /live answers before the log is opened, so a slow start needs no startup probe.
+          livenessProbe:
+            httpGet: {path: /live, port: https, scheme: HTTPS}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /ready, port: https, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          # No limit for the processor: a throttled leader misses its heartbeats.
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi}
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+          terminationMessagePolicy: FallbackToLogsOnError
+          # Without subPath, which would hide renewed certificates.
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/replog}
+            - {name: settings, mountPath: /etc/replog/settings, readOnly: true}
+            - {name: tls, mountPath: /etc/replog/tls, readOnly: true}
+      volumes:
+        - name: settings
+          configMap:
+            name: replog
+        - name: tls
+          secret:
+            secretName: replog-tls
+            defaultMode: 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 20Gi
