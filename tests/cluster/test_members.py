@@ -19,9 +19,9 @@ def join(c, node):
     waits_at(c, node.id)
 
 
-def health(node):
+def health(node, path="/health"):
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/health", timeout=5) as r:
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}{path}", timeout=5) as r:
             return r.status, r.read().decode()
     except urllib.error.HTTPError as e:
         return e.code, e.read().decode()

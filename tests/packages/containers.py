@@ -1,0 +1,78 @@
+"""Runs the image of deploy/image.sh with podman, and reads the commands of docs/containers.md."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+
+from harness import check, needs
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.append(os.path.join(ROOT, "tests", "torture"))
+
+from networks import Net  # noqa: E402
+from test_disk import small_disk  # noqa: E402
+
+ARCHIVE = os.path.join(ROOT, "build-packages", "replog-image.tar")
+
+# These options work inside of other containers. --timeout ends those of a test that was killed.
+WRAPPER = """#!/bin/sh
+if [ "$1" = run ]; then
+    shift
+    set -- run --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --read-only-tmpfs=false \\
+        --log-driver k8s-file --pull never --timeout 600 "$@"
+fi
+exec {podman} --root {dir}/storage --runroot {run}/run --tmpdir {run}/tmp --events-backend none \\
+    --storage-driver vfs --runtime runc --cgroup-manager cgroupfs "$@"
+"""
+
+
+def blocks(heading):
+    """Returns the code blocks of a section of the document, each as a list of commands."""
+    with open(os.path.join(ROOT, "docs", "containers.md")) as f:
+        section = f.read().split(f"# {heading}\n")[1].split("\n#")[0].replace("\\\n", "")
+    return [[line.strip() for line in block.splitlines()]
+            for block in re.findall(r"(?:^    .*\n)+", section, re.M)]
+
+
+def shell(t, command):
+    return t.run("bash", "-ec", command, cwd=t.dir).ok()
+
+
+def podman(t, *args):
+    return t.run("podman", *args).ok().out.decode()
+
+
+def state(t, name):
+    return json.loads(podman(t, "container", "inspect", name))[0]["State"]
+
+
+def logs(t, name):
+    return t.run("podman", "logs", name).text
+
+
+@contextlib.contextmanager
+def machines(t, count):
+    """Yields a Net in 10.0.0.0/24. Meanwhile, `podman` has a storage of its own with the image."""
+    t.tallies = []  # for Net
+    net = Net(t, count, "10.0.0")
+    needs(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
+    check(os.path.exists(ARCHIVE), f"{ARCHIVE} is missing: run deploy/image.sh")
+    programs = os.path.join(t.dir, "bin")
+    small_disk(programs, 1)  # also keeps the mounts of podman private
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as run:  # podman limits this path's length
+        with open(os.path.join(programs, "podman"), "w") as f:
+            f.write(WRAPPER.format(podman=shutil.which("podman"), dir=t.dir, run=run))
+            os.fchmod(f.fileno(), 0o755)
+        os.environ["PATH"] = f"{programs}:{os.path.dirname(t.replog)}:{os.environ['PATH']}"
+        podman(t, "load", "-i", ARCHIVE)
+        try:
+            yield net
+        finally:
+            for name in podman(t, "ps", "--all", "--format", "{{.Names}}").split():
+                with open(os.path.join(t.dir, name + ".log"), "w") as f:
+                    f.write(logs(t, name))
+            podman(t, "rm", "--all", "--force", "--time", "0")
