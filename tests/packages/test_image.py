@@ -6,14 +6,6 @@ from containers import ARCHIVE, blocks, logs, machines, podman, shell, state
 from harness import check, equal, wait
 
 MAX_IMAGE_MIB = 64
-SETTINGS = """[replogd]
-id = 1
-cluster = 1=10.0.0.1:7400
-dir = /var/lib/replog
-tls_ca = /etc/replog/ca.crt
-tls_cert = /etc/replog/10.0.0.1.crt
-tls_key = /etc/replog/10.0.0.1.key
-"""
 
 
 def is_healthy(t):
@@ -39,13 +31,13 @@ def test_the_trial_runs_as_process_1_without_privileges(t):
 
 def test_health_signals_and_a_new_container_with_tls(t):
     with machines(t, 1) as net:
+        settings, start, (stop, remove) = blocks("One container on each machine")
         net.enter(net.hosts[1])
         shell(t, "replog tls init etc --members 10.0.0.1; chmod 755 etc")
         with open(os.path.join(t.dir, "etc", "replogd.conf"), "w") as f:
-            f.write(SETTINGS)
+            f.writelines(line.split(",")[0] + "\n" for line in settings)  # the first member only
         replog = ("replog -e 10.0.0.1:7400 --tls-ca etc/ca.crt --tls-cert etc/client.crt "
                   "--tls-key etc/client.key")
-        start, (stop, remove) = blocks("One container on each machine")
         start = "\n".join(start).replace(" /etc/replog", f" {t.dir}/etc")
         start = start.replace("--restart always", "")  # it would outlive a test that is killed
         shell(t, start)
