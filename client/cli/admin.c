@@ -19,8 +19,9 @@ const char help_truncate[] =
     "Requests that the log is dropped up to and including SEQ. The request persists:\n"
     "it is carried out when the stores of all members hold the log up to there.\n"
     "\n"
-    "      --json  prints an object with requested, first_seq, and held_by: the members\n"
-    "              that hold truncation back, with their checkpoint_seq\n";
+    "      --upto SEQ  the last record to drop\n"
+    "      --json      prints an object with requested, first_seq, and held_by: the\n"
+    "                  members that hold truncation back, with their checkpoint_seq\n";
 
 const char help_status[] =
     "usage: replog status\n"

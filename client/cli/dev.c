@@ -32,7 +32,11 @@ const char help_dev[] =
     "SIGINT or SIGTERM stops all members. The next run with the same DIR continues with\n"
     "their data. A member that ends is reported and not restarted; the command that is\n"
     "printed starts it again. If one ends before the cluster is ready, and the others do\n"
-    "not serve within five seconds, all are stopped.\n";
+    "not serve within five seconds, all are stopped.\n"
+    "\n"
+    "      --nodes N         number of members\n"
+    "      --dir DIR         directory for the data of all members\n"
+    "      --base-port BASE  number from which the ports are counted (default 7400)\n";
 
 enum {
     MAX_NODES = 7,

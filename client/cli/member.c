@@ -38,7 +38,9 @@ const char help_member[] =
     "--cluster with the address of a member.\n"
     "\n"
     "      --wait         shows the progress, and ends when the member is complete\n"
-    "      --incarnation  names one of several directories that wait as the same member\n"
+    "      --learner      keeps the new member a learner, which does not vote\n"
+    "      --incarnation HEX\n"
+    "                     names one of several directories that wait as the same member\n"
     "      --json         prints one JSON object\n";
 
 /* Waits until the members have elected a leader, for LEADER_MS at most. `replog status`, which

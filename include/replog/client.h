@@ -119,8 +119,9 @@ void replog_client_close(replog_client *client);
 
 /* ---- Batches: records that are appended together, all or none */
 
-/* Returns NULL if out of memory. */
+/* Creates an empty batch; replog_batch_free frees it. Returns NULL if out of memory. */
 replog_batch *replog_batch_new(void);
+/* Frees a batch. */
 void replog_batch_free(replog_batch *batch);
 /* Removes all records and keeps the memory. */
 void replog_batch_clear(replog_batch *batch);
@@ -129,8 +130,10 @@ void replog_batch_clear(replog_batch *batch);
  * text names; RESOURCE_EXHAUSTED: out of memory. The batch is unchanged in both cases. */
 replog_status replog_batch_put(replog_batch *batch, const void *key, size_t key_bytes,
                                const void *value, size_t value_bytes, replog_error *err);
+/* Adds a DELETE record, and copies the key. Returns the errors of replog_batch_put. */
 replog_status replog_batch_delete(replog_batch *batch, const void *key, size_t key_bytes,
                                   replog_error *err);
+/* Returns the number of records in a batch. */
 size_t replog_batch_count(const replog_batch *batch);
 /* Returns the size that counts towards REPLOG_MAX_BATCH_BYTES. */
 size_t replog_batch_bytes(const replog_batch *batch);
@@ -167,8 +170,9 @@ typedef struct replog_append_result {
 /* Appends a batch and waits for the result. `options` and `result` may be NULL. The caller keeps
  * the batch. INVALID_ARGUMENT: the batch is empty or exceeds a limit; RESOURCE_EXHAUSTED: the disk,
  * a queue or the window stayed full until the deadline, and nothing was appended. For other errors,
- * see "Failed appends" above. If a member is absent during an append with REPLOG_ACK_ALL, the text
- * of DEADLINE_EXCEEDED contains the seq of the committed batch and the members that lack it. */
+ * see "Failed appends" in the overview of client.h. If a member is absent during an append with
+ * REPLOG_ACK_ALL, the text of DEADLINE_EXCEEDED contains the seq of the committed batch and the
+ * members that lack it. */
 replog_status replog_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, replog_append_result *result,
                             replog_error *err);
@@ -238,7 +242,7 @@ replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_erro
  * OK or NOT_FOUND. A reader with from_seq = this seq + 1 returns all later changes. The log is kept
  * for that until 10 seconds after the scan. */
 uint64_t replog_scan_as_of(const replog_scan *scan);
-/* Ignores NULL. */
+/* Ends a scan and frees it. Ignores NULL. */
 void replog_scan_close(replog_scan *scan);
 
 /* ---- Reading the log */
@@ -332,8 +336,8 @@ void replog_reader_wake(replog_reader *reader);
  * consumer. Does not wait: the library sends the newest position at most once a second, and when
  * the reader is closed. */
 void replog_reader_commit(replog_reader *reader, uint64_t next_seq);
-/* Sends the last position of the consumer, and waits for the reply up to the timeout of the client.
- * Ignores NULL. */
+/* Frees a reader. Sends the last position of the consumer, and waits for the reply up to the
+ * timeout of the client. Ignores NULL. */
 void replog_reader_close(replog_reader *reader);
 
 /* Returns in *seq the last seq that is committed now, at some time during the call. A state that
@@ -356,7 +360,7 @@ replog_status replog_create_consumer(replog_client *client, const replog_consume
                                      replog_error *err);
 /* Moves a consumer: it has processed all records before next_seq. Only moves it forward, unless
  * `seek` is set. Costs a record in the log: call it about once a second. NOT_FOUND: there is no
- * such consumer. Otherwise as above. */
+ * such consumer. Otherwise like replog_create_consumer. */
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
                                      bool seek, uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err);
@@ -364,6 +368,7 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
  * free(). */
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err);
+/* Deletes a consumer, so that it no longer holds back truncation. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);
 
@@ -426,9 +431,8 @@ replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t tim
  *     chain_seq, chain  hash of its log up to chain_seq; the same on all members
  *     incarnation       identifies its directory
  *     first_seq         the first record of its log
- *     seeded_bytes      while it is being filled, the size of log and store that it has, and in
- *     seeding_bytes     seeding_bytes the size of all that it will get, as far as that is known. 0:
- *                       it is complete
+ *     seeded_bytes      while it is being filled, the size of log and store that it has
+ *     seeding_bytes     the size of all that it will get, as far as that is known; 0: complete
  *
  * While members change, `role` may also be "joining" (a learner that becomes a voter once it has
  * caught up) or "leaving". */

@@ -30,7 +30,7 @@ typedef enum replog_op {
     REPLOG_OP_REJECTED = 22    /* takes the place of an append whose condition did not hold */
 } replog_op;
 
-/* Returns "PUT", "DELETE", "COMMIT", ...; "?" for any other number. */
+/* Returns the name of an operation: "PUT", "DELETE", "COMMIT", ...; "?" for any other number. */
 const char *replog_op_name(replog_op op);
 
 #endif

@@ -57,7 +57,7 @@ typedef struct replog_error {
 /* Returns the name of a status, such as "UNAVAILABLE"; "UNKNOWN" for any other number. */
 const char *replog_status_name(replog_status status);
 
-/* Returns the meaning of a status, as in the table above. */
+/* Returns the meaning of a status, as a short phrase. */
 const char *replog_status_text(replog_status status);
 
 #ifdef __cplusplus

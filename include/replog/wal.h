@@ -172,9 +172,9 @@ replog_status replog_wal_append_batch(replog_wal *wal, const replog_write *recor
  * NULL. Returns the errors of replog_wal_append. */
 replog_status replog_wal_checkpoint(replog_wal *wal, uint64_t *seq, replog_error *err);
 
-/* Does the same for a store that holds all records up to and including `covered_seq`, while others
- * go on appending. A checkpoint never covers less than an earlier one. Returns OUT_OF_RANGE if
- * covered_seq is above the last seq. */
+/* Appends a CHECKPOINT record for a store that holds all records up to and including `covered_seq`.
+ * Works like replog_wal_checkpoint, but others may go on appending. A checkpoint never covers less
+ * than an earlier one. Returns OUT_OF_RANGE if covered_seq is above the last seq. */
 replog_status replog_wal_checkpoint_at(replog_wal *wal, uint64_t covered_seq, uint64_t *seq,
                                        replog_error *err);
 
