@@ -87,3 +87,4 @@ if(REPLOG_TESTS)
 endif()
 
 include(cmake/install.cmake)
+include(cmake/documentation.cmake)

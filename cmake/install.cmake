@@ -100,11 +100,6 @@ foreach(program replogd replog)
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
   endif()
 endforeach()
-install(FILES ${CMAKE_SOURCE_DIR}/README.md ${CMAKE_SOURCE_DIR}/CHANGELOG.md
-              ${CMAKE_SOURCE_DIR}/deploy/replogd.conf.example
-              ${CMAKE_SOURCE_DIR}/deploy/access.conf.example
-        DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 
 # replog_unit(FILE CONFIG STATE SUFFIX COMMENT): writes and installs a unit of systemd.
 function(replog_unit file config state suffix comment)

@@ -11,11 +11,11 @@ usage() {
     echo "  --list      print the names and install nothing"
 }
 
-build=(build-essential cmake ninja-build pkg-config
+build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
-tests=(libcmocka-dev python3 python3-grpcio python3-protobuf
+tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     clang clang-tidy clang-format libclang-rt-dev procps
     e2fsprogs xfsprogs mount util-linux nftables iproute2 strace binutils openssl)

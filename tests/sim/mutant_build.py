@@ -114,7 +114,8 @@ def build(directory, targets=("replog-sim",), jobs=2):
     make_source(source, *read_list())
     if not (directory / "build.ninja").exists():
         subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja",
-                        "-DCMAKE_BUILD_TYPE=Release"], check=True, stdout=subprocess.DEVNULL)
+                        "-DCMAKE_BUILD_TYPE=Release", "-DREPLOG_DOCUMENTATION=OFF"],
+                       check=True, stdout=subprocess.DEVNULL)
     subprocess.run(["cmake", "--build", directory, "-j", str(jobs), "--target", *targets],
                    check=True, stdout=subprocess.DEVNULL)
     return directory / "bin"
