@@ -54,7 +54,8 @@ class Page:
         self.paragraph(prose(text))
 
     def item(self, tag, text, style=bold):
-        self.lines += [".TP 4n", style(tag), prose(text) or r"\&"]
+        padding = r"\ " * (len(tag) == 3)  # keeps the text from running into the tag
+        self.lines += [".TP 4n", style(tag) + padding, prose(text) or r"\&"]
 
     def code(self, text):
         lines = [part for line in text.splitlines() for part in

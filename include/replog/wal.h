@@ -6,9 +6,12 @@
  *
  *     replog_wal *log;
  *     replog_error err;
- *     if (replog_wal_open("data/log", NULL, &log, &err)) return fail(err.text);
- *     replog_wal_replay(log, store_last_seq, apply, store, &err);    after a start
- *     replog_wal_append(log, &record, &seq, &err);                   then change the store
+ *     if (replog_wal_open("data/log", NULL, &log, &err))
+ *         return fail(err.text);
+ *     // after a start:
+ *     replog_wal_replay(log, store_last_seq, apply, store, &err);
+ *     // before each change of the store:
+ *     replog_wal_append(log, &record, &seq, &err);
  *
  * Contract. If the log protects a store of your own, proceed in this order:
  *   0. In the modes BATCH and NONE, call replog_wal_wait_durable() with the last seq of your store.
