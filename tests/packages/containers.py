@@ -3,14 +3,13 @@
 import contextlib
 import json
 import os
-import re
 import shutil
 import sys
 import tempfile
 
+from documents import ROOT, commands_of
 from harness import check, needs
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.append(os.path.join(ROOT, "tests", "torture"))
 
 from networks import Net  # noqa: E402
@@ -32,10 +31,8 @@ exec {podman} --root {dir}/storage --runroot {run}/run --tmpdir {run}/tmp --even
 
 def blocks(heading):
     """Returns the code blocks of a section of the document, each as a list of commands."""
-    with open(os.path.join(ROOT, "docs", "containers.md")) as f:
-        section = f.read().split(f"# {heading}\n")[1].split("\n#")[0].replace("\\\n", "")
-    return [[line.strip() for line in block.splitlines()]
-            for block in re.findall(r"(?:^    .*\n)+", section, re.M)]
+    return [block.replace("\\\n", "").splitlines()
+            for block in commands_of("docs/containers.md", heading)]
 
 
 def shell(t, command):
@@ -57,7 +54,6 @@ def logs(t, name):
 @contextlib.contextmanager
 def machines(t, count):
     """Yields a Net in 10.0.0.0/24. Meanwhile, `podman` has a storage of its own with the image."""
-    t.tallies = []  # for Net
     net = Net(t, count, "10.0.0")
     needs(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
     check(os.path.exists(ARCHIVE), f"{ARCHIVE} is missing: run deploy/image.sh")

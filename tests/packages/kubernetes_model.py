@@ -14,7 +14,8 @@ import threading
 from pathlib import Path
 
 import yaml
-from containers import ROOT, podman, shell, state
+from containers import podman, shell, state
+from documents import ROOT
 from harness import Failure, equal, wait
 from networks import CLIENTS
 
