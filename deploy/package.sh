@@ -34,7 +34,7 @@ if [ -z "$version" ]; then
     fi
 fi
 [[ $version =~ ^[0-9][0-9A-Za-z.+~]*$ ]] ||
-    fail 2 "'$version' is no version: begin with a digit, and use letters, digits and . + ~"
+    fail 2 "'$version' is not a version: begin with a digit, and use letters, digits and . + ~"
 maintainer="${DEBFULLNAME:-The replog authors} <${DEBEMAIL:-maintainers@replog.example.org}>"
 
 [ "$install" = 0 ] || bash "$root/deploy/packages.sh" --packages

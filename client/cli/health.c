@@ -11,11 +11,13 @@ enum { DEFAULT_TIMEOUT_MS = 10000 };
 const char help_health[] =
     "usage: replog health\n"
     "\n"
-    "Asks one member whether it can serve requests, like its page /health. The exit status\n"
-    "is 0 if it can, and 1 if it cannot or does not reply. -e must name that member only.\n"
+    "Asks one member whether it can serve requests, like its page /health. The option -e\n"
+    "must name only that member. The exit status is 1 if the member cannot serve requests\n"
+    "or does not reply.\n"
+    "\n"
     "With TLS, --tls-ca is sufficient: the check needs no role.\n"
     "\n"
-    "      --json  prints an object with serving, if the member replies\n";
+    "      --json  prints an object with the field serving, if the member replies\n";
 
 static replog_status ask(const struct cli *cli, bool *is_serving, replog_error *err) {
     const struct rpc_tls_options files = {
