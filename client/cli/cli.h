@@ -14,6 +14,8 @@
 
 enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
 
+extern const char cli_default_endpoints[];
+
 struct cli {
     const char *endpoints; /* -e, REPLOG_ENDPOINTS, or the default */
     bool json;
@@ -67,7 +69,8 @@ bool cli_time(const char *text, uint64_t *time_us);
 bool cli_ack(const char *text, replog_ack *ack);
 /* Prints an error message about the command line. Returns CLI_USAGE. */
 int cli_usage(const char *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Prints the error of a failed operation. Returns CLI_FAILED. */
+/* Prints the error of a failed operation, and names settings for the connection that are missing.
+ * Returns CLI_FAILED. */
 int cli_failed(replog_status status, const char *text);
 
 /* Sets the certificates and the token that the user has given. The strings are borrowed. */

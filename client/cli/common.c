@@ -16,6 +16,8 @@
 
 enum { MAX_OPTIONS = 32 };
 
+const char cli_default_endpoints[] = "127.0.0.1:7401";
+
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value) {
     char *end = NULL;
     errno = 0;
@@ -100,13 +102,29 @@ int cli_usage(const char *command, const char *format, ...) {
     return CLI_USAGE;
 }
 
+static const char *hint_unreachable = "", *hint_unauthenticated = "";
+
+/* Prepares the advice of cli_failed for settings that the user has left out. */
+static void prepare_hints(const struct cli *cli) {
+    if (cli->endpoints == cli_default_endpoints)
+        hint_unreachable = "; if the cluster is elsewhere, set REPLOG_ENDPOINTS or -e";
+    if (!cli->tls_ca)
+        hint_unauthenticated = "; set REPLOG_TLS_CA, REPLOG_TLS_CERT and REPLOG_TLS_KEY";
+    else if (!cli->tls_cert && !cli->token)
+        hint_unauthenticated = "; set REPLOG_TLS_CERT and REPLOG_TLS_KEY, or REPLOG_TOKEN";
+}
+
 int cli_failed(replog_status status, const char *text) {
+    const char *hint = status == REPLOG_UNAUTHENTICATED      ? hint_unauthenticated
+                       : strstr(text, cli_default_endpoints) ? hint_unreachable
+                                                             : "";
     fflush(stdout);
-    fprintf(stderr, "replog: %s: %s\n", replog_status_name(status), text);
+    fprintf(stderr, "replog: %s: %s%s\n", replog_status_name(status), text, hint);
     return CLI_FAILED;
 }
 
 void cli_credentials(const struct cli *cli, replog_client_options *options) {
+    prepare_hints(cli);
     options->tls_ca = cli->tls_ca;
     options->tls_cert = cli->tls_cert;
     options->tls_key = cli->tls_key;

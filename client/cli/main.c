@@ -105,7 +105,7 @@ static const char *from_environment(const char *name) {
 int main(int argc, char **argv) {
     static const struct option own[] = {{"version", no_argument, NULL, 'V'}, {0}};
     const char *endpoints = from_environment("REPLOG_ENDPOINTS");
-    struct cli cli = {.endpoints = endpoints ? endpoints : "127.0.0.1:7401",
+    struct cli cli = {.endpoints = endpoints ? endpoints : cli_default_endpoints,
                       .tls_ca = from_environment("REPLOG_TLS_CA"),
                       .tls_cert = from_environment("REPLOG_TLS_CERT"),
                       .tls_key = from_environment("REPLOG_TLS_KEY"),

@@ -45,7 +45,7 @@ enum { DEFAULT_DAYS = 365 };
 
 static const char steps[] =
     "\n"
-    "On each server HOST, as root, in a directory with its files:\n"
+    "On each server HOST, with replog installed, as root, in a directory with its files:\n"
     "    install -D -m 644 -t /etc/replog ca.crt HOST.crt\n"
     "    install -m 640 -g replog -t /etc/replog HOST.key\n"
     "There, in section [replogd] of /etc/replog/replogd.conf:\n"
@@ -62,7 +62,7 @@ static void print_steps(const struct tls_issuer *issuer) {
     else
         puts("\nCopy each HOST.crt to its server. replogd reads it without a restart.");
     printf("\n"
-           "For the command line:\n"
+           "For the command line, in addition to REPLOG_ENDPOINTS=HOST:PORT,...:\n"
            "    export REPLOG_TLS_CA='%s/ca.crt'\n"
            "    export REPLOG_TLS_CERT='%s/client.crt' REPLOG_TLS_KEY='%s/client.key'\n"
            "\n"

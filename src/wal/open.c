@@ -92,6 +92,12 @@ static replog_status load_identity(struct wal *wal, const struct wal_options *op
                          ": remove the option feature_level",
                          wal->dir, wal->manifest.level, options->max_level);
     bool offline = options->read_only && !options->member_id;
+    if (identity->member_id != options->member_id && options->member_id &&
+        identity->bootstrap == WAL_EMPTY)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "%s belongs to member %" PRIu64 ", not to member %" PRIu64 ". It is in no "
+                         "cluster yet, and has no records: to change the number, run 'rm -r %s'",
+                         wal->dir, identity->member_id, options->member_id, wal->dir);
     if (identity->member_id != options->member_id && !offline)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "%s belongs to member %" PRIu64 ", not to member %" PRIu64 " (0: a log "

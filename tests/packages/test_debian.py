@@ -65,6 +65,13 @@ def main_pid(server, unit="replogd"):
     return int(server.run(f"systemctl show -P MainPID {unit}"))
 
 
+def correct_the_id(server):
+    """Follows the advice for a member that was started with a wrong number."""
+    status = server.run("""sed -i 's/^id = 1/id = 3/' /etc/replog/replogd.conf
+        systemctl restart replogd || systemctl show -P StatusText replogd""")
+    server.run(re.search(r"run '(.*)'", status).group(1) + "; systemctl restart replogd")
+
+
 def start_cluster(site):
     first = site.servers[0]
     equal(first.run("systemctl show -P UnitFileState replogd"), "disabled", "a new installation")
@@ -76,12 +83,15 @@ def start_cluster(site):
     for number, server in enumerate(site.servers, 1):
         for name in ("ca.crt", f"10.0.0.{number}.crt", f"10.0.0.{number}.key"):  # instead of scp
             shutil.copy(site.desk.path(f"/srv/certs/{name}"), server.path("/srv"))
-        server.run(re.sub(r"\b1\b", str(number), own) + "".join(rest))
+        server.run(re.sub(r"\b1\b", str(number), own).replace("ID=3", "ID=1") + "".join(rest))
+    correct_the_id(site.servers[2])
+    site.desk.attempt("replog status").fails("set REPLOG_ENDPOINTS")
+    site.desk.attempt("replog -e 10.0.0.1:7400 status").fails("set REPLOG_TLS_CA")
     site.profile, create = commands_of(PAGE, "4. Create the cluster")
     site.cli(create)
     site.wait_whole()
     site.desk.attempt(site.profile + "REPLOG_TLS_CERT= REPLOG_TLS_KEY= replog get greeting").fails(
-        "UNAUTHENTICATED")
+        "UNAUTHENTICATED.*set REPLOG_TLS_CERT")
     first.run(site.profile + commands_of(PAGE, "Several members on one machine")[0])
     first.run("replog -e 127.0.0.1:7500 append job 1")
 
@@ -94,6 +104,7 @@ def check_sandbox(site):
         state = server.run(f"cat /proc/{main_pid(server, unit)}/status")
         for line in (f"Uid:\t{server.run('id -u replog')}\t", "Seccomp:\t2", "CapBnd:\t" + "0" * 16):
             check(line in state, f"{line!r} for {unit}: {state}")
+    check("Unknown key" not in server.run("journalctl -u replogd"), "systemd knows each setting")
     server.attempt(f"nsenter -m -t {main_pid(server)} touch /var/lib/replog-jobs/x").fails(
         "Read-only")
     server.run("echo 'retain_bytes = 20G' >> /etc/replog/replogd.conf; systemctl reload replogd")
