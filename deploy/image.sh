@@ -29,6 +29,7 @@ package=${packages[0]}
 if [ ${#packages[@]} != 1 ] || [ ! -f "$package" ]; then
     fail 1 "$out must contain exactly one replog_*.deb: run deploy/package.sh"
 fi
+[ "$EUID" = 0 ] || fail 1 "the build needs root: run it with sudo"
 [ "$install" = 0 ] || bash "$root/deploy/packages.sh" --image
 
 work=$(mktemp -d /var/tmp/replog-image.XXXXXX)
@@ -38,7 +39,7 @@ trap '"${buildah[@]}" rmi --all --force >/dev/null 2>&1 || true; rm -rf "$work"'
 umask 022
 
 logged() {
-    "$@" >>"$log" 2>&1 </dev/null || { tail -n 30 "$log" >&2; fail 1 "$1 failed"; }
+    "$@" >>"$log" 2>&1 </dev/null || { tail -n 30 "$log" >&2; fail 1 "the build failed"; }
 }
 
 # Unpacks the libraries that the package depends on. Scanners for vulnerabilities find their
