@@ -89,12 +89,12 @@ int restore_main(int argc, char **argv) {
                         .read = backup_read_fd,
                         .user = &fd};
     if (status == REPLOG_OK) status = check_stopped(r.dir, &err);
+    if (status == REPLOG_OK) status = owner_become(r.dir, &err);
     if (status == REPLOG_OK) status = restore_run(&r, &err);
     if (status != REPLOG_OK) {
         (void)fprintf(stderr, "replog: %s: %s\n", replog_status_name(status), err.text);
         return 1;
     }
-    owner_inherit(r.dir);
     print_result(&r, strcmp(argv[6], "json") == 0);
     return fflush(stdout) ? 1 : 0;
 }

@@ -38,9 +38,9 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     replog_error err;
     cli_log_dir(argv[optind], path);
     bool is_copy = false;
-    replog_status status = accept_copy(path, &is_copy, &err);
+    replog_status status = owner_become(argv[optind], &err);
+    if (status == REPLOG_OK) status = accept_copy(path, &is_copy, &err);
     if (status) return cli_failed(status, err.text);
-    owner_inherit(argv[optind]);
     if (!is_copy) {
         printf("%s has not been moved, and can be used as before.\n", argv[optind]);
         return CLI_DONE;

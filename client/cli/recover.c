@@ -38,9 +38,9 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     replog_error err;
     cli_log_dir(argv[optind], path);
     uint64_t cluster_id = random_u64() | 1; /* not 0 */
-    replog_status status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
+    replog_status status = owner_become(argv[optind], &err);
+    if (status == REPLOG_OK) status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
     if (status) return cli_failed(status, err.text);
-    owner_inherit(argv[optind]);
     if (cli->json)
         printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"first_seq\":%" PRIu64
                ",\"last_seq\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64

@@ -2,8 +2,11 @@
 #ifndef BASE_OWNER_H
 #define BASE_OWNER_H
 
-/* Gives everything below `dir` to the owner and the group of `dir`, so that the service can use
- * what root has created there. Does nothing for other users, and ignores errors. */
-void owner_inherit(const char *dir);
+#include "base/error.h"
+
+/* Makes this process write as the owner of `dir`. So the service can use the new files, and
+ * cannot direct the writes of root elsewhere with links. Call it before any thread starts. Does
+ * nothing if the caller is not root, or if `dir` is missing or belongs to root. */
+replog_status owner_become(const char *dir, replog_error *err);
 
 #endif

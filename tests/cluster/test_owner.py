@@ -1,0 +1,50 @@
+"""Tests the commands that root runs on a directory that belongs to the user of the service."""
+
+import os
+from pathlib import Path
+
+from harness import check, equal, needs
+
+USER = 7400
+
+
+def service_directories(t):
+    """Returns the arguments of each command, by the directory that it changes."""
+    needs(os.geteuid() == 0, "not root")
+    c, top = t.cluster(1), Path(t.dir)
+    c.append("key", "value")
+    c.cli("backup", top / "backup").ok()
+    c.stop()
+    commands = {top / "moved": ["moved"], top / "recover": ["recover"]}
+    for path in commands:
+        t.run("cp", "-a", c[1].dir, path).ok()
+    (top / "restore").mkdir()
+    commands[top / "restore"] = ["restore", top / "backup", "--id=1", "--dir"]
+    t.run("chown", "-R", f"{USER}:{USER}", *commands).ok()
+    return commands
+
+
+def run(t, *args):
+    """The leak checker cannot attach to a process that has changed its user."""
+    return t.run(t.replog, *args, env={**os.environ, "LSAN_OPTIONS": "detect_leaks=0"})
+
+
+def test_new_files_belong_to_the_service(t):
+    for path, args in service_directories(t).items():
+        link = path.with_suffix(".link")
+        link.symlink_to(path)
+        run(t, *args, link).ok()
+        equal({p.stat().st_uid for p in path.rglob("*")}, {USER}, f"owners after {args[0]}")
+
+
+def test_links_of_the_service_do_not_reach_the_files_of_root(t):
+    secret, absent = Path(t.dir, "secret"), Path(t.dir, "absent")
+    secret.touch()
+    for path, args in service_directories(t).items():
+        os.link(secret, path / "hard")
+        run(t, *args, path).ok()
+        equal(secret.stat().st_uid, 0, f"the owner of a linked file after {args[0]}")
+        (path / "wal/LOCK").unlink(missing_ok=True)
+        (path / "wal/LOCK").symlink_to(absent)
+        run(t, "recover", path).fails("LOCK")
+        check(not absent.exists(), "no file was created outside")
