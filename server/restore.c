@@ -44,7 +44,8 @@ static void print_result(const struct restore *r, bool json) {
     gmtime_r(&seconds, &utc);
     (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc);
     printf("restored up to seq %" PRIu64 ", of %s%s\n"
-           "Next: replogd --id %" PRIu64 " --dir %s --cluster %" PRIu64 "=HOST:PORT\n",
+           "Next: start the service. Without one, run as the owner of the directory:\n"
+           "replogd --id %" PRIu64 " --dir %s --cluster %" PRIu64 "=HOST:PORT\n",
            r->last.seq, text, r->is_cut_off ? ". The backup was cut off there" : "", r->member_id,
            r->dir, r->member_id);
 }

@@ -93,7 +93,7 @@ static replog_status load_identity(struct wal *wal, const struct wal_options *op
                          wal->dir, wal->manifest.level, options->max_level);
     bool offline = options->read_only && !options->member_id;
     if (identity->member_id != options->member_id && options->member_id &&
-        identity->bootstrap == WAL_EMPTY)
+        identity->bootstrap == WAL_EMPTY && wal->manifest.config.n_members == 0)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "%s belongs to member %" PRIu64 ", not to member %" PRIu64 ". It is in no "
                          "cluster yet, and has no records: to change the number, run 'rm -r %s'",
