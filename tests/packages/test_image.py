@@ -54,8 +54,8 @@ def test_health_signals_and_a_new_container_with_tls(t):
         shell(t, remove)
         shell(t, start)
         equal(shell(t, f"{replog} get key").out.strip(), b"kept", "the value")
-        before = shell(t, f"{replog} --json status").json[0]["cluster_id"]
+        before = shell(t, f"{replog} --json init").json
         for command in blocks("Commands for a stopped member")[0]:
             shell(t, command)
         equal(shell(t, f"{replog} get key").out.strip(), b"kept", "the value after recover")
-        check(shell(t, f"{replog} --json status").json[0]["cluster_id"] != before, "a new cluster")
+        check(shell(t, f"{replog} --json init").json != before, "a new cluster")
