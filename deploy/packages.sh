@@ -17,6 +17,7 @@ build=(build-essential cmake ninja-build pkg-config python3
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
+    golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     clang clang-tidy clang-format libclang-rt-dev procps
     e2fsprogs xfsprogs mount util-linux nftables iproute2 strace binutils openssl)
 packages=(debhelper)

@@ -48,7 +48,7 @@ if(TARGET replog_rpc AND SYSTEM_PYTHON3)
 endif()
 
 # Folders with their own programs and labels.
-foreach(kind sim fuzz torture bench)
+foreach(kind sim fuzz torture bench conformance)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${kind}/CMakeLists.txt)
     add_subdirectory(${kind})
   endif()

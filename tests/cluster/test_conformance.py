@@ -1,0 +1,256 @@
+"""Describes the behaviour of a client library once. Each description becomes a test for each
+language. tests/conformance/README.md explains the drivers."""
+
+import functools
+import os
+
+from certificates import Certificates
+from client_driver import Driver
+from harness import check, checkpoint_of, equal, paused, wait
+from proxy import Proxy
+
+LANGUAGES = ("c", "python", "node")
+MIB = 1 << 20
+REFUSED = ("INVALID_ARGUMENT", "not-applied", 0)
+
+
+def for_each_language(behaviour):
+    """Defines the tests. `behaviour` receives the Test, and a function that opens a client."""
+    for language in LANGUAGES:
+        def test(t, language=language):
+            behaviour(t, functools.partial(Driver, t, language))
+        globals()[f"test_{behaviour.__name__}_in_{language}"] = test
+
+
+def numbered(n):
+    return ("put", b"n%d" % n, b"v")
+
+
+def submit(client, numbers):
+    for n in numbers:
+        client.call("submit", numbered(n))
+
+
+def logged(c):
+    """Returns (seq, number) for the numbered records in the log, according to the command line."""
+    return [(r["seq"], int(r["key"][1:])) for r in c.read("--prefix", "n")]
+
+
+def check_once(c, results, count):
+    equal(logged(c), [(result[0], n) for n, result in enumerate(results)], "the log")
+    equal(len(results), count, "results")
+
+
+def follow(client):
+    client.call("open", prefix=b"n", follow=1)
+    return client
+
+
+def check_next(reader, numbers):
+    equal([row[2] for row in reader.rows("next", len(numbers))], [b"n%d" % n for n in numbers],
+          "keys that the reader returns")
+
+
+def behind_a_proxy(t):
+    c = t.cluster(1, start=False)
+    proxy = Proxy(c[1])
+    c.start().ready()
+    return c, proxy, proxy.address
+
+
+@for_each_language
+def batches_keep_their_bytes_in_the_log_and_the_store(t, connect):
+    client = connect(t.cluster(1).endpoints)
+    key, value, large = b"k\0\xff", bytes(range(256)), os.urandom(MIB)
+    seq, last = client.append(("put", key, value), ("put", b"k", b""), ("put", b"", b"plain"),
+                              ("delete", b"ka"))
+    equal(last, seq + 4, "the seq of the COMMIT record")
+    client.call("open", **{"from": seq})
+    equal(client.rows("next", 9),
+          [(seq, "put", key, value, 0), (seq + 1, "put", b"k", b"", 0),
+           (seq + 2, "put", b"", b"plain", 0), (seq + 3, "delete", b"ka", b"", 1)], "records")
+    equal(client.value("get", key), (value, seq), "a value")
+    equal(client.value("get", b"k"), (b"", seq + 1), "an empty value")
+    equal(client.status("get", b"ka"), "NOT_FOUND", "a deleted key")
+    first, last = client.append(("put", b"l1", large), ("put", b"l2", large))
+    equal(client.rows("scan", b"k"), [(b"k", b"", seq + 1), (key, value, seq)], "a scan")
+    equal(client.rows("scan", b"l"), [(b"l1", large, first), (b"l2", large, first + 1)], "large")
+    pairs, (as_of,) = client.call("scan", b"none")
+    check(not pairs and as_of >= last, f"an empty scan has a seq: {pairs}, {as_of}")
+    client.close()
+
+
+@for_each_language
+def a_refused_append_does_not_disturb_the_window(t, connect):
+    c = t.cluster(1)
+    client = connect(c.endpoints)
+    seq, _ = client.append(("put", b"lock", b"a"), ("if", b"lock", 0))
+    refused = [[("put", b"lock", b"b"), ("if", b"lock", 0)], [("put", b"k", bytes(MIB + 1))],
+               [("delete", b"")], []]
+    for n, items in enumerate(refused):
+        client.call("submit", *items)
+        client.call("submit", numbered(n), ("if", b"lock", seq))
+    results = client.results()
+    equal(results[::2], [("ABORTED", "not-applied", seq)] + [REFUSED] * 3, "refusals")
+    check_once(c, results[1::2], len(refused))
+
+
+@for_each_language
+def a_killed_leader_loses_and_repeats_nothing(t, connect):
+    c = t.cluster(3)
+    client, reader = connect(c.endpoints), follow(connect(c.endpoints))
+    for first in (0, 200):
+        leader = c.leader()
+        submit(client, range(first, first + 100))
+        check_next(reader, range(first, first + 100))
+        with paused(c.others(leader)):  # they receive these appends, which nobody acknowledges
+            submit(client, range(first + 100, first + 150))
+            leader.kill()
+        submit(client, range(first + 150, first + 200))
+        check_next(reader, range(first + 100, first + 200))
+        leader.start()
+        c.wait_equal()
+    check_once(c, client.results(), 400)
+
+
+@for_each_language
+def a_paused_follower_or_leader_is_left(t, connect):
+    c = t.cluster(3)
+    follower = c.others(c.leader())[0]
+    others = ",".join(node.address for node in c.others(follower))
+    endpoints = f"{follower.address},{others}"
+    client, reader = connect(endpoints), follow(connect(endpoints))
+    submit(client, range(10))
+    check_next(reader, range(10))
+    with paused([follower]):
+        newcomer = connect(endpoints)
+        newcomer.send("get", b"n0")
+        reader.send("next", 90)
+        submit(client, range(10, 100))
+        results = client.results()
+        equal([row[3] for row in reader.receive()[0]], [b"n%d" % n for n in range(10, 100)], "keys")
+        equal(newcomer.receive()[1][:2], ("ok", b"v"), "a client that begins with that member")
+    c.wait_equal()
+    with paused([c.leader()]):
+        submit(client, range(100, 110))
+        check_next(reader, range(100, 110))
+        results += client.results()
+    check_once(c, results, 110)
+
+
+@for_each_language
+def a_cut_connection_repeats_no_append_and_no_record(t, connect):
+    c, proxy, endpoints = behind_a_proxy(t)
+    client, reader = connect(endpoints, window=8), follow(connect(endpoints))
+    results = [client.append(numbered(0))]
+    check_next(reader, [0])
+    for first in (1, 11, 21):
+        proxy.lose_replies()
+        for n in range(first, first + 10):  # a second execution would fail the condition
+            client.send("submit", numbered(n), ("if", b"n%d" % n, 0))
+        wait(lambda: len(logged(c)) >= first + 8, 10, "a whole window is sent without replies")
+        if first == 1:
+            equal(len(logged(c)), 9, "no more than the window")
+        proxy.cut()
+        equal([client.receive()[1] for _ in range(10)], [("ok",)] * 10, "submissions")
+        results += client.results()
+        check_next(reader, range(first, first + 10))
+    check_once(c, results, 31)
+
+
+@for_each_language
+def an_append_that_times_out_is_unknown_and_counts_once(t, connect):
+    c = t.cluster(1)
+    client = connect(c.endpoints, timeout_ms=1000)
+
+    def is_connected():
+        return len(client.append(("put", b"other", b""))) == 2
+
+    wait(is_connected, 10, "a first append")
+    with paused(c.nodes):
+        equal(client.append(numbered(0)), ("DEADLINE_EXCEEDED", "unknown", 0), "without an answer")
+    wait(is_connected, 10, "a later append")
+    seq, _ = wait(lambda: len(r := client.append(("put", b"last", b"v"))) == 2 and r, 10, "one more")
+    equal(c.cli("get", "last").ok().json[0]["seq"], seq, "replies belong to their appends")
+    equal([n for _, n in logged(c)], [0], "the append that timed out")
+
+
+@for_each_language
+def a_session_that_was_taken_over_stays_fenced(t, connect):
+    c = t.cluster(1)
+    old = connect(c.endpoints, session="writer")
+    equal(old.value("session"), (0, 0), "a new name")
+    submit(old, range(3))
+    results = old.results()
+    new = connect(c.endpoints, session="writer")
+    equal(new.value("session"), (3, results[-1][1]), "the state of the predecessor")
+    for n in (3, 4):
+        equal(old.append(numbered(99))[:2], ("FAILED_PRECONDITION", "not-applied"), "the old owner")
+        results.append(new.append(numbered(n)))
+        c[1].kill()
+        c[1].start()
+    old.close()
+    results.append(new.append(numbered(5)))
+    new.close()
+    equal(connect(c.endpoints, session="writer").value("session"), (6, results[-1][1]),
+          "a name outlives its clients")
+    check_once(c, results, 6)
+
+
+@for_each_language
+def an_append_without_a_reply_is_not_denied_after_a_takeover(t, connect):
+    c, proxy, endpoints = behind_a_proxy(t)
+    old = connect(endpoints, session="writer")
+    old.append(numbered(0))
+    proxy.lose_replies()
+    submit(old, [1])
+    wait(lambda: len(logged(c)) == 2, 10, "it is in the log")
+    equal(connect(endpoints, session="writer").value("session")[0], 2, "the successor sees it")
+    proxy.cut()
+    (result,) = old.results()
+    check(result[0] == logged(c)[1][0] or result[:2] == ("FAILED_PRECONDITION", "unknown"), result)
+
+
+@for_each_language
+def consumers_and_positions_continue_after_truncation(t, connect):
+    c = t.cluster(1)
+    client = connect(c.endpoints)
+    client.call("create-consumer", "audit", 1)
+    submit(client, range(10))
+    results = client.results()
+    client.call("open", consumer="audit", prefix=b"n")
+    check_next(client, range(4))
+    cluster, position = client.value("position")
+    client.call("commit")
+    client.call("create-consumer", "audit", 0)
+    equal(client.rows("consumers"), [("audit", position, 1)], "consumers")
+    checkpoint_of(c, results[-1][1])
+    c.cli("truncate", "--upto", results[-1][1]).ok()
+    wait(lambda: c.status()["first_seq"] > results[0][1], 10, "truncation")
+    for start in ({"consumer": "audit"}, {"from": position, "cluster": cluster}):
+        client.call("open", **start)
+        check_next(client, range(4, 10))
+    client.call("delete-consumer", "audit")
+    for start, status in (({"from": results[0][0]}, "OUT_OF_RANGE"),
+                          ({"from": position, "cluster": cluster ^ 2}, "FAILED_PRECONDITION"),
+                          ({"consumer": "audit"}, "FAILED_PRECONDITION")):
+        client.call("open", **start)
+        equal(client.status("next", 1), status, f"a read with {start}")
+
+
+@for_each_language
+def certificates_and_tokens_have_their_roles(t, connect):
+    keys, strange = Certificates(t).for_cluster(), Certificates(t, "strange").for_cluster()
+    token = t.run(t.replog, "--json", "tls", "token", "viewer", "--role", "read").ok().json[0]
+    with open(os.path.join(t.dir, "access.conf"), "w", encoding="utf-8") as access:
+        access.write(f"[tokens]\nviewer = read {token['sha256']}\n")
+    c = t.cluster(1, tls=keys, extra=["--access", access.name])
+    ca = keys.path("ca.crt")
+    own = {"tls_cert": keys.path("client.crt"), "tls_key": keys.path("client.key")}
+    seq, _ = connect(c.endpoints, tls_ca=ca, **own).append(numbered(0))
+    viewer = connect(c.endpoints, tls_ca=ca, token=token["token"])
+    equal(viewer.value("get", b"n0"), (b"v", seq), "a value")
+    equal(viewer.append(numbered(1))[:2], ("PERMISSION_DENIED", "not-applied"), "the role read")
+    equal(connect(c.endpoints, tls_ca=ca).status("get", b"n0"), "UNAUTHENTICATED", "no credentials")
+    distrustful = connect(c.endpoints, tls_ca=strange.path("ca.crt"), timeout_ms=1000, **own)
+    check(distrustful.status("get", b"n0") != "OK", "a member of another authority is refused")

@@ -1,0 +1,230 @@
+/* The driver of the C library for the conformance tests. README.md describes its protocol. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "replog/client.h"
+
+enum { MAX_WORDS = 128, MAX_APPENDS = 20000, FLUSH_MS = 600000 };
+
+struct append {
+    replog_error error;
+    replog_append_result result;
+};
+
+static replog_client *client;
+static replog_reader *reader;
+static replog_error err;
+static struct append appends[MAX_APPENDS];
+static size_t n_appends;
+
+/* Returns the value of NAME=VALUE in a list that ends with NULL, or NULL. */
+static char *option(char **words, const char *name) {
+    size_t n = strlen(name);
+    for (; *words; words++)
+        if (strncmp(*words, name, n) == 0 && (*words)[n] == '=') return *words + n + 1;
+    return NULL;
+}
+
+static uint64_t number(const char *text) {
+    return text ? strtoull(text, NULL, 10) : 0;
+}
+
+/* Decodes xHEX in place, and returns the number of bytes. */
+static size_t decode(char *text) {
+    size_t n = text ? strlen(text) / 2 : 0;
+    for (size_t i = 0; i < n; i++)
+        text[i] = (char)strtoul((char[]){text[2 * i + 1], text[2 * i + 2], 0}, NULL, 16);
+    return n;
+}
+
+static void print_bytes(const void *bytes, size_t n) {
+    printf(" x");
+    for (size_t i = 0; i < n; i++) printf("%02x", ((const uint8_t *)bytes)[i]);
+}
+
+/* Begins the last line of an answer. Returns true if that is "ok". */
+static bool answer(replog_status status) {
+    if (status)
+        printf("error %s %s", replog_status_name(status), err.text);
+    else
+        printf("ok");
+    return !status;
+}
+
+static void on_result(void *user, replog_status status, const replog_append_result *result,
+                      const replog_error *error) {
+    struct append *append = user;
+    if (status)
+        append->error = *error;
+    else
+        append->result = *result;
+}
+
+static void submit(char **items) {
+    replog_condition conditions[MAX_WORDS];
+    replog_append_options options = {.conditions = conditions};
+    replog_batch *batch = replog_batch_new();
+    CHECK(batch && n_appends < MAX_APPENDS);
+    struct append *append = &appends[n_appends++];
+    *append = (struct append){0};
+    for (; *items; items++) {
+        char *rest = *items, *kind = strsep(&rest, ":"), *key = strsep(&rest, ":");
+        if (strcmp(kind, "if") == 0)
+            conditions[options.n_conditions++] = (replog_condition){key, decode(key), number(rest)};
+        else if (strcmp(kind, "put") == 0)
+            replog_batch_put(batch, key, decode(key), rest, decode(rest), &append->error);
+        else
+            replog_batch_delete(batch, key, decode(key), &append->error);
+    }
+    if (append->error.status)
+        append->error.outcome = REPLOG_OUTCOME_NOT_APPLIED; /* the batch could not be built */
+    else if (replog_append_async(client, batch, &options, on_result, append, &err))
+        append->error = err;
+    replog_batch_free(batch);
+    answer(REPLOG_OK);
+}
+
+static void results(void) {
+    static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
+    replog_status status = replog_flush(client, FLUSH_MS, &err);
+    for (const struct append *a = appends; a < appends + n_appends; a++) {
+        if (a->error.status)
+            printf("failed %s %s %llu %s\n", replog_status_name(a->error.status),
+                   outcomes[a->error.outcome], a->error.actual_seq, a->error.text);
+        else
+            printf("appended %" PRIu64 " %" PRIu64 "\n", a->result.first_seq, a->result.last_seq);
+    }
+    n_appends = 0;
+    answer(status);
+}
+
+static void session(void) {
+    replog_session s;
+    if (answer(replog_get_session(client, 0, &s, &err)))
+        printf(" %" PRIu64 " %" PRIu64, s.last_sequence, s.last_seq);
+}
+
+static void get(char **words) {
+    void *value;
+    size_t n;
+    uint64_t seq;
+    if (!answer(replog_get(client, *words, decode(*words), false, 0, &value, &n, &seq, &err)))
+        return;
+    print_bytes(value, n);
+    printf(" %" PRIu64, seq);
+    free(value);
+}
+
+static void scan(char **words) {
+    const replog_scan_options options = {.prefix = *words, .prefix_bytes = decode(*words)};
+    replog_scan *s = NULL;
+    replog_pair pair;
+    replog_status status = replog_scan_open(client, &options, &s, &err);
+    while (!status && !(status = replog_scan_next(s, &pair, &err))) {
+        printf("pair");
+        print_bytes(pair.key, pair.key_bytes);
+        print_bytes(pair.value, pair.value_bytes);
+        printf(" %" PRIu64 "\n", pair.seq);
+    }
+    if (answer(status == REPLOG_NOT_FOUND ? REPLOG_OK : status))
+        printf(" %" PRIu64, replog_scan_as_of(s));
+    replog_scan_close(s);
+}
+
+static void close_reader(void) {
+    replog_reader_close(reader);
+    reader = NULL;
+}
+
+static void open_reader(char **words) {
+    char *prefix = option(words, "prefix");
+    const replog_read_options options = {.from_seq = number(option(words, "from")),
+                                         .cluster_id = number(option(words, "cluster")),
+                                         .consumer = option(words, "consumer"),
+                                         .follow = number(option(words, "follow")),
+                                         .key_prefix = prefix,
+                                         .key_prefix_bytes = decode(prefix)};
+    close_reader();
+    answer(replog_reader_open(client, &options, &reader, &err));
+}
+
+static void next(char **words) {
+    replog_status status = REPLOG_OK;
+    replog_entry e;
+    for (uint64_t n = number(*words); n && !(status = replog_reader_next(reader, 0, &e, &err));
+         n--) {
+        printf("record %" PRIu64 " %s", e.seq, e.op == REPLOG_OP_PUT ? "put" : "delete");
+        print_bytes(e.key, e.key_bytes);
+        print_bytes(e.value, e.value_bytes);
+        printf(" %d\n", e.ends_batch);
+    }
+    answer(status == REPLOG_NOT_FOUND ? REPLOG_OK : status);
+}
+
+static void position(void) {
+    replog_position p = replog_reader_position(reader);
+    printf("ok %" PRIu64 " %" PRIu64, p.cluster_id, p.next_seq);
+}
+
+static void commit(void) {
+    replog_reader_commit(reader, replog_reader_position(reader).next_seq);
+    close_reader();
+    answer(REPLOG_OK);
+}
+
+static void create_consumer(char **words) {
+    replog_consumer wanted = {.hold = number(words[1])};
+    snprintf(wanted.name, sizeof wanted.name, "%s", words[0]);
+    answer(replog_create_consumer(client, &wanted, 0, NULL, &err));
+}
+
+static void consumers(void) {
+    replog_consumer *list = NULL;
+    size_t n = 0;
+    replog_status status = replog_list_consumers(client, 0, &list, &n, &err);
+    for (size_t i = 0; i < n; i++)
+        printf("consumer %s %" PRIu64 " %d\n", list[i].name, list[i].next_seq, list[i].hold);
+    free(list);
+    answer(status);
+}
+
+static void run(char *line) {
+    char *name = strtok(line, " \n"), *words[MAX_WORDS + 1] = {0};
+    for (size_t n = 0; (words[n] = strtok(NULL, " \n")); n++) CHECK(n < MAX_WORDS);
+    if (strcmp(name, "submit") == 0) submit(words);
+    if (strcmp(name, "results") == 0) results();
+    if (strcmp(name, "session") == 0) session();
+    if (strcmp(name, "get") == 0) get(words);
+    if (strcmp(name, "scan") == 0) scan(words);
+    if (strcmp(name, "open") == 0) open_reader(words);
+    if (strcmp(name, "next") == 0) next(words);
+    if (strcmp(name, "position") == 0) position();
+    if (strcmp(name, "commit") == 0) commit();
+    if (strcmp(name, "create-consumer") == 0) create_consumer(words);
+    if (strcmp(name, "consumers") == 0) consumers();
+    if (strcmp(name, "delete-consumer") == 0)
+        answer(replog_delete_consumer(client, words[0], 0, &err));
+    printf("\n");
+    fflush(stdout);
+}
+
+int main(int argc, char **argv) {
+    const replog_client_options options = {.session_name = option(argv, "session"),
+                                           .window = (uint32_t)number(option(argv, "window")),
+                                           .timeout_ms =
+                                               (uint32_t)number(option(argv, "timeout_ms")),
+                                           .tls_ca = option(argv, "tls_ca"),
+                                           .tls_cert = option(argv, "tls_cert"),
+                                           .tls_key = option(argv, "tls_key"),
+                                           .token = option(argv, "token")};
+    CHECK(argc > 1 && replog_client_open(argv[1], &options, &client, &err) == REPLOG_OK);
+    char *line = NULL;
+    for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) run(line);
+    free(line);
+    close_reader();
+    replog_client_close(client);
+    return 0;
+}
