@@ -1,0 +1,69 @@
+"""The parts of an append, and their limits."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from . import replog_pb2 as pb
+from ._errors import ReplogError
+
+
+@dataclass(frozen=True)
+class Write:
+    """A record to append, from `put` or `delete`. The value of a delete is None."""
+
+    key: bytes
+    value: bytes | None
+
+
+@dataclass(frozen=True)
+class Condition:
+    """Holds if the last record that wrote `key` has `seq`; with 0, if the key does not exist.
+
+    With an empty key, it holds if the last put or delete in the whole log has `seq`.
+    """
+
+    key: bytes | str
+    seq: int
+
+
+def put(key: bytes | str, value: bytes | str) -> Write:
+    """Returns a write that sets a key. With an empty key, it enters the log but not the store."""
+    return Write(to_bytes(key), to_bytes(value))
+
+
+def delete(key: bytes | str) -> Write:
+    """Returns a write that removes a key from the store, if it exists."""
+    return Write(to_bytes(key), None)
+
+
+def to_bytes(data: bytes | str) -> bytes:
+    """Encodes text as UTF-8. Raises TypeError for None and numbers."""
+    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+
+
+def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.AppendRequest:
+    """Returns the request for a batch, or raises "INVALID_ARGUMENT".
+
+    The server has the same checks. However, its refusal of a repeated append proves nothing about
+    the first attempt, so an invalid append could block a named session.
+    """
+    if not writes:
+        raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
+    if Write(b"", None) in writes:
+        raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
+    guards = [pb.Condition(key=to_bytes(c.key), seq=c.seq) for c in conditions]
+    key_bytes = [len(w.key) for w in writes] + [len(g.key) for g in guards]
+    value_bytes = [len(w.value or b"") for w in writes]
+    for name, size, unit, limit in (
+        ("key", max(key_bytes), "bytes", 64 << 10),
+        ("value", max(value_bytes), "bytes", 1 << 20),
+        ("batch", len(writes), "records", 65535),
+        ("batch", len(guards), "conditions", 64),
+        ("batch", sum(key_bytes) + sum(value_bytes) + 8 * len(writes), "bytes", 3 << 20),
+    ):
+        if size > limit:
+            raise ReplogError("INVALID_ARGUMENT",
+                              f"{name} has {size} {unit}, limit {limit}: split it")
+    records = [pb.WriteRecord(op=pb.DELETE if w.value is None else pb.PUT, key=w.key, value=w.value)
+               for w in writes]
+    return pb.AppendRequest(batch=True, records=records, conditions=guards)

@@ -1,0 +1,64 @@
+"""The exceptions of the module."""
+
+from typing import Literal
+
+Status = Literal[
+    "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS",
+    "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE",
+    "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
+]
+Outcome = Literal["applied", "not-applied", "unknown"]
+
+# With these statuses, a member has rejected the request itself. Another member would do the same.
+REFUSALS: frozenset[Status] = frozenset({
+    "INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED", "FAILED_PRECONDITION",
+    "OUT_OF_RANGE", "UNIMPLEMENTED", "UNAUTHENTICATED",
+})
+
+
+class ReplogError(Exception):
+    """A call has failed.
+
+    Attributes:
+        status: The name of the gRPC status, such as "OUT_OF_RANGE".
+        text: The explanation for people.
+        outcome: "not-applied" if nothing was changed. "unknown" if the change may be in the log, or
+            may still enter it.
+    """
+
+    def __init__(self, status: Status, text: str, outcome: Outcome = "not-applied") -> None:
+        self.status: Status = status
+        self.text = text
+        self.outcome: Outcome = outcome
+
+    def __str__(self) -> str:
+        doubt = " (outcome unknown)" if self.outcome == "unknown" else ""
+        return f"{self.status}: {self.text}{doubt}"
+
+
+class ConditionFailed(ReplogError):
+    """A condition did not hold, and the batch was not appended. The status is "ABORTED".
+
+    Attributes:
+        key: The key of the first condition that did not hold.
+        actual_seq: The seq that this condition would have needed; 0 if the key does not exist.
+    """
+
+    def __init__(self, key: bytes, actual_seq: int) -> None:
+        super().__init__("ABORTED", f"condition does not hold: key {key[:100]!r} has seq "
+                                    f"{actual_seq}; read it again")
+        self.key = key
+        self.actual_seq = actual_seq
+
+
+class SessionTakenOver(ReplogError):
+    """The named session has ended, and this client can never append again.
+
+    Another client has opened the name, or the session was deleted, or the cluster was restored.
+    The status is "FAILED_PRECONDITION".
+    """
+
+
+def closed_error(outcome: Outcome = "not-applied") -> ReplogError:
+    """Returns the error for a call on a closed client."""
+    return ReplogError("CANCELLED", "client was closed", outcome)

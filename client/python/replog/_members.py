@@ -1,0 +1,198 @@
+"""Connections to the members, and the choice among them. Only this file uses gRPC."""
+
+import random
+import re
+import threading
+import weakref
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from math import inf
+from pathlib import Path
+from time import monotonic
+from typing import Any, TypeVar
+
+import grpc  # type: ignore
+from google.protobuf.message import Message
+
+from ._errors import REFUSALS, Outcome, ReplogError, closed_error
+from ._types import Tls
+
+Reply = TypeVar("Reply", bound=Message)
+
+MAX_MEMBERS = 64  # the endpoints, and the leaders that members have named
+AVOID_S = 10.0  # for this time after its failure, a leader is reached through other members
+FORWARD_S = 2.0  # after this time of forwarding, the client looks for the leader again
+CHANNEL_OPTIONS = (
+    # A silent member is detected after two seconds.
+    ("grpc.keepalive_time_ms", 1000),
+    ("grpc.keepalive_timeout_ms", 1000),
+    ("grpc.http2.ping_timeout_ms", 1000),
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.min_reconnect_backoff_ms", 1000),  # gRPC uses this as the timeout for connecting
+    ("grpc.use_local_subchannel_pool", 1),  # a new channel inherits no back-off
+    ("grpc.enable_retries", 0),
+    ("grpc.max_receive_message_length", 16 << 20),  # the largest batch, with seqs and times
+)
+
+
+def backoff_s(failures: int) -> float:
+    """Returns the pause after successive failures: up to 20 ms at first, and 500 ms at most."""
+    return min(0.01 * (1 << min(failures, 6)), 0.5) * random.uniform(0.5, 1)
+
+
+def _credentials(tls: Tls) -> Any:
+    if bool(tls.cert) != bool(tls.key):
+        raise ReplogError("INVALID_ARGUMENT", "Tls needs both cert and key, or neither")
+    try:
+        files = [Path(name).read_bytes() if name else None for name in (tls.ca, tls.key, tls.cert)]
+    except OSError as error:
+        raise ReplogError("INVALID_ARGUMENT", f"cannot read a file for TLS: {error}") from None
+    return grpc.ssl_channel_credentials(*files)
+
+
+@dataclass
+class _Member:
+    address: str
+    channel: Any = None
+    failed_at: float = -inf
+    handshake_failed: bool = False
+
+
+@dataclass(eq=False)
+class Call:
+    """One attempt at one member. All kinds of gRPC methods are streams on the wire."""
+
+    members: "Members"
+    member: _Member
+    channel: Any  # gRPC closes a channel that has no references
+    rpc: Any
+
+    def receive(self) -> bytes | None:
+        """Waits for a reply. Returns None at the end, and raises ReplogError after a failure."""
+        try:
+            reply: bytes | None = next(self.rpc, None)
+        except grpc.RpcError:
+            raise self.members.failed(self) from None
+        self.member.failed_at, self.member.handshake_failed = -inf, False
+        return reply
+
+    def cancel(self) -> None:
+        """Ends the call, unless it has ended."""
+        self.rpc.cancel()
+
+
+class Members:
+    """Sends calls to one member, until it fails or names another one as the leader."""
+
+    def __init__(self, endpoints: Sequence[str], fixed: bool, tls: Tls | None, token: str | None):
+        for address in endpoints or [""]:
+            match = re.fullmatch(r"(?:[\w.-]+|\[[\w:.%]+\]):(\d+)", address)
+            if not match or not 0 < int(match[1]) < 65536:
+                raise ReplogError("INVALID_ARGUMENT",
+                                  f"endpoint {address!r} is not HOST:PORT (or [IPV6]:PORT)")
+        if token and not (tls and re.fullmatch(r"[!-~]+", token)):
+            raise ReplogError("INVALID_ARGUMENT",
+                              "a token needs TLS, and must be ASCII without spaces or newlines")
+        if tls:
+            _credentials(tls)
+        self.closed = threading.Event()
+        self._fixed, self._tls = fixed, tls
+        self._metadata = [("authorization", f"Bearer {token}")] if token else []
+        self._lock = threading.Lock()
+        self._known = {address: _Member(address) for address in endpoints}
+        self._current = self._known[endpoints[0]]
+        self._forward_until = inf if fixed else -inf
+        self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
+
+    def forwards(self) -> bool:
+        """Returns true if members should forward calls now, instead of naming the leader."""
+        return monotonic() < self._forward_until
+
+    def start(self, method: str, requests: Iterator[bytes], forward: bool,
+              timeout_s: float | None = None) -> Call:
+        """Starts a call without waiting. A thread of gRPC consumes `requests`."""
+        metadata = self._metadata + ([] if forward else [("replog-forward", "no")])
+        with self._lock:
+            if self.closed.is_set():
+                raise closed_error()
+            member = self._current
+            member.channel = member.channel or self._connect(f"dns:///{member.address}")
+            stub = member.channel.stream_stream(f"/replog.v1.Log/{method}")
+            call = Call(self, member, member.channel, stub(requests, timeout_s, metadata))
+            self._calls.add(call)
+            return call
+
+    def _connect(self, target: str) -> Any:
+        if self._tls:
+            return grpc.secure_channel(target, _credentials(self._tls), CHANNEL_OPTIONS)
+        return grpc.insecure_channel(target, CHANNEL_OPTIONS)
+
+    def failed(self, call: Call) -> ReplogError:
+        """Returns the error of a failed call, and chooses the member for the next attempt."""
+        member, status = call.member, call.rpc.code().name
+        text = f"{member.address}: {call.rpc.details()}"
+        trailers = dict(call.rpc.trailing_metadata() or ())
+        if status in REFUSALS:
+            return ReplogError(status, text)
+        with self._lock:
+            if status == "UNAVAILABLE" and not any(key.startswith("replog-") for key in trailers):
+                member.failed_at = monotonic()
+                member.channel = None  # a new one connects at once, and reads the TLS files again
+                # gRPC reports the reason for a failed connection only as text.
+                member.handshake_failed = bool(re.search("(?i)(ssl|tls) handshake|peer name", text))
+                if all(m.handshake_failed for m in self._known.values()):
+                    for other in self._known.values():
+                        other.handshake_failed = False
+                    return ReplogError("UNAUTHENTICATED", f"{text}; check the certificates")
+            if member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED"):
+                self._move_locked(trailers.get("replog-leader", "").partition(" ")[2])
+        return ReplogError(status, text, trailers.get("replog-outcome", "unknown"))
+
+    def _move_locked(self, leader_address: str) -> None:
+        if leader_address and not self._fixed and len(self._known) < MAX_MEMBERS:
+            self._known.setdefault(leader_address, _Member(leader_address))
+        leader = None if self._fixed else self._known.get(leader_address)
+        if leader and leader is not self._current and monotonic() > leader.failed_at + AVOID_S:
+            self._current, self._forward_until = leader, -inf
+        elif leader and not self.forwards():
+            self._forward_until = monotonic() + FORWARD_S
+        else:
+            ring = list(self._known.values())
+            self._current = ring[(ring.index(self._current) + 1) % len(ring)]
+
+    def attempt(self, method: str, request: Message, kind: type[Reply], timeout_s: float) -> Reply:
+        """Makes one call that has one reply."""
+        call = self.start(method, iter([request.SerializeToString()]), self.forwards(), timeout_s)
+        reply = call.receive()
+        if reply is None or call.receive() is not None:
+            raise ReplogError("INTERNAL", f"{method} did not return exactly one reply", "unknown")
+        return kind.FromString(reply)
+
+    def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
+             writes: bool = False) -> Reply:
+        """Repeats a call until a member processes it, or the time is over."""
+        deadline, failures = monotonic() + timeout_s, 0
+        outcome: Outcome = "not-applied"
+        while True:
+            try:
+                return self.attempt(method, request, kind, deadline - monotonic())
+            except ReplogError as error:
+                failure = error
+            if writes and failure.outcome != "not-applied":
+                outcome = "unknown"
+            if failure.status != "UNAVAILABLE" and not self.closed.is_set():
+                raise ReplogError(failure.status, failure.text, outcome)
+            failures += 1
+            if self.closed.wait(min(backoff_s(failures), deadline - monotonic())):
+                raise closed_error(outcome)
+            if monotonic() >= deadline:
+                raise ReplogError("UNAVAILABLE", f"no answer to {method} within {timeout_s:g} s; "
+                                                 f"last failure: {failure.text}", outcome)
+
+    def close(self) -> None:
+        """Cancels all calls, and closes the connections."""
+        with self._lock:
+            self.closed.set()
+            channels = {c.channel for c in self._calls} | {m.channel for m in self._known.values()}
+        for channel in channels - {None}:
+            channel.close()

@@ -1,0 +1,100 @@
+"""Options and results."""
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+
+@dataclass(frozen=True)
+class Tls:
+    """Names of PEM files. They are read again after a connection has failed.
+
+    Attributes:
+        ca: The authorities that have signed the members' certificates; None: those of gRPC.
+        cert: The certificate of the client; None if it uses a token.
+        key: The private key of `cert`.
+    """
+
+    ca: str | Path | None = None
+    cert: str | Path | None = None
+    key: str | Path | None = None
+
+
+@dataclass(frozen=True)
+class Appended:
+    """The place of a committed batch in the log.
+
+    Attributes:
+        first_seq: The seq of the first write. Write number i, from 0, has first_seq + i.
+        last_seq: The seq of the COMMIT record, which follows the writes.
+    """
+
+    first_seq: int
+    last_seq: int
+
+
+@dataclass(frozen=True)
+class Session:
+    """A named session, as its previous owner has left it.
+
+    Attributes:
+        id: Higher for each new owner: a fencing token for other systems.
+        last_sequence: The number of appends under this name, including failed conditions.
+        last_seq: The end of the last one in the log; 0 if the name is new.
+    """
+
+    id: int
+    last_sequence: int
+    last_seq: int
+
+
+@dataclass(frozen=True)
+class Pair:
+    """A key of the store with its value, and the seq of the record that wrote it."""
+
+    key: bytes
+    value: bytes
+    seq: int
+
+
+@dataclass(frozen=True)
+class Record:
+    """A committed write at `seq` in the log. The value of a "delete" is empty.
+
+    Attributes:
+        time_us: The time of the append, in microseconds since 1970. It never decreases.
+        ends_batch: True if the reader returns no further record of the same batch.
+    """
+
+    seq: int
+    op: Literal["put", "delete"]
+    key: bytes
+    value: bytes
+    time_us: int
+    ends_batch: bool
+
+
+@dataclass(frozen=True)
+class Position:
+    """The first unread seq, and the cluster in which it is valid (0: any). Save both."""
+
+    cluster_id: int
+    next_seq: int
+
+
+@dataclass(frozen=True)
+class Consumer:
+    """A named position that the cluster stores.
+
+    Attributes:
+        next_seq: The first record that it has not processed.
+        hold: True if truncation waits for it.
+        hold_limit_bytes: The size of the log that it may hold back; 0: no limit.
+        lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
+    """
+
+    name: str
+    next_seq: int
+    hold: bool
+    hold_limit_bytes: int
+    lost: bool

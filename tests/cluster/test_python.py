@@ -1,0 +1,113 @@
+"""Tests client/python and its example. test_conformance.py has the behaviour of all clients.
+
+REPLOG_TEST_PYTHON names another interpreter for the module, for example with a newer grpcio.
+"""
+
+import json
+import os
+import re
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+from documents import ROOT, blocks_of, text_of
+from harness import check, equal, needs, spawn, wait
+
+MODULE = f"{ROOT}/client/python"
+JOB_QUEUE = f"{ROOT}/docs/examples/job_queue.py"
+PYTHON = ["env", f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sys.executable)]
+
+
+def driver(t):
+    """Returns the command of the conformance driver."""
+    return [*PYTHON, f"{ROOT}/tests/conformance/driver.py"]
+
+
+def test_generated_files_and_version_are_current(t):
+    version = re.search(r"project\(replog VERSION (\S+)", text_of("CMakeLists.txt"))[1]
+    check(f'version = "{version}"' in text_of("client/python/pyproject.toml"),
+          f"set the version in client/python/pyproject.toml to {version}")
+    needs(b" 3.21." in t.run("protoc", "--version").ok().out, "protoc is not version 3.21")
+    t.run(f"{MODULE}/generate.sh", t.dir).ok()
+    for name in ("replog_pb2.py", "replog_pb2.pyi"):
+        check(Path(t.dir, name).read_text() == text_of(f"client/python/replog/{name}"),
+              f"{name} is stale: run client/python/generate.sh")
+
+
+def readme_programs(t):
+    """Writes the programs of the README to files, and returns their paths."""
+    paths = []
+    for i, program in enumerate(blocks_of("client/python/README.md", "python")):
+        paths.append(Path(t.dir, f"readme{i}.py"))
+        paths[-1].write_text(program)
+    check(paths, "the README has no programs")
+    return paths
+
+
+def test_installed_module_runs_the_readme(t):
+    source, python = shutil.copytree(MODULE, f"{t.dir}/source"), f"{t.dir}/venv/bin/python"
+    t.run(sys.executable, "-m", "venv", "--system-site-packages", "--without-pip",
+          f"{t.dir}/venv").ok()
+    t.run(python, "-m", "pip", "install", "--no-index", "--no-build-isolation", source).ok()
+    for name in ("py.typed", "replog_pb2.pyi"):
+        check(list(Path(t.dir).glob(f"venv/lib/*/*/replog/{name}")), f"{name} is not installed")
+    cluster = t.cluster(1)
+    for path in readme_programs(t):
+        equal(t.run(python, path, cluster.endpoints).ok().out.decode().splitlines(),
+              re.findall(r"# prints: (.*)", path.read_text()), f"output of {path.name}")
+
+
+def test_types_are_strict(t):
+    t.run(sys.executable, "-m", "mypy", "--strict", "--no-warn-unused-ignores",
+          f"--cache-dir={os.devnull}", f"{MODULE}/replog", JOB_QUEUE, *readme_programs(t)).ok()
+
+
+def test_threads_futures_and_readers(t):
+    t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
+
+
+def test_job_queue_survives_leaders_and_workers(t):
+    cluster = t.cluster()
+    queue = [*PYTHON, JOB_QUEUE, cluster.endpoints]
+    jobs = {"a": " ".join(["long"] * 40), "b": "two words", "c": "short"}
+
+    def start(name):
+        with open(f"{t.dir}/{name}.out", "wb") as out:
+            return spawn([*queue, "work", name, "0.7"], stdout=out)
+
+    def wait_for_claims(name):
+        """Waits for a renewal, which proves that the worker has received its token."""
+        wait(lambda: sum(f'"{name}"' in r["value"] for r in cluster.read()
+                         if r["key"] == "jobs/open/a" and r.get("value")) > 1, 15, f"{name} works")
+
+    t.run(*queue, "add", "a", jobs["a"]).ok()
+    killed = start("killed")
+    wait_for_claims("killed")
+    killed.kill()
+    paused = start("paused")
+    wait_for_claims("paused")
+    paused.send_signal(signal.SIGSTOP)
+    heir = start("heir")
+    wait_for_claims("heir")
+    for job in "bc":
+        leader = cluster.leader()
+        leader.kill()
+        t.run(*queue, "add", job, jobs[job]).ok()
+        leader.start()
+    wait(lambda: cluster.cli("get", "jobs/done/a").rc == 0, 20, "the heir completes the job")
+    paused.send_signal(signal.SIGCONT)
+    heir.kill()
+    t.run(*queue, "add", "d", jobs.setdefault("d", "for the resumed worker")).ok()
+    results = [f"{job} {text.upper()}" for job, text in jobs.items()]
+    wait(lambda: t.run(*queue, "results").ok().out.decode().splitlines() == results, 20, "results")
+    equal(t.run(*queue, "add", "a", "again").ok().out, b"exists a\n", "adding a completed job")
+    paused.kill()
+
+    records = cluster.read()
+    done = [r for r in records if r["key"].startswith("jobs/done/")]
+    equal(sorted(r["key"][-1] for r in done), list(jobs), "jobs with a result in the log")
+    result = next(r for r in done if r["key"] == "jobs/done/a")
+    equal(json.loads(result["value"])["worker"], "heir", "worker of the contested job")
+    equal([r for r in records if r["key"] == "jobs/open/a" and r["seq"] > result["seq"]], [],
+          "writes of the fenced worker")
