@@ -70,7 +70,7 @@ def test_threads_futures_and_readers(t):
 def test_job_queue_survives_leaders_and_workers(t):
     cluster = t.cluster()
     queue = [*PYTHON, JOB_QUEUE, cluster.endpoints]
-    jobs = {"a": " ".join(["long"] * 40), "b": "two words", "c": "short"}
+    jobs = {"a": " ".join(["long"] * 60), "b": "two words", "c": "short"}
 
     def start(name):
         with open(f"{t.dir}/{name}.out", "wb") as out:

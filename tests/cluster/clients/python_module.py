@@ -1,0 +1,122 @@
+"""Tests the parts of client/python that a conformance driver cannot reach. Argument: ENDPOINTS."""
+
+import queue
+import sys
+import threading
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+from replog import Client, ReplogError, SessionTakenOver, put
+
+ENDPOINTS = sys.argv.pop(1)
+NOWHERE = "127.0.0.1:1"
+
+
+class Module(unittest.TestCase):
+    def client(self, endpoints=ENDPOINTS, timeout=60, **options):
+        client = Client(endpoints, timeout=timeout, **options)
+        self.addCleanup(client.close)
+        return client
+
+    def fails(self, status, function, *args, **options):
+        with self.assertRaises(ReplogError) as caught:
+            function(*args, **options)
+        self.assertEqual((caught.exception.status, caught.exception.outcome),
+                         (status, "not-applied"))
+
+    def test_threads_share_a_window(self):
+        client = self.client(window=3)
+        with ThreadPoolExecutor(8) as pool:
+            seqs = pool.map(lambda i: client.append(put("shared", str(i))).first_seq, range(200))
+        self.assertEqual({int(r.value): r.seq for r in client.read(prefix="shared")},
+                         dict(enumerate(seqs)))
+
+    def test_outcomes_match_the_log_after_a_takeover_in_a_full_window(self):
+        old, new = self.client(session_name="s"), self.client(session_name="s")
+        futures = [old.submit(put("taken", "")) for _ in range(300)]
+        with ThreadPoolExecutor() as pool:
+            opening = pool.submit(new.session)
+            while not opening.done():
+                futures.append(old.submit(put("taken", "")))
+        self.assertRaises(SessionTakenOver, old.append, put("taken", ""))
+        seqs = [r.seq for r in new.read(prefix="taken")]
+        for future, seq in zip(futures, seqs):
+            error = future.exception()
+            self.assertTrue(error.outcome == "unknown" if error
+                            else future.result().first_seq == seq, error)
+        self.assertTrue(all(future.exception() for future in futures[len(seqs):]))
+
+    def test_an_evicted_session_is_replaced(self):
+        client = self.client()
+        client.append(put("evicted", "1"))
+        with grpc.insecure_channel(ENDPOINTS) as channel:
+            open_session = channel.unary_unary("/replog.v1.Log/OpenSession")
+            for _ in range(11):
+                for call in [open_session.future(b"", 60) for _ in range(100)]:
+                    call.result()
+        client.append(put("evicted", "2"))
+        self.assertEqual([r.value for r in client.read(prefix="evicted")], [b"1", b"2"])
+
+    def test_window_bytes_deadline_and_close(self):
+        client = self.client(NOWHERE, window_bytes=100)
+        self.fails("DEADLINE_EXCEEDED", client.append, put("k", ""), timeout=0.05)
+        future = client.submit(put("k", bytes(200)))
+        self.fails("RESOURCE_EXHAUSTED", client.submit, put("k", ""), timeout=0.05)
+        errors = queue.SimpleQueue()
+
+        def append_in_callback(_):
+            try:
+                client.append(put("k", ""))
+            except ReplogError as error:
+                errors.put(error.status)
+
+        future.add_done_callback(append_in_callback)
+        client.close()
+        self.assertEqual(errors.get_nowait(), "FAILED_PRECONDITION")
+        self.fails("CANCELLED", future.result)
+        self.fails("CANCELLED", client.get, "k")
+
+    def test_with_flushes_and_close_ends_a_reader(self):
+        with self.client() as client:
+            future = client.submit(put("flushed", ""))
+        client = self.client()
+        reader = client.read(future.result(0).last_seq + 1, follow=True)
+        self.assertIsNone(reader.poll(0.05))
+        threading.Timer(0.05, client.close).start()
+        self.fails("CANCELLED", next, reader)
+
+    def test_a_waiting_consumer_passes_skipped_but_not_uncommitted_records(self):
+        client = self.client()
+        first = client.append(put("rare", "")).first_seq
+        client.create_consumer("c", next_seq=first)
+        other = client.append(put("other", "")).first_seq
+        self.assertEqual([r.seq for r in client.read(consumer="c", prefix="rare")], [first])
+        with client.read(consumer="c", prefix="rare", follow=True) as reader:
+            self.assertEqual(next(reader).seq, first)
+            reader.commit()
+            deadline = time.monotonic() + 60
+            while client.list_consumers()[0].next_seq <= other:
+                self.assertIsNone(reader.poll(0.1))
+                self.assertLess(time.monotonic(), deadline)
+
+    def test_to_seq_ends_a_read_inside_a_batch(self):
+        client = self.client()
+        first = client.append(*[put("range", "")] * 3).first_seq
+        reader = client.read(first, to_seq=first + 1, follow=True)
+        self.assertEqual([r.seq for r in reader], [first, first + 1])
+        self.assertEqual(reader.position.next_seq, first + 2)
+
+    def test_invalid_options(self):
+        for options in ({"window": 0}, {"token": "t"}, {"session_name": "a b"}, {"timeout": 0}):
+            self.fails("INVALID_ARGUMENT", Client, ENDPOINTS, **options)
+        self.fails("INVALID_ARGUMENT", Client, "host")
+        self.assertRaises(TypeError, put, "k", 5)
+
+
+# The process must end even if a client and its reader are left open.
+forgotten = Client(ENDPOINTS, timeout=60)
+following = forgotten.read(forgotten.append(put("", "open")).last_seq + 1, follow=True)
+following.poll(0.01)
+unittest.main()
