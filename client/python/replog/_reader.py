@@ -119,10 +119,11 @@ class Reader:
                 raise self._receiver.overdue(self._timeout_s)
 
     def _accept(self, reply: pb.ReadReply) -> None:
-        before, to_seq = self._received, self._request.to_seq or inf
+        before, to_seq = self._received, self._request.to_seq or 1 << 64
         self._records.extend(r for r in reply.records if before.next_seq <= r.seq <= to_seq)
+        # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
         self._received = Position(reply.cluster_id or before.cluster_id,
-                                  max(reply.next_seq, before.next_seq))
+                                  max(min(reply.next_seq, to_seq + 1), before.next_seq))
         if self._received.next_seq > to_seq:
             self._receiver.close()
         if not self._records and self._received != before:
