@@ -16,7 +16,7 @@ build=(build-essential cmake ninja-build pkg-config python3
     librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
-    mypy python3-typeshed python3-pip python3-setuptools python3-wheel
+    mypy python3-pip python3-setuptools python3-wheel
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     clang clang-tidy clang-format libclang-rt-dev procps

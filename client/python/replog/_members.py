@@ -12,7 +12,7 @@ from time import monotonic
 from typing import Any, TypeVar
 
 import grpc  # type: ignore
-from google.protobuf.message import Message
+from google.protobuf.message import Message  # type: ignore
 
 from ._errors import REFUSALS, Outcome, ReplogError, closed_error
 from ._types import Tls
@@ -166,7 +166,8 @@ class Members:
         reply = call.receive()
         if reply is None or call.receive() is not None:
             raise ReplogError("INTERNAL", f"{method} did not return exactly one reply", "unknown")
-        return kind.FromString(reply)
+        decoded: Reply = kind.FromString(reply)
+        return decoded
 
     def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
              writes: bool = False) -> Reply:

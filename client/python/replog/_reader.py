@@ -98,7 +98,7 @@ class Reader:
             request = pb.ReadRequest(
                 from_seq=self._received.next_seq, cluster_id=self._received.cluster_id,
                 to_seq=request.to_seq, follow=request.follow, key_prefix=request.key_prefix)
-        return request.SerializeToString()
+        return bytes(request.SerializeToString())
 
     def _receive(self, deadline: float) -> None:
         began = monotonic()
@@ -195,7 +195,7 @@ class Scan:
         if self._has_begun and (failure := self._receiver.failure):
             raise ReplogError("UNAVAILABLE", f"{failure.text}; another member would continue from "
                                              "a different state: start again")
-        return self._request.SerializeToString()
+        return bytes(self._request.SerializeToString())
 
     def _receive(self) -> None:
         message = self._receiver.receive(self._next_request, monotonic() + self._timeout_s)
