@@ -249,6 +249,7 @@ static replog_status submit(replog_client *c, const replog_batch *batch,
     if (model->wait) status = client_may_wait_locked(c, "replog_append", err);
     if (c->is_fenced) status = client_fenced_locked(c, err);
     if (!status) status = wait_room_locked(c, model->records->size_bytes, model->deadline_ms, err);
+    if (!status && c->is_halted) status = error_set(err, REPLOG_CANCELLED, "client has halted");
     if (!status) push_locked(c, model);
     if (status || !model->wait) {
         client_leave_locked(c);

@@ -210,6 +210,7 @@ struct replog_client {
     char session_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
     bool is_fenced;                               /* another client has taken over the name */
     bool wants_session;                           /* open a session even if there is no append */
+    bool halts_at_failure, is_halted;             /* see halt.h */
     struct client_position *positions;
     const struct client_position
         *busy_position; /* the worker uses it without the lock; NULL: none */
@@ -222,6 +223,12 @@ struct replog_client {
     uint64_t next_expiry_ms; /* no append expires before this time */
     struct buffer header;    /* of the AppendRequest that is being sent */
 };
+
+/* ---- halt.c */
+
+/* Halts the client if an append of the lane has failed. If the client is halted, fails the appends
+ * of the lane that cannot be in the log. */
+void client_halt_lane_locked(struct client_lane *lane);
 
 /* ---- endpoints.c */
 

@@ -431,6 +431,7 @@ static void end_locked(struct client_lane *lane) {
         break;
     }
     drop_call_locked(lane);
+    if (lane->client->halts_at_failure) client_halt_lane_locked(lane);
 }
 
 /* ---- Starting -------------------------------------------------------------------------------- */
