@@ -13,7 +13,8 @@ usage() {
 
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
-    librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev)
+    librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev
+    libjansson-dev)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc

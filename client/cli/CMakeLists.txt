@@ -2,4 +2,4 @@
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 add_executable(replog ${sources})
 target_link_libraries(replog PRIVATE replog_client replog_backup replog_wal OpenSSL::Crypto
-                                     replog_options)
+                                     PkgConfig::JANSSON replog_options)

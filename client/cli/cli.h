@@ -124,6 +124,8 @@ void cli_find_replogd(char path[PATH_MAX]);
 /* Returns true after SIGINT, SIGTERM or SIGHUP, if cli_catch_signals was called before. */
 bool cli_interrupted(void);
 void cli_catch_signals(void);
+/* Makes cli_interrupted return false until the next signal. */
+void cli_forget_interrupt(void);
 /* Restores the default action of signals, which ends the process. */
 void cli_release_signals(void);
 

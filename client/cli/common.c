@@ -364,6 +364,10 @@ bool cli_interrupted(void) {
     return interrupted != 0;
 }
 
+void cli_forget_interrupt(void) {
+    interrupted = 0;
+}
+
 static void handle_signals(void (*handler)(int)) {
     struct sigaction action = {.sa_handler = handler}, before;
     sigemptyset(&action.sa_mask);

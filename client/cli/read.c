@@ -30,14 +30,22 @@ const char help_read[] =
     "      --timeout MS  how long to wait for a member; --follow waits for ever\n";
 
 const char help_get[] =
-    "usage: replog get KEY [--stale]\n"
+    "usage: replog get KEY [--stale] [--raw]\n"
     "\n"
     "Prints the value of KEY in the store. NOT_FOUND, with exit status 1, if there is\n"
     "none.\n"
     "\n"
     "      --stale  reads from the store of the member that is asked, which may lag,\n"
     "               without asking the leader\n"
-    "      --json   prints an object with key, value, and seq, the record that wrote it\n";
+    "      --raw    prints exactly the bytes of the value, without a newline after them\n"
+    "      --json   prints an object\n"
+    "\n"
+    "JSON:\n"
+    "  key        the key, if it is UTF-8\n"
+    "  key_b64    otherwise the key in base64\n"
+    "  value      the value, if it is UTF-8\n"
+    "  value_b64  otherwise the value in base64\n"
+    "  seq        the record that wrote the value\n";
 
 enum {
     FOLLOW_FLUSH_MS = 1,  /* flush the output after this time without a record */
@@ -157,13 +165,16 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
 }
 
 int cmd_get(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"stale", no_argument, NULL, 's'}, {0}};
-    bool stale = false;
+    static const struct option own[] = {
+        {"stale", no_argument, NULL, 's'}, {"raw", no_argument, NULL, 'r'}, {0}};
+    bool stale = false, raw = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
-        stale = true;
+        if (option == 's') stale = true;
+        if (option == 'r') raw = true;
     }
     if (cli->help) return CLI_DONE;
+    if (raw && cli->json) return cli_usage("get", "--raw and --json exclude each other");
     if (argc - optind != 1)
         return cli_usage("get", "expected one KEY, got %d arguments", argc - optind);
     int failed = cli_connect(cli, NULL);
@@ -179,11 +190,13 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     struct buffer line = {0};
     if (cli->json) {
         cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq});
+        cli_print(&line);
     } else {
-        buffer_append(&line, value, value_bytes);
+        (void)fwrite(value, 1, value_bytes, stdout); /* cli_finish_output reports a failure */
+        if (!raw) putchar('\n');
     }
-    cli_print(&line);
+    if (line.failed) failed = cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     buffer_free(&line);
     free(value);
-    return CLI_DONE;
+    return failed;
 }

@@ -406,8 +406,8 @@ class Cluster:
 
     def append_lines(self, lines, batch=1, timeout=60, **kwargs):
         data = "".join(line + "\n" for line in lines).encode()
-        result = self.cli("append", "--file", "-", "--batch", str(batch), stdin=data,
-                          timeout=timeout, **kwargs)
+        result = self.cli("append", "--file", "-", "--batch", str(batch), "--whole-batches",
+                          stdin=data, timeout=timeout, **kwargs)
         return result.ok().json
 
     def read(self, *args, at=None, local=False, timeout=60):
@@ -435,7 +435,7 @@ class Appender:
         self.err_path = os.path.join(cluster.test.dir, f"append-{prefix}.err")
         argv = [cluster.test.replog, "-e", cluster.endpoints, "--json", *cluster.cli_options,
                 "--timeout", str(int(call_ms * SLOW)), "append", "--file", "-", "--batch",
-                str(batch)]
+                str(batch), "--whole-batches"]
         self.process = spawn(argv, stdin=subprocess.PIPE, stdout=open(self.out_path, "wb"),
                              stderr=open(self.err_path, "wb"))
 

@@ -447,6 +447,10 @@ def small_logs(corpus, bin_dir, directory):
 def programs(corpus):
     draw = random.Random(1)
     corpus.add("append_file", "lines", b"\2" + LINES)
+    corpus.add("append_file", "json",
+               b'\1{"op":"PUT","key":"k","value_b64":"/w==","ends_batch":false}\r\n'
+               b'{"op":"COMMIT","ends_batch":true}\n{"op":"DELETE","key":"k"}\n'
+               b'{"key":"k","value":"\\u0000","seq":1}\n{"as_of_seq":1}\n')
     corpus.add("append_file", "single", b"\0a\tb\nc\td\n")
     corpus.add("append_file", "nul", b"\5a\0b\t\0\n\n\n\t\t\n\r\n")
     for side in (0, 1):  # new keys, a PING, the end of the stream; and a handshake in small pieces

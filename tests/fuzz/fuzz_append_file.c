@@ -1,5 +1,6 @@
 /* Tests the parser of `replog append --file` (client/cli/append_file.c). Byte 0 is the batch size,
- * and the rest is the file. Its lines must arrive as records, in order, in batches of that size. */
+ * and the rest is the file. With --format bytes, its lines must arrive as records, in order, in
+ * batches of that size. In the other formats, batches must not depend on the size of reads. */
 #include "client/cli/append_file.h"
 #include "client/lib/client_impl.h"
 #include "fuzz.h"
@@ -8,7 +9,6 @@
 struct expected {
     const uint8_t *data; /* the part of the file that is expected next */
     size_t left, batch_records;
-    uint64_t lines;   /* reported by the target */
     uint64_t records; /* received */
     bool short_batch; /* one was received: it must be the last */
 };
@@ -33,16 +33,11 @@ static void check_record(struct expected *e, const replog_record *r) {
     CHECK(r->value_bytes == 0 || memcmp(r->value, line.data + skip, r->value_bytes) == 0);
 }
 
-static bool on_line(void *user, uint64_t line) {
-    struct expected *e = user;
-    CHECK(line == ++e->lines);
-    return true;
-}
-
-static bool on_batch(void *user, const replog_batch *batch, uint64_t first_line) {
+static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
     struct expected *e = user;
     size_t n = replog_batch_count(batch);
-    CHECK(!e->short_batch && n > 0 && n <= e->batch_records && first_line == e->records + 1);
+    CHECK(!e->short_batch && n > 0 && n <= e->batch_records && last_line == e->records + n);
+    CHECK(single == (e->batch_records == 1));
     e->short_batch = n < e->batch_records;
     e->records += n;
     struct blob *bytes = client_batch_encode(batch, NULL);
@@ -63,17 +58,50 @@ static bool on_batch(void *user, const replog_batch *batch, uint64_t first_line)
     return true;
 }
 
+static bool record_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
+    struct blob *bytes = client_batch_encode(batch, NULL);
+    CHECK(bytes && replog_batch_count(batch) > 0 && (!single || replog_batch_count(batch) == 1));
+    buffer_u64(user, last_line);
+    buffer_append(user, bytes->data, bytes->size_bytes);
+    blob_unref(bytes);
+    return true;
+}
+
+static replog_status parse(struct append_file file, struct fuzz input, size_t read_bytes) {
+    replog_status status = REPLOG_OK;
+    for (size_t at = 0; !status && at < input.left; at += read_bytes) {
+        size_t n = input.left - at < read_bytes ? input.left - at : read_bytes;
+        status = append_file_feed(&file, (struct slice){input.data + at, n}, NULL);
+    }
+    if (!status) status = append_file_end(&file, NULL);
+    append_file_free(&file);
+    return status;
+}
+
+static void compare_reads(enum append_format format, uint8_t choice, struct fuzz input) {
+    struct buffer whole = {0}, pieces = {0};
+    struct append_file file = {.format = format,
+                               .batch_records = 1 + choice % 64u,
+                               .skip_lines = choice / 64u,
+                               .user = &whole,
+                               .send = record_batch};
+    replog_status status = parse(file, input, input.left);
+    file.user = &pieces;
+    CHECK(parse(file, input, 1) == status);
+    CHECK(slice_compare((struct slice){whole.data, whole.size_bytes},
+                        (struct slice){pieces.data, pieces.size_bytes}) == 0);
+    buffer_free(&whole);
+    buffer_free(&pieces);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
-    size_t batch_records = 1 + fuzz_u8(&f) % 64u;
-    if (f.left == 0) return 0; /* fmemopen needs a byte */
-    struct expected e = {.data = f.data, .left = f.left, .batch_records = batch_records};
-    FILE *in = fmemopen((void *)f.data, f.left, "r");
-    CHECK(in);
-    struct append_file file = {in, batch_records, &e, on_line, on_batch};
-    uint64_t line;
-    CHECK(append_file_read(&file, &line, NULL) == REPLOG_OK);
-    CHECK(e.left == 0 && line == e.records + 1 && e.lines == line);
-    fclose(in);
+    uint8_t choice = fuzz_u8(&f);
+    struct expected e = {.data = f.data, .left = f.left, .batch_records = 1 + choice % 64u};
+    struct append_file file = {
+        .format = APPEND_BYTES, .batch_records = e.batch_records, .user = &e, .send = on_batch};
+    CHECK(parse(file, f, 7) == REPLOG_OK && e.left == 0);
+    compare_reads(APPEND_TSV, choice, f);
+    compare_reads(APPEND_JSON, choice, f);
     return 0;
 }

@@ -1,0 +1,223 @@
+"""Tests `replog append` and `replog get` as docs/shell.md describes them."""
+
+import base64
+import contextlib
+import json
+import os
+import re
+import signal
+import subprocess
+import threading
+import time
+
+from harness import PATIENCE, SLOW, check, equal, paused, spawn, wait
+from test_disk import fill, small_disk
+
+JSON = ("--format", "json")
+LIMIT_S = 30 * SLOW * PATIENCE
+
+
+def load(c, data, *args, **kwargs):
+    return c.cli("append", "--file", "-", *args, stdin=data, **kwargs)
+
+
+def encode(*records):
+    return "".join(json.dumps(r) + "\n" for r in records).encode()
+
+
+def put(key, **fields):
+    return {"op": "PUT", "key": key, "value": "v", **fields}
+
+
+def appended(c, result):
+    """Returns the records from the first append of a command on, without their positions."""
+    return [{k: v for k, v in r.items() if k not in ("seq", "term", "time_us")}
+            for r in c.read("--from", result.ok().json[0]["first_seq"])]
+
+
+def start(c, *args, stdout=subprocess.DEVNULL):
+    return spawn([c.test.replog, "-e", c.endpoints, "append", "--file", "-", *args], bufsize=0,
+                 stdin=subprocess.PIPE, stdout=stdout, stderr=subprocess.PIPE)
+
+
+def failure(process):
+    equal(process.wait(LIMIT_S), 1, "exit status")
+    return process.stderr.read().decode()
+
+
+def safe_skip(text):
+    found = re.search(r"before line (\d+): .*--skip (\d+)", text)
+    check(found and int(found[1]) == int(found[2]) + 1, f"names the safe line: {text}")
+    return int(found[2])
+
+
+def send_first_line(c, process):
+    process.stdin.write(b"0\tv\n")
+    wait(lambda: c.cli("get", "0").rc == 0, 20, "the first line")
+
+
+def keys(c):
+    """Returns the keys in the log. The harness appends records without one."""
+    return [r["key"] for r in c.read() if r["key"]]
+
+
+def check_prefix(c, n):
+    c.cli("checkpoint").ok()
+    equal(keys(c), [str(i) for i in range(n)], "keys in the log")
+
+
+def test_values(t):
+    c = t.cluster(1)
+    for args, value in (("k -5", "-5"), ("k -east --ack all", "-east"), ("k --help", "--help"),
+                        ("k --", "--"), ("k -- -6", "-6"), ("-- k -7", "-7"), ("k --json w", "w"),
+                        ("k --ack all v", "v"), ("--ack all k --file", "--file")):
+        equal(appended(c, c.cli("append", *args.split()))[0]["value"], value, args)
+    for args in ("append k v w", "append k --ack all", "append k v --value-file -", "get --raw k",
+                 "append k v --skip 1", "append --file - --format csv", "append --file - k v"):
+        equal(c.cli(*args.split()).rc, 2, args)
+    get = (t.replog, "-e", c.endpoints, "get", "k")
+    for args, value in (("k --value-file -", bytes(range(256)) * 4096), ("k --value-file=-", b""),
+                        ("--value-file /dev/stdin k --json", b"a\r\n")):
+        c.cli("append", *args.split(), stdin=value).ok()
+        equal(t.run(*get, "--raw").ok().out, value, "get --raw")
+        equal(t.run(*get).ok().out, value + b"\n", "get")
+    c.cli("append", "k", "--value-file", "/dev/zero").fails("1048576")
+    c.cli("append", "k", "--value-file", t.dir).fails("directory")
+    c.cli("append", "--file", t.dir).fails("directory")
+
+
+def test_export_and_import(t):
+    c, copy = t.cluster(1), t.cluster(1, name="copy")
+    binary = base64.b64encode(bytes(range(256))).decode()
+    records = [put("a", value="\t\n\0é\r", ends_batch=True), put("b", ends_batch=False),
+               {"op": "PUT", "key_b64": "//8=", "value_b64": binary, "ends_batch": False},
+               {"op": "DELETE", "key": "b", "ends_batch": True}, put("", value="", ends_batch=True)]
+    source = load(c, encode(*records), *JSON)
+    equal(appended(c, source), records, "the source")
+    pairs = appended(copy, load(copy, c.cli("scan").ok().out, *JSON))
+    equal(pairs, [records[0], {**records[2], "ends_batch": True}], "a scan")
+    for read, batch in (((), 1), (("--markers",), 1), ((), 2)):
+        export = c.cli("read", "--from", source.json[0]["first_seq"] - 1, *read).ok().out
+        result = load(copy, export, *JSON, "--batch", batch)
+        equal(appended(copy, result), records, f"read {read} into batches of {batch}")
+    largest = put("\1" * 65536, value="\1" * 1048576, ends_batch=True)
+    equal(appended(c, load(c, encode(largest), *JSON)), [largest], "the longest line")
+
+
+def test_malformed_input(t):
+    c = t.cluster(1)
+    good = b""
+    cases = ((b'{"key":"k","val', "JSON"), (b"[]", "array"), (b'{"key":"k"}', "value_b64"),
+             (encode(put(1)), "string"), (encode(put("k", op="put")), "DELETE"),
+             (b'{"key":"k","value_b64":"a=bc"}', "base64"), (b"x" * (8 << 20), "longer than"),
+             (encode(put("k", ends_batch=False)), "cut off"))
+    for n, (bad, cause) in enumerate(cases):
+        good += encode(put(str(n)))
+        result = load(c, good + bad, *JSON, "--skip", n).fails("INVALID_ARGUMENT", cause)
+        equal(safe_skip(result.text), n + 1, cause)
+    load(c, good, "--skip", 99).fails("fewer than --skip$")
+    load(c, encode(put("a", ends_batch=False), put("b", ends_batch=True)), *JSON,
+         "--skip", 1).fails("divides")
+    check_prefix(c, len(cases))
+    load(c, b'{"key":"k","value":"v","seq":1}\n', *JSON).fails("as_of_seq")
+
+
+def test_text_from_other_systems(t):
+    c = t.cluster(1)
+    windows = "\ufeffa\t1\r\nb\t2".encode()
+    load(c, windows).ok()
+    load(c, windows, "--format", "bytes").ok()
+    load(c, '\ufeff{"key":"c","value":"3"}\r\n\r\n'.encode(), *JSON).ok()
+    for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
+        load(c, "a\t1\n".encode(encoding)).fails("iconv")
+    load(c, b"a\t1\rb\t2\r").fails("CR alone")
+    equal(c.lines()[-6:], ["ready", "a\t1", "b\t2", "\ufeffa\t1\r", "b\t2", "c\t3"], "records")
+    for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
+        check("--format json" in load(c, export).ok().text, "a warning")
+        equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
+
+
+def test_timer_divides_no_atomic_batch(t):
+    c = t.cluster(1)
+    timed, whole = start(c, *JSON, "--batch", "9"), start(c, "--batch", "2", "--whole-batches")
+    timed.stdin.write(encode(put("0")))
+    wait(lambda: len(keys(c)) == 1, 20, "the partial batch")
+    timed.stdin.write(encode(put("x", ends_batch=False)))
+    whole.stdin.write(b"1\tv\n2\tv\nx\tv\n")
+    wait(lambda: len(keys(c)) >= 3, 20, "the whole batch")
+    time.sleep(0.3)
+    for process, skip in ((timed, 1), (whole, 2)):
+        process.send_signal(signal.SIGINT)
+        equal(safe_skip(failure(process)), skip, "--skip")
+    check_prefix(c, 3)
+
+
+def test_cluster_returns_after_the_timeout(t):
+    c = t.cluster(1)
+    process = start(c, "--timeout", str(int(2000 * SLOW)))
+    send_first_line(c, process)
+    with paused(c.nodes):
+        process.stdin.write(b"".join(b"%d\tv\n" % i for i in range(1, 1000)))
+        time.sleep(2 * SLOW + 1.5)
+    check_prefix(c, safe_skip(failure(process)))
+
+
+def test_interrupt_under_load(t):
+    c = t.cluster(3)
+    process = start(c)
+    send_first_line(c, process)
+
+    def feed():
+        with contextlib.suppress(BrokenPipeError):
+            for first in range(1, 200000, 100):
+                process.stdin.write(b"".join(b"%d\tv\n" % (first + i) for i in range(100)))
+
+    leader, feeder = c.leader(), threading.Thread(target=feed)
+    feeder.start()
+    wait(lambda: c.cli("get", "500").rc == 0, 20, "some lines")
+    leader.kill()
+    process.send_signal(signal.SIGINT)
+    check_prefix(c, safe_skip(failure(process)))
+    feeder.join()
+
+
+def test_unknown_outcome(t):
+    c = t.cluster(1)
+    process = start(c, "--json", stdout=subprocess.PIPE)
+    send_first_line(c, process)
+    process.stdout.readline()
+    with paused(c.nodes):
+        # A pipe holds less than the incomplete line, so the others are sent when this returns.
+        process.stdin.write(b"1\tv\n2\tv\n" + b"x" * (2 << 20))
+        wait(lambda: process.terminate() or process.poll() is not None, 8, "the end")
+    text = failure(process)
+    check("unknown from line 2 to line 3" in text, text)
+
+
+def test_closed_output(t):
+    c = t.cluster(1)
+    process = start(c, "--json", stdout=subprocess.PIPE)
+    process.stdout.close()
+    process.stdin.write(b"".join(b"%d\tv\n" % i for i in range(1000)))
+    text = failure(process)
+    check("standard output" in text, text)
+    check_prefix(c, safe_skip(text))
+    for args in ("append k v", "get --raw 0", "append --file -"):
+        t.run("sh", "-c", '"$@" >/dev/full', "sh", t.replog, "-e", c.endpoints, *args.split(),
+              stdin=b"line\n").fails("standard output")
+
+
+def test_full_disk(t):
+    disk = os.path.join(t.dir, "disk")
+    small_disk(disk, 256)
+    c = t.cluster(1, extra=["--segment-bytes", "1048576"], start=False)
+    c[1].dir = os.path.join(disk, "n1")
+    c.start()
+    c.ready()
+    ballast = fill(disk, 8)
+    # A short line may fit where the long one before it did not.
+    data = b"".join(b"%d\t%s\n" % (i, b"v" * (i % 2 * 100000)) for i in range(400))
+    skip = safe_skip(load(c, data, call_ms=1500).fails("RESOURCE_EXHAUSTED").text)
+    os.remove(ballast)
+    load(c, data, "--skip", skip, call_ms=30000).ok()
+    check_prefix(c, 400)
