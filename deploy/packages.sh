@@ -20,6 +20,9 @@ tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     clang clang-tidy clang-format libclang-rt-dev procps
     e2fsprogs xfsprogs mount util-linux nftables iproute2 strace binutils openssl)
+# A Node.js from another source is good enough, and its package may conflict with Debian's npm.
+command -v node >/dev/null || tests+=(nodejs)
+command -v npm >/dev/null || tests+=(npm)
 packages=(debhelper)
 image=(mmdebstrap buildah)
 package_tests=(lintian systemd-container podman runc python3-yaml)

@@ -1,17 +1,14 @@
 """Tests TLS with standard gRPC clients for Python, Node and C++."""
 
-import hashlib
 import os
 import shlex
 import shutil
 import subprocess
-import tempfile
 
 from certificates import Certificates
 from harness import check, equal, needs, wait
+from npm import CLIENTS, node_modules
 from test_grpc import ROOT, T, Stub, fails, grpc, tls_channel
-
-CLIENTS = os.path.join(ROOT, "tests", "cluster", "clients")
 
 
 def test_python_clients(t):
@@ -73,26 +70,7 @@ def check_client(t, *argv, env=None):
     check(result.rc == 1 and result.out.startswith(b"failed 14 "), f"an expired one: {result}")
 
 
-def node_modules():
-    """Returns the directory of the packages in clients/package-lock.json. npm installs them once."""
-    with open(os.path.join(CLIENTS, "package-lock.json"), "rb") as f:
-        name = "node-" + hashlib.sha256(f.read()).hexdigest()[:16]
-    caches = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
-    cache = os.path.join(caches, "replog-tests")
-    if not os.path.isdir(os.path.join(cache, name)):
-        os.makedirs(cache, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=cache) as new:
-            for file in ("package.json", "package-lock.json"):
-                shutil.copy(os.path.join(CLIENTS, file), new)
-            done = subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"],
-                                  cwd=new, capture_output=True, timeout=200, check=False)
-            needs(done.returncode == 0, f"npm cannot install @grpc/grpc-js: {done.stderr[-300:]}")
-            shutil.copytree(new, os.path.join(cache, name))
-    return os.path.join(cache, name, "node_modules")
-
-
 def test_node_clients(t):
-    needs(shutil.which("node") and shutil.which("npm"), "no Node.js")
     check_client(t, "node", os.path.join(CLIENTS, "stock_client.js"),
                  env={**os.environ, "NODE_PATH": node_modules()})
 

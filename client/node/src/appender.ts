@@ -1,0 +1,169 @@
+import type { Call } from "./call.js";
+import type { Cluster } from "./cluster.js";
+import { ConditionFailed, expected, isRefusal, ReplogError, SessionTakenOver } from "./errors.js";
+import { Backoff } from "./time.js";
+import type { AppendResult } from "./types.js";
+import { Pending, type Window } from "./window.js";
+import { decode, encode, type Replies } from "./wire.js";
+
+const MAX_LOST_SESSIONS = 3;
+// With a full disk, a retry this close to the deadline would only make the outcome unknown.
+const LAST_MOMENT_MS = 100;
+
+/**
+ * Sends the appends of a window, on one call at a time. A number of the session that may be in the
+ * log is never used for another batch: the cluster would acknowledge it as a repetition.
+ */
+export class Appender {
+  readonly #backoff = new Backoff();
+  #session?: Promise<Replies["OpenSession"]>;
+  #firstNumber = 0n; // of the first append in the window
+  #lostSessions = 0;
+  #isRunning = false;
+  #send?: () => void; // set while a call is open
+  #lastFailure?: ReplogError;
+  #ended?: ReplogError;
+
+  constructor(readonly cluster: Cluster, readonly window: Window, readonly name?: string) {}
+
+  append(body: Buffer, timeoutMs: number): Promise<AppendResult> {
+    if (this.#ended) throw this.#ended;
+    const pending = new Pending(body, timeoutMs, (p) => this.#expire(p));
+    this.window.add(pending);
+    this.#send?.();
+    if (!this.#isRunning) void this.#run();
+    return pending.result;
+  }
+
+  /** Returns the session, and opens it if necessary. */
+  async session(): Promise<Replies["OpenSession"]> {
+    if (this.#ended) throw this.#ended;
+    return (this.#session ??= this.#open());
+  }
+
+  /** Fails all present and future appends. */
+  end(cause: ReplogError): void {
+    this.#ended ??= cause;
+    this.window.drop(this.window.all(), cause);
+  }
+
+  async #open(): Promise<Replies["OpenSession"]> {
+    try {
+      const reply = await this.cluster.unary("OpenSession", { name: this.name });
+      this.#firstNumber = reply.lastSequence + 1n;
+      this.#lastFailure = undefined;
+      return reply;
+    } catch (caught) {
+      const error = expected(caught);
+      this.#session = undefined;
+      if (this.name && error.status === "FAILED_PRECONDITION") this.#fence(error);
+      throw this.#ended ?? error;
+    }
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (this.window.active.length) {
+      try {
+        const session = await this.session();
+        await this.#stream(await this.cluster.start("AppendStream"), session);
+      } catch (caught) {
+        const error = (this.#lastFailure = expected(caught));
+        const unsent = (p: Pending) => !p.mayBeInLog;
+        if (isRefusal(error)) this.window.drop(this.window.all().filter(unsent), error);
+      }
+      if (this.window.active.length) await this.#backoff.pause();
+      if (this.#lastFailure?.status !== "RESOURCE_EXHAUSTED") continue;
+      for (const pending of this.window.all())
+        if (pending.deadlineMs < performance.now() + LAST_MOMENT_MS) this.#expire(pending);
+    }
+    this.#isRunning = false;
+  }
+
+  /** Sends appends and receives their replies, until the call ends. */
+  async #stream(call: Call, { session, clusterId }: Replies["OpenSession"]): Promise<void> {
+    const { active } = this.window;
+    const isForwarded = this.cluster.forwards;
+    let sent = 0;
+    this.#send = () => {
+      if (isForwarded && !this.cluster.forwards) {
+        if (!sent) call.stream.cancel(); // the next call tries the leader again
+        return;
+      }
+      for (const ackedBelow = this.#firstNumber; sent < active.length; sent++) {
+        const header = { session, clusterId, ackedBelow, sequence: ackedBelow + BigInt(sent) };
+        call.stream.write(Buffer.concat([encode("AppendStream", header), active[sent].body]));
+        active[sent].isSent = true;
+      }
+    };
+    try {
+      for (; ; sent--) {
+        this.#send();
+        const data = await call.next();
+        const reply = data && decode("AppendStream", data);
+        if (!active[0]?.isSent || reply?.sequence !== this.#firstNumber)
+          throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
+        this.#acknowledge(active[0], reply);
+      }
+    } catch (error) {
+      this.#send = undefined;
+      call.stream.cancel();
+      this.#recover(expected(error));
+    }
+  }
+
+  #acknowledge(first: Pending, reply: Replies["AppendStream"]): void {
+    first.settle(reply.failedCondition
+      ? new ConditionFailed(reply.failedCondition - 1, reply.actualSeq)
+      : { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq });
+    this.window.remove(first);
+    this.#firstNumber++;
+    this.#lostSessions = 0;
+    this.#lastFailure = undefined;
+    this.#backoff.reset();
+  }
+
+  /** Handles the end of a call. After a rejected append, the call has appended no later one. */
+  #recover(error: ReplogError): void {
+    const { active } = this.window;
+    const first = active[0];
+    this.#lastFailure = error;
+    if (!first?.isSent) return;
+    const isRejected = isRefusal(error) || error.status === "RESOURCE_EXHAUSTED";
+    for (const pending of active) {
+      pending.isUnknown ||= pending.isSent && !isRejected;
+      pending.isSent = false;
+    }
+    if (error.status === "FAILED_PRECONDITION") {
+      if (this.name) return this.#fence(error);
+      if (++this.#lostSessions > MAX_LOST_SESSIONS) this.window.drop([first], error);
+      this.#retireSession(error);
+    } else if (isRefusal(error)) {
+      // A refusal proves nothing about an earlier attempt. A named session has to repeat that.
+      if (!first.isUnknown) this.window.drop([first], error);
+      else if (!this.name) this.#retireSession(error);
+    }
+  }
+
+  /** Gives up an anonymous session. Only appends that are not in the log move to the next one. */
+  #retireSession(cause: ReplogError): void {
+    this.window.drop(this.window.active.filter((p) => p.isUnknown), cause);
+    this.#session = undefined;
+  }
+
+  /** Ends a named session. Opening it again would take the name back from the successor. */
+  #fence({ message }: ReplogError): void {
+    this.end(new SessionTakenOver(`session ${this.name} was taken over: ${message}`));
+  }
+
+  /** Reports a deadline. An append that may be in the log stays: later numbers depend on it. */
+  #expire(pending: Pending): void {
+    const isWaiting = this.window.waiting.has(pending);
+    const isFull = isWaiting || this.#lastFailure?.status === "RESOURCE_EXHAUSTED";
+    const status = isFull && !pending.mayBeInLog ? "RESOURCE_EXHAUSTED" : "DEADLINE_EXCEEDED";
+    const cause = this.#lastFailure ?? this.cluster.lastFailure;
+    const text = `no ${isWaiting ? "space in the window" : "reply"} within ${pending.timeoutMs} ms`;
+    pending.fail(new ReplogError(status, cause ? `${text}; last failure: ${cause.message}` : text));
+    if (!pending.mayBeInLog) this.window.remove(pending);
+  }
+}

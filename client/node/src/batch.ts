@@ -1,0 +1,42 @@
+import { validate } from "./errors.js";
+import type { Bytes, Condition, Write } from "./types.js";
+import { bytes, encode, validateUint64 } from "./wire.js";
+
+const MAX_VALUE_BYTES = 2 ** 20;
+const MAX_BATCH_BYTES = 3 * 2 ** 20;
+const MAX_WRITES = 65535;
+const MAX_CONDITIONS = 64;
+const RECORD_OVERHEAD_BYTES = 8;
+
+/** Returns a write that sets a key. With an empty key, the record is not added to the store. */
+export function put(key: Bytes, value: Bytes): Write {
+  return { op: "PUT", key, value };
+}
+
+/** Returns a write that deletes a key. */
+export function del(key: Bytes): Write {
+  return { op: "DELETE", key, value: "" };
+}
+
+/** Validates a batch, and returns it as an AppendRequest without the fields of the session. */
+export function encodeBatch(writes: readonly Write[], required: readonly Condition[]): Buffer {
+  validate(Array.isArray(writes) && writes.length, "batch is empty: pass an array of writes");
+  validate(writes.length <= MAX_WRITES,
+    `batch has ${writes.length} writes, limit ${MAX_WRITES}: split it`);
+  validate(required.length <= MAX_CONDITIONS,
+    `batch has ${required.length} conditions, limit ${MAX_CONDITIONS}: split it`);
+  const records = writes.map(({ op, key, value }) => {
+    validate(op === "PUT" || op === "DELETE", `op is ${op}: create writes with put() or del()`);
+    return { op, key: bytes("key", key), value: bytes("value", value, MAX_VALUE_BYTES) };
+  });
+  const conditions = required.map(({ key, seq }) => {
+    validateUint64({ seq });
+    return { key: bytes("key", key), seq };
+  });
+  let sizeBytes = 0;
+  for (const r of records) sizeBytes += r.key.length + r.value.length + RECORD_OVERHEAD_BYTES;
+  for (const condition of conditions) sizeBytes += condition.key.length;
+  validate(sizeBytes <= MAX_BATCH_BYTES,
+    `batch has ${sizeBytes} bytes, limit ${MAX_BATCH_BYTES}: split it`);
+  return encode("AppendStream", { batch: true, records, conditions });
+}

@@ -1,0 +1,45 @@
+import * as grpc from "@grpc/grpc-js";
+import { type Outcome, ReplogError, type Status } from "./errors.js";
+import { Waiters } from "./time.js";
+
+const unchanged = (data: Buffer) => data;
+
+/** One RPC with encoded messages. On the wire, every kind of RPC is a bidirectional stream. */
+export class Call {
+  readonly stream: grpc.ClientDuplexStream<Buffer, Buffer>;
+  readonly #waiters = new Waiters();
+  #end?: grpc.StatusObject;
+
+  constructor(channel: grpc.Client, readonly address: string, path: string,
+    metadata = new grpc.Metadata(), timeoutMs = Infinity) {
+    const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
+    this.stream = channel.makeBidiStreamRequest(path, unchanged, unchanged, metadata, options);
+    // The iterator of the stream would report an error before the buffered replies.
+    this.stream.on("error", () => {});
+    this.stream.on("readable", () => this.#waiters.notify());
+    this.stream.on("status", (end) => {
+      this.#end = end;
+      this.#waiters.notify();
+    });
+  }
+
+  /** Returns the next reply, or undefined at the end. Throws if the call has failed. */
+  async next(timeoutMs = Infinity): Promise<Buffer | undefined> {
+    let reply: Buffer | undefined;
+    if (!(await this.#waiters.until(() => (reply ??= this.stream.read()) ?? this.#end, timeoutMs)))
+      throw new ReplogError("DEADLINE_EXCEEDED", `${this.address}: no reply in ${timeoutMs} ms`);
+    if (reply || !this.#end?.code) return reply ?? undefined;
+    const { code, details, metadata } = this.#end;
+    const outcome = (metadata.get("replog-outcome")[0] ?? "unknown") as Outcome;
+    throw new ReplogError(grpc.status[code] as Status, `${this.address}: ${details}`, outcome);
+  }
+
+  /** Sends the only request, and returns the only reply. */
+  async exchange(request: Buffer): Promise<Buffer> {
+    this.stream.end(request);
+    const reply = await this.next();
+    if (reply && !(await this.next())) return reply;
+    this.stream.cancel();
+    throw new ReplogError("INTERNAL", `${this.address}: expected exactly one reply`, "unknown");
+  }
+}

@@ -1,0 +1,136 @@
+import * as grpc from "@grpc/grpc-js";
+import { Call } from "./call.js";
+import { expected, isRefusal, type Outcome, positive, ReplogError, validate } from "./errors.js";
+import { credentials, Member } from "./member.js";
+import { Backoff } from "./time.js";
+import type { ClientOptions } from "./types.js";
+import { decode, encode, type Method, type Replies } from "./wire.js";
+
+const ADDRESS = /^([\w.-]+|\[[\w:.%]+\]):\d{1,5}$/;
+const MAX_MEMBERS = 64;
+const FORWARD_MS = 30000; // an unreachable leader is tried again after this time
+
+/** Chooses the member for each call, and follows the leader. */
+export class Cluster {
+  readonly timeoutMs: number;
+  readonly members: Member[];
+  isClosed = false;
+  /** The failure of the last attempt of a unary call, for error texts. */
+  lastFailure?: ReplogError;
+  readonly #calls = new Set<Call>();
+  #preferred?: Member;
+  #turn = 0;
+  #forwardUntilMs = 0;
+
+  constructor(addresses: readonly string[], readonly options: ClientOptions) {
+    validate(addresses.length, "endpoints are missing: pass HOST:PORT of some members");
+    for (const address of addresses)
+      validate(ADDRESS.test(address), `endpoint "${address}" is not HOST:PORT (or [IPV6]:PORT)`);
+    validate(!options.token || options.tls, "a token needs TLS: set the option tls");
+    validate(/^[!-~]*$/.test(options.token ?? ""), "token must be ASCII without white space");
+    credentials(options.tls); // reports unusable files before the first call
+    this.timeoutMs = positive("timeoutMs", options.timeoutMs ?? 10000);
+    this.members = [...new Set(addresses)].map((address) => new Member(address, options.tls));
+  }
+
+  /** True if members forward new calls to the leader, instead of returning its address. */
+  get forwards(): boolean {
+    return this.options.fixedEndpoints || performance.now() < this.#forwardUntilMs;
+  }
+
+  /** Starts a call on a connected member. If this throws, nothing was sent. */
+  async start(method: Method, deadlineMs = Infinity): Promise<Call> {
+    this.checkOpen();
+    const isRead = method === "Read" || method === "Scan";
+    const member = isRead ? this.#next() : (this.#preferred ??= this.#next());
+    const channel = await this.#connect(member, deadlineMs);
+    this.checkOpen();
+    const metadata = new grpc.Metadata();
+    if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
+    if (!isRead && !this.forwards) metadata.set("replog-forward", "no");
+    const leftMs = deadlineMs - performance.now();
+    const call = new Call(channel, member.address, `/replog.v1.Log/${method}`, metadata, leftMs);
+    this.#calls.add(call);
+    call.stream.on("status", (end) => {
+      this.#calls.delete(call);
+      if (!isRead) this.#follow(member, end);
+    });
+    return call;
+  }
+
+  /** Makes a call that is safe to repeat, until the timeout of the client. */
+  async unary<M extends Method>(method: M, fields: object): Promise<Replies[M]> {
+    const request = encode(method, fields);
+    const deadlineMs = performance.now() + this.timeoutMs;
+    const writes = method !== "Get" && method !== "ListConsumers";
+    const backoff = new Backoff();
+    let outcome: Outcome = "not-applied";
+    for (;;) {
+      try {
+        const reply = await (await this.start(method, deadlineMs)).exchange(request);
+        this.lastFailure = undefined;
+        return decode(method, reply);
+      } catch (caught) {
+        const error = expected(caught);
+        if (writes && outcome === "not-applied") outcome = error.outcome;
+        if (this.isClosed) throw new ReplogError("CANCELLED", "client was closed", outcome);
+        if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED")
+          throw new ReplogError(error.status, error.message, outcome);
+        this.lastFailure = error;
+        await backoff.pause(deadlineMs);
+        if (performance.now() + 5 < deadlineMs) continue; // a timer can fire slightly early
+        const text = `no reply to ${method} within ${this.timeoutMs} ms`;
+        throw new ReplogError(error.status, `${text}; last failure: ${error.message}`, outcome);
+      }
+    }
+  }
+
+  /** Throws CANCELLED after `close`. */
+  checkOpen(): void {
+    if (this.isClosed) throw new ReplogError("CANCELLED", "client was closed");
+  }
+
+  /** Cancels all calls, and closes all connections. */
+  close(): void {
+    this.isClosed = true;
+    for (const call of this.#calls) call.stream.cancel();
+    for (const member of this.members) member.close();
+  }
+
+  /** Returns the members in turn, and skips avoided ones unless all are. */
+  #next(): Member {
+    for (let left = this.members.length; ; left--) {
+      const member = this.members[this.#turn++ % this.members.length];
+      if (!member.isAvoided || !left) return member;
+    }
+  }
+
+  async #connect(member: Member, deadlineMs: number): Promise<grpc.Client> {
+    try {
+      return await member.connect(deadlineMs - performance.now());
+    } catch (error) {
+      if (this.#preferred === member) this.#preferred = undefined;
+      if (!this.members.every((m) => m.isRefused)) throw error;
+      for (const m of this.members) m.isRefused = false; // certificates may be replaced
+      throw new ReplogError("UNAUTHENTICATED", `${expected(error).message}: check the option tls`);
+    }
+  }
+
+  /** Chooses the member for the next call according to the end of a call. */
+  #follow(member: Member, { code, metadata }: grpc.StatusObject): void {
+    const { UNAVAILABLE, DEADLINE_EXCEEDED, INTERNAL, DATA_LOSS } = grpc.status;
+    const hasFailed = [UNAVAILABLE, DEADLINE_EXCEEDED, INTERNAL, DATA_LOSS].includes(code);
+    if (hasFailed && this.#preferred === member) this.#preferred = undefined;
+    const address = String(metadata.get("replog-leader")[0]).split(" ")[1] ?? "";
+    if (this.forwards || !ADDRESS.test(address)) return;
+    let leader = this.members.find((m) => m.address === address);
+    if (!leader && this.members.length < MAX_MEMBERS)
+      this.members.push((leader = new Member(address, this.options.tls)));
+    if (leader && !leader.isUnreachable) {
+      this.#preferred = leader;
+    } else {
+      this.#preferred = member;
+      this.#forwardUntilMs = performance.now() + FORWARD_MS;
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import type { Cluster } from "./cluster.js";
+import { expected, isRefusal, ReplogError } from "./errors.js";
+import { Waiters } from "./time.js";
+import type { Position } from "./types.js";
+
+const COMMIT_EVERY_MS = 1000;
+
+/** Sends the newest position of a consumer, at most once a second. */
+export class Committer {
+  readonly #waiters = new Waiters();
+  #position: Position = { clusterId: 0n, nextSeq: 0n };
+  #confirmedSeq = 0n;
+  #task?: Promise<void>;
+  #failure?: ReplogError;
+  #isClosing = false;
+
+  constructor(readonly cluster: Cluster, readonly name: string) {}
+
+  note(position: Position): void {
+    this.check();
+    if (position.nextSeq <= this.#position.nextSeq) return;
+    this.#position = position;
+    this.#task ??= this.#run();
+  }
+
+  /** Throws if a position could not be sent, and is not retried. */
+  check(): void {
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** Sends the last position without a pause, and waits for the reply. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    this.#waiters.notify();
+    await this.#task;
+    this.check();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#failure && this.#position.nextSeq > this.#confirmedSeq) {
+      const position = this.#position;
+      try {
+        await this.cluster.unary("CommitPosition", { name: this.name, ...position });
+        this.#confirmedSeq = position.nextSeq;
+      } catch (caught) {
+        const error = expected(caught);
+        const status = error.status === "NOT_FOUND" ? "FAILED_PRECONDITION" : error.status;
+        const text = `cannot commit the position of consumer ${this.name}: ${error.message}`;
+        if (isRefusal(error) || this.#isClosing || this.cluster.isClosed)
+          this.#failure = new ReplogError(status, text, error.outcome);
+      }
+      await this.#waiters.until(() => this.#isClosing, COMMIT_EVERY_MS);
+    }
+    this.#task = undefined;
+  }
+}

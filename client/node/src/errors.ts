@@ -1,0 +1,68 @@
+import type { status } from "@grpc/grpc-js";
+
+/** The name of a gRPC status, such as "OUT_OF_RANGE". */
+export type Status = keyof typeof status;
+
+/** The effect of a failed call. "unknown": the change may be in the log, or may still enter it. */
+export type Outcome = "applied" | "not-applied" | "unknown";
+
+/** The failure of a call, after all retries. */
+export class ReplogError extends Error {
+  override name = this.constructor.name;
+
+  constructor(
+    /** The kind of the failure. */
+    readonly status: Status,
+    message: string,
+    /** Whether the call has changed the log. */
+    readonly outcome: Outcome = "not-applied",
+  ) {
+    super(message);
+  }
+}
+
+/** A condition of an append did not hold. None of its writes were appended. */
+export class ConditionFailed extends ReplogError {
+  constructor(
+    /** The index of the first condition that did not hold, from 0. */
+    readonly index: number,
+    /** The seq that this condition would have needed. */
+    readonly actualSeq: bigint,
+  ) {
+    super("ABORTED", `conditions[${index}] does not hold: the actual seq is ${actualSeq}`);
+  }
+}
+
+/** The named session has ended. The client can still read, but never appends again. */
+export class SessionTakenOver extends ReplogError {
+  constructor(message: string, outcome?: Outcome) {
+    super("FAILED_PRECONDITION", message, outcome);
+  }
+}
+
+/** Throws INVALID_ARGUMENT unless `isValid`. */
+export function validate(isValid: unknown, message: string): asserts isValid {
+  if (!isValid) throw new ReplogError("INVALID_ARGUMENT", message);
+}
+
+/** Returns an option, or throws INVALID_ARGUMENT. The default limit is that of Node's timers. */
+export function positive(name: string, value: number, limit = 2 ** 31 - 1): number {
+  validate(value >= 1 && value <= limit, `${name} is ${value}: choose 1 to ${limit}`);
+  return value;
+}
+
+const REFUSALS: Status[] = [
+  "INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND", "ALREADY_EXISTS", "FAILED_PRECONDITION",
+  "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED",
+];
+
+/** Returns true if a request was rejected, and a repetition would be rejected too. */
+export function isRefusal(error: ReplogError): boolean {
+  return REFUSALS.includes(error.status);
+}
+
+/** Returns a caught ReplogError. Throws anything else again, because that is a bug. */
+export function expected(error: unknown): ReplogError {
+  if (error instanceof ReplogError) return error;
+  throw error;
+}

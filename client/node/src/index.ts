@@ -1,0 +1,7 @@
+/** The client for replog. Begin with {@link Client}. */
+export { del, put } from "./batch.js";
+export { Client } from "./client.js";
+export { ConditionFailed, ReplogError, SessionTakenOver } from "./errors.js";
+export type { Outcome, Status } from "./errors.js";
+export type { Reader, Scan } from "./reader.js";
+export * from "./types.js";

@@ -1,0 +1,110 @@
+import { readFileSync } from "node:fs";
+import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
+import * as grpc from "@grpc/grpc-js";
+import { Call } from "./call.js";
+import { expected, ReplogError } from "./errors.js";
+import type { Tls } from "./types.js";
+
+const CONNECT_MS = 1000; // other members are tried after this time
+const REDIAL_MS = 10000; // a slow connection attempt is abandoned after this time
+const AVOID_MS = 2000;
+const UNREACHABLE_MS = 3000; // longer than an election
+const CHANNEL_OPTIONS: grpc.ChannelOptions = {
+  "grpc.keepalive_time_ms": 1000,
+  "grpc.keepalive_timeout_ms": 2000,
+  "grpc.enable_retries": 0,
+  "grpc.use_local_subchannel_pool": 1,
+  "grpc.service_config_disable_resolution": 1,
+  "grpc.max_receive_message_length": 16 * 2 ** 20,
+  "grpc-node.flow_control_window": 2 ** 20,
+};
+
+/** Reads the TLS files, for connections to a host. Throws INVALID_ARGUMENT. */
+export function credentials(tls: Tls | undefined, host = ""): grpc.ChannelCredentials {
+  if (!tls) return grpc.credentials.createInsecure();
+  const read = (path?: string) => (path ? readFileSync(path) : null);
+  try {
+    return grpc.credentials.createSsl(read(tls.ca), read(tls.key), read(tls.cert), {
+      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+    });
+  } catch (error) {
+    throw new ReplogError("INVALID_ARGUMENT", `cannot use the files of option tls: ${error}`);
+  }
+}
+
+/** The connection to one address. */
+export class Member {
+  /** True if the last connection attempt has failed because of a certificate. */
+  isRefused = false;
+  #channel?: grpc.Client;
+  #connecting?: Promise<grpc.Client>;
+  #dialedMs = 0;
+  #down?: { firstMs: number; lastMs: number };
+
+  constructor(readonly address: string, readonly tls?: Tls) {}
+
+  /** True if a connection attempt has failed recently. */
+  get isAvoided(): boolean {
+    return !!this.#down && performance.now() < this.#down.lastMs + AVOID_MS && !this.#isReady();
+  }
+
+  /** True if all connection attempts have failed for some time. */
+  get isUnreachable(): boolean {
+    return this.isAvoided && performance.now() > this.#down!.firstMs + UNREACHABLE_MS;
+  }
+
+  /** Returns a connected channel, or throws UNAVAILABLE. */
+  async connect(timeoutMs: number): Promise<grpc.Client> {
+    const channel = this.#isReady()
+      ? this.#channel!
+      : await (this.#connecting ??= this.#probe(Math.min(timeoutMs, CONNECT_MS))
+        .finally(() => (this.#connecting = undefined)));
+    this.#down = undefined;
+    this.isRefused = false;
+    return channel;
+  }
+
+  close(): void {
+    this.#channel?.close();
+    this.#channel = undefined;
+  }
+
+  #isReady(): boolean {
+    return this.#state() === grpc.connectivityState.READY;
+  }
+
+  #state(): grpc.connectivityState | undefined {
+    return this.#channel?.getChannel().getConnectivityState(false);
+  }
+
+  #dial(): grpc.Client {
+    const host = this.address.replace(/^\[|\]?:\d+$/g, "");
+    const options = { ...CHANNEL_OPTIONS };
+    // Node does not allow an IP address as SNI. The certificate is still checked against `host`.
+    if (this.tls && isIP(host)) options["grpc.ssl_target_name_override"] = "replog";
+    this.close();
+    this.#dialedMs = performance.now();
+    return new grpc.Client(`dns:${this.address}`, credentials(this.tls, host), options);
+  }
+
+  /** Connects by means of a health check, because only a call reports why a connection fails. */
+  async #probe(timeoutMs: number): Promise<grpc.Client> {
+    const isDialing = this.#state() === grpc.connectivityState.CONNECTING;
+    if (!isDialing || performance.now() > this.#dialedMs + REDIAL_MS) this.#channel = this.#dial();
+    const channel = this.#channel!;
+    try {
+      await new Call(channel, this.address, "/grpc.health.v1.Health/Check", undefined, timeoutMs)
+        .exchange(Buffer.alloc(0));
+    } catch (error) {
+      if (this.#isReady()) return channel;
+      const { status, message } = expected(error);
+      if (status !== "DEADLINE_EXCEEDED") this.close();
+      this.#down = { firstMs: performance.now(), ...this.#down, lastMs: performance.now() };
+      this.isRefused = /certificate|SSL routines/.test(message);
+      const hint = /Protocol error/.test(message) ? "; if it uses TLS, set the option tls" : "";
+      throw new ReplogError("UNAVAILABLE", `cannot connect to ${message}${hint}`);
+    }
+    return channel;
+  }
+}

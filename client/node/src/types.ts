@@ -1,0 +1,143 @@
+/** A key or a value. A string is encoded as UTF-8. */
+export type Bytes = string | Uint8Array;
+
+/** Names of PEM files. They are read again after a connection was lost. */
+export interface Tls {
+  /** The authorities that have signed the members' certificates. Default: those of Node. */
+  ca?: string;
+  /** The client's own certificate. */
+  cert?: string;
+  /** The private key of `cert`. */
+  key?: string;
+}
+
+/** Options of a client. */
+export interface ClientOptions {
+  /** Continues the session of the last client with this name, whose appends fail from then on. */
+  sessionName?: string;
+  /** The limit of appends that are sent and have no reply yet, at most 1,024. Default: 256. */
+  window?: number;
+  /** The limit of their total size, which one append may exceed. Default: 16 MiB. */
+  windowBytes?: number;
+  /** The limit of each call, including its retries. Default: 10,000. */
+  timeoutMs?: number;
+  /** Uses only the given endpoints, such as a load balancer, instead of moving to the leader. */
+  fixedEndpoints?: boolean;
+  /** Enables TLS. */
+  tls?: Tls;
+  /** A bearer token, for clients without a certificate. Needs `tls`. */
+  token?: string;
+}
+
+/** One record of a batch, from `put` or `del`. */
+export interface Write {
+  op: "PUT" | "DELETE";
+  key: Bytes;
+  value: Bytes;
+}
+
+/** "The last record that wrote this key has this seq." */
+export interface Condition {
+  /** An empty key stands for the last PUT or DELETE in the log. */
+  key: Bytes;
+  /** 0n: the key does not exist. */
+  seq: bigint;
+}
+
+/** Options of one append. */
+export interface AppendOptions {
+  /** Appends only if all of these hold, at most 64. */
+  conditions?: readonly Condition[];
+  /** Replaces the timeout of the client. */
+  timeoutMs?: number;
+}
+
+/** The place of a committed batch in the log. */
+export interface AppendResult {
+  /** The seq of the first write. The other writes follow without gaps. */
+  firstSeq: bigint;
+  /** The seq of the COMMIT record after the writes. */
+  lastSeq: bigint;
+}
+
+/** The state in which the previous client has left a named session. */
+export interface Session {
+  /** The number of appends under this name, including those whose condition did not hold. */
+  lastSequence: bigint;
+  /** The end of the last one in the log, or 0n. */
+  lastSeq: bigint;
+}
+
+/** A key with its value. */
+export interface Pair {
+  key: Buffer;
+  value: Buffer;
+  /** The seq of the record that wrote the value. */
+  seq: bigint;
+}
+
+/** A record of the log. */
+export interface LogRecord extends Pair {
+  op: "PUT" | "DELETE";
+  /** The time of the append, in microseconds since 1970. It never decreases. */
+  timeUs: bigint;
+  /** True if the reader returns no further record of the same batch. */
+  endsBatch: boolean;
+}
+
+/** A position in the log of one cluster. */
+export interface Position {
+  /** 0n: unknown, because no member has replied yet. */
+  clusterId: bigint;
+  /** The first record that was not returned. */
+  nextSeq: bigint;
+}
+
+/** Selects records. At most one of `fromSeq`, `consumer`, `sinceUs` and `fromEnd` may be set. */
+export interface ReadOptions {
+  /** The first seq. Default: the beginning of the log. */
+  fromSeq?: bigint;
+  /** The cluster from which `fromSeq` comes. Any other one fails with FAILED_PRECONDITION. */
+  clusterId?: bigint;
+  /** Begins at the position of this consumer, which must exist. */
+  consumer?: string;
+  /** Begins with the first batch from this time on, in microseconds since 1970. */
+  sinceUs?: bigint;
+  /** Returns only records that are appended after the iteration has begun. */
+  fromEnd?: boolean;
+  /** The last seq. Default: the last committed one, or no end with `follow`. */
+  toSeq?: bigint;
+  /** Waits for new records. */
+  follow?: boolean;
+  /** Returns only records whose keys begin with these bytes. */
+  prefix?: Bytes;
+}
+
+/** Selects keys of the store. */
+export interface ScanOptions {
+  /** Returns only keys that begin with these bytes. */
+  prefix?: Bytes;
+  /** Begins with this key, or the next one after it. */
+  fromKey?: Bytes;
+  /** Ends before this key. */
+  toKey?: Bytes;
+  /** Lets any member reply from its own store, which may lag. */
+  stale?: boolean;
+}
+
+/** The settings of a consumer. */
+export interface ConsumerOptions {
+  /** The first record that it has not processed. Default: the beginning of the log. */
+  nextSeq?: bigint;
+  /** Makes truncation wait for the consumer. Default: false. */
+  hold?: boolean;
+  /** The consumer is lost when it holds back more than this. Default: 0n, no limit. */
+  holdLimitBytes?: bigint;
+}
+
+/** A named position that the cluster stores. */
+export interface Consumer extends Required<ConsumerOptions> {
+  name: string;
+  /** True if records that it has not processed were given up. */
+  lost: boolean;
+}

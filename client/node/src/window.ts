@@ -1,0 +1,94 @@
+import { ReplogError, SessionTakenOver } from "./errors.js";
+import { Waiters } from "./time.js";
+import type { AppendResult } from "./types.js";
+
+/** An append without a reply. */
+export class Pending {
+  readonly result: Promise<AppendResult>;
+  readonly deadlineMs: number;
+  /** True if it was sent on the current call. */
+  isSent = false;
+  /** True if an earlier call may have appended it. Such appends precede all others. */
+  isUnknown = false;
+  #settle!: (result: AppendResult | ReplogError) => void;
+
+  constructor(readonly body: Buffer, readonly timeoutMs: number, expire: (p: Pending) => void) {
+    const timer = setTimeout(expire, timeoutMs, this);
+    this.deadlineMs = performance.now() + timeoutMs;
+    this.result = new Promise((resolve, reject) => {
+      this.#settle = (result) => {
+        clearTimeout(timer);
+        if (result instanceof ReplogError) reject(result);
+        else resolve(result);
+      };
+    });
+  }
+
+  get mayBeInLog(): boolean {
+    return this.isSent || this.isUnknown;
+  }
+
+  /** Reports the reply, unless a failure was reported before. */
+  settle(result: AppendResult | ReplogError): void {
+    this.#settle(result);
+  }
+
+  /** Reports a failure, with the outcome of this append. */
+  fail(cause: ReplogError): void {
+    const outcome = this.mayBeInLog ? "unknown" : "not-applied";
+    const text = `${cause.message}; outcome ${outcome}`;
+    this.#settle(cause instanceof SessionTakenOver
+      ? new SessionTakenOver(text, outcome)
+      : new ReplogError(cause.status, text, outcome));
+  }
+}
+
+/** The appends without a reply, in order. Those beyond the limits wait for space. */
+export class Window {
+  /** The appends that may be sent. Their numbers in the session are consecutive. */
+  readonly active: Pending[] = [];
+  readonly waiting = new Set<Pending>();
+  /** Is notified when an append leaves. */
+  readonly waiters = new Waiters();
+  #activeBytes = 0;
+
+  constructor(readonly limit: number, readonly limitBytes: number) {}
+
+  get hasSpace(): boolean {
+    return this.active.length < this.limit && this.#activeBytes < this.limitBytes;
+  }
+
+  all(): Pending[] {
+    return [...this.active, ...this.waiting];
+  }
+
+  add(pending: Pending): void {
+    this.waiting.add(pending);
+    this.#admit();
+  }
+
+  remove(pending: Pending): void {
+    if (this.waiting.delete(pending)) return;
+    this.active.splice(this.active.indexOf(pending), 1);
+    this.#activeBytes -= pending.body.length;
+    this.#admit();
+    this.waiters.notify();
+  }
+
+  /** Fails and removes appends. */
+  drop(appends: Pending[], cause: ReplogError): void {
+    for (const pending of appends) {
+      pending.fail(cause);
+      this.remove(pending);
+    }
+  }
+
+  #admit(): void {
+    for (const pending of this.waiting) {
+      if (!this.hasSpace) return;
+      this.waiting.delete(pending);
+      this.active.push(pending);
+      this.#activeBytes += pending.body.length;
+    }
+  }
+}

@@ -1,0 +1,51 @@
+/** Encodes and decodes the messages of replog.proto, which the build copies into the package. */
+import { fileURLToPath } from "node:url";
+import protobuf from "protobufjs";
+import { validate } from "./errors.js";
+import type { AppendResult, Bytes, Consumer, LogRecord, Pair, Position, Session } from "./types.js";
+
+/** The fields of each reply that the module uses. */
+export interface Replies {
+  OpenSession: Session & { session: bigint; clusterId: bigint };
+  AppendStream: AppendResult & { sequence: bigint; failedCondition: number; actualSeq: bigint };
+  Read: Position & { records: LogRecord[] };
+  Get: Pair;
+  Scan: { pairs: Pair[]; asOfSeq: bigint };
+  CreateConsumer: { consumer: Consumer };
+  CommitPosition: { consumer: Consumer };
+  ListConsumers: { consumers: Consumer[] };
+  DeleteConsumer: object;
+}
+export type Method = keyof Replies;
+
+const root = protobuf.loadSync(fileURLToPath(new URL("replog.proto", import.meta.url)));
+const { methods } = root.resolveAll().lookupService("replog.v1.Log");
+
+/** Encodes a request. The concatenation of two results is a request with the fields of both. */
+export function encode(method: Method, fields: object): Buffer {
+  const type = methods[method].resolvedRequestType!;
+  return type.encode(type.fromObject(fields)).finish() as Buffer;
+}
+
+/** Decodes a reply. All 64-bit numbers become bigints. */
+export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
+  const type = methods[method].resolvedResponseType!;
+  const conversions = { longs: BigInt, enums: String, defaults: true };
+  return type.toObject(type.decode(data), conversions) as Replies[M];
+}
+
+/** Returns the bytes of an argument. protobufjs would read a string as base64. */
+export function bytes(name: string, data: Bytes, limitBytes = 65536): Uint8Array {
+  const result = typeof data === "string" ? Buffer.from(data) : data;
+  validate(result instanceof Uint8Array, `${name} must be a string or a Uint8Array`);
+  validate(result.length <= limitBytes, `${name} has ${result.length} bytes, limit ${limitBytes}`);
+  return result;
+}
+
+/** Rejects values that are no 64-bit bigints: a number may have been rounded. Allows undefined. */
+export function validateUint64(values: Record<string, bigint | undefined>): void {
+  for (const [name, value = 0n] of Object.entries(values)) {
+    const fits = typeof value === "bigint" && value === BigInt.asUintN(64, value);
+    validate(fits, `${name} is ${value}: pass a bigint from 0n to 2n ** 64n - 1n`);
+  }
+}

@@ -1,0 +1,46 @@
+"""Provides the npm packages of the tests."""
+
+import fcntl
+import hashlib
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+from harness import needs
+
+CLIENTS = pathlib.Path(__file__).resolve().parent / "clients"
+
+
+def cached(parent, sources, fill):
+    """Returns a directory in `parent`. Calls fill(directory) once for each content of the files
+    `sources`, even if tests run concurrently."""
+    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()
+    directory = parent / f"node-{digest[:16]}"
+    parent.mkdir(parents=True, exist_ok=True)
+    with open(parent / "node.lock", "wb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not directory.is_dir():
+            with tempfile.TemporaryDirectory(dir=parent) as temporary:
+                new = pathlib.Path(temporary, "new")
+                new.mkdir()
+                fill(new)
+                new.rename(directory)
+    return directory
+
+
+def node_modules():
+    """Returns the directory of the packages in clients/package-lock.json."""
+    needs(shutil.which("node") and shutil.which("npm"), "no Node.js")
+    sources = [CLIENTS / "package.json", CLIENTS / "package-lock.json"]
+
+    def install(directory):
+        for path in sources:
+            shutil.copy(path, directory)
+        done = subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"],
+                              cwd=directory, capture_output=True, timeout=200, check=False)
+        needs(done.returncode == 0, f"npm cannot install @grpc/grpc-js: {done.stderr[-300:]}")
+
+    caches = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
+    return cached(pathlib.Path(caches, "replog-tests"), sources, install) / "node_modules"

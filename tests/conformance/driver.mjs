@@ -1,0 +1,95 @@
+// Connects client/node to the conformance tests. README.md describes the protocol.
+import { createInterface } from "node:readline";
+import { Client, del, put, ReplogError } from "replog";
+
+const bytes = (word) => Buffer.from(word.slice(1), "hex");
+const hex = (data) => `x${data.toString("hex")}`;
+const print = (...words) => console.log(words.join(" ").replaceAll("\n", " "));
+const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=(.*)/, 2)));
+
+const given = settings(process.argv.slice(3));
+const tls = { ca: given.tls_ca, cert: given.tls_cert, key: given.tls_key };
+const client = new Client(process.argv[2], {
+  sessionName: given.session,
+  window: given.window && Number(given.window),
+  timeoutMs: given.timeout_ms && Number(given.timeout_ms),
+  tls: tls.ca || tls.cert ? tls : undefined,
+  token: given.token,
+});
+const results = [];
+let reader, records;
+
+// Each command returns the words after "ok".
+const commands = {
+  async submit(...items) {
+    const writes = [], conditions = [];
+    for (const [kind, key, rest] of items.map((item) => item.split(":"))) {
+      if (kind === "if") conditions.push({ key: bytes(key), seq: BigInt(rest) });
+      else writes.push(kind === "put" ? put(bytes(key), bytes(rest)) : del(bytes(key)));
+    }
+    const ready = client.ready();
+    results.push(ready.then(() => client.append(writes, { conditions })).then(
+      (result) => ["appended", result.firstSeq, result.lastSeq],
+      (error) => ["failed", error.status, error.outcome, error.actualSeq ?? 0, error.message]));
+    await Promise.allSettled([ready]);
+  },
+  async results() {
+    await client.flush();
+    for (const result of results.splice(0)) print(...(await result));
+  },
+  async session() {
+    const { lastSequence, lastSeq } = await client.session();
+    return [lastSequence, lastSeq];
+  },
+  async get(key) {
+    const pair = await client.get(bytes(key));
+    if (!pair) throw new ReplogError("NOT_FOUND", "no such key");
+    return [hex(pair.value), pair.seq];
+  },
+  async scan(prefix) {
+    const scan = client.scan({ prefix: bytes(prefix) });
+    for await (const pair of scan) print("pair", hex(pair.key), hex(pair.value), pair.seq);
+    return [scan.asOfSeq];
+  },
+  async open(...words) {
+    const { from = 0, cluster = 0, consumer, prefix = "x", follow } = settings(words);
+    await reader?.close();
+    reader = client.read({ fromSeq: BigInt(from), clusterId: BigInt(cluster), consumer,
+      prefix: bytes(prefix), follow: follow === "1" });
+    records = reader[Symbol.asyncIterator]();
+  },
+  async next(count) {
+    for (let i = 0; i < Number(count); i++) {
+      const { done, value: r } = await records.next().catch((error) => {
+        records = reader[Symbol.asyncIterator](); // an error ends the loop, but not the reader
+        throw error;
+      });
+      if (done) break;
+      print("record", r.seq, r.op.toLowerCase(), hex(r.key), hex(r.value), Number(r.endsBatch));
+    }
+  },
+  position: () => [reader.position.clusterId, reader.position.nextSeq],
+  async commit() {
+    reader.commit();
+    await reader.close();
+  },
+  async "create-consumer"(name, hold) {
+    await client.createConsumer(name, { hold: hold === "1" });
+  },
+  async consumers() {
+    for (const { name, nextSeq, hold } of await client.listConsumers())
+      print("consumer", name, nextSeq, Number(hold));
+  },
+  "delete-consumer": (name) => client.deleteConsumer(name),
+};
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [command, ...words] = line.trim().split(" ");
+  try {
+    print("ok", ...((await commands[command](...words)) ?? []));
+  } catch (error) {
+    if (!(error instanceof ReplogError)) throw error;
+    print("error", error.status, error.message);
+  }
+}
+client.close();
