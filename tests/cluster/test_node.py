@@ -10,6 +10,7 @@ import shutil
 import signal
 
 import documents
+from certificates import Certificates
 from harness import check, checkpoint_of, equal, spawn, wait
 from npm import CLIENTS, cached, node_modules
 
@@ -89,6 +90,17 @@ def test_promises_and_bigints(t):
     checks = copy_of(t, CLIENTS / "module_checks.mjs")
     c = t.cluster(3, calm=True)
     t.run("node", checks, c.others(c.leader())[0].address).ok()
+
+
+def test_scripted_failures(t):
+    t.run("node", copy_of(t, CLIENTS / "module_failures.mjs"), ROOT / "proto/replog.proto").ok()
+
+
+def test_a_certificate_must_name_the_address(t):
+    keys = Certificates(t).for_cluster()
+    endpoint = f"[::ffff:127.0.0.1]:{t.cluster(1, tls=keys)[1].port}"
+    result = t.run(*driver(t), endpoint, f"tls_ca={keys.path('ca.crt')}", stdin=b"get x61\n").ok()
+    check(re.match(b"error UNAUTHENTICATED .*does not match", result.out), result)
 
 
 @contextlib.contextmanager
