@@ -300,7 +300,8 @@ static replog_status gather(struct read *r, uint64_t readable, size_t *records, 
         }
         r->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
         *records += read_encode_block(&r->chunk, block, &header, &r->ask, r->next_seq, r->to_seq);
-        r->next_seq = block_last_seq(&header) + 1;
+        uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
+        r->next_seq = (last_seq < r->to_seq ? last_seq : r->to_seq) + 1;
         r->moved_ms = clock_mono_ms();
         if (*records > 0 && r->chunk.size_bytes >= CHUNK_BYTES) break;
     }

@@ -69,3 +69,11 @@ def test_a_quiet_stream_sends_something_every_three_seconds(t):
     stream.cancel()
     pauses = [b - a for a, b in zip(times, times[1:])]
     check(max(pauses) < 3.5 * SLOW, f"pauses: {pauses}")
+
+
+def test_a_read_that_ends_inside_a_batch_can_be_continued(t):
+    c = t.cluster(1)
+    first = c.append_lines(["a\t1", "b\t2", "c\t3"], batch=3)[0]["first_seq"]
+    stub = Stub(t, c[1])
+    replies = list(stub.Read(stub.pb.ReadRequest(from_seq=first, to_seq=first), timeout=60))
+    equal(replies[-1].next_seq, first + 1, "the position after the last record")
