@@ -46,8 +46,7 @@ enum {
      * failure, because the member may have moved for good. */
     CLIENT_AVOID_MS = 1000,
     CLIENT_AVOID_MAX_MS = 8000,
-    CLIENT_KEEP_FAILURE_MS = 5000, /* time for which error texts name a lack of space rather than
-                                      members that do not lead or cannot be reached */
+    CLIENT_KEEP_FAILURE_MS = 5000, /* time for which a failure hides those of a lesser cause */
     CLIENT_BACKOFF_MIN_MS = 20,
     CLIENT_BACKOFF_MAX_MS = 500,
     CLIENT_LAST_MOMENT_MS = 100, /* an append refused for lack of space is not retried this close to
@@ -73,6 +72,9 @@ struct client_endpoint {
     uint64_t down_since_ms; /* time of the first failed connection since the last reply; 0: none */
     bool is_refused; /* this member and this client do not accept each other's certificates */
 };
+
+/* Causes of a failed attempt. Error texts prefer the later ones, which explain more. */
+enum client_cause { CAUSE_UNREACHABLE, CAUSE_REPLY, CAUSE_TLS, CAUSE_NO_SPACE };
 
 struct client_backoff {
     uint32_t ms; /* 0: no failure yet */
@@ -128,6 +130,7 @@ struct client_append {
     char *text;           /* error text if it failed; owned */
     uint64_t deadline_ms, number;
     uint32_t timeout_ms;
+    uint32_t sent_bytes; /* size of the message in the last attempt */
     replog_ack ack;
     replog_status status;
     replog_outcome outcome; /* if it failed */
@@ -204,8 +207,9 @@ struct replog_client {
     replog_status last_failure_status; /* OK: none, or the last member only named the leader */
     char last_failure[480]; /* address, status and text of the last failed call, for later error
                                texts */
-    uint64_t keep_failure_until_ms; /* until then, a lack of space explains more than a later
-                                       UNAVAILABLE */
+    enum client_cause last_failure_cause;
+    int last_failure_endpoint;
+    uint64_t keep_failure_until_ms; /* until then, a lesser cause does not replace last_failure */
 
     char session_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
     bool is_fenced;                               /* another client has taken over the name */

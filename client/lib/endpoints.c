@@ -105,6 +105,14 @@ void client_endpoint_noted_locked(struct client_endpoint *e, bool reachable) {
     e->avoid_until_ms = clock_mono_ms() + e->avoid_ms;
 }
 
+/* Returns true if the recorded failure explains more than a new UNAVAILABLE from `endpoint`. */
+static bool keeps_failure_locked(const replog_client *c, int endpoint, enum client_cause cause) {
+    if (c->last_failure_status == REPLOG_OK || clock_mono_ms() >= c->keep_failure_until_ms)
+        return false;
+    if (c->last_failure_cause == CAUSE_NO_SPACE) return true;
+    return endpoint != c->last_failure_endpoint && cause < c->last_failure_cause;
+}
+
 void client_note_failure_locked(replog_client *c, int endpoint, replog_status status,
                                 const char *text) {
     struct client_endpoint *e = &c->endpoints[endpoint];
@@ -112,13 +120,16 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
     bool is_down = status == REPLOG_UNAVAILABLE && !is_connected;
     uint64_t now_ms = clock_mono_ms();
     client_endpoint_noted_locked(e, !is_down);
-    bool was_full = c->last_failure_status == REPLOG_RESOURCE_EXHAUSTED;
-    if (status == REPLOG_UNAVAILABLE && was_full && now_ms < c->keep_failure_until_ms) return;
+    enum client_cause cause = is_down ? CAUSE_UNREACHABLE : CAUSE_REPLY;
+    if (e->is_refused) cause = CAUSE_TLS;
+    if (status == REPLOG_RESOURCE_EXHAUSTED) cause = CAUSE_NO_SPACE;
+    if (status == REPLOG_UNAVAILABLE && keeps_failure_locked(c, endpoint, cause)) return;
+    c->last_failure_cause = cause;
+    c->last_failure_endpoint = endpoint;
     c->last_failure_status = status;
     snprintf(c->last_failure, sizeof c->last_failure, "%.200s: %s: %.200s", e->address,
              replog_status_name(status), text);
-    if (status == REPLOG_RESOURCE_EXHAUSTED)
-        c->keep_failure_until_ms = now_ms + CLIENT_KEEP_FAILURE_MS;
+    c->keep_failure_until_ms = now_ms + CLIENT_KEEP_FAILURE_MS;
 }
 
 replog_status client_call_status_locked(replog_client *c, int endpoint, const struct rpc_call *call,
@@ -155,6 +166,7 @@ static bool is_unreachable(const struct client_endpoint *e) {
  * would only hide that the leader is slow. */
 static void note_redirect_locked(replog_client *c, int from, int leader) {
     if (c->last_failure_status != REPLOG_UNAVAILABLE) return;
+    if (c->last_failure_cause == CAUSE_TLS && c->last_failure_endpoint == leader) return;
     c->last_failure_status = REPLOG_OK;
     snprintf(c->last_failure, sizeof c->last_failure,
              "%.200s, the leader according to %.200s, does not answer",

@@ -10,6 +10,7 @@
  * in any other way, the outcome of all its incomplete appends is unknown. Numbered ones are
  * repeated with the same numbers, and all others fail with UNAVAILABLE. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/client_impl.h"
@@ -129,6 +130,7 @@ static bool send_locked(struct client_lane *lane, struct client_append *a) {
     if (status == REPLOG_RESOURCE_EXHAUSTED) lane->call->blocked = true;
     lane->call->is_used = true;
     a->no_space = false;
+    a->sent_bytes = (uint32_t)(pieces[0].size_bytes + pieces[1].size_bytes);
     if (a->numbered) lane->next_number++;
     lane->cursor++;
     return true;
@@ -281,8 +283,36 @@ static enum verdict classify(const struct client_lane *lane, const struct client
     }
 }
 
+/* Returns the member's max_message_bytes if a larger message has ended the call, or else 0. Only the
+ * text distinguishes that from a full disk. */
+static uint64_t exceeded_limit(const struct client_call *call) {
+    static const char before[] = ", limit ";
+    const char *at = call->status == REPLOG_RESOURCE_EXHAUSTED ? strstr(call->text, before) : NULL;
+    return at && strstr(at, "(max_message_bytes)") ? strtoull(at + strlen(before), NULL, 10) : 0;
+}
+
+/* Fails an append that exceeds max_message_bytes, and returns true if there is one. The member ends
+ * the call without replying to earlier appends, so their outcome is unknown. It does not read later
+ * ones, unless it only forwards them. */
+static bool too_large_locked(struct client_lane *lane, const struct client_call *call) {
+    uint64_t limit_bytes = exceeded_limit(call);
+    for (uint64_t at = lane->reply; limit_bytes && at < lane->cursor; at++) {
+        struct client_append *a = client_slot(lane, at);
+        if (client_settled(a) || a->sent_bytes <= limit_bytes) continue;
+        if (a->outcome_unknown) return false; /* it must keep its number */
+        client_append_fail(a, call->status, REPLOG_OUTCOME_NOT_APPLIED,
+                           "%s: split the batch, or raise the limit", call->text);
+        if (!call->forwards) lane->cursor = at;
+        sent_is_unknown_locked(lane, call, lane->reply);
+        retry_locked(lane, true);
+        return true;
+    }
+    return false;
+}
+
 /* Handles the end of a call with appends that have no reply. */
 static void append_call_ended_locked(struct client_lane *lane, const struct client_call *call) {
+    if (too_large_locked(lane, call)) return;
     struct client_append *first = first_unanswered_locked(lane);
     enum verdict verdict = first ? classify(lane, first, call->status) : UNKNOWN;
     bool at_once = false;

@@ -43,7 +43,8 @@ void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
     else if (c->bootstrap.state != WAL_BOOTSTRAPPED)
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, CORE_NO_CLUSTER);
     else
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "no leader is known; retry");
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "no leader is known%s; retry",
+                  presence_explain_no_leader(c));
 }
 
 /* ---- Opening */

@@ -768,6 +768,8 @@ struct presence {
 };
 
 void presence_tick(struct core *c);
+/* Returns a remark for error texts if the majority is lost, or else an empty string. */
+const char *presence_explain_no_leader(struct core *c);
 
 /* ---- times.c */
 

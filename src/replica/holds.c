@@ -27,7 +27,7 @@ void holds_request(struct core *c, const struct core_event *event, struct core_e
     uint64_t first_seq = c->log.base.seq + 1, seq = first_needed(c, event);
     if (c->bootstrap.state != WAL_BOOTSTRAPPED || c->seeding.is_needed) {
         fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE,
-                "this member is not complete yet: use another one");
+                c->raft ? "this member is not complete yet: use another one" : CORE_NO_CLUSTER);
         return;
     }
     if (seq < first_seq) {

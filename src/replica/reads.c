@@ -191,8 +191,8 @@ static void refuse_leaderless(struct core *c, struct core_effects *fx) {
         }
         fx_fail(c, fx, c->reads.items[i].token, REPLOG_UNAVAILABLE,
                 "this member has known no leader for %" PRIu64
-                " ms: ask another member, or retry later",
-                without_ms);
+                " ms%s: ask another member, or retry later",
+                without_ms, presence_explain_no_leader(c));
         drop(c, i);
     }
 }

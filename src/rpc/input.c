@@ -165,7 +165,7 @@ static bool next_message(struct rpc_call *call, const uint8_t *data, size_t n, s
     uint32_t limit = message_limit(call);
     if (*size > limit) {
         bool is_own = limit == call->max_message_bytes;
-        char text[120];
+        char text[120]; /* clients parse it: see exceeded_limit in client/lib/stream.c */
         snprintf(text, sizeof text, "message has %zu bytes, limit %u (%s)", *size, limit,
                  is_own ? "of this method" : "max_message_bytes");
         if (call->is_server && !is_own)
