@@ -92,10 +92,12 @@ int restore_main(int argc, char **argv) {
     if (status == REPLOG_OK) status = check_stopped(r.dir, &err);
     if (status == REPLOG_OK) status = owner_become(r.dir, &err);
     if (status == REPLOG_OK) status = restore_run(&r, &err);
+    if (status == REPLOG_OK) print_result(&r, strcmp(argv[6], "json") == 0);
+    if (status == REPLOG_OK && fflush(stdout))
+        status = error_errno(&err, errno, "%s is restored, but writing to standard output", r.dir);
     if (status != REPLOG_OK) {
         (void)fprintf(stderr, "replog: %s: %s\n", replog_status_name(status), err.text);
         return 1;
     }
-    print_result(&r, strcmp(argv[6], "json") == 0);
-    return fflush(stdout) ? 1 : 0;
+    return 0;
 }

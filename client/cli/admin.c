@@ -11,24 +11,44 @@ const char help_checkpoint[] =
     "safe_seq: the stores of all members hold the log up to there. An absent member\n"
     "holds safe_seq back.\n"
     "\n"
-    "      --json  prints an object with seq, of the CHECKPOINT record, and safe_seq\n";
-
-const char help_truncate[] =
-    "usage: replog truncate --upto SEQ\n"
-    "\n"
-    "Requests that the log is dropped up to and including SEQ. The request persists:\n"
-    "it is carried out when the stores of all members hold the log up to there.\n"
-    "\n"
-    "      --upto SEQ  the last record to drop\n"
-    "      --json      prints an object with requested, first_seq, and held_by: the\n"
-    "                  members that hold truncation back, with their checkpoint_seq\n";
+    "JSON:\n"
+    "  seq       the CHECKPOINT record\n"
+    "  safe_seq  the stores of all members hold the log up to here\n";
 
 const char help_status[] =
     "usage: replog status\n"
     "\n"
     "Shows the leader, the log, all members, and which of them hold truncation back.\n"
     "Asks all endpoints, and names those that do not reply or that contradict the others.\n"
-    "The exit status is 0 even if no leader is known (leader 0).\n";
+    "The exit status is 0 even if no leader is known (leader 0).\n"
+    "\n"
+    "JSON:\n"
+    "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
+    "  leader, term                         the leader (0: none is known) and its term\n"
+    "  first_seq, last_seq                  the first and the last record\n"
+    "  commit_seq                           the last committed record\n"
+    "  members[].id                         the number of the member\n"
+    "  members[].address                    its address for clients\n"
+    "  members[].member_address             its address for other members\n"
+    "  members[].role                       such as voter or learner\n"
+    "  members[].state                      as in the table that is printed without --json\n"
+    "  members[].online                     false if the member is absent\n"
+    "  members[].match_seq                  the last record that is durable there\n"
+    "  members[].commit_seq                 its last committed record\n"
+    "  members[].applied_seq                the last record in its store\n"
+    "  members[].checkpoint_seq             the last record that its store has flushed\n"
+    "  members[].lag_bytes                  the amount of log that it lacks\n"
+    "  members[].chain                      the hash of its log, in hexadecimal\n"
+    "  members[].chain_seq                  the last record that this hash covers\n"
+    "  members[].problem                    a text; empty if there is no problem\n"
+    "  truncation.safe_seq                  truncation is possible up to here\n"
+    "  truncation.drop_upto                 truncation is requested up to here\n"
+    "  truncation.held_by[].id              a member that holds truncation back; 0 for a\n"
+    "                                       consumer\n"
+    "  truncation.held_by[].checkpoint_seq  the last record that it no longer needs\n"
+    "  truncation.held_by[].consumer        the name, if it is a consumer\n"
+    "  disagree[].endpoint                  an endpoint that fails or contradicts the others\n"
+    "  disagree[].reason                    a text\n";
 
 static int no_arguments(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{0}};
@@ -49,41 +69,6 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
                      : "checkpoint at seq %" PRIu64 "; the stores of all members hold seq %" PRIu64
                        "\n",
            seq, safe_seq);
-    return CLI_DONE;
-}
-
-int cmd_truncate(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"upto", required_argument, NULL, 'u'}, {0}};
-    uint64_t upto = 0;
-    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
-        if (option == '?' || !cli_number("--upto", optarg, 1, UINT64_MAX, &upto)) return CLI_USAGE;
-    }
-    if (cli->help) return CLI_DONE;
-    if (optind < argc) return cli_usage("truncate", "unexpected argument '%s'", argv[optind]);
-    if (!upto) return cli_usage("truncate", "missing option: --upto SEQ");
-    int status = cli_connect(cli, NULL);
-    if (status) return status;
-    replog_truncate_result r;
-    replog_error err;
-    replog_status outcome = replog_truncate(cli->client, upto, cli->timeout_ms, &r, &err);
-    if (outcome) return cli_failed(outcome, err.text);
-    struct buffer b = {0};
-    if (cli->json) {
-        buffer_printf(&b, "{\"requested\":%" PRIu64 ",\"first_seq\":%" PRIu64, r.requested,
-                      r.first_seq);
-        json_member(&b, "held_by");
-        cli_json_holders(&b, r.held_by, r.n_held_by);
-        buffer_u8(&b, '}');
-    } else {
-        buffer_printf(&b, "requested up to %" PRIu64 "; the log begins at %" PRIu64, r.requested,
-                      r.first_seq);
-        for (uint32_t i = 0; i < r.n_held_by; i++) {
-            buffer_printf(&b, "%s", i ? "," : "; held by");
-            cli_holder(&b, &r.held_by[i]);
-        }
-    }
-    cli_print(&b);
-    buffer_free(&b);
     return CLI_DONE;
 }
 
@@ -128,6 +113,7 @@ static void status_json(struct buffer *b, const replog_cluster_status *s) {
     number_member(b, "first_seq", s->first_seq);
     number_member(b, "commit_seq", s->commit_seq);
     number_member(b, "last_seq", s->last_seq);
+    buffer_printf(b, ",\"cluster_id\":\"%016" PRIx64 "\"", s->cluster_id);
     json_member(b, "members");
     buffer_u8(b, '[');
     for (uint32_t i = 0; i < s->n_members; i++) {

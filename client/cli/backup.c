@@ -30,11 +30,21 @@ const char help_backup[] =
     "                it. An existing backup of the same log is continued\n"
     "      --stale   accepts a member that does not know whether it has all acknowledged\n"
     "                records, because the cluster has lost its majority\n"
-    "      --json    prints an object with first_seq, last_seq, store_seq, last_time_us and\n"
-    "                size_bytes; verify adds first_target_seq, first_target_time_us and complete\n"
     "\n"
     "verify checks every hash, and prints to which seqs and times the backup can be restored.\n"
-    "The exit status is 1 if it is damaged or was cut off; what is whole can still be restored.\n";
+    "The exit status is 1 if it is damaged or was cut off; what is whole can still be restored.\n"
+    "\n"
+    "JSON:\n"
+    "One object at the end, except after a backup to a pipe or a device.\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  store_seq            the seq as of which the store was copied\n"
+    "  last_time_us         the time of the last record, in microseconds since 1970\n"
+    "  size_bytes           the size of the backup\n"
+    "\n"
+    "verify prints these fields in addition.\n"
+    "  first_target_seq      the earliest seq to which it can be restored\n"
+    "  first_target_time_us  the earliest time to which it can be restored\n"
+    "  complete              false if it was cut off, or is still being written\n";
 
 enum { OUT_BYTES = 1 << 20, SYNC_MS = 1000, RETRY_MS = 500, TRIES = 3, ENDPOINT_BYTES = 300 };
 
@@ -264,6 +274,7 @@ static int failed_for_good(struct backup *b) {
 
 /* Copies from one member after the other until the backup is complete. */
 static int copy(struct backup *b) {
+    replog_error refusal = {0}; /* the last error from a member that was reachable */
     for (unsigned tries = 1;; tries++) {
         char endpoint[ENDPOINT_BYTES];
         struct backup_request request = make_request(b);
@@ -279,6 +290,7 @@ static int copy(struct backup *b) {
         if (status != REPLOG_OK) return cli_failed(status, b->err.text);
         status = copy_items(b);
         replog_error end;
+        bool is_reachable = backup_stream_is_connected(b->stream);
         backup_stream_stop(b->stream, &end);
         const struct backup_summary *s = backup_reader_summary(b->reader);
         if (b->has_failed) return CLI_FAILED;
@@ -288,6 +300,8 @@ static int copy(struct backup *b) {
         if (status != REPLOG_NOT_FOUND) return cli_failed(status, b->err.text);
         error_set(&b->err, end.status ? end.status : REPLOG_UNAVAILABLE, "%s: %s", endpoint,
                   end.text);
+        if (is_reachable || is_final(end.status)) refusal = b->err;
+        if (refusal.status) b->err = refusal;
         if (s->last.seq > b->furthest_seq) tries = 0;
         if (s->last.seq > b->furthest_seq) b->furthest_seq = s->last.seq;
         if (is_final(end.status) || (!continues && tries >= TRIES)) return failed_for_good(b);
@@ -312,8 +326,11 @@ static int back_up(struct cli *cli, const char *path, bool follow, bool stale) {
     if (!b) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     *b = (struct backup){.cli = cli, .path = path, .follow = follow, .stale = stale, .fd = -1};
     b->stream = backup_stream_new(on_idle, b);
-    int status = b->stream ? use_credentials(b) : CLI_FAILED;
+    int status =
+        b->stream ? use_credentials(b) : cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     if (status == CLI_DONE) status = open_file(b);
+    if (status == CLI_DONE && cli->json && !b->partial[0])
+        cli_ignored("--json", "FILE is not a regular file");
     cli_catch_signals();
     progress_start(&b->progress);
     if (status == CLI_DONE) status = copy(b);
@@ -350,5 +367,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv) {
     if (verifies && (follow || stale)) return cli_usage("backup", "verify has no such option");
     if (follow && stale) return cli_usage("backup", "--follow and --stale exclude each other");
     if (verifies) return cli_verify_backup(cli, argv[optind + 1]);
+    if (cli->timeout_ms) cli_ignored("--timeout", "a backup has no time limit");
+    cli_prepare_hints(cli);
     return back_up(cli, argv[optind], follow, stale);
 }

@@ -45,6 +45,7 @@ static void print_range(const struct backup_summary *s) {
 }
 
 int cli_verify_backup(const struct cli *cli, const char *path) {
+    cli_offline(cli);
     bool is_pipe = strcmp(path, "-") == 0;
     int fd = is_pipe ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     replog_error err;

@@ -98,6 +98,10 @@ replog_status backup_stream_read(void *stream, void *data, size_t size_bytes, si
     return REPLOG_OK;
 }
 
+bool backup_stream_is_connected(const struct backup_stream *s) {
+    return rpc_channel_connected(s->channel);
+}
+
 void backup_stream_stop(struct backup_stream *s, replog_error *end) {
     rpc_channel_close(s->channel); /* ends the call, if it is still open */
     while (!intake_end(s->intake)) wait_for_news(s);

@@ -23,5 +23,7 @@ replog_status backup_stream_read(void *stream, void *data, size_t size_bytes, si
 /* Ends the call, and sets *end to its outcome. */
 void backup_stream_stop(struct backup_stream *s, replog_error *end);
 void backup_stream_free(struct backup_stream *s);
+/* Returns true if the member is reachable. Only between start and stop. */
+bool backup_stream_is_connected(const struct backup_stream *s);
 
 #endif

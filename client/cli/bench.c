@@ -36,10 +36,18 @@ const char help_bench[] =
     "      --if-absent   the same, with the condition that the key does not exist yet\n"
     "      --read        reads the log from its first record instead, for up to S seconds\n"
     "      --dir DIR     where to measure the disk (default: TMPDIR, else /tmp)\n"
-    "      --json        prints an object with records_per_s, mib_per_s, seconds,\n"
-    "                    ended_early, errors, late and count; after appends also p50_us,\n"
-    "                    p90_us, p99_us, p999_us and max_us; for the disk disk_p50_us and\n"
-    "                    disk_p99_us\n";
+    "\n"
+    "JSON:\n"
+    "One object. Latencies that were not measured are left out.\n"
+    "  records_per_s, mib_per_s         the throughput\n"
+    "  p50_us, p90_us, p99_us, p999_us  percentiles of the latency of an append\n"
+    "  max_us                           the highest latency\n"
+    "  seconds                          the measured time\n"
+    "  ended_early                      true if the run ended before --seconds\n"
+    "  count                            appends whose latency was measured\n"
+    "  errors                           failed appends\n"
+    "  late                             appends that were due and not sent at the end\n"
+    "  disk_p50_us, disk_p99_us         percentiles of the latency of the disk alone\n";
 
 enum { DISK_MS = 1000, DISK_FILE_BYTES = 8 << 20, DISK_STEP_BYTES = 4096 };
 

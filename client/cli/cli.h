@@ -22,8 +22,9 @@ struct cli {
     uint32_t timeout_ms; /* 0: the library's default */
     /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */
     const char *tls_ca, *tls_cert, *tls_key, *token;
-    bool help;             /* --help was given */
-    replog_client *client; /* set by cli_connect, closed by main */
+    const char *connection_option; /* the last given one, such as "--timeout"; NULL: none */
+    bool help;                     /* --help was given */
+    replog_client *client;         /* set by cli_connect, closed by main */
 };
 
 /* Runs a command and returns the exit status. argv[0] is the command's name. */
@@ -67,11 +68,22 @@ bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high,
 bool cli_time(const char *text, uint64_t *time_us);
 /* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
 bool cli_ack(const char *text, replog_ack *ack);
-/* Prints an error message about the command line. Returns CLI_USAGE. */
+/* Sets the name of the running command, for error messages. The string is borrowed. */
+void cli_set_command(const char *command);
+/* Prints an error message about the command line. `command` may be NULL for the running one.
+ * Returns CLI_USAGE. */
 int cli_usage(const char *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints the error of a failed operation, and names settings for the connection that are missing.
  * Returns CLI_FAILED. */
 int cli_failed(replog_status status, const char *text);
+int cli_failedf(replog_status status, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Prepares the advice of cli_failed for settings that the user has left out. */
+void cli_prepare_hints(const struct cli *cli);
+/* Warns that a given option has no effect. */
+void cli_ignored(const char *option, const char *reason);
+/* Warns if an option for the connection was given. For commands that do not use these. */
+void cli_offline(const struct cli *cli);
 
 /* Sets the certificates and the token that the user has given. The strings are borrowed. */
 void cli_credentials(const struct cli *cli, replog_client_options *options);
@@ -88,6 +100,8 @@ int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
 /* Prints the buffer and a newline. Returns false if that fails, for example because the reader of a
  * pipe has closed it. */
 bool cli_print(struct buffer *line);
+/* Flushes stdout. Returns false if any output was lost, which cli_finish_output reports later. */
+bool cli_flush(void);
 /* Flushes stdout. Returns CLI_DONE, or CLI_FAILED after an error message. */
 int cli_finish_output(void);
 /* Write a JSON array of ids, or of the members and consumers that hold truncation back. */

@@ -81,18 +81,20 @@ int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
     struct question *questions = calloc(MAX_ENDPOINTS, sizeof *questions);
     if (!questions) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     size_t n = ask_all(cli, questions);
-    const struct question *found = NULL;
+    const struct question *found = NULL, *failed = questions;
     for (size_t i = 0; i < n; i++) {
         const struct question *q = &questions[i];
         if (!q->outcome && (!found || is_better(&q->answer, &found->answer))) found = q;
+        /* A refusal explains more than a member that is down. */
+        if (q->outcome != REPLOG_UNAVAILABLE && q->outcome != REPLOG_DEADLINE_EXCEEDED) failed = q;
     }
     int status = CLI_DONE;
     if (found)
         *best = found->answer;
     else if (n > 0)
-        status = cli_failed(questions[0].outcome, questions[0].err.text);
+        status = cli_failed(failed->outcome, failed->err.text);
     else
-        status = cli_usage("replog", "-e needs HOST:PORT, or several separated by commas");
+        status = cli_usage(NULL, "-e needs HOST:PORT, or several separated by commas");
     for (size_t i = 0; found && tell && i < n; i++) {
         char text[300];
         if (disagrees(&questions[i], best, text, sizeof text))

@@ -23,13 +23,28 @@ bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high,
     errno = 0;
     unsigned long long v = strtoull(text, &end, 10);
     if (text[0] < '0' || text[0] > '9' || *end || errno || v < low || v > high) {
-        fprintf(stderr,
-                "replog: %s needs a whole number from %" PRIu64 " to %" PRIu64 ", got '%s'\n", name,
-                low, high, text);
+        cli_usage(NULL, "%s needs a whole number from %" PRIu64 " to %" PRIu64 ", got '%s'", name,
+                  low, high, text);
         return false;
     }
     *value = v;
     return true;
+}
+
+/* Reports the option that getopt_long has rejected. `word` is the last word that it has passed. */
+static void reject_option(const char *word, const struct option *all) {
+    int length = (int)strcspn(word, "="), n_matches = 0;
+    for (; all->name && strncmp(word, "--", 2) == 0; all++) {
+        if (strncmp(all->name, word + 2, (size_t)length - 2) != 0) continue;
+        n_matches++;
+        if (all->val != optopt || all->has_arg != no_argument || !word[length]) continue;
+        cli_usage(NULL, "option '--%s' takes no value", all->name);
+        return;
+    }
+    if (optopt)
+        cli_usage(NULL, "unknown option '-%c'", optopt);
+    else
+        cli_usage(NULL, "%s option '%.*s'", n_matches ? "ambiguous" : "unknown", length, word);
 }
 
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own) {
@@ -47,11 +62,12 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
     memcpy(all + n, shared, sizeof shared);
     for (;;) {
         uint64_t ms = 0;
-        int option = getopt_long(argc, argv, "e:h", all, NULL);
+        int option = getopt_long(argc, argv, ":e:h", all, NULL);
         switch (option) {
         case 'e':
         case 1001:
             cli->endpoints = optarg;
+            cli->connection_option = "--endpoints";
             break;
         case 1002:
             cli->json = true;
@@ -59,20 +75,30 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
         case 1003:
             if (!cli_number("--timeout", optarg, 1, UINT32_MAX, &ms)) return '?';
             cli->timeout_ms = (uint32_t)ms;
+            cli->connection_option = "--timeout";
             break;
         case 1005:
             cli->tls_ca = optarg;
+            cli->connection_option = "--tls-ca";
             break;
         case 1006:
             cli->tls_cert = optarg;
+            cli->connection_option = "--tls-cert";
             break;
         case 1007:
             cli->tls_key = optarg;
+            cli->connection_option = "--tls-key";
             break;
         case 'h':
         case 1004:
             cli->help = true;
             break;
+        case ':':
+            cli_usage(NULL, "option '%s' needs a value", argv[optind - 1]);
+            return '?';
+        case '?':
+            reject_option(argv[optind - 1], all);
+            return '?';
         default:
             return option;
         }
@@ -88,43 +114,12 @@ bool cli_ack(const char *text, replog_ack *ack) {
             return true;
         }
     }
-    fprintf(stderr, "replog: --ack needs leader, quorum or all, got '%s'\n", text);
+    cli_usage(NULL, "--ack needs leader, quorum or all, got '%s'", text);
     return false;
 }
 
-int cli_usage(const char *command, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    fprintf(stderr, "replog %s: ", command);
-    vfprintf(stderr, format, args);
-    fprintf(stderr, "; see replog %s --help\n", command);
-    va_end(args);
-    return CLI_USAGE;
-}
-
-static const char *hint_unreachable = "", *hint_unauthenticated = "";
-
-/* Prepares the advice of cli_failed for settings that the user has left out. */
-static void prepare_hints(const struct cli *cli) {
-    if (cli->endpoints == cli_default_endpoints)
-        hint_unreachable = "; if the cluster is elsewhere, set REPLOG_ENDPOINTS or -e";
-    if (!cli->tls_ca)
-        hint_unauthenticated = "; set REPLOG_TLS_CA, REPLOG_TLS_CERT and REPLOG_TLS_KEY";
-    else if (!cli->tls_cert && !cli->token)
-        hint_unauthenticated = "; set REPLOG_TLS_CERT and REPLOG_TLS_KEY, or REPLOG_TOKEN";
-}
-
-int cli_failed(replog_status status, const char *text) {
-    const char *hint = status == REPLOG_UNAUTHENTICATED      ? hint_unauthenticated
-                       : strstr(text, cli_default_endpoints) ? hint_unreachable
-                                                             : "";
-    fflush(stdout);
-    fprintf(stderr, "replog: %s: %s%s\n", replog_status_name(status), text, hint);
-    return CLI_FAILED;
-}
-
 void cli_credentials(const struct cli *cli, replog_client_options *options) {
-    prepare_hints(cli);
+    cli_prepare_hints(cli);
     options->tls_ca = cli->tls_ca;
     options->tls_cert = cli->tls_cert;
     options->tls_key = cli->tls_key;
@@ -140,18 +135,6 @@ int cli_connect(struct cli *cli, const replog_client_options *options) {
     if (!status) return CLI_DONE;
     cli_failed(status, err.text);
     return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;
-}
-
-bool cli_print(struct buffer *line) {
-    buffer_u8(line, '\n');
-    if (line->failed) return false;
-    return fwrite(line->data, 1, line->size_bytes, stdout) == line->size_bytes;
-}
-
-int cli_finish_output(void) {
-    if (fflush(stdout) == 0 && !ferror(stdout)) return CLI_DONE;
-    fprintf(stderr, "replog: UNAVAILABLE: writing to standard output: %s\n", strerror(errno));
-    return CLI_FAILED;
 }
 
 void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n) {

@@ -26,7 +26,18 @@ const char help_consumer[] =
     "      --hold-limit SIZE  the same, but gives it up when it holds back more than SIZE of\n"
     "                         the log (K, M, G)\n"
     "      --from SEQ         begins at SEQ\n"
-    "      --json             prints objects with name, next_seq, hold, hold_limit_bytes, lost\n";
+    "\n"
+    "JSON:\n"
+    "create, list and seek print one object for each consumer.\n"
+    "  name              the name of the consumer\n"
+    "  next_seq          the first record that it has not processed\n"
+    "  hold              true if truncation waits for it\n"
+    "  hold_limit_bytes  the limit of that hold; 0: none\n"
+    "  lost              true if records were dropped before it read them\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name     the deleted name\n"
+    "  deleted  true\n";
 
 const char help_session[] =
     "usage: replog session list\n"
@@ -38,7 +49,26 @@ const char help_session[] =
     "  list    shows each name, the number of its appends, and the seq of the last one\n"
     "  delete  frees a name. Appends of the client that uses it fail from then on\n"
     "\n"
-    "      --json  prints objects with name, session, last_sequence, last_seq\n";
+    "JSON:\n"
+    "list prints one object for each session.\n"
+    "  name, session  its name and its id\n"
+    "  last_sequence  the number of its last append\n"
+    "  last_seq       the last record of that append\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name     the deleted name\n"
+    "  deleted  true\n";
+
+static int print_deleted(const struct cli *cli, const char *name) {
+    if (!cli->json) return CLI_DONE;
+    struct buffer line = {0};
+    buffer_printf(&line, "{\"name\":");
+    json_string(&line, name, strlen(name));
+    buffer_printf(&line, ",\"deleted\":true}");
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
+}
 
 /* ---- Consumers */
 
@@ -85,7 +115,7 @@ static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
     if (strcmp(verb, "list") == 0) return list_consumers(cli);
     if (strcmp(verb, "delete") == 0) {
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
-        return status ? cli_failed(status, err.text) : CLI_DONE;
+        return status ? cli_failed(status, err.text) : print_deleted(cli, c->name);
     }
     status = strcmp(verb, "create") == 0
                  ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
@@ -174,7 +204,7 @@ int cmd_session(struct cli *cli, int argc, char **argv) {
     if (deletes) {
         replog_status status =
             replog_delete_session(cli->client, argv[optind + 1], cli->timeout_ms, &err);
-        return status ? cli_failed(status, err.text) : CLI_DONE;
+        return status ? cli_failed(status, err.text) : print_deleted(cli, argv[optind + 1]);
     }
     replog_session *sessions;
     size_t n_sessions;

@@ -18,36 +18,59 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/cli.h"
+#include "client/cli/dev_control.h"
 
 const char help_dev[] =
-    "usage: replog dev --nodes N --dir DIR [--base-port 7400]\n"
+    "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE]\n"
+    "       replog dev stop ID [--dir DIR | --base-port BASE]\n"
+    "       replog dev kill ID [--dir DIR | --base-port BASE]\n"
+    "       replog dev start ID [--dir DIR | --base-port BASE]\n"
     "\n"
     "Runs a local cluster of N members (1 to 7) in the foreground. Member i serves on\n"
     "127.0.0.1:BASE+i, and HTTP on port BASE+50+i. Its data are in DIR/i, its log lines\n"
     "in DIR/i/replogd.log, and its process id in DIR/i/replogd.pid. Prints the line\n"
-    "'ready leader=ID endpoints=...' when the cluster serves.\n"
+    "'ready leader=ID endpoints=...' when the cluster serves, and then the line\n"
+    "'export REPLOG_ENDPOINTS=...' for the shell in which you use it.\n"
     "\n"
     "SIGINT or SIGTERM stops all members. The next run with the same DIR continues with\n"
     "their data. A member that ends is reported and not restarted; the command that is\n"
     "printed starts it again. If one ends before the cluster is ready, and the others do\n"
     "not serve within five seconds, all are stopped.\n"
     "\n"
-    "      --nodes N         number of members\n"
-    "      --dir DIR         directory for the data of all members\n"
-    "      --base-port BASE  number from which the ports are counted (default 7400)\n";
+    "  stop   stops a member of the running cluster, and waits until it has ended\n"
+    "  kill   does the same with SIGKILL, like a crash\n"
+    "  start  starts a member again, and waits until it replies\n"
+    "\n"
+    "      --nodes N         number of members (default 3)\n"
+    "      --dir DIR         directory for the data of all members (default:\n"
+    "                        replog/dev-BASE in XDG_STATE_HOME, else in ~/.local/state)\n"
+    "      --base-port BASE  number from which the ports are counted (default 7400)\n"
+    "\n"
+    "JSON:\n"
+    "dev prints one object when the cluster serves.\n"
+    "  leader     the number of the leader\n"
+    "  endpoints  the value for REPLOG_ENDPOINTS\n"
+    "\n"
+    "stop, kill and start print one object.\n"
+    "  id     the number of the member\n"
+    "  state  stopped or running\n";
 
 enum {
+    DEFAULT_NODES = 3,
     MAX_NODES = 7,
     MAX_DIR_BYTES = 1000,
     HTTP_OFFSET = 50,
     POLL_MS = 100,
-    INIT_MS = 10000,     /* time for all members to start and to form a cluster */
-    READY_CALL_MS = 500, /* timeout of one check that the cluster is ready */
-    PORT_WAIT_MS = 5000, /* time for the members of a killed `replog dev` to end */
-    LESS_WAIT_MS = 5000, /* after one member has ended, time for the others to become ready */
-    STOP_MS = 10000      /* time between SIGTERM and SIGKILL */
+    INIT_MS = 10000,      /* time for all members to start and to form a cluster */
+    READY_CALL_MS = 500,  /* timeout of one check that the cluster is ready */
+    START_MS = 30000,     /* time for a single member to start again */
+    START_CALL_MS = 2000, /* timeout of one check that it replies */
+    PORT_WAIT_MS = 5000,  /* time for the members of a killed `replog dev` to end */
+    LESS_WAIT_MS = 5000,  /* after one member has ended, time for the others to become ready */
+    STOP_MS = 10000       /* time between SIGTERM and SIGKILL */
 };
 
 struct node {
@@ -92,12 +115,18 @@ static void describe(struct dev *d) {
     }
 }
 
+/* Creates the directory of each member, and missing parents. */
 static bool make_dirs(const struct dev *d) {
-    for (unsigned i = 0; i <= d->n_nodes; i++) {
-        const char *dir = i ? d->nodes[i - 1].dir : d->dir;
-        if (mkdir(dir, 0777) && errno != EEXIST) {
-            fprintf(stderr, "replog: UNAVAILABLE: making directory %s: %s\n", dir, strerror(errno));
-            return false;
+    for (unsigned i = 0; i < d->n_nodes; i++) {
+        char path[PATH_MAX];
+        snprintf(path, sizeof path, "%s/", d->nodes[i].dir);
+        for (char *end = strchr(path + 1, '/'); end; end = strchr(end + 1, '/')) {
+            *end = '\0';
+            if (mkdir(path, 0777) && errno != EEXIST) {
+                cli_failedf(REPLOG_UNAVAILABLE, "making directory %s: %s", path, strerror(errno));
+                return false;
+            }
+            *end = '/';
         }
     }
     return true;
@@ -153,9 +182,9 @@ static bool lock_dir(const struct dev *d) {
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
     if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0) return true;
     if (errno == EWOULDBLOCK) {
-        cli_failed(REPLOG_FAILED_PRECONDITION, "another replog dev runs on this directory");
+        cli_failedf(REPLOG_FAILED_PRECONDITION, "another replog dev runs on %s", d->dir);
     } else {
-        fprintf(stderr, "replog: UNAVAILABLE: locking %s: %s\n", path, strerror(errno));
+        cli_failedf(REPLOG_UNAVAILABLE, "locking %s: %s", path, strerror(errno));
     }
     return false;
 }
@@ -188,8 +217,10 @@ static bool ports_free(const struct dev *d) {
             if (pid) {
                 snprintf(text, sizeof text, "node %u is already running, as process %d", i, pid);
             } else {
-                snprintf(text, sizeof text, "port %u or %u of node %u is in use by another program",
-                         port, port + HTTP_OFFSET, i);
+                snprintf(
+                    text, sizeof text,
+                    "port %u or %u of node %u is in use by another program: change --base-port",
+                    port, port + HTTP_OFFSET, i);
             }
             cli_failed(REPLOG_UNAVAILABLE, text);
             return false;
@@ -214,18 +245,19 @@ static _Noreturn void become_node(struct dev *d, struct node *node, pid_t parent
     _exit(127);
 }
 
-static bool start_nodes(struct dev *d) {
-    pid_t parent = getpid();
-    for (unsigned i = 0; i < d->n_nodes; i++) {
-        pid_t pid = fork();
-        if (pid == 0) become_node(d, &d->nodes[i], parent);
-        if (pid < 0) {
-            fprintf(stderr, "replog: UNAVAILABLE: fork: %s\n", strerror(errno));
-            return false;
-        }
-        d->nodes[i].pid = pid;
-    }
-    return true;
+static replog_status start_node(struct dev *d, struct node *node, replog_error *err) {
+    pid_t parent = getpid(), pid = fork();
+    if (pid == 0) become_node(d, node, parent);
+    if (pid < 0) return error_errno(err, errno, "cannot start node %s", node->id);
+    node->pid = pid;
+    return REPLOG_OK;
+}
+
+static int start_nodes(struct dev *d) {
+    replog_error err;
+    for (unsigned i = 0; i < d->n_nodes; i++)
+        if (start_node(d, &d->nodes[i], &err)) return cli_failed(err.status, err.text);
+    return CLI_DONE;
 }
 
 /* ---- Watching -------------------------------------------------------------------------------- */
@@ -271,7 +303,8 @@ static void report_end(const struct dev *d, unsigned i, int status) {
     fprintf(stderr, "replog dev: node %u ended %s %d; its log is %s; to start it again:\n ", i + 1,
             WIFSIGNALED(status) ? "by signal" : "with status",
             WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status), log);
-    for (int k = 0; node->argv[k]; k++) print_quoted(node->argv[k]);
+    fprintf(stderr, " replog dev start %s --dir", node->id);
+    print_quoted(d->dir);
     fputc('\n', stderr);
     if (!WIFSIGNALED(status)) print_last_line(log);
 }
@@ -319,9 +352,19 @@ static bool adjust_members(struct cli *cli, const struct dev *d, uint32_t *n_mem
         (void)replog_change_member(cli->client, &change, READY_CALL_MS, NULL, NULL);
     }
     if (!s.cluster_id || s.n_members <= d->n_nodes) return true;
-    fprintf(stderr, "replog dev: the cluster in this directory has %u members; use --nodes %u\n",
-            s.n_members, s.n_members);
+    cli_failedf(REPLOG_FAILED_PRECONDITION, "the cluster in %s has %u members; use --nodes %u",
+                d->dir, s.n_members, s.n_members);
     return false;
+}
+
+static int print_ready(const struct cli *cli, const struct dev *d, uint64_t leader) {
+    fprintf(stderr, "replog dev: the data are in %s; Ctrl-C stops the cluster\n", d->dir);
+    if (cli->json)
+        printf("{\"leader\":%" PRIu64 ",\"endpoints\":\"%s\"}\n", leader, d->endpoints);
+    else
+        printf("ready leader=%" PRIu64 " endpoints=%s\nexport REPLOG_ENDPOINTS=%s\n", leader,
+               d->endpoints, d->endpoints);
+    return cli_finish_output();
 }
 
 static int wait_ready(struct cli *cli, struct dev *d) {
@@ -334,11 +377,7 @@ static int wait_ready(struct cli *cli, struct dev *d) {
         uint32_t n_members;
         if (!adjust_members(cli, d, &n_members)) return CLI_FAILED;
         /* A new node may still be starting, and begin to wait only later. */
-        if (n_members >= alive && serves(cli, &leader)) {
-            printf("ready leader=%" PRIu64 " endpoints=%s\n", leader, d->endpoints);
-            fflush(stdout);
-            return CLI_DONE;
-        }
+        if (n_members >= alive && serves(cli, &leader)) return print_ready(cli, d, leader);
         /* A new cluster needs all members to start. */
         if (alive < d->n_nodes && !less_since_ms) less_since_ms = clock_mono_ms();
         if (less_since_ms && clock_mono_ms() > less_since_ms + LESS_WAIT_MS) {
@@ -376,12 +415,13 @@ static bool other_lives(const struct node *node) {
     return node->other >= 0 && poll(&end, 1, 0) != 1; /* after an error, it may still be running */
 }
 
+static void signal_node(const struct node *node, int number) {
+    if (node->pid) kill(node->pid, number);
+    if (node->other >= 0) syscall(SYS_pidfd_send_signal, node->other, number, NULL, 0);
+}
+
 static void signal_all(struct dev *d, int number) {
-    for (unsigned i = 0; i < d->n_nodes; i++) {
-        struct node *node = &d->nodes[i];
-        if (node->pid) kill(node->pid, number);
-        if (node->other >= 0) syscall(SYS_pidfd_send_signal, node->other, number, NULL, 0);
-    }
+    for (unsigned i = 0; i < d->n_nodes; i++) signal_node(&d->nodes[i], number);
 }
 
 static bool all_gone(struct dev *d) {
@@ -398,12 +438,83 @@ static int stop_nodes(struct dev *d) {
         if (all_gone(d)) return CLI_DONE;
         thread_sleep_ms(20);
     }
-    fprintf(stderr, "replog dev: nodes that do not end within %d s are killed\n", STOP_MS / 1000);
+    cli_failedf(REPLOG_DEADLINE_EXCEEDED, "nodes that do not end within %d s are killed",
+                STOP_MS / 1000);
     signal_all(d, SIGKILL);
     for (uint64_t end = clock_mono_ms() + STOP_MS; clock_mono_ms() < end && !all_gone(d);) {
         thread_sleep_ms(20);
     }
     return CLI_FAILED;
+}
+
+/* ---- Single members -------------------------------------------------------------------------- */
+
+static replog_status stop_member(struct node *node, int signal_number, replog_error *err) {
+    bool lives = true;
+    node->other = find_other(node);
+    signal_node(node, signal_number);
+    for (uint64_t end = clock_mono_ms() + STOP_MS; lives && clock_mono_ms() < end;) {
+        thread_sleep_ms(20);
+        if (node->pid && waitpid(node->pid, NULL, WNOHANG) == node->pid) node->pid = 0;
+        lives = node->pid || other_lives(node);
+    }
+    if (node->other >= 0) close(node->other);
+    node->other = -1;
+    if (!lives) return REPLOG_OK;
+    return error_set(err, REPLOG_DEADLINE_EXCEEDED,
+                     "node %s did not end within %d s: use 'replog dev kill'", node->id,
+                     STOP_MS / 1000);
+}
+
+static bool is_running(struct dev *d, const struct node *node) {
+    reap(d, true);
+    return node->pid || started_by_hand(node);
+}
+
+static replog_status start_member(struct dev *d, struct node *node, replog_error *err) {
+    replog_client *client = NULL;
+    replog_cluster_status ignored;
+    replog_status status = is_running(d, node) ? REPLOG_OK : start_node(d, node, err);
+    if (!status) status = replog_client_open(node->listen, NULL, &client, err);
+    uint64_t end = clock_mono_ms() + START_MS;
+    while (!status && replog_get_status(client, START_CALL_MS, &ignored, NULL)) {
+        if (!is_running(d, node) || cli_interrupted() || clock_mono_ms() >= end)
+            status = error_set(err, REPLOG_UNAVAILABLE, "node %s did not start: see %s/replogd.log",
+                               node->id, node->dir);
+        thread_sleep_ms(POLL_MS);
+    }
+    replog_client_close(client);
+    return status;
+}
+
+static replog_status handle_request(void *user, struct dev_request request, replog_error *err) {
+    struct dev *d = user;
+    if (request.action >= DEV_ACTIONS)
+        return error_set(err, REPLOG_UNIMPLEMENTED, "unknown action %u", request.action);
+    if (request.id < 1 || request.id > d->n_nodes)
+        return error_set(err, REPLOG_NOT_FOUND, "node %u does not exist: use 1 to %u", request.id,
+                         d->n_nodes);
+    struct node *node = &d->nodes[request.id - 1];
+    if (request.action == DEV_START) return start_member(d, node, err);
+    return stop_member(node, request.action == DEV_KILL ? SIGKILL : SIGTERM, err);
+}
+
+/* Runs `replog dev ACTION ID`. */
+static int send_request(const struct cli *cli, const char *dir, int n, char **args) {
+    static const char *const names[] = {
+        [DEV_STOP] = "stop", [DEV_KILL] = "kill", [DEV_START] = "start"};
+    uint32_t action = 0;
+    uint64_t id;
+    replog_error err;
+    while (action < DEV_ACTIONS && strcmp(args[0], names[action]) != 0) action++;
+    if (action == DEV_ACTIONS || n != 2)
+        return cli_usage("dev", "expected no argument, 'stop ID', 'kill ID' or 'start ID'");
+    if (!cli_number("ID", args[1], 1, MAX_NODES, &id)) return CLI_USAGE;
+    if (dev_control_call(dir, (struct dev_request){action, (uint32_t)id}, &err))
+        return cli_failed(err.status, err.text);
+    printf(cli->json ? "{\"id\":%" PRIu64 ",\"state\":\"%s\"}\n" : "node %" PRIu64 " is %s\n", id,
+           action == DEV_START ? "running" : "stopped");
+    return CLI_DONE;
 }
 
 /* ---- The command ----------------------------------------------------------------------------- */
@@ -414,8 +525,12 @@ static int run(struct cli *cli, struct dev *d) {
     cli_catch_signals();
     signal(SIGPIPE, SIG_IGN); /* the reader of the "ready" line may have closed the pipe */
     if (!make_dirs(d) || !lock_dir(d) || !ports_free(d)) return CLI_FAILED;
-    int status = start_nodes(d) ? CLI_DONE : CLI_FAILED;
-    cli->endpoints = d->endpoints;
+    int listener;
+    replog_error err;
+    if (dev_control_listen(d->dir, &listener, &err)) return cli_failed(err.status, err.text);
+    int status = start_nodes(d);
+    /* Credentials in the environment belong to another cluster. */
+    *cli = (struct cli){.endpoints = d->endpoints, .json = cli->json};
     if (!status) status = cli_connect(cli, NULL);
     if (!status) (void)replog_init_cluster(cli->client, INIT_MS, NULL, NULL);
     if (!status) status = wait_ready(cli, d);
@@ -423,10 +538,23 @@ static int run(struct cli *cli, struct dev *d) {
     cli->client = NULL;
     while (!status && !cli_interrupted()) {
         reap(d, true);
-        thread_sleep_ms(POLL_MS);
+        dev_control_serve(listener, POLL_MS, handle_request, d);
     }
+    dev_control_close(d->dir, listener);
     int stopped = stop_nodes(d);
     return status ? status : stopped;
+}
+
+/* Returns the default of --dir, or NULL if the user has no home directory. */
+static const char *default_dir(uint64_t base_port) {
+    static char dir[PATH_MAX];
+    const char *state = getenv("XDG_STATE_HOME");
+    bool has_state = state && state[0] == '/';
+    const char *parent = has_state ? state : getenv("HOME");
+    if (!parent || !*parent) return NULL;
+    snprintf(dir, sizeof dir, "%s%s/replog/dev-%" PRIu64, parent, has_state ? "" : "/.local/state",
+             base_port);
+    return dir;
 }
 
 int cmd_dev(struct cli *cli, int argc, char **argv) {
@@ -436,7 +564,7 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
                                         {0}};
     static struct dev d;
     const char *dir = NULL;
-    uint64_t nodes = 3, base_port = 7400;
+    uint64_t nodes = 0, base_port = 7400;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
@@ -447,12 +575,17 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
         }
     }
     if (cli->help) return CLI_DONE;
-    if (optind < argc) return cli_usage("dev", "unexpected argument '%s'", argv[optind]);
-    if (!dir) return cli_usage("dev", "missing option: --dir DIR");
+    cli_offline(cli);
+    if (!dir) dir = default_dir(base_port);
+    if (!dir) return cli_usage("dev", "HOME is not set: use --dir DIR");
+    if (!*dir) return cli_usage("dev", "--dir is empty");
     if (strlen(dir) > MAX_DIR_BYTES) {
         return cli_usage("dev", "--dir is longer than %d bytes", MAX_DIR_BYTES);
     }
-    d.n_nodes = (unsigned)nodes;
+    if (optind < argc && nodes)
+        return cli_usage("dev", "unexpected argument '%s' with --nodes", argv[optind]);
+    if (optind < argc) return send_request(cli, dir, argc - optind, argv + optind);
+    d.n_nodes = nodes ? (unsigned)nodes : DEFAULT_NODES;
     d.base_port = (unsigned)base_port;
     d.dir = dir;
     return run(cli, &d);

@@ -17,7 +17,8 @@ const char help_health[] =
     "\n"
     "With TLS, --tls-ca is sufficient: the check needs no role.\n"
     "\n"
-    "      --json  prints an object with the field serving, if the member replies\n";
+    "JSON:\n"
+    "  serving  true or false. Nothing is printed if the member does not reply\n";
 
 static replog_status ask(const struct cli *cli, bool *is_serving, replog_error *err) {
     const struct rpc_tls_options files = {
@@ -53,6 +54,7 @@ int cmd_health(struct cli *cli, int argc, char **argv) {
         return cli_usage("health", "there are several endpoints: name one with -e HOST:PORT");
     replog_error err;
     bool is_serving = false;
+    cli_prepare_hints(cli);
     replog_status status = ask(cli, &is_serving, &err);
     if (status != REPLOG_OK) return cli_failed(status, err.text);
     if (cli->json) printf("{\"serving\":%s}\n", is_serving ? "true" : "false");

@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -89,6 +90,7 @@ static const struct command commands[] = {
 };
 
 static int run(struct cli *cli, const struct command *command, int argc, char **argv) {
+    cli_set_command(command->name);
     optind = 0; /* makes getopt start with a new argv */
     int status = command->run(cli, argc, argv);
     if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
@@ -102,6 +104,16 @@ static const char *from_environment(const char *name) {
     return value && *value ? value : NULL;
 }
 
+/* Occupies closed standard descriptors with ones on which every transfer fails. Otherwise a socket
+ * or a log file would get that number, and receive the output. */
+static bool reserve_descriptors(void) {
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        int mode = fd == STDIN_FILENO ? O_WRONLY : O_RDONLY;
+        if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", mode) != fd) return false;
+    }
+    return true;
+}
+
 int main(int argc, char **argv) {
     static const struct option own[] = {{"version", no_argument, NULL, 'V'}, {0}};
     const char *endpoints = from_environment("REPLOG_ENDPOINTS");
@@ -110,10 +122,12 @@ int main(int argc, char **argv) {
                       .tls_cert = from_environment("REPLOG_TLS_CERT"),
                       .tls_key = from_environment("REPLOG_TLS_KEY"),
                       .token = from_environment("REPLOG_TOKEN")};
+    if (!reserve_descriptors()) return cli_failed(REPLOG_UNAVAILABLE, "cannot open /dev/null");
     if (!isatty(STDOUT_FILENO)) setvbuf(stdout, NULL, _IOFBF, OUTPUT_BYTES);
     setenv("POSIXLY_CORRECT", "1", 1); /* options after the command belong to the command */
     for (int option; (option = cli_option(&cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
+        if (optind < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind]);
         printf("replog %s\n", REPLOG_VERSION);
         return cli_finish_output();
     }
@@ -124,7 +138,7 @@ int main(int argc, char **argv) {
     }
     if (optind >= argc) {
         fputs(usage, stderr);
-        return CLI_USAGE;
+        return cli_usage(NULL, "missing COMMAND");
     }
     const char *name = argv[optind];
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
@@ -133,6 +147,5 @@ int main(int argc, char **argv) {
         replog_client_close(cli.client);
         return status;
     }
-    fprintf(stderr, "replog: unknown command '%s'; see replog --help\n", name);
-    return CLI_USAGE;
+    return cli_usage(NULL, "unknown command '%s'", name);
 }

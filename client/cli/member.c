@@ -15,7 +15,8 @@ const char help_init[] =
     "Waits for missing members until the timeout. Then nothing is created, and the message\n"
     "lists them. If the cluster exists already, prints its id and changes nothing.\n"
     "\n"
-    "      --json  prints an object with cluster_id\n";
+    "JSON:\n"
+    "  cluster_id  16 hexadecimal digits\n";
 
 const char help_member[] =
     "usage: replog member list\n"
@@ -41,7 +42,28 @@ const char help_member[] =
     "      --learner      keeps the new member a learner, which does not vote\n"
     "      --incarnation HEX\n"
     "                     names one of several directories that wait as the same member\n"
-    "      --json         prints one JSON object\n";
+    "\n"
+    "JSON:\n"
+    "list prints one object.\n"
+    "  config_seq                the CONFIG record that is in force\n"
+    "  members[].id              the number of the member\n"
+    "  members[].address         its address for clients\n"
+    "  members[].member_address  its address for other members\n"
+    "  members[].role            such as voter or learner\n"
+    "  members[].state           as in the table that is printed without --json\n"
+    "  members[].online          false if the member is absent\n"
+    "  members[].match_seq       the last record that is durable there\n"
+    "  members[].first_seq       the first record in its log\n"
+    "  members[].incarnation     the id of its directory, in hexadecimal\n"
+    "  members[].seeding         null, or an object with done_bytes and total_bytes while it\n"
+    "                            receives the log and the store\n"
+    "  waiting[].id              the number with which a directory waits\n"
+    "  waiting[].incarnation     the id of that directory\n"
+    "  waiting[].address         its address\n"
+    "  waiting[].reason          a text\n"
+    "\n"
+    "add, replace, remove, promote and release print one object.\n"
+    "  config_seq  the CONFIG record of the change\n";
 
 /* Waits until the members have elected a leader, for LEADER_MS at most. `replog status`, which
  * usually follows, would otherwise report a problem. Does not wait for a member that lacks the
@@ -68,7 +90,7 @@ int cmd_init(struct cli *cli, int argc, char **argv) {
     if (outcome) return cli_failed(outcome, err.text);
     printf(cli->json ? "{\"cluster_id\":\"%016" PRIx64 "\"}\n" : "cluster %016" PRIx64 "\n",
            cluster_id);
-    (void)fflush(stdout);
+    (void)cli_flush();
     wait_for_leader(cli, cluster_id);
     return CLI_DONE;
 }
@@ -258,6 +280,7 @@ static int change_member(struct cli *cli, replog_change *change, bool wait) {
         replog_change_member(cli->client, change, cli->timeout_ms, &config_seq, &err);
     if (outcome) return cli_failed(outcome, err.text);
     bool joins = change->change != REPLOG_MEMBER_REMOVE && change->change != REPLOG_MEMBER_RELEASE;
+    if (wait && !joins) cli_ignored("--wait", "it is for add, replace and promote");
     if (wait && joins) status = wait_for(cli, change, config_seq);
     if (status) return status;
     printf(cli->json ? "{\"config_seq\":%" PRIu64 "}\n" : "changed at seq %" PRIu64 "\n",
@@ -307,9 +330,10 @@ int cmd_member(struct cli *cli, int argc, char **argv) {
     bool is_list = strcmp(action, "list") == 0;
     if (!is_list && !parse_action(action, &change.change))
         return cli_usage("member", "expected list, add, replace, remove, promote or release");
-    if (!is_list &&
-        (optind == argc || !cli_number("ID", argv[optind++], 1, UINT64_MAX, &change.id)))
-        return cli_usage("member", "expected the number of a member");
+    if (!is_list && optind == argc) return cli_usage("member", "expected the number of a member");
+    if (!is_list && !cli_number("ID", argv[optind++], 1, UINT64_MAX, &change.id)) return CLI_USAGE;
+    if (is_list && (wait || change.learner || change.incarnation))
+        return cli_usage("member", "list takes no options of its own");
     if (optind < argc) return cli_usage("member", "unexpected argument '%s'", argv[optind]);
     if (change.learner && change.change != REPLOG_MEMBER_ADD)
         return cli_usage("member", "--learner belongs to add");

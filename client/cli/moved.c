@@ -9,7 +9,10 @@ const char help_moved[] =
     "replogd refuses to start with a copy of its directory, because an old copy lacks\n"
     "records that the member has acknowledged. If you have moved the directory to another\n"
     "disk, this command accepts it there. DIR must be the newest state, the member must be\n"
-    "stopped, and the directory at the old place must never be used again.\n";
+    "stopped, and the directory at the old place must never be used again.\n"
+    "\n"
+    "JSON:\n"
+    "  moved  true if DIR was a copy, which is now accepted\n";
 
 /* Sets *is_copy. Changes nothing if the directory is none. */
 static replog_status accept_copy(const char *dir, bool *is_copy, replog_error *err) {
@@ -33,6 +36,7 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{0}};
     if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
     if (cli->help) return CLI_DONE;
+    cli_offline(cli);
     if (argc - optind != 1) return cli_usage("moved", "expected one directory");
     char path[CLI_PATH_BYTES];
     replog_error err;
@@ -41,6 +45,10 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     replog_status status = owner_become(argv[optind], &err);
     if (status == REPLOG_OK) status = accept_copy(path, &is_copy, &err);
     if (status) return cli_failed(status, err.text);
+    if (cli->json) {
+        printf("{\"moved\":%s}\n", is_copy ? "true" : "false");
+        return CLI_DONE;
+    }
     if (!is_copy) {
         printf("%s has not been moved, and can be used as before.\n", argv[optind]);
         return CLI_DONE;

@@ -27,7 +27,22 @@ const char help_read[] =
     "                    and SESSION\n"
     "      --node        reads from the one endpoint that is given, whatever it knows to\n"
     "                    be committed, without asking the leader\n"
-    "      --timeout MS  how long to wait for a member; --follow waits for ever\n";
+    "      --timeout MS  how long to wait for a member; --follow waits for ever\n"
+    "\n"
+    "JSON:\n"
+    "One object for each record.\n"
+    "  seq, term            its position, and the term in which it was appended\n"
+    "  op                   put, delete, or the kind of a control record\n"
+    "  time_us              its time, in microseconds since 1970\n"
+    "  ends_batch           true for the last record of an append\n"
+    "  key, value           strings. A delete has no value\n"
+    "  key_b64, value_b64   in Base64, instead of a key or value that is not UTF-8\n"
+    "  safe_seq, drop_upto  CHECKPOINT: the possible and the requested truncation\n"
+    "  members[].id         CONFIG: the number of a member\n"
+    "  members[].address    CONFIG: its address\n"
+    "  session, name        SESSION: its id, and its name if it has one\n"
+    "  consumer             CONSUMER: an object as in 'replog consumer --help'\n"
+    "  actual_seq           REJECTED: the seq that the failed condition found\n";
 
 const char help_get[] =
     "usage: replog get KEY [--stale]\n"
@@ -49,9 +64,25 @@ enum {
 /* Writes out the printed records. Then moves the consumer, if there is one, to the end of the last
  * whole batch. */
 static bool flush_records(replog_reader *reader, const replog_read_options *o, uint64_t next_seq) {
-    if (fflush(stdout) != 0) return false;
+    if (!cli_flush()) return false;
     if (o->consumer && next_seq) replog_reader_commit(reader, next_seq);
     return true;
+}
+
+/* Fails unless the consumer has reached next_seq. replog_reader_close reports no errors. */
+static int check_moved(const struct cli *cli, const char *name, uint64_t next_seq) {
+    replog_consumer *all = NULL;
+    size_t n = 0;
+    replog_error err = {.text = "the cluster has not stored that position"};
+    replog_status status = replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, &err);
+    bool has_moved = false;
+    for (size_t i = 0; i < n; i++)
+        has_moved |= strcmp(all[i].name, name) == 0 && all[i].next_seq >= next_seq;
+    free(all);
+    if (has_moved) return CLI_DONE;
+    return cli_failedf(status ? status : REPLOG_ABORTED,
+                       "consumer %s may read records before seq %" PRIu64 " again: %s", name,
+                       next_seq, err.text);
 }
 
 static int read_records(struct cli *cli, const replog_read_options *o) {
@@ -102,8 +133,13 @@ static int read_records(struct cli *cli, const replog_read_options *o) {
     if (printed && o->consumer) printed = flush_records(reader, o, next_seq);
     replog_reader_close(reader);
     buffer_free(&line);
-    if (!printed || cli_interrupted() || status == REPLOG_NOT_FOUND) return CLI_DONE;
-    return cli_failed(status, err.text);
+    if (cli_interrupted() && status != REPLOG_NOT_FOUND && !o->follow)
+        return cli_failedf(REPLOG_CANCELLED,
+                           "interrupted after %" PRIu64 " records: the output is incomplete",
+                           records);
+    if (!printed) return CLI_DONE; /* main reports the error */
+    if (!cli_interrupted() && status != REPLOG_NOT_FOUND) return cli_failed(status, err.text);
+    return o->consumer && next_seq ? check_moved(cli, o->consumer, next_seq) : CLI_DONE;
 }
 
 int cmd_read(struct cli *cli, int argc, char **argv) {

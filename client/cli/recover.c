@@ -14,8 +14,12 @@ const char help_recover[] =
     "kept. What the lost members acknowledged after the last one is missing. Sessions end.\n"
     "Start replogd with DIR, and add members with empty directories.\n"
     "\n"
-    "      --json  prints an object with member, cluster, first_seq, last_seq, last_term\n"
-    "              and last_time_us\n";
+    "JSON:\n"
+    "  member               the number of the member\n"
+    "  cluster              the id of the new cluster, in hexadecimal\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  last_term            the term of the last record\n"
+    "  last_time_us         the time of the last record, in microseconds since 1970\n";
 
 static void print_result(const char *dir, const struct wal_adoption *a, uint64_t cluster_id) {
     char time[CLI_TIME_BYTES];
@@ -32,6 +36,7 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{0}};
     if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
     if (cli->help) return CLI_DONE;
+    cli_offline(cli);
     if (argc - optind != 1) return cli_usage("recover", "expected one directory");
     char path[CLI_PATH_BYTES];
     struct wal_adoption a;

@@ -22,9 +22,14 @@ const char help_restore[] =
     "                      record. Default: the end of the backup\n"
     "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in seconds\n"
     "                      since 1970\n"
-    "      --json          prints an object with member, cluster, last_seq and last_time_us\n"
     "\n"
-    "FILE may be '-', standard input.\n";
+    "FILE may be '-', standard input.\n"
+    "\n"
+    "JSON:\n"
+    "  member        the number of the member\n"
+    "  cluster       the id of the new cluster, in hexadecimal\n"
+    "  last_seq      the last restored record\n"
+    "  last_time_us  the time of the last record, in microseconds since 1970\n";
 
 int cmd_restore(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{"dir", required_argument, NULL, 'd'},
@@ -46,6 +51,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
             return cli_usage("restore", "--to-time lies in the future");
     }
     if (cli->help) return CLI_DONE;
+    cli_offline(cli);
     if (argc - optind != 1) return cli_usage("restore", "expected one FILE");
     if (!dir || !id)
         return cli_usage("restore", "missing option: %s", dir ? "--id N" : "--dir DIR");
@@ -58,6 +64,6 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                     numbers[0], numbers[1], numbers[2],   cli->json ? "json" : "text",
                     NULL};
     (void)execvp(replogd, args);
-    fprintf(stderr, "replog: UNAVAILABLE: cannot run %s: %s\n", replogd, strerror(errno));
+    cli_failedf(REPLOG_UNAVAILABLE, "cannot run %s: %s", replogd, strerror(errno));
     return CLI_FAILED;
 }

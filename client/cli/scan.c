@@ -16,8 +16,13 @@ const char help_scan[] =
     "      --to KEY    ends before KEY\n"
     "      --stale     reads from the store of the member that is asked, which may lag,\n"
     "                  without asking the leader\n"
-    "      --json      prints an object with key, value and seq for each key, and at the\n"
-    "                  end one with as_of_seq. Without that, the scan is incomplete\n";
+    "\n"
+    "JSON:\n"
+    "One object for each key, and a last one with only as_of_seq.\n"
+    "  key, value          strings\n"
+    "  key_b64, value_b64  in Base64, instead of a key or value that is not UTF-8\n"
+    "  seq                 the record that wrote the value\n"
+    "  as_of_seq           the seq of the state. Without it, the scan is incomplete\n";
 
 /* Reports the seq as of which the printed keys are. */
 static void print_end(const struct cli *cli, struct buffer *line, uint64_t as_of_seq) {
@@ -61,7 +66,7 @@ static int scan_store(struct cli *cli, const replog_scan_options *o) {
         if (progress_due(&progress)) progress_line("%" PRIu64 " keys", keys);
     }
     progress_end(&progress);
-    if (status == REPLOG_NOT_FOUND) print_end(cli, &line, replog_scan_as_of(scan));
+    if (status == REPLOG_NOT_FOUND && cli_flush()) print_end(cli, &line, replog_scan_as_of(scan));
     replog_scan_close(scan);
     buffer_free(&line);
     return !printed || status == REPLOG_NOT_FOUND ? CLI_DONE : cli_failed(status, err.text);

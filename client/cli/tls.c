@@ -30,9 +30,22 @@ const char help_tls[] =
     "                      All members may also be reached as localhost.\n"
     "      --role ROLE     read, append or admin. Each one includes those before it.\n"
     "      --days N        life of the new certificates (default 365, at most 3650)\n"
-    "      --json          prints an object for each file or token\n"
     "\n"
-    "Whoever has ca.key can create administrators. Keep it off the servers, with a backup.\n";
+    "Whoever has ca.key can create administrators. Keep it off the servers, with a backup.\n"
+    "\n"
+    "JSON:\n"
+    "init, client and show print one object for each file.\n"
+    "  file, file_b64  its path; the second, in Base64, if that is not UTF-8\n"
+    "  action          created, renewed or kept; absent for show\n"
+    "  name, role      the owner of a certificate\n"
+    "  hosts           an array of the hosts for which it is valid\n"
+    "  expires_us      its end, in microseconds since 1970\n"
+    "  expires_soon    true if it should be renewed\n"
+    "\n"
+    "token prints one object.\n"
+    "  name, role  the owner of the token\n"
+    "  token       the secret for REPLOG_TOKEN\n"
+    "  sha256      its hash, for the access file\n";
 
 struct tls_options {
     const char *members, *role;
@@ -173,6 +186,7 @@ static int run_action(struct cli *cli, int n, char **args, struct tls_options *o
     if (o->role && !is_client && !is_token)
         return cli_usage("tls", "--role is for client and token");
     if (o->days && !is_init && !is_client) return cli_usage("tls", "--days is for init and client");
+    cli_offline(cli);
     if (!o->days) o->days = DEFAULT_DAYS;
     if (is_client)
         return n == 3 ? tls_client(cli, args[1], args[2], o)

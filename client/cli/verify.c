@@ -14,8 +14,14 @@ const char help_verify[] =
     "      --at SEQ      compares the first state from SEQ on. If the log is longer already,\n"
     "                    only the logs are compared, up to SEQ. Default: the present state\n"
     "      --timeout MS  default: an hour\n"
-    "      --json        prints an object with seq, and members with id, chain, store, error\n"
-    "                    and differs\n";
+    "\n"
+    "JSON:\n"
+    "  seq                the state that was compared\n"
+    "  members[].id       the number of the member\n"
+    "  members[].chain    the hash of its log, in hexadecimal\n"
+    "  members[].store    the hash of its store; all 0 if only logs were compared\n"
+    "  members[].error    the reason if it was not compared; otherwise empty\n"
+    "  members[].differs  true if it differs from the majority\n";
 
 enum { TIMEOUT_MS = 3600 * 1000 };
 
@@ -94,5 +100,7 @@ int cmd_verify(struct cli *cli, int argc, char **argv) {
         print_json(&r);
     else
         print_text(&r, n_equal);
-    return n_equal == r.n_members ? CLI_DONE : CLI_FAILED;
+    if (n_equal == r.n_members) return CLI_DONE;
+    return cli_failedf(REPLOG_FAILED_PRECONDITION, "%u of %u members differ or were not compared",
+                       r.n_members - n_equal, r.n_members);
 }

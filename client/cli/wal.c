@@ -24,8 +24,6 @@ const char help_wal[] =
     "verify reads every byte and checks all hashes. It prints the chain value: if two\n"
     "logs have the same one at the same seq, all their bytes up to there are equal.\n"
     "      --at SEQ    prints the chain value at SEQ instead of the one at the end\n"
-    "      --json      prints an object with ok, first_seq, last_seq, last_term,\n"
-    "                  last_time_us, blocks, bytes, chain, torn_bytes and error\n"
     "dump prints every record like 'replog read --markers', also those that may not be\n"
     "committed.\n"
     "      --from SEQ  first record\n"
@@ -37,10 +35,25 @@ const char help_wal[] =
     "NEW_DIR, which must be empty or missing. All records keep their seqs. It lists the\n"
     "seqs that are lost. The exit status is 0 if the new log is complete, even if records\n"
     "are lost. After an error, NEW_DIR contains no log.\n"
-    "      --json      prints an object with first_seq, last_seq, records and lost, an\n"
-    "                  array of ranges [FROM,TO]\n"
     "\n"
-    "bench measures appends to a new log; 'replog wal bench --help' has its options.\n";
+    "bench measures appends to a new log; 'replog wal bench --help' has its options.\n"
+    "\n"
+    "JSON:\n"
+    "verify prints one object.\n"
+    "  ok, error            true and empty, or false and a description of the damage\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  last_term            the term of the last record\n"
+    "  last_time_us         the time of the last record, in microseconds since 1970\n"
+    "  blocks, bytes        the amount that was checked\n"
+    "  chain                the hash of the log, in hexadecimal\n"
+    "  torn_bytes           bytes of an incomplete write after the end\n"
+    "\n"
+    "salvage prints one object.\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  records              the number of copied records\n"
+    "  lost                 an array of ranges of seqs, each as [FROM,TO]\n"
+    "\n"
+    "dump prints one object for each record, as in 'replog read --help'.\n";
 
 void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]) {
     snprintf(path, CLI_PATH_BYTES, "%s/wal/MANIFEST", dir);
@@ -209,6 +222,8 @@ static replog_status dump_block(struct dump *d, const struct block_header *heade
         if (record.seq < d->from) continue;
         replog_status status = to_entry(&record, &d->members, &e, err);
         if (status) return status;
+        e.time_us = header->timestamp_us;
+        e.ends_batch = record.seq == block_last_seq(header);
         buffer_clear(&d->line);
         cli_entry(&d->line, &e, d->cli->json);
         d->stdout_gone = !cli_print(&d->line);
@@ -240,7 +255,7 @@ enum { FOLLOW_MS = 100 };
  * closed. */
 static bool wait_for_records(struct wal *wal, replog_status *status, replog_error *err) {
     struct pollfd out = {.fd = STDOUT_FILENO};
-    if (cli_finish_output() || poll(&out, 1, FOLLOW_MS) > 0) return false;
+    if (!cli_flush() || poll(&out, 1, FOLLOW_MS) > 0) return false;
     *status = wal_refresh(wal, err);
     return true;
 }
@@ -304,6 +319,7 @@ int cmd_wal(struct cli *cli, int argc, char **argv) {
         if (option == 'f' && !cli_number("--from", optarg, 1, UINT64_MAX, &from)) return CLI_USAGE;
     }
     if (cli->help) return CLI_DONE;
+    cli_offline(cli);
     bool salvages = argc - optind > 0 && strcmp(argv[optind], "salvage") == 0;
     if (salvages && argc - optind != 3) return cli_usage("wal", "expected 'salvage DIR NEW_DIR'");
     if (salvages && (at || from || follow))

@@ -28,8 +28,14 @@ static const char help[] =
     "      --seconds S  how long to measure (default 5)\n"
     "      --warmup S   how long to run before that, 0 to 3600 (default 1)\n"
     "      --dir DIR    where to create the directory of the log (default: here)\n"
-    "      --json       prints an object with records_per_s, p50_us, p99_us, p999_us,\n"
-    "                   max_us, records, seconds and log_bytes_per_record\n";
+    "\n"
+    "JSON:\n"
+    "  records_per_s            the throughput\n"
+    "  p50_us, p99_us, p999_us  percentiles of the latency of an append\n"
+    "  max_us                   the highest latency\n"
+    "  seconds                  the measured time\n"
+    "  records                  the number of measured appends\n"
+    "  log_bytes_per_record     the space that a record takes in the log\n";
 
 /* When the log reaches MAX_LOG_BYTES, its older half is dropped, so that a long run does not fill
  * the disk. Runs of a few seconds stay below that size. */
@@ -204,7 +210,7 @@ static bool parse_sync(const char *text, replog_sync_mode *mode) {
         *mode = (replog_sync_mode)i;
         return true;
     }
-    fprintf(stderr, "replog: --sync needs sync, batch or none, got '%s'\n", text);
+    cli_usage(NULL, "--sync needs sync, batch or none, got '%s'", text);
     return false;
 }
 
@@ -239,6 +245,7 @@ int cmd_wal_bench(struct cli *cli, int argc, char **argv) {
     static struct figures figures;
     struct bench b = {.threads = 1, .size_bytes = 256, .seconds = 5, .warmup_s = 1, .parent = "."};
     replog_error err;
+    cli_set_command("wal bench");
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (!take_option(&b, option)) return CLI_USAGE;
     }
@@ -248,6 +255,7 @@ int cmd_wal_bench(struct cli *cli, int argc, char **argv) {
         return CLI_DONE;
     }
     if (optind < argc) return cli_usage("wal bench", "unexpected argument '%s'", argv[optind]);
+    cli_offline(cli);
     cli_catch_signals();
     if (measure(&b, &figures, &err)) return cli_failed(err.status, err.text);
     report(&figures, cli->json);
