@@ -1,0 +1,112 @@
+"""Compares the output of every command with the section "JSON:" of its help text."""
+
+import collections
+import os
+import re
+
+from harness import check, checkpoint_of, equal, wait
+from test_cli import Dev, commands
+from test_grpc import T, Stub
+from test_members import join, waits_at
+
+# Objects whose fields the help describes in a sentence.
+OPAQUE = {"consumer", "members[].seeding"}
+
+
+def fields_of(value, path=""):
+    """Returns the paths of the fields, such as members[].id. An empty array is PATH[]."""
+    if isinstance(value, dict) and path not in OPAQUE:
+        return {field for name, inner in value.items()
+                for field in fields_of(inner, f"{path}.{name}".lstrip("."))}
+    if isinstance(value, list) and all(isinstance(item, dict) for item in value):
+        return {field for item in value for field in fields_of(item, path + "[]")} or {path + "[]"}
+    return {path}
+
+
+class Comparison:
+    """Checks each output against the help, and collects the fields that have occurred."""
+
+    def __init__(self, t):
+        self.t, self.seen = t, collections.defaultdict(set)
+
+    def documented(self, command, action=None):
+        """Returns the listed fields, without paragraphs that are about other actions."""
+        text = self.t.run(self.t.replog, *command.split(), "--help").ok().out.decode()
+        check("\nJSON:" in text, f"replog {command} --help has a section JSON:")
+        section = re.split(r"\n\n\w+(?: \w+)?:\n", text.split("\nJSON:")[1])[0]
+        fields = set()
+        for paragraph in section.split("\n\n"):
+            about = re.match(r"\n?([a-z][a-z, ]*) prints? ", paragraph)
+            if not about or not action or action in re.findall(r"\w+", about[1]):
+                for tag in re.findall(r"(?m)^  (\S+(?: \S+)*)  ", paragraph):
+                    fields |= set(tag.split(", "))
+        return fields
+
+    def add(self, command, action, objects):
+        check(objects, f"replog {command} {action} prints JSON")
+        listed = self.documented(command, action)
+        for field in set().union(*map(fields_of, objects)):
+            name = field.removesuffix("[]")
+            check(name in listed or any(other.startswith(field + ".") for other in listed),
+                  f"replog {command} {action}: the help lacks {name}")
+            self.seen[command].add(name)
+
+
+def records(c, run):
+    run("append", "k", "v")
+    run("append", "--file", "-", stdin=b"\xff\t\xfe\ngone\tv\n")
+    run("append", "--delete", "gone")
+    c.cli("append", "--if-absent", "k", "v").fails("ABORTED")
+    stub = Stub(c.test, c[1])
+    stub.OpenSession(stub.pb.OpenSessionRequest(name="s"), timeout=T)
+    for line in ("get k", "get \udcff", "scan", "session list", "session delete s",
+                 "consumer create c --hold", "consumer seek c 1", "consumer list", "checkpoint",
+                 "read --markers", "init", "health", "verify"):
+        run(*line.split())
+    checkpoint_of(c, 2)
+    run("truncate", "--upto", "2")
+    run("status", at=c.endpoints + ",127.0.0.1:1")
+    run("consumer", "delete", "c")
+
+
+def members(t, c, run):
+    join(c, t.node(2))
+    wait(lambda: waits_at(c, 2), 20, "the new directory waits")
+    run("member", "list")
+    run("member", "add", "2", "--learner")
+    run("member", "remove", "2")
+
+
+def test_every_command_prints_the_fields_of_its_help(t):
+    c, comparison = t.cluster(1), Comparison(t)
+    backup, certificates = f"{t.dir}/backup", f"{t.dir}/tls"
+    short = ["--seconds", "1", "--warmup", "0", "--dir", os.path.dirname(t.replog)]  # no tmpfs
+
+    def run(command, *args, described_by=None, **options):
+        objects = c.cli(*command.split(), *args, **options).ok().json
+        comparison.add(described_by or command, args[0] if args else None, objects)
+
+    records(c, run)
+    members(t, c, run)
+    run("backup", backup, at=c[1])
+    run("backup", "verify", backup)
+    run("restore", backup, "--dir", f"{t.dir}/restored", "--id", "1")
+    run("bench", "--rate", "50", *short, at=c[1])
+    c[1].stop()
+    run("wal bench", *short)
+    run("wal", "verify", c[1].dir)
+    run("wal", "dump", c[1].dir, described_by="read")
+    run("wal", "salvage", c[1].dir, f"{t.dir}/salvaged")
+    run("moved", c[1].dir)
+    run("recover", c[1].dir)
+    run("tls", "init", certificates, "--members", "a")
+    run("tls", "client", certificates, "b", "--role", "read")
+    os.rename(f"{certificates}/b.crt", f"{certificates}/\udcff.crt")
+    run("tls", "show", certificates)
+    run("tls", "token", "b", "--role", "read")
+    with Dev(t, "--json", "--nodes", "1") as dev:
+        comparison.add("dev", "dev", [dev.read_json()])
+        comparison.add("dev", "stop", dev.control("--json", "stop", "1").ok().json)
+    for command in commands(t):
+        equal(comparison.documented(command) - comparison.seen[command], set(),
+              f"fields in the help of {command} that it never printed")
