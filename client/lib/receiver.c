@@ -182,6 +182,7 @@ static void ended_locked(struct client_receiver *r) {
     replog_client *c = r->client;
     struct receiver_call *call = r->call;
     if (!is_final(r, call)) {
+        if (r->only >= 0) c->keep_failure_until_ms = 0; /* other members are irrelevant */
         client_note_failure_locked(c, call->endpoint, call->status, call->text);
         retry_later_locked(r);
     }

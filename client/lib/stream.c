@@ -283,8 +283,8 @@ static enum verdict classify(const struct client_lane *lane, const struct client
     }
 }
 
-/* Returns the member's max_message_bytes if a larger message has ended the call, or else 0. Only the
- * text distinguishes that from a full disk. */
+/* Returns the member's max_message_bytes if a larger message has ended the call, or else 0. Only
+ * the text distinguishes that from a full disk. */
 static uint64_t exceeded_limit(const struct client_call *call) {
     static const char before[] = ", limit ";
     const char *at = call->status == REPLOG_RESOURCE_EXHAUSTED ? strstr(call->text, before) : NULL;
