@@ -92,7 +92,7 @@ static replog_status take_json(struct append_file *f, struct slice text, replog_
     const struct append_line *line = &f->parsed;
     replog_status status = append_json_parse(text, &f->parsed, err);
     if (status || line->kind == APPEND_LINE_EMPTY) return status;
-    if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = true;
+    if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
     if (line->kind == APPEND_LINE_SCAN_END)
         f->in_scan = false;
     else if (line->kind != APPEND_LINE_MARKER)
@@ -105,7 +105,7 @@ static replog_status take_json(struct append_file *f, struct slice text, replog_
 /* Checks the last skipped line. It may be malformed, which is a reason to skip it. */
 static replog_status check_skipped(struct append_file *f, struct slice text, replog_error *err) {
     if (f->format != APPEND_JSON || append_json_parse(text, &f->parsed, NULL)) return REPLOG_OK;
-    f->in_scan = f->parsed.kind == APPEND_LINE_SCAN_PAIR;
+    f->in_scan = f->has_scan = f->parsed.kind == APPEND_LINE_SCAN_PAIR;
     if (!f->parsed.has_ends_batch || f->parsed.ends_batch) return REPLOG_OK;
     f->has_wrong_skip = true;
     return error_set(err, REPLOG_INVALID_ARGUMENT,

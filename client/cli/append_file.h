@@ -25,6 +25,7 @@ struct append_file {
     uint64_t lines;           /* complete lines so far */
     uint64_t batch_last_line; /* of `batch` */
     bool in_exported_batch, in_scan;
+    bool has_scan;       /* the input has a line of a scan */
     bool has_wrong_skip; /* skip_lines is the cause of the error */
     replog_batch *batch;
     struct buffer text; /* the incomplete line */

@@ -220,24 +220,31 @@ static void settle(replog_client *client) {
         if (!replog_flush(client, CHECK_MS, NULL)) return;
 }
 
-static int report_failure(const struct import *im, const replog_error *cause) {
-    char text[sizeof cause->text + 400];
+/* Returns the conditions under which --skip would lose lines, or "" if there are none. */
+static const char *skip_caveat(const struct import *im, const struct append_file *file) {
+    if (im->options->ack == REPLOG_ACK_LEADER && im->sent)
+        return file->has_scan ? ", but only with a saved scan, and if the leader has not changed"
+                              : ", unless the leader has changed: --ack leader can lose lines";
+    return file->has_scan ? ", but only with a saved scan: import a new scan without --skip" : "";
+}
+
+static int report_failure(const struct import *im, const replog_error *cause, const char *caveat) {
     if (im->doubtful_line)
-        snprintf(text, sizeof text,
-                 "outcome unknown from line %" PRIu64 " to line %" PRIu64 ": %s; earlier lines "
-                 "are in the log, later ones are not. When 'replog checkpoint' succeeds, find the "
-                 "last imported line with 'replog read --from %" PRIu64 "', and give its number "
-                 "to --skip",
-                 im->safe_line + 1, im->doubtful_line, cause->text, im->last_seq);
-    else
-        snprintf(text, sizeof text,
-                 "stopped before line %" PRIu64 ": %s; it is safe to continue with --skip %" PRIu64,
-                 im->safe_line + 1, cause->text, im->safe_line);
-    return cli_failed(cause->status, text);
+        return cli_failedf(
+            cause->status,
+            "outcome unknown from line %" PRIu64 " to line %" PRIu64 ": %s; earlier lines "
+            "are in the log, later ones are not. When 'replog checkpoint' succeeds, find the "
+            "last imported line with 'replog read --from %" PRIu64 "', and give its number "
+            "to --skip%s",
+            im->safe_line + 1, im->doubtful_line, cause->text, im->last_seq, caveat);
+    return cli_failedf(cause->status,
+                       "stopped before line %" PRIu64
+                       ": %s; it is safe to continue with --skip %" PRIu64 "%s",
+                       im->safe_line + 1, cause->text, im->safe_line, caveat);
 }
 
 /* Prints the summary and returns the exit status. The client must be closed. */
-static int report(struct import *im, const replog_error *input_error) {
+static int report(struct import *im, const replog_error *input_error, const char *caveat) {
     if (!im->cli->json && im->batches) {
         printf("appended %" PRIu64 " records in %" PRIu64 " appends, seq %" PRIu64 " to %" PRIu64
                "\n",
@@ -247,7 +254,7 @@ static int report(struct import *im, const replog_error *input_error) {
             (void)error_errno(&im->cause, errno, "writing to standard output");
     }
     if (!input_error->status && !im->has_failed_append && !im->has_failed_output) return CLI_DONE;
-    return report_failure(im, im->cause.status ? &im->cause : input_error);
+    return report_failure(im, im->cause.status ? &im->cause : input_error, caveat);
 }
 
 int import_run(struct cli *cli, const struct import_options *options, int fd) {
@@ -285,5 +292,5 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
     cond_destroy(&im.answer);
     /* If --skip itself is wrong, there is no line from which to continue. */
     if (file.has_wrong_skip) return cli_failed(input_error.status, input_error.text);
-    return report(&im, &input_error);
+    return report(&im, &input_error, skip_caveat(&im, &file));
 }

@@ -119,7 +119,8 @@ def test_malformed_input(t):
     load(c, encode(put("a", ends_batch=False), put("b", ends_batch=True)), *JSON,
          "--skip", 1).fails("divides")
     check_prefix(c, len(cases))
-    load(c, b'{"key":"k","value":"v","seq":1}\n', *JSON).fails("as_of_seq")
+    load(c, b'{"key":"k","value":"v","seq":1}\n', *JSON).fails("as_of_seq", "saved scan")
+    load(c, encode(put("k")) + b"x", *JSON, "--ack", "leader").fails("--skip 1, unless the leader")
 
 
 def test_text_from_other_systems(t):
