@@ -1,10 +1,8 @@
 /* replog append: parses the command line, and appends one record. import.c appends files. */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/error.h"
@@ -111,8 +109,7 @@ static int append_value_file(struct append_cmd *cmd, FILE *in) {
 static int append_from(struct append_cmd *cmd, const char *path) {
     bool is_stdin = strcmp(path, "-") == 0;
     FILE *in = is_stdin ? stdin : fopen(path, "re");
-    /* If standard input is closed, a connection would get its descriptor. */
-    if (!in || (is_stdin && fcntl(STDIN_FILENO, F_GETFD) < 0)) {
+    if (!in) {
         replog_error err;
         return cli_failed(error_errno(&err, errno, "%s", path), err.text);
     }

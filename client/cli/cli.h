@@ -100,6 +100,8 @@ int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
 /* Prints the buffer and a newline. Returns false if that fails, for example because the reader of a
  * pipe has closed it. */
 bool cli_print(struct buffer *line);
+/* Like cli_print, but prints exactly the given bytes. */
+bool cli_write(const void *data, size_t size_bytes);
 /* Flushes stdout. Returns false if any output was lost, which cli_finish_output reports later. */
 bool cli_flush(void);
 /* Flushes stdout. Returns CLI_DONE, or CLI_FAILED after an error message. */

@@ -50,11 +50,7 @@ const char help_dev[] =
     "      --base-port BASE  number from which the ports are counted (default 7400)\n"
     "\n"
     "JSON:\n"
-    "dev prints one object when the cluster serves.\n"
-    "  leader     the number of the leader\n"
-    "  endpoints  the value for REPLOG_ENDPOINTS\n"
-    "\n"
-    "stop, kill and start print one object.\n"
+    "stop, kill and start print one object. The ready and export lines are always text.\n"
     "  id     the number of the member\n"
     "  state  stopped or running\n";
 
@@ -357,14 +353,14 @@ static bool adjust_members(struct cli *cli, const struct dev *d, uint32_t *n_mem
     return false;
 }
 
-static int print_ready(const struct cli *cli, const struct dev *d, uint64_t leader) {
+/* Scripts wait for the first line, also with --json. If it cannot be written, the cluster keeps
+ * running, and main reports the error at the end. */
+static void print_ready(const struct cli *cli, const struct dev *d, uint64_t leader) {
+    printf("ready leader=%" PRIu64 " endpoints=%s\nexport REPLOG_ENDPOINTS=%s\n", leader,
+           d->endpoints, d->endpoints);
+    (void)cli_flush();
+    if (cli->json) cli_ignored("--json", "it is for stop, kill and start");
     fprintf(stderr, "replog dev: the data are in %s; Ctrl-C stops the cluster\n", d->dir);
-    if (cli->json)
-        printf("{\"leader\":%" PRIu64 ",\"endpoints\":\"%s\"}\n", leader, d->endpoints);
-    else
-        printf("ready leader=%" PRIu64 " endpoints=%s\nexport REPLOG_ENDPOINTS=%s\n", leader,
-               d->endpoints, d->endpoints);
-    return cli_finish_output();
 }
 
 static int wait_ready(struct cli *cli, struct dev *d) {
@@ -377,7 +373,10 @@ static int wait_ready(struct cli *cli, struct dev *d) {
         uint32_t n_members;
         if (!adjust_members(cli, d, &n_members)) return CLI_FAILED;
         /* A new node may still be starting, and begin to wait only later. */
-        if (n_members >= alive && serves(cli, &leader)) return print_ready(cli, d, leader);
+        if (n_members >= alive && serves(cli, &leader)) {
+            print_ready(cli, d, leader);
+            return CLI_DONE;
+        }
         /* A new cluster needs all members to start. */
         if (alive < d->n_nodes && !less_since_ms) less_since_ms = clock_mono_ms();
         if (less_since_ms && clock_mono_ms() > less_since_ms + LESS_WAIT_MS) {

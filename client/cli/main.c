@@ -127,7 +127,7 @@ int main(int argc, char **argv) {
     setenv("POSIXLY_CORRECT", "1", 1); /* options after the command belong to the command */
     for (int option; (option = cli_option(&cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
-        if (optind < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind]);
+        if (optind < argc) cli_ignored(argv[optind], "it follows --version");
         printf("replog %s\n", REPLOG_VERSION);
         return cli_finish_output();
     }

@@ -32,10 +32,10 @@ const char help_read[] =
     "JSON:\n"
     "One object for each record.\n"
     "  seq, term            its position, and the term in which it was appended\n"
-    "  op                   put, delete, or the kind of a control record\n"
+    "  op                   PUT, DELETE, or the kind of a control record\n"
     "  time_us              its time, in microseconds since 1970\n"
     "  ends_batch           true for the last record of an append\n"
-    "  key, value           strings. A delete has no value\n"
+    "  key, value           strings. A DELETE has no value\n"
     "  key_b64, value_b64   in Base64, instead of a key or value that is not UTF-8\n"
     "  safe_seq, drop_upto  CHECKPOINT: the possible and the requested truncation\n"
     "  members[].id         CONFIG: the number of a member\n"
@@ -228,11 +228,10 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
         cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq});
         cli_print(&line);
     } else {
-        (void)fwrite(value, 1, value_bytes, stdout); /* cli_finish_output reports a failure */
-        if (!raw) putchar('\n');
+        (void)cli_write(value, value_bytes); /* cli_finish_output reports a failure */
+        if (!raw) (void)cli_write("\n", 1);
     }
-    if (line.failed) failed = cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     buffer_free(&line);
     free(value);
-    return failed;
+    return CLI_DONE;
 }

@@ -62,11 +62,16 @@ void cli_offline(const struct cli *cli) {
     if (cli->connection_option) cli_ignored(cli->connection_option, "this command is local");
 }
 
+bool cli_write(const void *data, size_t size_bytes) {
+    if (!size_bytes || fwrite(data, 1, size_bytes, stdout) == size_bytes) return true;
+    output_errno = errno;
+    return false;
+}
+
 bool cli_print(struct buffer *line) {
     buffer_u8(line, '\n');
-    if (!line->failed && fwrite(line->data, 1, line->size_bytes, stdout) == line->size_bytes)
-        return true;
-    output_errno = line->failed ? ENOMEM : errno;
+    if (!line->failed) return cli_write(line->data, line->size_bytes);
+    output_errno = ENOMEM;
     return false;
 }
 

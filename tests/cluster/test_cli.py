@@ -1,6 +1,5 @@
 """Tests the errors of all commands, the question of truncate, and single members of dev."""
 
-import json
 import os
 import pty
 import re
@@ -29,9 +28,10 @@ def test_usage_errors_have_one_form(t):
             got = t.run(t.replog, *command.split(), *args.split())
             form = f"replog: INVALID_ARGUMENT: {text}; see replog {command} --help\n"
             check(got.rc == 2 and not got.out and re.fullmatch(form, got.text), got)
-    for line in ("nothing", "--version x", "member list --wait", "member add x"):
+    for line in ("nothing", "member list --wait", "member add x"):
         got = t.run(t.replog, *line.split())
         check(got.rc == 2 and re.fullmatch("replog: INVALID_ARGUMENT: .*\n", got.text), got)
+    t.run(t.replog, "--version", "x").ok()  # as in 0.1
     got = t.run(t.replog, "-e", DOWN, "tls", "token", "a", "--role", "read").ok()
     check("--endpoints has no effect" in got.text, got)
 
@@ -39,9 +39,11 @@ def test_usage_errors_have_one_form(t):
 def test_incomplete_output_is_an_error(t):
     c = t.cluster(1)
     c.append_lines([f"k{i}\t{'v' * 10000}" for i in range(100)], batch=100)
+    c.cli("append", "large", "--value-file", "-", stdin=bytes(1 << 20)).ok()
     for redirect, reason in ((">/dev/full", "No space left"), (">&-", "Bad file descriptor")):
         for args in (["status"], ["read"], ["read", "--follow"], ["scan"], ["init"], ["--help"],
-                     ["get", "k1"], ["backup", "-"], ["wal", "dump", "--follow", c[1].dir]):
+                     ["get", "k1"], ["get", "--raw", "large"], ["backup", "-"],
+                     ["wal", "dump", "--follow", c[1].dir]):
             got = t.run("sh", "-c", f'exec "$@" {redirect}', "sh", t.replog, *args,
                         env=dict(os.environ, REPLOG_ENDPOINTS=c.endpoints))
             check(got.rc == 1 and re.fullmatch(f"replog: [A-Z_]+: .*{reason}.*\n", got.text), got)
@@ -145,9 +147,6 @@ class Dev:
     def read_line(self):
         return self.process.stdout.readline().decode()
 
-    def read_json(self):
-        return json.loads(self.read_line())
-
     def control(self, *args):
         return self.t.run(*self.argv, *args, env=self.env, cwd="/")
 
@@ -166,3 +165,13 @@ def test_dev_stops_and_starts_single_members(t):
             t.run(*append, "all").ok()
         dev.control("stop", "4").fails("NOT_FOUND", "1 to 3")
     dev.control("start", "1").fails("UNAVAILABLE", ".local/state/replog/dev-")
+
+
+def test_dev_outlives_the_reader_of_its_output(t):
+    dev = Dev(t, "--nodes", "1")
+    dev.process.stdout.close()
+    try:
+        wait(lambda: dev.control("start", "1").rc == 0, 20, "dev serves requests")
+    finally:
+        dev.process.terminate()
+    equal(dev.process.wait(120), 1, "exit status after lost output")

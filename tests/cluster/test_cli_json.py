@@ -105,7 +105,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     run("tls", "show", certificates)
     run("tls", "token", "b", "--role", "read")
     with Dev(t, "--json", "--nodes", "1") as dev:
-        comparison.add("dev", "dev", [dev.read_json()])
+        check(dev.read_line().startswith("ready leader="), "the first line is that of 0.1")
         comparison.add("dev", "stop", dev.control("--json", "stop", "1").ok().json)
     for command in commands(t):
         equal(comparison.documented(command) - comparison.seen[command], set(),
