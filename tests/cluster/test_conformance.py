@@ -8,6 +8,7 @@ from certificates import Certificates
 from client_driver import Driver
 from harness import check, checkpoint_of, equal, paused, wait
 from proxy import Proxy
+from test_backup import restored
 
 LANGUAGES = ("c", "python", "node")
 MIB = 1 << 20
@@ -93,6 +94,53 @@ def a_refused_append_does_not_disturb_the_window(t, connect):
     results = client.results()
     equal(results[::2], [("ABORTED", "not-applied", seq)] + [REFUSED] * 3, "refusals")
     check_once(c, results[1::2], len(refused))
+
+
+@for_each_language
+def a_message_beyond_the_limit_of_a_member_fails_alone(t, connect):
+    c = t.cluster(1, extra=["--max-message-bytes", "64K"])
+    client = connect(c.endpoints)
+    results = [client.append(numbered(0))]
+    items = [*map(numbered, range(1, 21)), ("put", b"k", bytes(70000)), numbered(21)]
+    with paused(c.nodes):  # the member then ends the stream before it has replied to the others
+        for item in items:
+            client.call("submit", item)
+    results += client.results()
+    equal(results.pop(-2)[:2], ("RESOURCE_EXHAUSTED", "not-applied"), "the large append")
+    check_once(c, results, 22)
+
+
+@for_each_language
+def an_invalid_append_does_not_block_a_named_session(t, connect):
+    c = t.cluster(1)
+    client = connect(c.endpoints, session="writer")
+    results = [client.append(numbered(0))]
+    c[1].pause()
+    client.call("submit", ("delete", b""))
+    submit(client, [1])
+    c[1].kill()
+    c[1].start()
+    results += client.results()
+    equal(results.pop(1), REFUSED, "the invalid append")
+    check_once(c, results, 2)
+
+
+@for_each_language
+def a_restored_cluster_continues_no_session_and_no_reader(t, connect):
+    c, proxy, endpoints = behind_a_proxy(t)
+    client, named = connect(endpoints), connect(endpoints, session="writer")
+    results = [client.append(numbered(0)), named.append(numbered(1))]
+    backup = os.path.join(t.dir, "backup")
+    c.cli("backup", backup).ok()
+    client.append(numbered(2))
+    check_next(follow(client), range(3))
+    c, _ = restored(t, backup, "restored")
+    proxy.node = c[1]
+    proxy.cut()
+    equal(client.status("next", 1), "FAILED_PRECONDITION", "the reader")
+    equal(named.append(numbered(99))[0], "FAILED_PRECONDITION", "the named session")
+    client.append(("put", b"other", b""))  # fails if it is still sent on the old connection
+    check_once(c, results + [client.append(numbered(2))], 3)
 
 
 @for_each_language

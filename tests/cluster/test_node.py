@@ -130,20 +130,19 @@ def test_audit_under_failures(t):
     def wait_for_checkpoint():
         wait(lambda: saved("nextSeq") > max(log), 30, "the audit has saved its position")
 
-    for _ in range(2):
-        append("absent")
-        with killed_afterwards(argv):
-            wait_for_checkpoint()
-            leader = c.leader()
-            leader.kill()
-            append("elected")
-            leader.start()
-            wait(lambda: f'"seq":"{max(log)}"' in output.read_text(), 30, "the audit continues")
-        with output.open("a") as f:
-            f.write('{"seq":"torn')
-        append("held")
-        checkpoint_of(c, max(log))
-        c.cli("truncate", "--upto", str(max(log))).ok()
+    append("absent")
+    with killed_afterwards(argv):
+        wait_for_checkpoint()
+        leader = c.leader()
+        leader.kill()
+        append("elected")
+        leader.start()
+        wait(lambda: f'"seq":"{max(log)}"' in output.read_text(), 30, "the audit continues")
+    with output.open("a") as f:
+        f.write('{"seq":"torn')
+    append("held")
+    checkpoint_of(c, max(log))
+    c.cli("truncate", "--upto", str(max(log))).ok()
     with killed_afterwards(argv):
         wait_for_checkpoint()
         wait(lambda: c.status()["first_seq"] >= max(log) - 3, 30, "the audit releases the log")

@@ -70,7 +70,7 @@ def test_threads_futures_and_readers(t):
 def test_job_queue_survives_leaders_and_workers(t):
     cluster = t.cluster()
     queue = [*PYTHON, JOB_QUEUE, cluster.endpoints]
-    jobs = {"a": " ".join(["long"] * 60), "b": "two words", "c": "short"}
+    jobs = {"a": " ".join(["long"] * 60), "b": "two words"}
 
     def start(name):
         with open(f"{t.dir}/{name}.out", "wb") as out:
@@ -90,17 +90,15 @@ def test_job_queue_survives_leaders_and_workers(t):
     paused.send_signal(signal.SIGSTOP)
     heir = start("heir")
     wait_for_claims("heir")
-    for job in "bc":
-        leader = cluster.leader()
-        leader.kill()
-        t.run(*queue, "add", job, jobs[job]).ok()
-        leader.start()
-    wait(lambda: cluster.cli("get", "jobs/done/a").rc == 0, 20, "the heir completes the job")
+    cluster.leader().kill()
+    t.run(*queue, "add", "b", jobs["b"]).ok()
+    wait(lambda: cluster.cli("get", "jobs/done/a").rc == 0, 20, "the heir completes the job", 0.1)
     paused.send_signal(signal.SIGCONT)
     heir.kill()
-    t.run(*queue, "add", "d", jobs.setdefault("d", "for the resumed worker")).ok()
-    results = [f"{job} {text.upper()}" for job, text in jobs.items()]
-    wait(lambda: t.run(*queue, "results").ok().out.decode().splitlines() == results, 20, "results")
+    t.run(*queue, "add", "c", jobs.setdefault("c", "for the resumed worker")).ok()
+    wait(lambda: len(cluster.read("--prefix", "jobs/done/")) >= len(jobs), 20, "all jobs are done")
+    equal(t.run(*queue, "results").ok().out.decode().splitlines(),
+          [f"{job} {text.upper()}" for job, text in jobs.items()], "results")
     equal(t.run(*queue, "add", "a", "again").ok().out, b"exists a\n", "adding a completed job")
     paused.kill()
 

@@ -9,6 +9,8 @@ import { decode, encode, type Replies } from "./wire.js";
 const MAX_LOST_SESSIONS = 3;
 // With a full disk, a retry this close to the deadline would only make the outcome unknown.
 const LAST_MOMENT_MS = 100;
+// Only the text distinguishes a message that is too large from a full disk.
+const TOO_LARGE = /, limit (\d+) \(max_message_bytes\)/;
 
 /**
  * Sends the appends of a window, on one call at a time. A number of the session that may be in the
@@ -92,16 +94,18 @@ export class Appender {
       }
       for (const ackedBelow = this.#firstNumber; sent < active.length; sent++) {
         const header = { session, clusterId, ackedBelow, sequence: ackedBelow + BigInt(sent) };
-        call.stream.write(Buffer.concat([encode("AppendStream", header), active[sent].body]));
-        active[sent].isSent = true;
+        const message = Buffer.concat([encode("AppendStream", header), active[sent].body]);
+        call.stream.write(message);
+        active[sent].sentBytes = message.length;
       }
     };
     try {
+      // Await nothing else here: grpc-js drops unread replies when the call fails.
       for (; ; sent--) {
         this.#send();
         const data = await call.next();
         const reply = data && decode("AppendStream", data);
-        if (!active[0]?.isSent || reply?.sequence !== this.#firstNumber)
+        if (!active[0]?.sentBytes || reply?.sequence !== this.#firstNumber)
           throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
         this.#acknowledge(active[0], reply);
       }
@@ -123,22 +127,33 @@ export class Appender {
     this.#backoff.reset();
   }
 
+  /** Returns the append that the member has rejected, if the error proves that. */
+  #findRejected(error: ReplogError): Pending | undefined {
+    const { active } = this.window;
+    const limit = TOO_LARGE.exec(error.message);
+    if (limit) return active.find((p) => p.sentBytes > Number(limit[1]));
+    const isRejected = error.status === "FAILED_PRECONDITION" || (error.outcome === "not-applied"
+      && (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED"));
+    return isRejected ? active[0] : undefined;
+  }
+
   /** Handles the end of a call. After a rejected append, the call has appended no later one. */
   #recover(error: ReplogError): void {
     const { active } = this.window;
-    const first = active[0];
     this.#lastFailure = error;
-    if (!first?.isSent) return;
-    const isRejected = isRefusal(error) || error.status === "RESOURCE_EXHAUSTED";
-    for (const pending of active) {
-      pending.isUnknown ||= pending.isSent && !isRejected;
-      pending.isSent = false;
+    if (!active[0]?.sentBytes) return;
+    const rejected = this.#findRejected(error);
+    const end = rejected ? active.indexOf(rejected) : active.length;
+    for (const [i, pending] of active.entries()) {
+      pending.isUnknown ||= pending.sentBytes > 0 && i < end;
+      pending.sentBytes = 0;
     }
+    const first = rejected ?? active[0];
     if (error.status === "FAILED_PRECONDITION") {
       if (this.name) return this.#fence(error);
       if (++this.#lostSessions > MAX_LOST_SESSIONS) this.window.drop([first], error);
       this.#retireSession(error);
-    } else if (isRefusal(error)) {
+    } else if (isRefusal(error) || (rejected && TOO_LARGE.test(error.message))) {
       // A refusal proves nothing about an earlier attempt. A named session has to repeat that.
       if (!first.isUnknown) this.window.drop([first], error);
       else if (!this.name) this.#retireSession(error);

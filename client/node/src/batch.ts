@@ -29,6 +29,9 @@ export function encodeBatch(writes: readonly Write[], required: readonly Conditi
     validate(op === "PUT" || op === "DELETE", `op is ${op}: create writes with put() or del()`);
     return { op, key: bytes("key", key), value: bytes("value", value, MAX_VALUE_BYTES) };
   });
+  // A refusal by the server could block a named session: it proves nothing about earlier attempts.
+  validate(records.every((r) => r.op === "PUT" || (r.key.length && !r.value.length)),
+    "a delete needs a key, and has no value");
   const conditions = required.map(({ key, seq }) => {
     validateUint64({ seq });
     return { key: bytes("key", key), seq };

@@ -6,8 +6,8 @@ import type { AppendResult } from "./types.js";
 export class Pending {
   readonly result: Promise<AppendResult>;
   readonly deadlineMs: number;
-  /** True if it was sent on the current call. */
-  isSent = false;
+  /** The size of its message on the current call; 0: not sent. */
+  sentBytes = 0;
   /** True if an earlier call may have appended it. Such appends precede all others. */
   isUnknown = false;
   #settle!: (result: AppendResult | ReplogError) => void;
@@ -25,7 +25,7 @@ export class Pending {
   }
 
   get mayBeInLog(): boolean {
-    return this.isSent || this.isUnknown;
+    return this.sentBytes > 0 || this.isUnknown;
   }
 
   /** Reports the reply, unless a failure was reported before. */

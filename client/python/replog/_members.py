@@ -66,6 +66,7 @@ class Call:
     member: _Member
     channel: Any  # gRPC closes a channel that has no references
     rpc: Any
+    is_rejected: bool = False  # the member has rejected the first request without a reply
 
     def receive(self) -> bytes | None:
         """Waits for a reply. Returns None at the end, and raises ReplogError after a failure."""
@@ -132,6 +133,9 @@ class Members:
         member, status = call.member, call.rpc.code().name
         text = f"{member.address}: {call.rpc.details()}"
         trailers = dict(call.rpc.trailing_metadata() or ())
+        outcome = trailers.get("replog-outcome", "unknown")
+        call.is_rejected = status == "FAILED_PRECONDITION" or (
+            outcome == "not-applied" and status in REFUSALS | {"RESOURCE_EXHAUSTED"})
         if status in REFUSALS:
             return ReplogError(status, text)
         with self._lock:
@@ -146,7 +150,7 @@ class Members:
                     return ReplogError("UNAUTHENTICATED", f"{text}; check the certificates")
             if member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED"):
                 self._move_locked(trailers.get("replog-leader", "").partition(" ")[2])
-        return ReplogError(status, text, trailers.get("replog-outcome", "unknown"))
+        return ReplogError(status, text, outcome)
 
     def _move_locked(self, leader_address: str) -> None:
         if leader_address and not self._fixed and len(self._known) < MAX_MEMBERS:

@@ -1,17 +1,20 @@
 """Sends the appends of the window exactly once. The rules are those of client/lib/stream.c."""
 
+import re
 import threading
 from collections.abc import Iterator
 from time import monotonic
 
 from . import replog_pb2 as pb
 from ._errors import REFUSALS, ConditionFailed, ReplogError, SessionTakenOver, closed_error
-from ._members import Members, backoff_s
+from ._members import Call, Members, backoff_s
 from ._types import Appended, Session
-from ._window import Window
+from ._window import Append, Window
 
 OPEN_S = 10.0  # timeout of one OpenSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
+# Only the text distinguishes a message that is too large from a full disk.
+TOO_LARGE = re.compile(r", limit (\d+) \(max_message_bytes\)")
 
 
 class Sender:
@@ -31,6 +34,7 @@ class Sender:
         self._taken_over: SessionTakenOver | None = None
         self._acked_below = 1
         self._in_flight = 0
+        self._call: Call | None = None
         self._attempt = 0  # identifies the current call
         self._failures = 0
         self._thread = threading.Thread(target=self._run, name="replog-sender", daemon=True)
@@ -108,7 +112,7 @@ class Sender:
     def _stream(self, session: pb.OpenSessionReply) -> None:
         forward = self._members.forwards()
         requests = self._requests(session, self._attempt, forward)
-        call = self._members.start("AppendStream", requests, forward)
+        call = self._call = self._members.start("AppendStream", requests, forward)
         try:
             while (reply := call.receive()) is not None:
                 with self._changed:
@@ -148,22 +152,32 @@ class Sender:
         else:
             self._window.finish_locked(append, Appended(reply.first_seq, reply.last_seq))
 
+    def _find_rejected_locked(self, failure: ReplogError) -> Append | None:
+        """Returns the append that the member has rejected, if the failure proves that."""
+        sent = [append for append in self._window.appends if append.in_flight]
+        if limit := TOO_LARGE.search(failure.text):
+            return next((a for a in sent if a.request.ByteSize() > int(limit[1])), None)
+        return sent[0] if sent and self._call and self._call.is_rejected else None
+
     def _call_ended_locked(self, failure: ReplogError | None) -> None:
         # After a rejected append, the server accepts no higher number of the session.
-        is_rejected = failure is not None and failure.status in REFUSALS | {"RESOURCE_EXHAUSTED"}
+        rejected = self._find_rejected_locked(failure) if failure else None
+        is_before = True
         for append in self._window.appends:
-            append.in_doubt |= append.in_flight and not is_rejected
+            is_before &= append is not rejected
+            append.in_doubt |= append.in_flight and is_before
             append.in_flight = False
-        self._in_flight = 0
+        self._call, self._in_flight = None, 0
         self._attempt += 1
         self._window.last_failure = failure
-        if failure and failure.status in REFUSALS:
-            self._refused_locked(failure)
+        if failure and (failure.status in REFUSALS or rejected and TOO_LARGE.search(failure.text)):
+            self._refused_locked(failure, rejected)
         self._changed.notify_all()
 
-    def _refused_locked(self, refusal: ReplogError) -> None:
+    def _refused_locked(self, refusal: ReplogError, rejected: Append | None) -> None:
         appends = list(self._window.appends)
         in_doubt = [append for append in appends if append.in_doubt]
+        refused = [rejected] if rejected else appends[:1]
         is_lost = refusal.status == "FAILED_PRECONDITION"
         if is_lost and self._name:
             # Opening the name again would take it back from the successor.
@@ -173,8 +187,8 @@ class Sender:
         elif not self._session:
             self._open_refusal = refusal
             self._window.fail_locked(appends, refusal)
-        elif not is_lost and not in_doubt:
-            self._window.fail_locked(appends[:1], refusal)
+        elif not is_lost and not any(append.in_doubt for append in refused):
+            self._window.fail_locked(refused, refusal)
             self._failures = 0
         elif not self._name:
             # A refusal proves nothing about earlier attempts, so their numbers cannot be reused.

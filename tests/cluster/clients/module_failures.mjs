@@ -7,13 +7,15 @@ import { Client, put } from "replog";
 
 const { FAILED_PRECONDITION, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
 const fail = (call, code, metadata) => call.emit("error", { code, details: "scripted", metadata });
+const notApplied = grpc.Metadata.fromHttp2Headers({ "replog-outcome": "not-applied" });
 let sessions = 0, failures = [], isLeader = true;
 
 const server = new grpc.Server();
 server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
   OpenSession: (_, reply) => reply(null, { session: ++sessions }),
   AppendStream: (call) => call.on("data", ({ session, sequence }) => {
-    if (failures.length) return fail(call, failures.shift());
+    const code = failures.shift();
+    if (code) return fail(call, code, notApplied);
     if (!isLeader && call.metadata.get("replog-forward").length) {
       const hint = grpc.Metadata.fromHttp2Headers({ "replog-leader": "2 127.0.0.1:1" });
       return fail(call, UNAVAILABLE, hint);
@@ -40,6 +42,9 @@ assert.equal(await append(UNAVAILABLE, grpc.status.PERMISSION_DENIED), "PERMISSI
 assert.equal(await append(), "4/1", "a number that may be in the log is not used again");
 isLeader = false;
 assert.equal(await append(), "4/2", "a member forwards to an unreachable leader");
+const codes = [...Array(50).fill(grpc.status.OK), grpc.status.INVALID_ARGUMENT];
+assert.deepEqual((await Promise.all(codes.map(() => append(...codes)))).slice(-2),
+  ["4/52", "INVALID_ARGUMENT not-applied"], "no reply before a refusal is dropped");
 
 const pairs = client.scan()[Symbol.asyncIterator]();
 await pairs.next();
