@@ -2,6 +2,7 @@
 language. tests/conformance/README.md explains the drivers."""
 
 import functools
+import itertools
 import os
 
 from certificates import Certificates
@@ -9,6 +10,7 @@ from client_driver import Driver
 from harness import check, checkpoint_of, equal, paused, wait
 from proxy import Proxy
 from test_backup import restored
+from test_disk import SMALL, fill, small_disk
 
 LANGUAGES = ("c", "python", "node")
 MIB = 1 << 20
@@ -102,9 +104,10 @@ def a_message_beyond_the_limit_of_a_member_fails_alone(t, connect):
     client = connect(c.endpoints)
     results = [client.append(numbered(0))]
     items = [*map(numbered, range(1, 21)), ("put", b"k", bytes(70000)), numbered(21)]
-    with paused(c.nodes):  # the member then ends the stream before it has replied to the others
-        for item in items:
-            client.call("submit", item)
+    for item in items:  # at once: the member ends the stream before it has replied to the others
+        client.send("submit", item)
+    for _ in items:
+        client.receive()
     results += client.results()
     equal(results.pop(-2)[:2], ("RESOURCE_EXHAUSTED", "not-applied"), "the large append")
     check_once(c, results, 22)
@@ -123,6 +126,29 @@ def an_invalid_append_does_not_block_a_named_session(t, connect):
     results += client.results()
     equal(results.pop(1), REFUSED, "the invalid append")
     check_once(c, results, 2)
+
+
+@for_each_language
+def a_full_disk_applies_nothing_and_uses_no_number(t, connect):
+    disk = os.path.join(t.dir, "disk")
+    small_disk(disk, 128)
+    c = t.cluster(1, extra=[*SMALL, "--reserve-bytes", "48M"], start=False)
+    c[1].dir = os.path.join(disk, "n1")
+    c.start().ready()
+    client = connect(c.endpoints, session="writer", timeout_ms=1000)
+    wait(lambda: client.status("session") == "OK", 10, "the session")
+    ballast = fill(disk, 24)
+    keys = (b"k%d" % n for n in itertools.count())
+
+    def find_refused():
+        key = next(keys)
+        return client.append(("put", key, b""))[:2] == ("RESOURCE_EXHAUSTED", "not-applied") and key
+
+    refused = wait(find_refused, 10, "a refusal")
+    os.unlink(ballast)
+    seq, _ = wait(lambda: len(r := client.append(numbered(0))) == 2 and r, 10, "an append")
+    equal(logged(c)[-1], (seq, 0), "the append after the refusal")
+    c.cli("get", refused.decode()).fails("NOT_FOUND")
 
 
 @for_each_language
