@@ -20,7 +20,8 @@ export function del(key: Bytes): Write {
 
 /** Validates a batch, and returns it as an AppendRequest without the fields of the session. */
 export function encodeBatch(writes: readonly Write[], required: readonly Condition[]): Buffer {
-  validate(Array.isArray(writes) && writes.length, "batch is empty: pass an array of writes");
+  validate(writes.length, "batch is empty: add a put or a del");
+  validate(Array.isArray(required), "conditions must be an array: pass [{ key, seq }]");
   validate(writes.length <= MAX_WRITES,
     `batch has ${writes.length} writes, limit ${MAX_WRITES}: split it`);
   validate(required.length <= MAX_CONDITIONS,
@@ -30,6 +31,7 @@ export function encodeBatch(writes: readonly Write[], required: readonly Conditi
     return { op, key: bytes("key", key), value: bytes("value", value, MAX_VALUE_BYTES) };
   });
   const conditions = required.map(({ key, seq }) => {
+    validate(seq !== undefined, "condition has no seq: pass that of get(), or 0n for a new key");
     validateUint64({ seq });
     return { key: bytes("key", key), seq };
   });

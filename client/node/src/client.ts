@@ -2,6 +2,7 @@ import { Appender } from "./appender.js";
 import { encodeBatch } from "./batch.js";
 import { Cluster } from "./cluster.js";
 import { expected, positive, ReplogError, validate } from "./errors.js";
+import { checked } from "./options.js";
 import { Reader, Scan } from "./reader.js";
 import type {
   AppendOptions, AppendResult, Bytes, ClientOptions, Consumer, ConsumerOptions, Pair, Position,
@@ -24,10 +25,12 @@ export class Client {
    * @param endpoints HOST:PORT of several members, as an array or separated by commas.
    */
   constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
-    const { sessionName, window = 256, windowBytes = 16 * 2 ** 20 } = options;
+    const { sessionName, window = 256, windowBytes = 16 * 2 ** 20 } = checked("Client", options);
+    if (options.tls) checked("tls", options.tls);
     validate(sessionName === undefined || /^[\w.:/@+=#-]{1,128}$/.test(sessionName),
       `sessionName is "${sessionName}": use 1 to 128 letters, digits, and .-_:/@+=#`);
     const addresses = typeof endpoints === "string" ? endpoints.split(",") : (endpoints ?? []);
+    validate(Array.isArray(addresses), 'endpoints must be an array, or "HOST:PORT,HOST:PORT,..."');
     this.#cluster = new Cluster(addresses.map((address) => address.trim()), { ...options });
     this.#window =
       new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
@@ -40,6 +43,8 @@ export class Client {
    * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
    */
   async append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
+    validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
+    checked("append", options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? this.#cluster.timeoutMs);
     return this.#appender.append(encodeBatch(writes, options.conditions ?? []), timeoutMs);
   }
@@ -72,7 +77,8 @@ export class Client {
    * Returns the value of a key with its seq, or undefined if the key does not exist. The read is
    * linearizable. With `stale`, any member replies from its own store, which may lag.
    */
-  async get(key: Bytes, { stale = false } = {}): Promise<Pair | undefined> {
+  async get(key: Bytes, options: { stale?: boolean } = {}): Promise<Pair | undefined> {
+    const { stale } = checked("get", options);
     try {
       return await this.#cluster.unary("Get", { key: bytes("key", key), stale });
     } catch (error) {
@@ -83,16 +89,17 @@ export class Client {
 
   /** Returns a scan of the store, for `for await`. */
   scan(options: ScanOptions = {}): Scan {
-    return new Scan(this.#cluster, options);
+    return new Scan(this.#cluster, checked("scan", options));
   }
 
   /** Returns a reader of the log, for `for await`. */
   read(options: ReadOptions = {}): Reader {
-    return new Reader(this.#cluster, options);
+    return new Reader(this.#cluster, checked("read", options));
   }
 
   /** Creates a consumer, or returns the existing one unchanged. */
   async createConsumer(name: string, options: ConsumerOptions = {}): Promise<Consumer> {
+    checked("createConsumer", options);
     validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
     const consumer = { ...options, name };
     return (await this.#cluster.unary("CreateConsumer", { consumer })).consumer;
@@ -107,7 +114,10 @@ export class Client {
    * Moves a consumer forward, or with `seek` in any direction. Costs a record in the log: call it
    * about once a second. Fails with NOT_FOUND if the consumer does not exist.
    */
-  async commitPosition(name: string, position: Position, { seek = false } = {}): Promise<Consumer> {
+  async commitPosition(
+    name: string, position: Position, options: { seek?: boolean } = {},
+  ): Promise<Consumer> {
+    const { seek } = checked("commitPosition", options);
     const { clusterId, nextSeq } = position;
     validate(nextSeq !== undefined, "position has no nextSeq: pass reader.position");
     validateUint64({ clusterId, nextSeq });

@@ -8,6 +8,24 @@ for (const options of [{ window: 1025 }, { timeoutMs: NaN }, { token: "t" }, { t
   assert.throws(() => new Client(endpoints, options), invalid);
 const client = new Client(endpoints, { window: 8, windowBytes: 40, sessionName: "checks" });
 
+// Mistakes that only TypeScript would notice are rejected, not ignored.
+const guard = { key: "k", seq: 1n };
+for (const [message, mistake] of [
+  [/no option session_name/, () => new Client(endpoints, { session_name: "a" })],
+  [/no option caFile/, () => new Client(endpoints, { tls: { caFile: "a" } })],
+  [/endpoints must be/, () => new Client({ endpoints })],
+  [/writes must be an array/, () => client.append(put("k", "v"), put("l", "v"))],
+  [/no option condition:/, () => client.append([put("k", "v")], { condition: [guard] })],
+  [/must be an object/, () => client.append([put("k", "v")], [guard])],
+  [/conditions must be/, () => client.append([put("k", "v")], { conditions: guard })],
+  [/no seq/, () => client.append([put("k", "v")], { conditions: [{ key: "k" }] })],
+  [/no option timeoutMs/, () => client.get("k", { timeoutMs: 1 })],
+  [/must be an object/, () => client.scan("prefix/")],
+  [/no option nextSeq/, () => client.read(client.read().position)],
+  [/no option fromSeq/, () => client.createConsumer("c", { fromSeq: 1n })],
+  [/must be an object/, () => client.commitPosition("c", { nextSeq: 1n }, true)],
+]) await assert.rejects(async () => mistake(), { ...invalid, message });
+
 // 64-bit numbers are exact in both directions.
 const holdLimitBytes = 2n ** 64n - 3n;
 const consumer = await client.createConsumer("c", { hold: true, holdLimitBytes });

@@ -1,0 +1,34 @@
+/** Checks the names of options at run time: a misspelled `conditions` would remove the guard. */
+import { validate } from "./errors.js";
+import type {
+  AppendOptions, ClientOptions, ConsumerOptions, ReadOptions, ScanOptions, Tls,
+} from "./types.js";
+
+/** Returns the names of the options in T. The compiler ensures that none is missing. */
+const names = <T>(all: Record<keyof T, 1>) => Object.keys(all);
+
+const KNOWN = {
+  Client: names<ClientOptions>({
+    sessionName: 1, window: 1, windowBytes: 1, timeoutMs: 1, fixedEndpoints: 1, tls: 1, token: 1,
+  }),
+  tls: names<Tls>({ ca: 1, cert: 1, key: 1 }),
+  append: names<AppendOptions>({ conditions: 1, timeoutMs: 1 }),
+  get: ["stale"],
+  scan: names<ScanOptions>({ prefix: 1, fromKey: 1, toKey: 1, stale: 1 }),
+  read: names<ReadOptions>({
+    fromSeq: 1, clusterId: 1, consumer: 1, sinceUs: 1, fromEnd: 1, toSeq: 1, follow: 1, prefix: 1,
+  }),
+  createConsumer: names<ConsumerOptions>({ nextSeq: 1, hold: 1, holdLimitBytes: 1 }),
+  commitPosition: ["seek"],
+};
+
+/** Returns the options, or throws INVALID_ARGUMENT unless they are an object with known names. */
+export function checked<T>(owner: keyof typeof KNOWN, options: T): T {
+  const known = KNOWN[owner];
+  const choice = known.join(", ");
+  validate(options && typeof options === "object" && !(Symbol.iterator in options),
+    `options of ${owner} must be an object: pass any of { ${choice} }`);
+  for (const name of Object.keys(options))
+    validate(known.includes(name), `${owner} has no option ${name}: use ${choice}`);
+  return options;
+}
