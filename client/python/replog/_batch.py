@@ -38,7 +38,18 @@ def delete(key: bytes | str) -> Write:
 
 def to_bytes(data: bytes | str) -> bytes:
     """Encodes text as UTF-8. Raises TypeError for None and numbers."""
-    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    try:
+        return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    except TypeError:
+        raise TypeError(f"a key or value must be str or bytes, not {type(data).__name__}: "
+                        "convert it, for example with json.dumps") from None
+
+
+def _guard(condition: Condition) -> pb.Condition:
+    if not isinstance(condition, Condition) or condition.seq is None:
+        raise TypeError(f"condition is {condition!r}: pass Condition(key, seq), with the seq "
+                        "from get, or 0 for a new key")
+    return pb.Condition(key=to_bytes(condition.key), seq=condition.seq)
 
 
 def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.AppendRequest:
@@ -49,9 +60,13 @@ def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.Appen
     """
     if not writes:
         raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
+    if not all(isinstance(w, Write) for w in writes):
+        raise TypeError("each argument must be a write: pass put(key, value), or *writes of a list")
+    if isinstance(conditions, Condition):
+        raise TypeError("conditions must be a list: pass [Condition(key, seq)]")
     if Write(b"", None) in writes:
         raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
-    guards = [pb.Condition(key=to_bytes(c.key), seq=c.seq) for c in conditions]
+    guards = [_guard(c) for c in conditions]
     key_bytes = [len(w.key) for w in writes] + [len(g.key) for g in guards]
     value_bytes = [len(w.value or b"") for w in writes]
     for name, size, unit, limit in (

@@ -46,6 +46,9 @@ class Client:
             raise ReplogError("INVALID_ARGUMENT", f"session_name is {session_name!r}: use 1 to 128 "
                                                   "letters, digits, and .-_:/@+=#")
         addresses = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+        addresses = [address.strip() for address in addresses or ()]
+        if tls and not isinstance(tls, Tls):
+            raise TypeError('tls must be a Tls: pass Tls(ca="ca.crt")')
         self._timeout_s: float = self._limit_s(timeout)
         self._members = Members(addresses, fixed_endpoints, tls, token)
         self._window = Window(window, window_bytes)
@@ -201,6 +204,8 @@ class Client:
 
 
 def _position(at: int | Position) -> Position:
+    if isinstance(at, str | bytes):
+        raise TypeError(f"position is {at!r}: pass a seq or a Position; prefix= selects keys")
     return at if isinstance(at, Position) else Position(0, at)
 
 

@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
-from replog import Client, ReplogError, SessionTakenOver, put
+from replog import Client, Condition, ReplogError, SessionTakenOver, put
 
 ENDPOINTS = sys.argv.pop(1)
 NOWHERE = "127.0.0.1:1"
@@ -112,7 +112,18 @@ class Module(unittest.TestCase):
         for options in ({"window": 0}, {"token": "t"}, {"session_name": "a b"}, {"timeout": 0}):
             self.fails("INVALID_ARGUMENT", Client, ENDPOINTS, **options)
         self.fails("INVALID_ARGUMENT", Client, "host")
-        self.assertRaises(TypeError, put, "k", 5)
+
+    def test_wrong_types_name_the_correction(self):
+        def names(text, *call, **options):
+            self.assertRaisesRegex(TypeError, text, *call, **options)
+
+        names("str or bytes, not int", put, "k", 5)
+        names("pass Tls", Client, ENDPOINTS, tls=True)
+        with Client(f"{ENDPOINTS}, {ENDPOINTS}") as client:
+            names("must be a write", client.append, [put("k", "v")])
+            names("prefix=", client.read, "k")
+            for wrong in (Condition("k", 0), [("k", 0)], [Condition("k", None)]):
+                names("key, seq", client.append, put("k", "v"), conditions=wrong)
 
 
 # The process must end even if a client and its reader are left open.
