@@ -75,7 +75,7 @@ class Commands:
 
     def next(self, count):
         for r in itertools.islice(self.reader, int(count)):
-            write_line("record", r.seq, r.op, r.key, r.value, int(r.ends_batch))
+            write_line("record", r.seq, r.op.lower(), r.key, r.value, int(r.ends_batch))
 
     def position(self):
         return self.reader.position.cluster_id, self.reader.position.next_seq

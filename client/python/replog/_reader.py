@@ -137,7 +137,7 @@ class Reader:
         self._all_processed = False
         self._position = (Position(self._received.cluster_id, r.seq + 1) if self._records
                           else self._received)
-        return Record(r.seq, "delete" if r.op == pb.DELETE else "put", r.key, r.value, r.time_us,
+        return Record(r.seq, "DELETE" if r.op == pb.DELETE else "PUT", r.key, r.value, r.time_us,
                       r.ends_batch)
 
     def _send_position(self) -> None:

@@ -59,7 +59,7 @@ class Pair:
 
 @dataclass(frozen=True)
 class Record:
-    """A committed write at `seq` in the log. The value of a "delete" is empty.
+    """A committed write at `seq` in the log. The value of a "DELETE" is empty.
 
     Attributes:
         time_us: The time of the append, in microseconds since 1970. It never decreases.
@@ -67,7 +67,7 @@ class Record:
     """
 
     seq: int
-    op: Literal["put", "delete"]
+    op: Literal["PUT", "DELETE"]
     key: bytes
     value: bytes
     time_us: int
