@@ -1,8 +1,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_checkpoint[] =
     "usage: replog checkpoint\n"
@@ -77,7 +77,7 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
 static void text_member(struct buffer *b, const char *name, const char *text) {
     size_t n = strlen(text);
     json_member(b, name);
-    json_string(b, text, json_is_utf8(text, n) ? n : 0);
+    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
 }
 
 static void number_member(struct buffer *b, const char *name, uint64_t value) {

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 enum { MAX_OPTIONS = 32 };
 
@@ -149,7 +149,7 @@ void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n) {
 static void text_member(struct buffer *b, const char *name, const char *text) {
     size_t n = strlen(text);
     json_member(b, name);
-    json_string(b, text, json_is_utf8(text, n) ? n : 0);
+    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
 }
 
 void cli_json_consumer(struct buffer *b, const replog_consumer *c) {
@@ -195,7 +195,7 @@ static void entry_json(struct buffer *b, const replog_entry *e) {
     number_member(b, "seq", e->seq);
     number_member(b, "term", e->term);
     json_member(b, "op");
-    json_string(b, op, strlen(op));
+    json_quoted(b, op, strlen(op));
     if (e->op == REPLOG_OP_PUT || e->op == REPLOG_OP_DELETE) {
         json_bytes_member(b, "key", "key_b64", e->key, e->key_bytes);
     }
@@ -211,7 +211,7 @@ static void entry_json(struct buffer *b, const replog_entry *e) {
         number_member(b, "session", e->session);
         if (e->session_name_bytes) {
             json_member(b, "name");
-            json_string(b, e->session_name, e->session_name_bytes);
+            json_quoted(b, e->session_name, e->session_name_bytes);
         }
     } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
         json_member(b, "consumer");

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json.h"
 #include "base/number.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_consumer[] =
     "usage: replog consumer create NAME [--hold] [--hold-limit SIZE] [--from SEQ]\n"
@@ -63,7 +63,7 @@ static int print_deleted(const struct cli *cli, const char *name) {
     if (!cli->json) return CLI_DONE;
     struct buffer line = {0};
     buffer_printf(&line, "{\"name\":");
-    json_string(&line, name, strlen(name));
+    json_quoted(&line, name, strlen(name));
     buffer_printf(&line, ",\"deleted\":true}");
     cli_print(&line);
     buffer_free(&line);
@@ -177,7 +177,7 @@ static void print_session(const struct cli *cli, const replog_session *s) {
     if (cli->json) {
         buffer_u8(&line, '{');
         json_member(&line, "name");
-        json_string(&line, s->name, strlen(s->name));
+        json_quoted(&line, s->name, strlen(s->name));
         buffer_printf(&line,
                       ",\"session\":%" PRIu64 ",\"last_sequence\":%" PRIu64 ",\"last_seq\":%" PRIu64
                       "}",

@@ -10,9 +10,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/json.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/halt.h"
-#include "client/lib/json.h"
 
 enum {
     PARTIAL_BATCH_MS = 50,

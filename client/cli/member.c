@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/thread.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_init[] =
     "usage: replog init\n"
@@ -100,7 +100,7 @@ int cmd_init(struct cli *cli, int argc, char **argv) {
 static void text_field(struct buffer *b, const char *name, const char *text) {
     size_t n = strlen(text);
     json_member(b, name);
-    json_string(b, text, json_is_utf8(text, n) ? n : 0);
+    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
 }
 
 static void member_json(struct buffer *b, const replog_member_status *m) {

@@ -4,8 +4,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_read[] =
     "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"

@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/json.h"
 #include "client/cli/tls_issue.h"
-#include "client/lib/json.h"
 
 enum { DAY_S = 24 * 3600 };
 
@@ -43,7 +43,7 @@ static int64_t now_s(void) {
 
 static void text_member(struct buffer *b, const char *name, const char *text) {
     json_member(b, name);
-    json_string(b, text, strlen(text));
+    json_quoted(b, text, strlen(text));
 }
 
 static void describe_json(struct buffer *b, X509 *certificate) {
@@ -55,7 +55,7 @@ static void describe_json(struct buffer *b, X509 *certificate) {
     buffer_u8(b, '[');
     for (size_t i = 0; i < subject.n_hosts; i++) {
         if (i) buffer_u8(b, ',');
-        json_string(b, subject.hosts[i], strlen(subject.hosts[i]));
+        json_quoted(b, subject.hosts[i], strlen(subject.hosts[i]));
     }
     buffer_printf(b, "],\"expires_us\":%" PRId64 ",\"expires_soon\":%s",
                   certificate_expires_s(certificate) * 1000000,

@@ -5,8 +5,8 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_truncate[] =
     "usage: replog truncate --upto SEQ [--yes]\n"

@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 
 const char help_verify[] =
     "usage: replog verify [--at SEQ]\n"
@@ -59,7 +59,7 @@ static void print_json(const replog_verify_result *r) {
             &b, "%s{\"id\":%" PRIu64 ",\"chain\":\"%016" PRIx64 "\",\"store\":\"%016" PRIx64 "\"",
             i ? "," : "", m->id, m->chain, m->store);
         json_member(&b, "error");
-        json_string(&b, m->error, json_is_utf8(m->error, n) ? n : 0);
+        json_quoted(&b, m->error, json_is_utf8(m->error, n) ? n : 0);
         buffer_printf(&b, ",\"differs\":%s}", !m->error[0] && describe(r, m)[0] ? "true" : "false");
     }
     buffer_printf(&b, "]}");

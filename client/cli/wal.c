@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 #include "wal/control_record.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
@@ -127,7 +127,7 @@ static void print_verdict(const struct verdict *v, bool ok, const char *error, b
                       ",\"error\":",
                       ok ? "true" : "false", v->first_seq, v->last_seq, v->last_term, v->last_us,
                       v->blocks, v->bytes, v->chain, v->torn_bytes);
-        json_string(&b, error, json_is_utf8(error, strlen(error)) ? strlen(error) : 0);
+        json_quoted(&b, error, json_is_utf8(error, strlen(error)) ? strlen(error) : 0);
         buffer_u8(&b, '}');
     } else if (!v->last_seq && !ok) {
         buffer_printf(&b, "DAMAGED");
@@ -170,7 +170,7 @@ static replog_status config_text(struct slice value, struct buffer *b, replog_er
         json_member(b, "id");
         json_number(b, config.members[i].id);
         json_member(b, "address");
-        json_string(b, address, json_is_utf8(address, n) ? n : 0);
+        json_quoted(b, address, json_is_utf8(address, n) ? n : 0);
         buffer_u8(b, '}');
     }
     buffer_append(b, "]", 2);

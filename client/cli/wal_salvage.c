@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "client/cli/cli.h"
-#include "client/lib/json.h"
 #include "wal/salvage.h"
 
 static void show_progress(uint64_t seq, void *progress) {

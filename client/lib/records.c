@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "client/lib/json.h"
+#include "base/json.h"
 
 /* Writes the members of a CONFIG record as a JSON array. Returns NULL if out of memory. */
 static const char *members_text(struct buffer *b, struct read_record *record) {
@@ -17,7 +17,7 @@ static const char *members_text(struct buffer *b, struct read_record *record) {
         json_number(b, member.id);
         json_member(b, "address");
         bool text = json_is_utf8(address.data, address.size_bytes);
-        json_string(b, address.data, text ? address.size_bytes : 0);
+        json_quoted(b, address.data, text ? address.size_bytes : 0);
         buffer_u8(b, '}');
     }
     if (b->size_bytes == 0) buffer_u8(b, '[');

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
+#include "base/json.h"
 #include "client/cli/histogram.h"
 #include "client/lib/client_impl.h"
-#include "client/lib/json.h"
 #include "client/lib/records.h"
 #include "replog.pb-c.h"
 #include "rpc/rpc_impl.h"
@@ -73,7 +73,7 @@ static void test_batch_limits(void **state) {
 
 static void check_string(const char *bytes, size_t n, const char *expected) {
     struct buffer b = {0};
-    json_string(&b, bytes, n);
+    json_quoted(&b, bytes, n);
     buffer_u8(&b, 0);
     assert_string_equal((char *)b.data, expected);
     buffer_free(&b);

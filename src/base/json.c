@@ -1,4 +1,4 @@
-#include "client/lib/json.h"
+#include "base/json.h"
 
 static size_t utf8_length(const uint8_t *p, size_t left) {
     uint8_t c = p[0];
@@ -35,7 +35,7 @@ static void escape(struct buffer *b, uint8_t c) {
     buffer_printf(b, "\\u%04x", c);
 }
 
-void json_string(struct buffer *b, const void *data, size_t size_bytes) {
+void json_quoted(struct buffer *b, const void *data, size_t size_bytes) {
     const uint8_t *p = data;
     size_t from = 0;
     buffer_u8(b, '"');
@@ -70,7 +70,7 @@ void json_member(struct buffer *b, const char *name) {
         uint8_t last = b->data[b->size_bytes - 1];
         if (last != '{' && last != '[') buffer_u8(b, ',');
     }
-    json_string(b, name, strlen(name));
+    json_quoted(b, name, strlen(name));
     buffer_u8(b, ':');
 }
 
@@ -88,7 +88,7 @@ void json_bytes_member(struct buffer *b, const char *name, const char *name_b64,
                        size_t size_bytes) {
     if (json_is_utf8(data, size_bytes)) {
         json_member(b, name);
-        json_string(b, data, size_bytes);
+        json_quoted(b, data, size_bytes);
     } else {
         json_member(b, name_b64);
         json_base64(b, data, size_bytes);

@@ -1,15 +1,13 @@
 /* json.h: writes JSON into a buffer, fast enough for every record of a read. */
-#ifndef CLIENT_JSON_H
-#define CLIENT_JSON_H
+#ifndef BASE_JSON_H
+#define BASE_JSON_H
 
 #include "base/bytes.h"
 
 /* Returns true if the bytes are valid UTF-8. */
 bool json_is_utf8(const void *data, size_t size_bytes);
-/* Writes a string with its quotes. The bytes must be UTF-8. Hidden, so that it does not replace
- * the function of the same name inside Jansson, which the command line links. */
-__attribute__((visibility("hidden"))) void json_string(struct buffer *b, const void *data,
-                                                       size_t size_bytes);
+/* Writes a string with its quotes. The bytes must be UTF-8. */
+void json_quoted(struct buffer *b, const void *data, size_t size_bytes);
 /* Writes the bytes in base64 (RFC 4648, padded), with quotes. */
 void json_base64(struct buffer *b, const void *data, size_t size_bytes);
 void json_number(struct buffer *b, uint64_t value);
