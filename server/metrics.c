@@ -23,6 +23,21 @@ static void counter(struct buffer *out, const char *name, const char *help, uint
     buffer_printf(out, "replog_%s %" PRIu64 "\n", name, value);
 }
 
+static void histogram(struct buffer *out, const char *name, const char *help,
+                      const struct stats_histogram *h) {
+    head(out, name, "histogram", help);
+    uint64_t n = 0;
+    for (unsigned i = 0; i < STATS_BUCKETS - 1; i++) {
+        n += stats_get(&h->buckets[i]);
+        buffer_printf(out, "replog_%s_bucket{le=\"%g\"} %" PRIu64 "\n", name,
+                      (double)stats_bound_us(i) / 1e6, n);
+    }
+    n += stats_get(&h->buckets[STATS_BUCKETS - 1]);
+    buffer_printf(out, "replog_%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, n);
+    buffer_printf(out, "replog_%s_sum %.9f\n", name, (double)stats_get(&h->sum_ns) / 1e9);
+    buffer_printf(out, "replog_%s_count %" PRIu64 "\n", name, n);
+}
+
 static uint64_t resident_bytes(void) {
     char line[200];
     FILE *file = fopen("/proc/self/statm", "re");
@@ -100,18 +115,8 @@ static void put_peers(struct buffer *out, struct server *s, const struct replica
 static void put_log(struct buffer *out, struct server *s) {
     const struct replica_stats *t = replica_stats(s->replica);
     const struct wal *log = replica_log(s->replica);
-    head(out, "sync_seconds", "histogram", "Duration of an fdatasync of the log.");
-    uint64_t sum = 0;
-    for (unsigned i = 0; i < STATS_SYNC_BUCKETS; i++) {
-        sum += stats_get(&t->sync_bucket[i]);
-        if (i < STATS_SYNC_BUCKETS - 1) {
-            buffer_printf(out, "replog_sync_seconds_bucket{le=\"%g\"} %" PRIu64 "\n",
-                          (double)stats_sync_bound_us[i] / 1e6, sum);
-        }
-    }
-    buffer_printf(out, "replog_sync_seconds_bucket{le=\"+Inf\"} %" PRIu64 "\n", sum);
-    buffer_printf(out, "replog_sync_seconds_sum %.9f\nreplog_sync_seconds_count %" PRIu64 "\n",
-                  (double)stats_get(&t->sync_ns) / 1e9, sum);
+    histogram(out, "sync_seconds", "Duration of an fdatasync of the log.", &t->sync);
+    histogram(out, "append_seconds", "Duration of a successful append on the leader.", &t->append);
     counter(out, "groups_total",
             "Writes to the log; each gathers the blocks that wait (group commit).",
             stats_get(&t->groups));

@@ -51,7 +51,8 @@ static uint64_t wait_for_slice(struct fill_worker *f) {
  * reserve, because appends need the space more than spares do. */
 static bool has_room(const struct fill_worker *f) {
     uint64_t free_bytes, reserve_bytes = atomic_load(&f->reserve_bytes);
-    return f->io->disk->free_bytes(f->io->disk->ctx, f->dir, &free_bytes, NULL) == REPLOG_OK &&
+    return f->io->disk->free_bytes(f->io->disk->ctx, f->dir, &free_bytes, NULL, NULL) ==
+               REPLOG_OK &&
            free_bytes > reserve_bytes + reserve_bytes / 2;
 }
 

@@ -384,6 +384,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .lookups = &r->lookups,
                                                     .seed = r->seed,
                                                     .streams = r->streams,
+                                                    .stats = &r->stats,
                                                     .observer = r->observer,
                                                     .publish = publish,
                                                     .idle = idle,

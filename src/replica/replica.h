@@ -97,8 +97,9 @@ void replica_free(struct replica *r);
 struct replica_request {
     /* Called exactly once, within a turn. */
     void (*done)(struct replica_request *request, const struct replica_reply *reply);
-    struct event event; /* this member and the next two are used by the replica */
+    struct event event; /* this member and the following ones are used by the replica */
     struct replica_request *next, **at;
+    uint64_t taken_ns; /* start of the turn that has taken it from the queue */
 };
 /* Queues a client request: an event of type CORE_EV_APPEND or a later type. Sets its token and
  * deadline. `deadline_ms` is a time of clock_mono_ms(); for 0, see struct core_event. Returns

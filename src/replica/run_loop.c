@@ -25,6 +25,7 @@ struct run_loop {
     struct core_effects effects;     /* all fields from here on are guarded by `lock` */
     struct replica_request *waiting; /* requests that the core has processed and that have no reply
                                         yet */
+    uint64_t turn_ns;                /* start of the current turn */
     uint64_t published_ms, idled_ms;
     bool publish;
 };
@@ -40,6 +41,7 @@ static struct replica_request *request_of(uint64_t token) {
 
 static void link_request(struct run_loop *l, uint64_t token) {
     struct replica_request *request = request_of(token);
+    request->taken_ns = l->turn_ns;
     request->next = l->waiting;
     request->at = &l->waiting;
     if (request->next) request->next->at = &request->next;
@@ -50,6 +52,13 @@ static void answer(struct replica_request *request, const struct replica_reply *
     *request->at = request->next;
     if (request->next) request->next->at = request->at;
     request->done(request, reply);
+}
+
+/* Uses the times of turns, because reading the clock for each append is too expensive. */
+static void time_append(struct run_loop *l, const struct replica_reply *reply) {
+    const struct replica_request *request = request_of(reply->token);
+    if (request->event.ev.type == CORE_EV_APPEND && reply->status == REPLOG_OK)
+        stats_observe(&l->parts.stats->append, l->turn_ns - request->taken_ns);
 }
 
 /* ---- Effects */
@@ -104,6 +113,7 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
         seed(parts, fx);
         break;
     case CORE_FX_REPLY:
+        time_append(l, &fx->reply);
         answer(request_of(fx->reply.token), &fx->reply);
         break;
     case CORE_FX_PUBLISH:
@@ -213,7 +223,8 @@ static uint64_t turn_locked(struct run_loop *l) {
     bool is_empty = event == NULL;
     if (!is_empty && !atomic_load(&l->traffic)) atomic_store(&l->traffic, true);
     streams_resume(l->parts.streams);
-    uint64_t now_ms = clock_mono_ms(), wall_us = clock_wall_us();
+    l->turn_ns = clock_mono_ns();
+    uint64_t now_ms = l->turn_ns / 1000000, wall_us = clock_wall_us();
     while (event) {
         struct event *next = (struct event *)(void *)event->link.next;
         step(l, event, now_ms, wall_us);

@@ -27,6 +27,7 @@ struct run_loop_parts {
     struct lookup_worker *lookups;
     struct seed_target *seed;
     struct streams *streams;
+    struct replica_stats *stats;
     const struct replica_observer *observer; /* NULL: none */
     /* Called at the end of a turn that has changed the published state, and every 200 ms. */
     void (*publish)(void *user);

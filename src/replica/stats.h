@@ -5,13 +5,21 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-enum { STATS_SYNC_BUCKETS = 14 };
-/* Upper bounds of the histogram's buckets in microseconds; the last bucket has none. */
-static const uint32_t stats_sync_bound_us[STATS_SYNC_BUCKETS - 1] = {
-    50, 100, 200, 400, 800, 1600, 3200, 6400, 12800, 25600, 51200, 204800, 819200};
+enum { STATS_BUCKETS = 19, STATS_FIRST_BOUND_US = 50 };
+
+/* Durations. Each one is counted in a single bucket: the counters are not cumulative. */
+struct stats_histogram {
+    _Atomic uint64_t buckets[STATS_BUCKETS], sum_ns;
+};
 
 struct replica_stats {
-    _Atomic uint64_t syncs, sync_ns, sync_bucket[STATS_SYNC_BUCKETS];
+    struct stats_histogram sync; /* fdatasync of the log */
+    /* Appends that this member has committed as leader: from the turn of the run loop that takes
+     * the request to the turn that replies. */
+    struct stats_histogram append;
+    /* The file system of the log, and the limit for space_low, when the writer checked last. All
+     * are unknown while disk_total_bytes is 0. */
+    _Atomic uint64_t disk_free_bytes, disk_reserve_bytes, disk_total_bytes;
     /* Writes to the log, the core's WRITE effects that they combine, and their bytes. */
     _Atomic uint64_t groups, group_writes, group_bytes;
     _Atomic uint64_t requests, requests_refused; /* refused: the event queue was full */
@@ -27,13 +35,17 @@ static inline void stats_add(_Atomic uint64_t *counter, uint64_t n) {
 static inline uint64_t stats_get(const _Atomic uint64_t *counter) {
     return atomic_load_explicit(counter, memory_order_relaxed);
 }
-/* Counts one fdatasync of the log. */
-static inline void stats_sync(struct replica_stats *stats, uint64_t duration_ns) {
+/* Returns the upper bound of a bucket, which is inclusive. The last bucket has none. */
+static inline uint64_t stats_bound_us(unsigned bucket) {
+    return (uint64_t)STATS_FIRST_BOUND_US << bucket;
+}
+/* Counts one duration. */
+static inline void stats_observe(struct stats_histogram *histogram, uint64_t duration_ns) {
+    uint64_t first_ns = stats_bound_us(0) * 1000;
     unsigned i = 0;
-    while (i < STATS_SYNC_BUCKETS - 1 && duration_ns > (uint64_t)stats_sync_bound_us[i] * 1000) i++;
-    stats_add(&stats->sync_bucket[i], 1);
-    stats_add(&stats->syncs, 1);
-    stats_add(&stats->sync_ns, duration_ns);
+    if (duration_ns > first_ns) i = 64 - (unsigned)__builtin_clzll((duration_ns - 1) / first_ns);
+    stats_add(&histogram->buckets[i < STATS_BUCKETS ? i : STATS_BUCKETS - 1], 1);
+    stats_add(&histogram->sum_ns, duration_ns);
 }
 
 #endif

@@ -36,7 +36,8 @@ void store_space_before_open(struct store_space *s) {
 static uint64_t free_bytes(const struct store_space *s) {
     const struct disk *disk = s->io->disk;
     uint64_t bytes = 0;
-    return disk->free_bytes(disk->ctx, s->dir, &bytes, NULL) == REPLOG_OK ? bytes : UINT64_MAX;
+    return disk->free_bytes(disk->ctx, s->dir, &bytes, NULL, NULL) == REPLOG_OK ? bytes
+                                                                                : UINT64_MAX;
 }
 
 void store_space_before_flush(struct store_space *s) {

@@ -16,7 +16,6 @@ struct write_worker {
     struct worker *worker;
     atomic_bool stop;
     struct forecast forecast;
-    uint64_t free_bytes, reserve_bytes; /* when the writer checked last */
 };
 
 /* ---- Conversion of the core's effects to jobs of the writer */
@@ -138,7 +137,7 @@ static void on_written(struct write_worker *w, const struct wal_result *result) 
 
 static void on_durable(struct write_worker *w, const struct wal_result *result) {
     uint64_t seq = result->durable.seq, epoch = result->durable.tag;
-    stats_sync(w->options.stats, result->durable.sync_ns);
+    stats_observe(&w->options.stats->sync, result->durable.sync_ns);
     if (w->options.sync != REPLOG_SYNC_NONE)
         post_persisted(w, seq, epoch);
     else
@@ -147,11 +146,13 @@ static void on_durable(struct write_worker *w, const struct wal_result *result) 
 }
 
 static void on_space(struct write_worker *w, bool is_low) {
+    const struct replica_stats *stats = w->options.stats;
     struct logger *log = w->options.inbox->io->log;
     struct log_field dir = log_object(log_text("dir", w->options.dir));
     if (is_low)
-        log_problem(log, LOG_WARN, "disk_space_low", dir, log_u64("free_mib", w->free_bytes >> 20),
-                    log_u64("reserve_mib", w->reserve_bytes >> 20));
+        log_problem(log, LOG_WARN, "disk_space_low", dir,
+                    log_u64("free_mib", stats_get(&stats->disk_free_bytes) >> 20),
+                    log_u64("reserve_mib", stats_get(&stats->disk_reserve_bytes) >> 20));
     else
         log_solved(log, LOG_INFO, "disk_space_recovered", dir);
     inbox_post(w->options.inbox,
@@ -159,9 +160,11 @@ static void on_space(struct write_worker *w, bool is_low) {
 }
 
 /* Warns some time before the disk is full, if the free space has been shrinking. */
-static void note_space(struct write_worker *w, uint64_t free_bytes, uint64_t reserve_bytes) {
-    w->free_bytes = free_bytes;
-    w->reserve_bytes = reserve_bytes;
+static void note_space(struct write_worker *w, const struct wal_result *result) {
+    uint64_t free_bytes = result->space.free_bytes, reserve_bytes = result->space.reserve_bytes;
+    atomic_store(&w->options.stats->disk_free_bytes, free_bytes);
+    atomic_store(&w->options.stats->disk_reserve_bytes, reserve_bytes);
+    atomic_store(&w->options.stats->disk_total_bytes, result->space.total_bytes);
     forecast_note(&w->forecast, free_bytes, clock_mono_ms());
     uint64_t minutes = forecast_minutes(&w->forecast, reserve_bytes);
     if (!forecast_warns(&w->forecast, minutes)) return;
@@ -217,7 +220,7 @@ static void on_result(void *user, const struct wal_result *result) {
         on_space(w, result->type == WAL_RESULT_SPACE_LOW);
         return;
     case WAL_RESULT_SPACE:
-        note_space(w, result->space.free_bytes, result->space.reserve_bytes);
+        note_space(w, result);
         return;
     case WAL_RESULT_DISK_FULL:
         log_problem(w->options.inbox->io->log, LOG_WARN, "disk_full",

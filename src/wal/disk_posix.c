@@ -415,7 +415,7 @@ static replog_status posix_list(void *ctx, const char *dir,
 }
 
 static replog_status posix_free_bytes(void *ctx, const char *dir, uint64_t *bytes,
-                                      replog_error *err) {
+                                      uint64_t *total_bytes, replog_error *err) {
     struct place place;
     replog_status status = find_place(ctx, dir, &place, err);
     if (status) return status;
@@ -426,6 +426,7 @@ static replog_status posix_free_bytes(void *ctx, const char *dir, uint64_t *byte
     close(fd);
     if (errnum) return disk_errno(err, errnum, "statvfs", dir);
     *bytes = (uint64_t)st.f_bavail * st.f_frsize;
+    if (total_bytes) *total_bytes = (uint64_t)st.f_blocks * st.f_frsize;
     return REPLOG_OK;
 }
 

@@ -152,14 +152,16 @@ static void restore_reserve(const struct wal_writer *w, uint64_t free_bytes) {
 }
 
 static void check_free_space(struct wal_writer *w, uint64_t now_ms) {
-    uint64_t free_bytes, reserve = atomic_load(&w->reserve_bytes);
+    uint64_t free_bytes, total_bytes, reserve = atomic_load(&w->reserve_bytes);
     if (now_ms - w->space_ms < SPACE_MS && w->bytes_since_space <= reserve / 8) return;
     w->space_ms = now_ms;
     w->bytes_since_space = 0;
     const struct disk *disk = w->options.disk;
     if (!disk) return;
-    if (disk->free_bytes(disk->ctx, w->options.dir, &free_bytes, NULL) != REPLOG_OK) return;
-    report(w, &(struct wal_result){.type = WAL_RESULT_SPACE, .space = {free_bytes, reserve}});
+    if (disk->free_bytes(disk->ctx, w->options.dir, &free_bytes, &total_bytes, NULL) != REPLOG_OK)
+        return;
+    report(w, &(struct wal_result){.type = WAL_RESULT_SPACE,
+                                   .space = {free_bytes, reserve, total_bytes}});
     /* The second limit is higher, so that the state does not flap. */
     if (free_bytes < reserve) report_space(w, true);
     if (free_bytes < reserve + reserve / 8) return;

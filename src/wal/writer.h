@@ -114,6 +114,7 @@ struct wal_result {
         } trim_head;
         struct {
             uint64_t free_bytes, reserve_bytes; /* reserve_bytes: the limit for SPACE_LOW */
+            uint64_t total_bytes;               /* size of the file system */
         } space;
         const char *reason; /* valid during the call */
     };

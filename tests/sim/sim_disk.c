@@ -175,7 +175,7 @@ void sim_disk_set_full(struct sim *sim, struct sim_disk *disk, bool full) {
         disk_mem_observe(disk->mem, true);
         disk_mem_set_capacity(disk->mem, UINT64_C(1) << 40);
         const struct disk *table = disk_mem_table(disk->mem);
-        (void)table->free_bytes(table->ctx, SIM_LOG_DIR, &free_bytes, NULL);
+        (void)table->free_bytes(table->ctx, SIM_LOG_DIR, &free_bytes, NULL, NULL);
         disk_mem_observe(disk->mem, false);
         uint64_t used = (UINT64_C(1) << 40) - free_bytes;
         /* sometimes enough for the log's reserve, but not for a spare segment */

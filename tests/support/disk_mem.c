@@ -582,7 +582,7 @@ static replog_status mem_list(void *ctx, const char *dir, void (*fn)(const char 
 }
 
 static replog_status mem_free_bytes(void *ctx, const char *dir, uint64_t *bytes,
-                                    replog_error *err) {
+                                    uint64_t *total_bytes, replog_error *err) {
     struct disk_mem *mem = ctx;
     enum power power = enter(mem);
     if (power != POWER_ON) return leave(mem, power_is_off(err, "statvfs", dir));
@@ -591,6 +591,7 @@ static replog_status mem_free_bytes(void *ctx, const char *dir, uint64_t *bytes,
         *bytes = UINT64_C(1) << 40;
     else
         *bytes = used < mem->capacity_bytes ? mem->capacity_bytes - used : 0;
+    if (total_bytes) *total_bytes = mem->capacity_bytes ? mem->capacity_bytes : *bytes;
     return leave(mem, REPLOG_OK);
 }
 

@@ -453,7 +453,7 @@ static void fill_disk(struct world *w, uint64_t id) {
     const struct disk *disk = disk_mem_table(mem);
     uint64_t all = UINT64_C(1) << 40, free_bytes;
     disk_mem_set_capacity(mem, all);
-    assert_int_equal(disk->free_bytes(disk->ctx, SIM_LOG_DIR, &free_bytes, NULL), REPLOG_OK);
+    assert_int_equal(disk->free_bytes(disk->ctx, SIM_LOG_DIR, &free_bytes, NULL, NULL), REPLOG_OK);
     disk_mem_set_capacity(mem, all - free_bytes + 20000);
 }
 

@@ -365,7 +365,7 @@ static void directories(void **state) {
     tmp_dir_path(path, f->dir, "outer");
     assert_int_equal(f->disk->make_dir(f->disk->ctx, path, &err), REPLOG_UNAVAILABLE);
     uint64_t bytes = 0;
-    assert_int_equal(f->disk->free_bytes(f->disk->ctx, f->dir, &bytes, &err), REPLOG_OK);
+    assert_int_equal(f->disk->free_bytes(f->disk->ctx, f->dir, &bytes, NULL, &err), REPLOG_OK);
     assert_true(bytes > 0);
 }
 
@@ -455,7 +455,7 @@ static void a_bound_disk_stays_in_its_directory(void **state) {
     sync_names(f);
     assert_int_equal(disk_sync_name(f->disk, f->dir, NULL), REPLOG_OK);
     assert_int_equal(f->disk->make_dir(f->disk->ctx, f->dir, NULL), REPLOG_OK);
-    assert_int_equal(f->disk->free_bytes(f->disk->ctx, f->dir, &bytes, NULL), REPLOG_OK);
+    assert_int_equal(f->disk->free_bytes(f->disk->ctx, f->dir, &bytes, NULL, NULL), REPLOG_OK);
     list_names(f, &found);
     assert_int_equal(found.n, 1);
     assert_string_equal(found.names[0], "b");
@@ -797,11 +797,11 @@ static void a_full_disk_takes_overwrites(void **state) {
     assert_int_equal(size_of(f, file), 1000);
     assert_int_equal(put(f, file, "0123456789", 990), REPLOG_OK);
     uint64_t bytes = 0;
-    assert_int_equal(f->disk->free_bytes(f->disk->ctx, "dir", &bytes, NULL), REPLOG_OK);
+    assert_int_equal(f->disk->free_bytes(f->disk->ctx, "dir", &bytes, NULL, NULL), REPLOG_OK);
     assert_int_equal(bytes, 24);
     f->disk->close(file);
     assert_int_equal(drop(f, "a"), REPLOG_OK);
-    assert_int_equal(f->disk->free_bytes(f->disk->ctx, "dir", &bytes, NULL), REPLOG_OK);
+    assert_int_equal(f->disk->free_bytes(f->disk->ctx, "dir", &bytes, NULL, NULL), REPLOG_OK);
     assert_int_equal(bytes, 1024);
 }
 

@@ -227,7 +227,7 @@ static void on_a_full_disk_control_records_use_the_reserve(void **state) {
     run(o);
     assert_false(atomic_load(&reserve.is_used)); /* created, because there is space */
     disk_mem_set_capacity(o->w->mem, 1 << 30);
-    world_ok(o->w, disk->free_bytes(disk->ctx, "log", &free_bytes, &o->w->err));
+    world_ok(o->w, disk->free_bytes(disk->ctx, "log", &free_bytes, NULL, &o->w->err));
     disk_mem_set_capacity(o->w->mem, (1 << 30) - free_bytes);
     push_append(o, 1, 50000, 1);
     run(o);
