@@ -166,6 +166,6 @@ void access_log_call(struct server *s, const struct rpc_call *call, const char *
     struct access_caller caller;
     access_find_caller(s, call, &caller);
     log_event(&s->log, LOG_INFO, "admin_call", log_text("method", strrchr(path, '/') + 1),
-              log_text("caller", caller.name), log_text("address", rpc_call_peer(call)),
+              log_text("caller", caller.name), log_client("address", rpc_call_peer(call)),
               log_text("forwarded_by", rpc_call_metadata(call, "replog-forwarded")));
 }

@@ -77,6 +77,7 @@ int main(int argc, char **argv) {
         return WRONG_SETTINGS;
     }
     log_set_level(server.options.log_level);
+    log_set_format(server.options.log_format);
     server.argv = argv;
 
     server_use_system(&server);

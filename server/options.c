@@ -21,6 +21,7 @@ enum kind {
     KIND_TEXT,
     KIND_SYNC,
     KIND_LEVEL,
+    KIND_FORMAT,
     KIND_CLUSTER,
     KIND_JOIN
 };
@@ -123,6 +124,8 @@ static const struct spec specs[] = {
      "time from the start to the first check; later ones follow every six hours"},
     {"log_level", KIND_LEVEL, AT(log_level), 0, 0, 0, "debug|info|warn|error", "info",
      "least severity of the messages on stderr"},
+    {"log_format", KIND_FORMAT, AT(log_format), 0, 0, 0, "text|json", "text",
+     "format of the messages on stderr"},
 };
 /* The options that options_update can change. The owner applies them (server/reload.c). */
 static const char *const live[] = {
@@ -262,7 +265,7 @@ static replog_status set_integer(const struct spec *spec, struct options *o, con
 static replog_status set_word(const struct spec *spec, struct options *o, const char *value,
                               replog_error *err) {
     static const char *const syncs[] = {"sync", "batch", "none", NULL};
-    static const char *const levels[] = {"debug", "info", "warn", "error", NULL};
+    static const char *const formats[] = {"text", "json", NULL};
     static const char *const switches[] = {"off", "on", "false", "true", "no",
                                            "yes", "0",  "1",     NULL};
     int index;
@@ -270,8 +273,12 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
         o->sync = (replog_sync_mode)index;
         return REPLOG_OK;
     }
-    if (spec->kind == KIND_LEVEL && parse_word(value, levels, &index)) {
+    if (spec->kind == KIND_LEVEL && parse_word(value, log_level_names, &index)) {
         o->log_level = (enum log_level)index;
+        return REPLOG_OK;
+    }
+    if (spec->kind == KIND_FORMAT && parse_word(value, formats, &index)) {
+        o->log_format = (enum log_format)index;
         return REPLOG_OK;
     }
     bool is_switch = spec->kind == KIND_FLAG || spec->kind == KIND_SWITCH;
@@ -386,6 +393,8 @@ static size_t value_bytes(const struct spec *spec) {
         return sizeof(replog_sync_mode);
     case KIND_LEVEL:
         return sizeof(enum log_level);
+    case KIND_FORMAT:
+        return sizeof(enum log_format);
     case KIND_NUMBER:
     case KIND_SIZE:
         return sizeof(uint64_t);

@@ -44,7 +44,7 @@ enum {
 /* ---- Callbacks of the replica */
 
 /* Replaces the process by a new one with the same arguments. */
-static void start_again(const struct server *s, const char *text) {
+static void start_again(struct server *s, const char *text) {
     log_event(&s->log, LOG_WARN, "starting_again", log_text("reason", text));
     /* Otherwise the new process could not open the sockets and the locks of this one. */
     (void)close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
@@ -52,7 +52,7 @@ static void start_again(const struct server *s, const char *text) {
 }
 
 static void on_fatal(void *user, const char *text) {
-    const struct server *s = user;
+    struct server *s = user;
     if (replica_must_reopen(s->replica)) start_again(s, text);
     log_event(&s->log, LOG_ERROR, "fatal_error", log_text("error", text));
     (void)notify_send(NULL, "ended after an error: %s", text);
@@ -349,7 +349,7 @@ void server_check_certificate(struct server *s) {
 }
 
 /* Logs what --insecure permits. */
-static void warn_if_insecure(const struct server *s) {
+static void warn_if_insecure(struct server *s) {
     const struct options *o = &s->options;
     if (!o->insecure) return;
     log_event(&s->log, LOG_WARN, "insecure",

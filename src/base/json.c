@@ -1,6 +1,7 @@
 #include "base/json.h"
 
-static size_t utf8_length(const uint8_t *p, size_t left) {
+size_t json_char_bytes(const void *data, size_t left) {
+    const uint8_t *p = data;
     uint8_t c = p[0];
     if (c < 0x80) return 1;
     size_t n = c >= 0xf0 ? 4 : c >= 0xe0 ? 3 : 2;
@@ -17,7 +18,7 @@ static size_t utf8_length(const uint8_t *p, size_t left) {
 bool json_is_utf8(const void *data, size_t size_bytes) {
     const uint8_t *p = data;
     for (size_t i = 0; i < size_bytes;) {
-        size_t n = utf8_length(p + i, size_bytes - i);
+        size_t n = json_char_bytes(p + i, size_bytes - i);
         if (n == 0) return false;
         i += n;
     }
@@ -47,6 +48,15 @@ void json_quoted(struct buffer *b, const void *data, size_t size_bytes) {
     }
     if (size_bytes > from) buffer_append(b, p + from, size_bytes - from);
     buffer_u8(b, '"');
+}
+
+void json_text(struct buffer *b, const char *text) {
+    size_t from = b->size_bytes;
+    json_quoted(b, text, strlen(text));
+    for (size_t n; from < b->size_bytes; from += n ? n : 1) {
+        n = json_char_bytes(b->data + from, b->size_bytes - from);
+        if (n == 0) b->data[from] = '?';
+    }
 }
 
 void json_base64(struct buffer *b, const void *data, size_t size_bytes) {

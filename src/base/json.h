@@ -4,10 +4,14 @@
 
 #include "base/bytes.h"
 
+/* Returns the size of the first character of `left` > 0 bytes, or 0 if it is not valid UTF-8. */
+size_t json_char_bytes(const void *data, size_t left);
 /* Returns true if the bytes are valid UTF-8. */
 bool json_is_utf8(const void *data, size_t size_bytes);
 /* Writes a string with its quotes. The bytes must be UTF-8. */
 void json_quoted(struct buffer *b, const void *data, size_t size_bytes);
+/* Writes any text as a string. Bytes that are not UTF-8 become '?'. */
+void json_text(struct buffer *b, const char *text);
 /* Writes the bytes in base64 (RFC 4648, padded), with quotes. */
 void json_base64(struct buffer *b, const void *data, size_t size_bytes);
 void json_number(struct buffer *b, uint64_t value);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/thread.h"
 
 enum {
@@ -18,11 +19,23 @@ enum {
     MAX_LINES_A_MINUTE = 5 /* limit for a problem that is solved and returns all the time */
 };
 
-static _Atomic int least_level = LOG_INFO;
+const char *const log_level_names[] = {"debug", "info", "warn", "error", NULL};
+
+static _Atomic int least_level = LOG_INFO, override_level, line_format = LOG_PLAIN;
+static _Atomic uint64_t override_until_ms; /* 0: there never was an override */
 static void (*hook)(enum log_level level, const char *text);
 
 void log_set_level(enum log_level level) {
     atomic_store(&least_level, (int)level);
+}
+
+void log_override_level(enum log_level level, uint64_t duration_ms) {
+    atomic_store(&override_level, (int)level);
+    atomic_store(&override_until_ms, clock_mono_ms() + duration_ms);
+}
+
+void log_set_format(enum log_format format) {
+    atomic_store(&line_format, (int)format);
 }
 
 void log_set_hook(void (*fn)(enum log_level level, const char *text)) {
@@ -88,35 +101,143 @@ static void add_field(struct line *line, const struct log_field *field) {
         add_quoted(line, text);
 }
 
+/* ---- JSON. Allocates nothing, because a lack of memory must be logged, too. */
+
+/* Texts end this far before the end of the line, which leaves room for further fields. */
+enum { JSON_TAIL_BYTES = 192, JSON_NUMBER_BYTES = sizeof ",\"\":18446744073709551615}" };
+
+static void add_json_text(struct line *line, const char *text) {
+    add_char(line, '"');
+    for (size_t left = strlen(text); left && line->n < LINE_BYTES - JSON_TAIL_BYTES;) {
+        size_t n = json_char_bytes(text, left);
+        if (*text == '"' || *text == '\\') add_char(line, '\\');
+        if (n == 0 || (unsigned char)*text < ' ' || *text == 0x7f) {
+            add_char(line, n ? ' ' : '?');
+            n = 1;
+        } else {
+            add(line, "%.*s", (int)n, text);
+        }
+        text += n;
+        left -= n;
+    }
+    add_char(line, '"');
+}
+
+static void add_json_field(struct line *line, const struct log_field *field) {
+    if (line->n + strlen(field->key) + JSON_NUMBER_BYTES > LINE_BYTES) return;
+    add(line, ",\"%s\":", field->key);
+    if (field->type == LOG_U64)
+        add(line, "%" PRIu64, field->number);
+    else if (field->type == LOG_HEX)
+        add(line, "\"%016" PRIx64 "\"", field->number);
+    else
+        add_json_text(line, field->text ? field->text : "");
+}
+
+/* ---- Recent events */
+
+static struct mutex recent_lock = MUTEX_INITIALIZER; /* guards `recent` of all loggers */
+
+static bool names_client(const struct log_field *field) {
+    while (field->key && field->type != LOG_CLIENT) field++;
+    return field->key != NULL;
+}
+
+/* Removes the oldest entry of this event if it has its share, or else the oldest of a full list. */
+static void make_room_locked(struct logger *log, const char *event) {
+    size_t length = strlen(event);
+    unsigned n_same = 0, at = 0;
+    for (unsigned i = log->n_recent; i-- > 0;) {
+        const char *text = log->recent[i].text;
+        bool is_same = strcspn(text, " ") == length && memcmp(text, event, length) == 0;
+        if (is_same && ++n_same == LOG_MAX_RECENT_OF_EVENT) at = i;
+    }
+    if (n_same < LOG_MAX_RECENT_OF_EVENT && log->n_recent < LOG_MAX_RECENT) return;
+    log->n_recent--;
+    memmove(&log->recent[at], &log->recent[at + 1], (log->n_recent - at) * sizeof log->recent[0]);
+}
+
+static void remember(struct logger *log, enum log_level level, const char *event,
+                     const char *text) {
+    struct log_recent entry = {.time_us = clock_wall_us(), .level = level};
+    memcpy(entry.text, text, strnlen(text, sizeof entry.text - 1));
+    mutex_lock(&recent_lock);
+    make_room_locked(log, event);
+    log->recent[log->n_recent++] = entry;
+    mutex_unlock(&recent_lock);
+}
+
+unsigned logger_recent(const struct logger *log, struct log_recent out[LOG_MAX_RECENT]) {
+    mutex_lock(&recent_lock);
+    unsigned n = log->n_recent;
+    memcpy(out, log->recent, n * sizeof out[0]);
+    mutex_unlock(&recent_lock);
+    return n;
+}
+
 /* ---- Lines */
 
-static void add_head(struct line *line, const struct logger *log, enum log_level level) {
-    static const char *const names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
+static void add_time(struct line *line) {
     struct timespec now = {0};
     struct tm utc;
     clock_gettime(CLOCK_REALTIME, &now);
     gmtime_r(&now.tv_sec, &utc);
-    line->n = strftime(line->text, LINE_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
-    add(line, ".%03dZ %s ", (int)(now.tv_nsec / 1000000), names[level]);
-    if (!log) return;
-    add(line, "member=%" PRIu64 " term=%" PRIu64 " ", log->member, atomic_load(&log->term));
+    line->n += strftime(line->text + line->n, LINE_BYTES - line->n, "%Y-%m-%dT%H:%M:%S", &utc);
+    add(line, ".%03dZ", (int)(now.tv_nsec / 1000000));
+}
+
+static void add_plain_line(struct line *line, const struct logger *log, enum log_level level,
+                           const char *text) {
+    static const char *const names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
+    add_time(line);
+    add(line, " %s ", names[level]);
+    if (log)
+        add(line, "member=%" PRIu64 " term=%" PRIu64 " ", log->member, atomic_load(&log->term));
+    add(line, "%s", text);
+}
+
+static void add_json_line(struct line *line, const struct logger *log, enum log_level level,
+                          const char *event, const struct log_field *fields,
+                          uint64_t n_suppressed) {
+    add(line, "{\"time\":\"");
+    add_time(line);
+    add(line, "\",\"level\":\"%s\"", log_level_names[level]);
+    if (log)
+        add(line, ",\"member\":%" PRIu64 ",\"term\":%" PRIu64, log->member,
+            atomic_load(&log->term));
+    add(line, ",\"event\":\"%s\"", event);
+    if (n_suppressed) add(line, ",\"suppressed\":%" PRIu64, n_suppressed);
+    for (; fields->key; fields++) add_json_field(line, fields);
+    add_char(line, '}');
 }
 
 static bool is_shown(enum log_level level) {
-    return (int)level >= atomic_load(&least_level);
+    uint64_t until_ms = atomic_load(&override_until_ms);
+    bool is_overridden = until_ms && clock_mono_ms() < until_ms;
+    return (int)level >= atomic_load(is_overridden ? &override_level : &least_level);
 }
 
-static void write_line(const struct logger *log, enum log_level level, const char *event,
+static bool is_remembered(const struct logger *log, enum log_level level,
+                          const struct log_field *fields) {
+    return log && level >= LOG_INFO && !names_client(fields);
+}
+
+static void write_line(struct logger *log, enum log_level level, const char *event,
                        const struct log_field *fields, uint64_t n_suppressed) {
-    struct line line = {.n = 0};
-    if (!hook) add_head(&line, log, level);
-    add(&line, "%s", event);
-    for (; fields->key; fields++) add_field(&line, fields);
-    if (n_suppressed) add(&line, " suppressed=%" PRIu64, n_suppressed);
+    struct line body = {.n = 0}, line = {.n = 0};
+    add(&body, "%s", event);
+    for (const struct log_field *field = fields; field->key; field++) add_field(&body, field);
+    if (n_suppressed) add(&body, " suppressed=%" PRIu64, n_suppressed);
+    if (is_remembered(log, level, fields)) remember(log, level, event, body.text);
+    if (!is_shown(level)) return;
     if (hook) {
-        hook(level, line.text);
+        hook(level, body.text);
         return;
     }
+    if (atomic_load(&line_format) == LOG_JSON)
+        add_json_line(&line, log, level, event, fields, n_suppressed);
+    else
+        add_plain_line(&line, log, level, body.text);
     line.text[line.n++] = '\n'; /* replaces the NUL */
     /* One write, so that lines of several threads do not mix. Errors are ignored: there is no other
      * place to report them. */
@@ -124,9 +245,10 @@ static void write_line(const struct logger *log, enum log_level level, const cha
     (void)written;
 }
 
-void log_write(const struct logger *log, enum log_level level, const char *event,
+void log_write(struct logger *log, enum log_level level, const char *event,
                const struct log_field *fields) {
-    if (is_shown(level)) write_line(log, level, event, fields, 0);
+    if (is_shown(level) || is_remembered(log, level, fields))
+        write_line(log, level, event, fields, 0);
 }
 
 /* ---- Problems that repeat */
@@ -179,8 +301,7 @@ static struct log_repeat *find_problem_locked(struct logger *log, const char *ev
 /* Returns the count of lines about clients if the fields contain a client, or NULL. */
 static struct log_repeat *clients_of(struct logger *log, const struct log_field *field,
                                      uint64_t now_ms) {
-    while (field->key && field->type != LOG_CLIENT) field++;
-    if (!field->key) return NULL;
+    if (!names_client(field)) return NULL;
     struct log_repeat *clients = &log->clients;
     if (now_ms - clients->since_ms >= REPEAT_MS) {
         clients->since_ms = now_ms;
@@ -211,7 +332,7 @@ static uint64_t take_suppressed(struct log_repeat *p) {
 
 void log_write_problem(struct logger *log, enum log_level level, const char *event,
                        const struct log_field *fields) {
-    if (!is_shown(level)) return;
+    if (!is_shown(level) && !is_remembered(log, level, fields)) return;
     uint64_t object = hash_fields(fields, true), reason = hash_fields(fields, false);
     uint64_t now_ms = clock_mono_ms(), n_suppressed = 0;
     struct logger *of = log ? log : &of_process;

@@ -9,6 +9,9 @@
  * spaces, quotes, backslashes or equal signs are quoted. In them, a quote is written as \", a
  * backslash as \\, and a control character as a space. Lines are truncated to 1023 bytes.
  *
+ * In the format LOG_JSON, each line is an object with time, level, member, term, event and the
+ * fields. It stays valid JSON if it is truncated.
+ *
  *   log_event(n->log, LOG_INFO, "log_trimmed", log_u64("first_seq", seq));
  *
  * All functions are thread-safe except log_set_hook. */
@@ -20,6 +23,9 @@
 #include <stdint.h>
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
+enum log_format { LOG_PLAIN, LOG_JSON };
+/* "debug", "info", "warn" and "error", followed by NULL. */
+extern const char *const log_level_names[];
 
 /* ---- The member that logs */
 
@@ -35,6 +41,13 @@ struct log_repeat {
     bool is_open;            /* a line was written, and log_solved was not called since */
 };
 
+enum { LOG_MAX_RECENT = 32, LOG_MAX_RECENT_OF_EVENT = 8, LOG_RECENT_BYTES = 240 };
+struct log_recent {
+    uint64_t time_us; /* since 1970 */
+    enum log_level level;
+    char text[LOG_RECENT_BYTES]; /* "event key=value ...", truncated */
+};
+
 /* The fields that are on every line of one member, and its latest problems. The owner zeroes it and
  * sets `member` before the first line. If a process runs several replicas, each has its own
  * logger. */
@@ -44,9 +57,15 @@ struct logger {
     _Atomic uint32_t n_open; /* number of open problems */
     struct log_repeat problems[LOG_MAX_PROBLEMS];
     struct log_repeat clients; /* all problems with clients together */
+    struct log_recent recent[LOG_MAX_RECENT];
+    unsigned n_recent;
 };
 /* Sets the term that later lines of the member contain. Ignores NULL. */
 void logger_set_term(struct logger *log, uint64_t term);
+/* Copies the latest events of the member, oldest first, and returns their number. These are all from
+ * LOG_INFO on, whatever the log level is, except those with the address of a client. A frequent
+ * event takes at most LOG_MAX_RECENT_OF_EVENT places. */
+unsigned logger_recent(const struct logger *log, struct log_recent out[LOG_MAX_RECENT]);
 
 /* ---- Events */
 
@@ -79,7 +98,7 @@ static inline struct log_field log_text(const char *key, const char *value) {
 #define LOG_REST_(first, ...)  __VA_ARGS__
 
 /* Writes a line for log_event. `fields` ends with a field whose key is NULL. */
-void log_write(const struct logger *log, enum log_level level, const char *event,
+void log_write(struct logger *log, enum log_level level, const char *event,
                const struct log_field *fields);
 
 /* ---- Problems that repeat
@@ -130,6 +149,10 @@ void log_write_solved(struct logger *log, enum log_level level, const char *even
 
 /* Drops lines below `level` (default: LOG_INFO). */
 void log_set_level(enum log_level level);
+/* Uses `level` instead of that of log_set_level for some time. Replaces an earlier override. */
+void log_override_level(enum log_level level, uint64_t duration_ms);
+/* Sets the format of the lines on stderr (default: LOG_PLAIN). */
+void log_set_format(enum log_format format);
 /* Passes events to fn instead of writing them to stderr, as "event key=value" without time, member,
  * term and newline. NULL restores stderr. For the simulator and tests. No other thread may log
  * during the call. */

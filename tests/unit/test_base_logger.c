@@ -235,6 +235,48 @@ static void many_clients_write_few_lines(void **state) {
     log_set_hook(NULL);
 }
 
+static const char *json_input;
+static void write_json(void) {
+    struct logger log = {.member = 2};
+    log_set_format(LOG_JSON);
+    log_event(&log, LOG_WARN, "happened", log_text("text", json_input), log_hex("id", 255),
+              log_u64("n", 7));
+    log_set_format(LOG_PLAIN);
+}
+
+static void json_is_valid_whatever_the_texts_contain(void **state) {
+    (void)state;
+    json_input = "\"\\\n\xc3\xa4\xff";
+    assert_string_equal(strchr(capture(write_json), ','),
+                        ",\"level\":\"warn\",\"member\":2,\"term\":0,\"event\":\"happened\","
+                        "\"text\":\"\\\"\\\\ \xc3\xa4?\",\"id\":\"00000000000000ff\",\"n\":7}\n");
+    static char quotes[2000];
+    json_input = memset(quotes, '"', sizeof quotes - 1);
+    assert_string_equal(strrchr(capture(write_json), '\\'),
+                        "\\\"\",\"id\":\"00000000000000ff\",\"n\":7}\n");
+}
+
+static void recent_events_are_not_displaced_by_clients_or_by_one_event(void **state) {
+    (void)state;
+    static const char *const others[] = {"a", "b", "c", "d"};
+    static struct logger log;
+    struct log_recent recent[LOG_MAX_RECENT];
+    log_set_level(LOG_ERROR);
+    log_event(&log, LOG_WARN, "rare");
+    for (unsigned i = 0; i < 100; i++) {
+        log_event(&log, LOG_INFO, "frequent", log_u64("i", i));
+        log_event(&log, LOG_DEBUG, "detail");
+        deny(&log, i);
+    }
+    assert_int_equal(logger_recent(&log, recent), 1 + LOG_MAX_RECENT_OF_EVENT);
+    assert_string_equal(recent[0].text, "rare");
+    assert_string_equal(recent[1].text, "frequent i=92");
+    for (unsigned i = 0; i < LOG_MAX_RECENT; i++) log_event(&log, LOG_INFO, others[i % 4]);
+    assert_int_equal(logger_recent(&log, recent), LOG_MAX_RECENT);
+    assert_string_equal(recent[0].text, "a");
+    log_set_level(LOG_INFO);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_line_has_time_level_member_event_and_fields),
@@ -246,6 +288,8 @@ int main(void) {
         cmocka_unit_test(the_end_of_a_problem_is_written_and_so_is_its_return),
         cmocka_unit_test(the_oldest_problem_is_forgotten),
         cmocka_unit_test(many_clients_write_few_lines),
+        cmocka_unit_test(json_is_valid_whatever_the_texts_contain),
+        cmocka_unit_test(recent_events_are_not_displaced_by_clients_or_by_one_event),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
