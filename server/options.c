@@ -273,10 +273,7 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
         o->sync = (replog_sync_mode)index;
         return REPLOG_OK;
     }
-    if (spec->kind == KIND_LEVEL && parse_word(value, log_level_names, &index)) {
-        o->log_level = (enum log_level)index;
-        return REPLOG_OK;
-    }
+    if (spec->kind == KIND_LEVEL && log_parse_level(value, &o->log_level)) return REPLOG_OK;
     if (spec->kind == KIND_FORMAT && parse_word(value, formats, &index)) {
         o->log_format = (enum log_format)index;
         return REPLOG_OK;

@@ -29,6 +29,7 @@ static const struct method_role table[] = {
     {ADMIN "ChangeMember", ROLE_ADMIN},
     {ADMIN "Verify", ROLE_ADMIN},
     {ADMIN "Backup", ROLE_ADMIN},
+    {ADMIN "SetLogLevel", ROLE_ADMIN},
     {PEER "Exchange", ROLE_MEMBER},
     {PEER "Introduce", ROLE_MEMBER},
     {PEER "Seed", ROLE_MEMBER},

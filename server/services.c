@@ -44,6 +44,7 @@ void services_admin_methods(struct server *s, struct rpc_method methods[SERVER_A
     methods[1] = (struct rpc_method){"ChangeMember", false, false, change_member_handlers, s};
     methods[3] = (struct rpc_method){"Verify", false, false, verify_handlers, s};
     methods[2] = (struct rpc_method){"Backup", false, true, backup_handlers, s};
+    methods[4] = (struct rpc_method){"SetLogLevel", false, false, log_level_handlers, s};
     forward_methods(s, "replog.v1.Admin", methods, SERVER_ADMIN_METHODS, needs_leader);
 }
 

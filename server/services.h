@@ -57,6 +57,10 @@ extern const struct rpc_handlers scan_handlers;
 
 extern const struct rpc_handlers backup_handlers;
 
+/* ---- log_level_service.c */
+
+extern const struct rpc_handlers log_level_handlers;
+
 /* ---- verify_service.c */
 
 extern const struct rpc_handlers verify_handlers;

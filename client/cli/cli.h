@@ -48,6 +48,7 @@ int cmd_wal(struct cli *cli, int argc, char **argv);
 int cmd_dev(struct cli *cli, int argc, char **argv);
 int cmd_consumer(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
+int cmd_log_level(struct cli *cli, int argc, char **argv);
 int cmd_tls(struct cli *cli, int argc, char **argv);
 /* Runs `replog wal bench`. Prints its own help text, because it has many options. */
 int cmd_wal_bench(struct cli *cli, int argc, char **argv);
@@ -55,7 +56,7 @@ int cmd_wal_bench(struct cli *cli, int argc, char **argv);
 extern const char help_append[], help_get[], help_scan[], help_read[], help_checkpoint[],
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
-    help_consumer[], help_session[], help_tls[], help_health[];
+    help_consumer[], help_session[], help_tls[], help_health[], help_log_level[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,

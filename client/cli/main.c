@@ -32,6 +32,7 @@ static const char usage[] =
     "  restore     makes a new cluster from a backup\n"
     "  recover     makes a new cluster from one surviving directory\n"
     "  verify      compares the logs and the stores of all members\n"
+    "  log-level   changes how much the members log, for some time\n"
     "  wal         verifies or prints a log directory\n"
     "  tls         creates and renews certificates, and creates tokens\n"
     "  dev         runs a local cluster in the foreground\n"
@@ -84,6 +85,7 @@ static const struct command commands[] = {
     {"restore", cmd_restore, help_restore},
     {"recover", cmd_recover, help_recover},
     {"verify", cmd_verify, help_verify},
+    {"log-level", cmd_log_level, help_log_level},
     {"wal", cmd_wal, help_wal},
     {"tls", cmd_tls, help_tls},
     {"dev", cmd_dev, help_dev},

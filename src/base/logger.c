@@ -19,11 +19,20 @@ enum {
     MAX_LINES_A_MINUTE = 5 /* limit for a problem that is solved and returns all the time */
 };
 
-const char *const log_level_names[] = {"debug", "info", "warn", "error", NULL};
+const char *const log_level_names[] = {"debug", "info", "warn", "error"};
 
 static _Atomic int least_level = LOG_INFO, override_level, line_format = LOG_PLAIN;
 static _Atomic uint64_t override_until_ms; /* 0: there never was an override */
 static void (*hook)(enum log_level level, const char *text);
+
+bool log_parse_level(const char *name, enum log_level *level) {
+    for (enum log_level each = LOG_DEBUG; each <= LOG_ERROR; each++) {
+        if (strcmp(name, log_level_names[each]) != 0) continue;
+        *level = each;
+        return true;
+    }
+    return false;
+}
 
 void log_set_level(enum log_level level) {
     atomic_store(&least_level, (int)level);

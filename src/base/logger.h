@@ -24,8 +24,10 @@
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
 enum log_format { LOG_PLAIN, LOG_JSON };
-/* "debug", "info", "warn" and "error", followed by NULL. */
+/* "debug", "info", "warn" and "error". */
 extern const char *const log_level_names[];
+/* Finds the level with one of these names. Returns false for any other name. */
+bool log_parse_level(const char *name, enum log_level *level);
 
 /* ---- The member that logs */
 

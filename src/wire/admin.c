@@ -109,3 +109,21 @@ bool backup_decode_reply(const uint8_t *bytes, size_t size_bytes, struct slice *
         if (f.number == PB_BACKUP_REPLY_BLOCKS && !pb_get_bytes(&f, blocks)) return false;
     return !r.failed;
 }
+
+bool log_level_decode_request(const uint8_t *bytes, size_t size_bytes,
+                              struct log_level_request *request) {
+    struct pb_reader r = pb_read(bytes, size_bytes);
+    struct pb_field f;
+    char name[16] = "";
+    bool ok = true;
+    request->duration_s = 0;
+    while (ok && pb_next(&r, &f)) {
+        if (f.number == PB_SET_LOG_LEVEL_REQUEST_LEVEL)
+            ok = pb_get_text(&f, name, sizeof name);
+        else if (f.number == PB_SET_LOG_LEVEL_REQUEST_DURATION_S)
+            ok = pb_get_u64(&f, &request->duration_s);
+    }
+    if (request->duration_s == 0) request->duration_s = LOG_LEVEL_DEFAULT_S;
+    return ok && !r.failed && request->duration_s <= LOG_LEVEL_MAX_S &&
+           log_parse_level(name, &request->level);
+}

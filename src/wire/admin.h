@@ -6,6 +6,7 @@
 #define WIRE_ADMIN_H
 
 #include "base/bytes.h"
+#include "base/logger.h"
 #include "replog/client.h"
 
 void init_encode_reply(struct buffer *out, uint64_t cluster_id);
@@ -24,5 +25,14 @@ void backup_encode_request(struct buffer *out, const struct backup_request *requ
 bool backup_decode_request(const uint8_t *bytes, size_t size_bytes, struct backup_request *request);
 void backup_encode_reply(struct buffer *out, struct slice blocks);
 bool backup_decode_reply(const uint8_t *bytes, size_t size_bytes, struct slice *blocks);
+
+enum { LOG_LEVEL_DEFAULT_S = 600, LOG_LEVEL_MAX_S = 86400 };
+struct log_level_request {
+    enum log_level level;
+    uint64_t duration_s;
+};
+/* Returns false for an unknown level and for a duration above the limit, too. */
+bool log_level_decode_request(const uint8_t *bytes, size_t size_bytes,
+                              struct log_level_request *request);
 
 #endif

@@ -67,6 +67,7 @@ def records(c, run):
     run("truncate", "--upto", "2")
     run("status", at=c.endpoints + ",127.0.0.1:1")
     run("consumer", "delete", "c")
+    run("log-level", "info")
 
 
 def members(t, c, run):

@@ -431,6 +431,18 @@ class Session(_message.Message):
     session: int
     def __init__(self, name: _Optional[str] = ..., session: _Optional[int] = ..., last_sequence: _Optional[int] = ..., last_seq: _Optional[int] = ...) -> None: ...
 
+class SetLogLevelReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class SetLogLevelRequest(_message.Message):
+    __slots__ = ["duration_s", "level"]
+    DURATION_S_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    duration_s: int
+    level: str
+    def __init__(self, level: _Optional[str] = ..., duration_s: _Optional[int] = ...) -> None: ...
+
 class StatusReply(_message.Message):
     __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "held_by", "last_seq", "leader", "members", "safe_seq", "term", "waiting"]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
