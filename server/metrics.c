@@ -1,9 +1,5 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "rpc/tls.h"
 #include "server/http.h"
@@ -38,15 +34,11 @@ static void histogram(struct buffer *out, const char *name, const char *help,
     buffer_printf(out, "replog_%s_count %" PRIu64 "\n", name, n);
 }
 
-static uint64_t resident_bytes(void) {
-    char line[200];
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (!file) return 0;
-    char *read = fgets(line, sizeof line, file);
-    (void)fclose(file);
-    const char *second = read ? strchr(line, ' ') : NULL; /* the line contains: total pages,
-                                                             resident pages, ... */
-    return second ? strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+static void put_identity(struct buffer *out, const struct replica_view *v) {
+    head(out, "build_info", "gauge", "Always 1, with the version of replogd.");
+    buffer_printf(out, "replog_build_info{version=\"%s\"} 1\n", REPLOG_VERSION);
+    head(out, "member_info", "gauge", "Always 1, with the id of this member.");
+    buffer_printf(out, "replog_member_info{member=\"%" PRIu64 "\"} 1\n", v->self);
 }
 
 static void put_node(struct buffer *out, const struct replica_view *v) {
@@ -77,7 +69,20 @@ static void put_node(struct buffer *out, const struct replica_view *v) {
             v->elections);
 }
 
-static void put_peers(struct buffer *out, struct server *s, const struct replica_view *v) {
+/* Returns true if peer i represents its id. While a member is replaced, two directories have the same id, but a series must be unique. The one with the most recent message is chosen. */
+static bool represents_id(const struct replica_view *v, unsigned i) {
+    const struct replica_member *p = &v->peers[i];
+    for (unsigned k = 0; k < v->n_peers; k++) {
+        const struct replica_member *other = &v->peers[k];
+        bool is_better =
+            other->silence_ms == p->silence_ms ? k < i : other->silence_ms < p->silence_ms;
+        if (other->id == p->id && is_better) return false;
+    }
+    return true;
+}
+
+/* Only for a leader: followers do not exchange messages with each other. */
+static void put_peers(struct buffer *out, const struct replica_view *v) {
     static const struct {
         const char *name, *help;
     } families[] = {
@@ -85,13 +90,13 @@ static void put_peers(struct buffer *out, struct server *s, const struct replica
         {"peer_checkpoint_seq", "On the leader: last seq that the member's store holds durably."},
         {"peer_lag_bytes", "On the leader: bytes of log that the member lacks."},
         {"peer_silence_seconds", "On the leader: time since the last message of the member."},
-        {"peer_online", "1 for a member that has sent a message recently."},
+        {"peer_online", "On the leader: 1 if the member has sent a message recently."},
     };
     for (unsigned f = 0; f < 5; f++) {
         head(out, families[f].name, "gauge", families[f].help);
         for (unsigned i = 0; i < v->n_peers; i++) {
             const struct replica_member *p = &v->peers[i];
-            if (p->id == v->self) continue;
+            if (p->id == v->self || !represents_id(v, i)) continue;
             double silence_s = p->silence_ms == UINT64_MAX ? -1.0 : (double)p->silence_ms / 1000.0;
             const double values[] = {(double)p->match_seq, (double)p->checkpoint_seq,
                                      (double)p->lag_bytes, silence_s, p->online ? 1.0 : 0.0};
@@ -99,12 +104,28 @@ static void put_peers(struct buffer *out, struct server *s, const struct replica
                           values[f]);
         }
     }
+}
+
+/* Appends one series for each id, with the lowest checkpoint of its directories. */
+static void put_holding_members(struct buffer *out, const struct replica_view *v) {
+    for (unsigned i = 0; i < v->n_held_by; i++) {
+        struct replica_holder holder = v->held_by[i];
+        bool is_first = true;
+        for (unsigned k = 0; k < v->n_held_by; k++) {
+            if (v->held_by[k].id != holder.id) continue;
+            if (k < i) is_first = false;
+            if (v->held_by[k].checkpoint_seq < holder.checkpoint_seq) holder = v->held_by[k];
+        }
+        if (is_first)
+            buffer_printf(out, "replog_truncation_held_by{peer=\"%" PRIu64 "\"} %" PRIu64 "\n",
+                          holder.id, holder.checkpoint_seq);
+    }
+}
+
+static void put_holders(struct buffer *out, struct server *s, const struct replica_view *v) {
     head(out, "truncation_held_by", "gauge",
          "Checkpoint of each member, and position of each consumer, that holds back truncation.");
-    for (unsigned i = 0; i < v->n_held_by; i++) {
-        buffer_printf(out, "replog_truncation_held_by{peer=\"%" PRIu64 "\"} %" PRIu64 "\n",
-                      v->held_by[i].id, v->held_by[i].checkpoint_seq);
-    }
+    if (v->role == RAFT_LEADER) put_holding_members(out, v);
     struct replica_holding holding[REPLICA_MAX_HOLDING];
     unsigned n_holding = v->n_holding ? replica_holding(s->replica, holding) : 0;
     for (unsigned i = 0; i < n_holding; i++)
@@ -131,6 +152,22 @@ static void put_log(struct buffer *out, struct server *s) {
     counter(out, "scrub_errors_total", "Damage found by the background check.",
             stats_get(&t->scrub_errors));
     gauge(out, "damaged", "1 if damage was found in the log.", replica_is_damaged(s->replica));
+}
+
+static void put_disk(struct buffer *out, const struct replica_stats *t) {
+    uint64_t total_bytes = atomic_load(&t->disk_total_bytes);
+    if (total_bytes == 0) return;
+    gauge(out, "disk_size_bytes", "Size of the file system of the log.", total_bytes);
+    gauge(out, "disk_free_bytes", "Available space on that file system.",
+          stats_get(&t->disk_free_bytes));
+    gauge(out, "disk_reserve_bytes", "With less available space, this member lacks disk space.",
+          stats_get(&t->disk_reserve_bytes));
+}
+
+static void put_ended_calls(void *out, const char *path, replog_status status, uint64_t n) {
+    if (n == 0 && status != REPLOG_OK) return; /* most combinations never occur */
+    buffer_printf(out, "replog_rpc_handled_total{method=\"%s\",status=\"%s\"} %" PRIu64 "\n",
+                  path ? path + 1 : "other", replog_status_name(status), n);
 }
 
 static void put_traffic(struct buffer *out, struct server *s) {
@@ -183,15 +220,20 @@ static void put_traffic(struct buffer *out, struct server *s) {
 void metrics_render(struct server *s, struct buffer *out) {
     struct replica_view view;
     replica_view(s->replica, &view);
+    put_identity(out, &view);
     put_node(out, &view);
-    put_peers(out, s, &view);
+    if (view.role == RAFT_LEADER) put_peers(out, &view);
+    put_holders(out, s, &view);
+    put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);
+    head(out, "rpc_handled_total", "counter", "Calls that have ended, by method and status.");
+    rpc_server_list_ended(s->rpc, put_ended_calls, out);
     if (s->tls)
         gauge(out, "certificate_expiry_timestamp_seconds",
               "Time at which the certificate of this member expires.",
               (uint64_t)rpc_tls_expires_s(s->tls));
     gauge(out, "store_memory_bytes", "Limit of the store's caches and write buffers.",
           replica_store_memory_bytes(s->replica));
-    gauge(out, "resident_bytes", "Resident memory of the process.", resident_bytes());
+    metrics_render_process(s, out);
 }

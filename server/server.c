@@ -361,6 +361,7 @@ static void warn_if_insecure(struct server *s) {
 }
 
 replog_status server_start(struct server *s, replog_error *err) {
+    s->stats.started_us = clock_wall_us();
     s->kind = USER_SERVER;
     limits_raise_files(s);
     replog_status status = open_tls(s, err);

@@ -63,7 +63,7 @@ void call_unlist_if_done(struct rpc_call *call) {
         conn->calls = call->next;
     if (call->next) call->next->prev = call->prev;
     conn->n_calls--;
-    if (conn->server) server_count(conn->server, COUNT_CALL_DONE, 1);
+    if (conn->server) server_count_ended(conn->server, call);
     if (conn->server && conn->n_calls == 0) server_conn_idle(conn->server, conn);
     if (conn->n_calls == 0 && conn->draining && conn->state == CONN_OPEN) {
         conn->close_at_ms = clock_mono_ms() + LINGER_MS;

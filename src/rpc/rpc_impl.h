@@ -374,8 +374,10 @@ const struct rpc_routes *server_routes(const struct rpc_server *server);
 bool server_permits(struct rpc_server *server, struct rpc_call *call, const char *path);
 /* Reports that the last call of the connection has ended. Locked. */
 void server_conn_idle(struct rpc_server *server, struct rpc_conn *conn);
-enum server_count { COUNT_CALL_OPEN, COUNT_CALL_DONE, COUNT_IN, COUNT_OUT, COUNT_PROTOCOL_ERROR };
+enum server_count { COUNT_CALL_OPEN, COUNT_IN, COUNT_OUT, COUNT_PROTOCOL_ERROR };
 void server_count(struct rpc_server *server, enum server_count what, uint64_t n);
+/* Counts a call that has ended, by method and status. Locked. */
+void server_count_ended(struct rpc_server *server, const struct rpc_call *call);
 /* Calls the owner's `delivered`. */
 void server_delivered(struct rpc_server *server);
 /* Decompresses a message, as in rpc_server_options. UNIMPLEMENTED: the server cannot do that. */

@@ -20,6 +20,11 @@ enum { MAX_CLOSING = 256, CLOSING_MS = 5 };
 /* Undelivered bytes are limited separately for each kind of connection. */
 enum pool { POOL_NEW, POOL_CLIENTS, POOL_PRIVILEGED, N_POOLS };
 
+enum { N_STATUSES = REPLOG_UNAUTHENTICATED + 1 };
+struct ended_calls {
+    _Atomic uint64_t by_status[N_STATUSES];
+};
+
 struct rpc_server {
     struct rpc_conn_limits limits; /* of new connections; guarded by mu */
     void (*delivered)(void *user);
@@ -29,6 +34,7 @@ struct rpc_server {
     struct rpc_service *services; /* a copy; only descriptors and stubs are used later */
     size_t n_services;
     struct rpc_routes routes;
+    struct ended_calls *ended; /* one for each route, then one for unknown methods */
     struct rpc_health *health;
     struct rpc_reflection *reflection;
     struct tls_transport tls;
@@ -70,9 +76,6 @@ void server_count(struct rpc_server *server, enum server_count what, uint64_t n)
         atomic_fetch_add_explicit(&server->calls_open, n, memory_order_relaxed);
         atomic_fetch_add_explicit(&server->calls_total, n, memory_order_relaxed);
         break;
-    case COUNT_CALL_DONE:
-        atomic_fetch_sub_explicit(&server->calls_open, n, memory_order_relaxed);
-        break;
     case COUNT_IN:
         atomic_fetch_add_explicit(&server->bytes_in, n, memory_order_relaxed);
         break;
@@ -83,6 +86,14 @@ void server_count(struct rpc_server *server, enum server_count what, uint64_t n)
         atomic_fetch_add(&server->protocol_errors, n);
         break;
     }
+}
+
+void server_count_ended(struct rpc_server *server, const struct rpc_call *call) {
+    size_t i = call->route ? (size_t)(call->route - server->routes.list) : server->routes.n;
+    unsigned status = call->trailers_sent ? call->status : REPLOG_CANCELLED;
+    if (status >= N_STATUSES) status = REPLOG_UNKNOWN;
+    atomic_fetch_add_explicit(&server->ended[i].by_status[status], 1, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&server->calls_open, 1, memory_order_relaxed);
 }
 
 /* ---- Connections */
@@ -265,12 +276,15 @@ static replog_status add_services(struct rpc_server *server, const struct rpc_se
         status = routes_add(&server->routes, &server->services[i], err);
     for (size_t i = 0; i < 3 && !status; i++)
         status = routes_add(&server->routes, &built_in[i], err);
+    if (status) return status;
     routes_sort(&server->routes);
-    return status;
+    server->ended = calloc(server->routes.n + 1, sizeof *server->ended);
+    return server->ended ? REPLOG_OK : error_no_memory(err, "the counters of calls");
 }
 
 static void free_unstarted(struct rpc_server *server) {
     routes_free(&server->routes);
+    free(server->ended);
     health_free(server->health);
     reflection_free(server->reflection);
     free(server->services);
@@ -340,6 +354,15 @@ void rpc_server_stats(struct rpc_server *server, struct rpc_stats *stats) {
     stats->buffered_bytes = 0;
     for (int i = 0; i < N_POOLS; i++) stats->buffered_bytes += atomic_load(&server->buffered[i]);
     stats->protocol_errors = atomic_load(&server->protocol_errors);
+}
+
+void rpc_server_list_ended(struct rpc_server *server, rpc_ended_fn *visit, void *user) {
+    for (size_t i = 0; i <= server->routes.n; i++) {
+        const char *path = i < server->routes.n ? server->routes.list[i].path : NULL;
+        for (unsigned status = 0; status < N_STATUSES; status++)
+            visit(user, path, (replog_status)status,
+                  atomic_load(&server->ended[i].by_status[status]));
+    }
 }
 
 /* ---- Draining */

@@ -207,6 +207,9 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 
 /* Finds the method of a request whose headers are complete. */
 static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
+    /* first, so that rejected calls are counted for their method */
+    call->route = routes_find(server_routes(conn->server), (const uint8_t *)conn->head.path,
+                              conn->head.has_path ? strlen(conn->head.path) : 0);
     if (conn->head.is_too_large) {
         char text[120];
         uint32_t limit = conn->limits.max_metadata_bytes;
@@ -221,6 +224,7 @@ static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
         atomic_store(&call->open, false);
         atomic_store(&call->drop_input, true);
         call->out_ended = call->response_begun = call->trailers_sent = true;
+        call->status = REPLOG_UNKNOWN; /* as gRPC clients report this reply */
         check_submitted(conn,
                         nghttp2_submit_response(conn->session, call->stream_id, reply, 1, NULL));
         return;
@@ -230,8 +234,6 @@ static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
         return;
     }
     if (!server_permits(conn->server, call, conn->head.path)) return;
-    call->route = routes_find(server_routes(conn->server), (const uint8_t *)conn->head.path,
-                              conn->head.has_path ? strlen(conn->head.path) : 0);
     if (!call->route) {
         char text[320];
         snprintf(text, sizeof text, "no method %s", conn->head.path);

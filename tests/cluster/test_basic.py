@@ -284,7 +284,8 @@ def test_http_pages(t):
                 name, value = line.rsplit(" ", 1)
                 float(value)
                 names.add(name.split("{")[0])
-        check(any("commit" in n for n in names) and all(n.startswith("replog") for n in names),
+        check(any("commit" in n for n in names)
+              and all(n.startswith(("replog_", "process_")) for n in names),
               f"metrics: {sorted(names)}")
         with urllib.request.urlopen(base + "/", timeout=5) as r:
             check(b"replog" in r.read(), "the status page")
