@@ -4,6 +4,8 @@
 #include <microhttpd.h>
 #include <string.h>
 
+#include "server/status_cache.h"
+
 static enum MHD_Result send_buffer(struct MHD_Connection *connection, unsigned status,
                                    const char *type, struct buffer *body) {
     if (body->failed) {
@@ -54,6 +56,26 @@ static enum MHD_Result send_ready(struct server *s, struct MHD_Connection *conne
     struct buffer body = {0};
     buffer_printf(&body, "not ready: %s\n", why);
     return send_buffer(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "text/plain", &body);
+}
+
+static enum MHD_Result send_leader(struct server *s, struct MHD_Connection *connection) {
+    struct replica_view view;
+    replica_view(s->replica, &view);
+    if (view.ready && !not_serving(s, &view)) return send_line(connection, MHD_HTTP_OK, "leader");
+    return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "not the leader");
+}
+
+static enum MHD_Result send_status(struct server *s, struct MHD_Connection *connection,
+                                   void **state) {
+    struct buffer body = {0};
+    bool has_waited = *state == s->status_cache;
+    *state = s->status_cache;
+    enum status_cache_outcome outcome = status_cache_get(s, connection, !has_waited, &body);
+    if (outcome == STATUS_CACHE_SUSPENDED) return MHD_YES;
+    if (outcome == STATUS_CACHE_FOUND)
+        return send_buffer(connection, MHD_HTTP_OK, "application/json", &body);
+    return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
+                     "the status is being gathered; try again in a second");
 }
 
 static enum MHD_Result send_health(struct server *s, struct MHD_Connection *connection) {
@@ -180,6 +202,8 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
     if (!atomic_load(&s->is_started))
         return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
                          "not serving: opening the log and the store, or waiting for disk space");
+    if (strcmp(url, "/status.json") == 0) return send_status(s, connection, state);
+    if (strcmp(url, "/leader") == 0) return send_leader(s, connection);
     if (strcmp(url, "/health") == 0) return send_health(s, connection);
     if (strcmp(url, "/ready") == 0) return send_ready(s, connection);
     if (strcmp(url, "/") == 0) return send_page(s, connection);
@@ -189,6 +213,7 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
         return send_buffer(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
                            &body);
     }
-    return send_line(connection, MHD_HTTP_NOT_FOUND,
-                     "not found; there are /, /live, /health, /ready and /metrics");
+    return send_line(
+        connection, MHD_HTTP_NOT_FOUND,
+        "not found; there are /, /live, /health, /ready, /leader, /status.json and /metrics");
 }

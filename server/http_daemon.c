@@ -16,6 +16,7 @@
 #include "rpc/lookup.h"
 #include "rpc/tls.h"
 #include "server/http.h"
+#include "server/status_cache.h"
 
 enum {
     MAX_CONNECTIONS = 64,
@@ -26,6 +27,7 @@ enum {
     CONNECTION_BYTES = 32 << 10,
     FILE_BYTES = 1 << 20
 };
+_Static_assert(MAX_KEPT + STATUS_CACHE_MAX_WAITING < MAX_CONNECTIONS, "no room for /live");
 
 /* The connections of a daemon, in the order of their arrival. Only used by its thread. */
 struct sockets {
@@ -93,8 +95,8 @@ static void on_connection(void *user, struct MHD_Connection *connection, void **
         remove_socket(user, info->connect_fd);
 }
 
-static void stop(struct daemon *d) {
-    if (d->mhd) MHD_stop_daemon(d->mhd);
+static void stop(struct server *s, struct daemon *d) {
+    if (d->mhd) status_cache_stop_daemon(s->status_cache, d->mhd);
     free(d->sockets);
     free(d->cert);
     free(d->key);
@@ -113,7 +115,7 @@ static bool start(struct server *s, struct daemon *d, const struct addrinfo *add
         {fd < 0 ? MHD_OPTION_SOCK_ADDR : MHD_OPTION_LISTEN_SOCKET, fd,
          fd < 0 ? address->ai_addr : NULL},
         {MHD_OPTION_END, 0, NULL}};
-    unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_AUTO | MHD_USE_ITC;
+    unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_AUTO | MHD_ALLOW_SUSPEND_RESUME;
     if (fd < 0 && address->ai_family == AF_INET6) flags |= MHD_USE_DUAL_STACK;
     if (d->cert) flags |= MHD_USE_TLS;
     if (!d->sockets) d->sockets = calloc(1, sizeof *d->sockets);
@@ -163,7 +165,8 @@ replog_status http_start(struct server *s, replog_error *err) {
     lookup_wait(host, &found);
     if (found.n == 0)
         return error_set(err, REPLOG_UNAVAILABLE, "--http %s: %s", address, found.error);
-    s->http = calloc(1, sizeof *s->http);
+    if (!s->status_cache) s->status_cache = status_cache_new();
+    if (s->status_cache) s->http = calloc(1, sizeof *s->http);
     if (!s->http) return error_no_memory(err, "the status page");
     if (s->tls) s->http->tls_version = rpc_tls_version(s->tls);
     bool is_started = false;
@@ -173,7 +176,7 @@ replog_status http_start(struct server *s, replog_error *err) {
             is_started = listen_on(s, found.addresses[i], port);
     if (is_started) return REPLOG_OK;
     int errnum = errno;
-    stop(&s->http->now);
+    stop(s, &s->http->now);
     free(s->http);
     s->http = NULL;
     return error_set(err, REPLOG_UNAVAILABLE, "cannot listen on --http %s: %s", address,
@@ -188,7 +191,7 @@ static bool replace(struct server *s) {
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->now.mhd, MHD_DAEMON_INFO_LISTEN_FD);
     int fd = info ? fcntl(info->listen_fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (fd < 0 || !load_certificate(s, &next) || !start(s, &next, NULL, fd)) {
-        stop(&next);
+        stop(s, &next);
         if (fd >= 0) (void)close(fd);
         return false;
     }
@@ -203,13 +206,13 @@ void http_refresh(struct server *s) {
     struct http *h = s->http;
     if (!h || !s->tls) return;
     if (h->before.mhd && clock_mono_ms() - h->replaced_ms > TIMEOUT_S * UINT64_C(1000))
-        stop(&h->before);
+        stop(s, &h->before);
     unsigned version = rpc_tls_version(s->tls);
     if (version != h->tls_version && !h->before.mhd && replace(s)) h->tls_version = version;
 }
 
 void http_stop(struct server *s) {
     if (!s->http) return;
-    stop(&s->http->now);
-    stop(&s->http->before);
+    stop(s, &s->http->now);
+    stop(s, &s->http->before);
 }

@@ -9,6 +9,8 @@ static void apply(struct server *s) {
     const struct options *o = &s->options;
     struct core_limits limits = server_limits(o);
     replica_set_limits(s->replica, &limits, o->reserve_bytes);
+    atomic_store(&s->retain_bytes, o->retain_bytes);
+    atomic_store(&s->retain_ms, o->retain_ms);
     appends_set_limit(s);
     reads_set_limit(s);
     struct rpc_client_limits clients = limits_of_clients(o);

@@ -22,13 +22,13 @@
 #include "server/forward.h"
 #include "server/gzip.h"
 #include "server/http.h"
+#include "server/health.h"
 #include "server/limits.h"
 #include "server/notify.h"
 #include "server/services.h"
 #include "wal/reserve.h"
 
 enum {
-    EXPIRY_WARNING_DAYS = 14,
     DAY_S = 24 * 3600,
     DAY_MS = DAY_S * 1000,
     RESERVE_MORE_BYTES = 1 << 20, /* for new files and their names */
@@ -205,6 +205,8 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                       .tls_is_optional = o->insecure};
     struct core_limits limits = server_limits(o);
     core_set_limits(&options.core, &limits);
+    atomic_store(&s->retain_bytes, o->retain_bytes);
+    atomic_store(&s->retain_ms, o->retain_ms);
     const struct config_member *self = config_find(&o->cluster, o->id);
     (void)snprintf(options.core.address, sizeof options.core.address, "%s",
                    self ? self->address : o->listen);
@@ -335,10 +337,12 @@ void server_check_certificate(struct server *s) {
     if (!s->tls) return;
     http_refresh(s);
     check_own_certificate(s);
-    int64_t left_s = rpc_tls_expires_s(s->tls) - (int64_t)(clock_wall_us() / 1000000);
+    uint64_t expires_s = (uint64_t)rpc_tls_expires_s(s->tls), now_s = clock_wall_us() / 1000000;
+    replica_set_certificate_expiry(s->replica, expires_s);
+    int64_t left_s = (int64_t)(expires_s - now_s);
     uint64_t now_ms = clock_mono_ms();
     bool was_warned = s->expiry_warned_ms && now_ms - s->expiry_warned_ms < DAY_MS;
-    if (left_s > (int64_t)EXPIRY_WARNING_DAYS * DAY_S || was_warned) return;
+    if (!health_expires_soon(expires_s, now_s) || was_warned) return;
     s->expiry_warned_ms = now_ms;
     if (left_s <= 0)
         log_event(&s->log, LOG_ERROR, "certificate_expired", log_text("cert", s->options.tls_cert),

@@ -88,7 +88,9 @@ static void ask(struct verify *v, struct part *p) {
     (void)atomic_fetch_add(&v->refs, 1);
     if (v->only_logs) {
         p->inspect.done = chain_arrived;
-        if (inspect_member(v->s->replica, p->incarnation, v->seq, INSPECT_MS, &p->inspect)) return;
+        if (inspect_member(v->s->replica, p->incarnation,
+                           (struct inspect_request){.chain_seq = v->seq}, INSPECT_MS, &p->inspect))
+            return;
     } else if (channel) {
         p->call = rpc_start(channel, "/replog.v1.Peer/Hash", 0, &handlers, p);
     }

@@ -3,6 +3,7 @@
 
 #include "base/json.h"
 #include "client/cli/cli.h"
+#include "wire/status.h"
 
 const char help_checkpoint[] =
     "usage: replog checkpoint\n"
@@ -18,11 +19,16 @@ const char help_checkpoint[] =
 const char help_status[] =
     "usage: replog status\n"
     "\n"
-    "Shows the leader, the log, all members, and which of them hold truncation back.\n"
+    "Shows the health, the leader, the log, all members, and what holds truncation back.\n"
     "Asks all endpoints, and names those that do not reply or that contradict the others.\n"
     "The exit status is 0 even if no leader is known (leader 0).\n"
     "\n"
     "JSON:\n"
+    "  health.state                         healthy, or the worst finding\n"
+    "  health.level                         ok, info, warning or critical\n"
+    "  health.sentence, health.advice       the state and the next step, for people\n"
+    "  health.available                     the number of members that work fully\n"
+    "  health.can_lose                      how many may fail without stopping appends\n"
     "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
     "  leader, term                         the leader (0: none is known) and its term\n"
     "  first_seq, last_seq                  the first and the last record\n"
@@ -74,46 +80,36 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
 
 /* ---- Status ---------------------------------------------------------------------------------- */
 
-static void text_member(struct buffer *b, const char *name, const char *text) {
-    size_t n = strlen(text);
-    json_member(b, name);
-    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
-}
-
-static void number_member(struct buffer *b, const char *name, uint64_t value) {
-    json_member(b, name);
-    json_number(b, value);
-}
-
 static void member_json(struct buffer *b, const replog_member_status *m) {
     buffer_u8(b, '{');
-    number_member(b, "id", m->id);
-    text_member(b, "address", m->address);
-    text_member(b, "role", m->role);
-    text_member(b, "state", m->state);
+    json_number_member(b, "id", m->id);
+    json_text_member(b, "address", m->address);
+    json_text_member(b, "role", m->role);
+    json_text_member(b, "state", m->state);
     json_member(b, "online");
     buffer_printf(b, "%s", m->online ? "true" : "false");
-    number_member(b, "match_seq", m->match_seq);
-    number_member(b, "commit_seq", m->commit_seq);
-    number_member(b, "applied_seq", m->applied_seq);
-    number_member(b, "checkpoint_seq", m->checkpoint_seq);
-    number_member(b, "lag_bytes", m->lag_bytes);
-    number_member(b, "chain_seq", m->chain_seq);
+    json_number_member(b, "match_seq", m->match_seq);
+    json_number_member(b, "commit_seq", m->commit_seq);
+    json_number_member(b, "applied_seq", m->applied_seq);
+    json_number_member(b, "checkpoint_seq", m->checkpoint_seq);
+    json_number_member(b, "lag_bytes", m->lag_bytes);
+    json_number_member(b, "chain_seq", m->chain_seq);
     json_member(b, "chain");
     buffer_printf(b, "\"%016" PRIx64 "\"", m->chain);
-    text_member(b, "problem", m->problem);
-    text_member(b, "member_address", m->member_address[0] ? m->member_address : m->address);
+    json_text_member(b, "problem", m->problem);
+    json_text_member(b, "member_address", m->member_address[0] ? m->member_address : m->address);
     buffer_u8(b, '}');
 }
 
 static void status_json(struct buffer *b, const replog_cluster_status *s) {
     buffer_u8(b, '{');
-    number_member(b, "leader", s->leader);
-    number_member(b, "term", s->term);
-    number_member(b, "first_seq", s->first_seq);
-    number_member(b, "commit_seq", s->commit_seq);
-    number_member(b, "last_seq", s->last_seq);
+    json_number_member(b, "leader", s->leader);
+    json_number_member(b, "term", s->term);
+    json_number_member(b, "first_seq", s->first_seq);
+    json_number_member(b, "commit_seq", s->commit_seq);
+    json_number_member(b, "last_seq", s->last_seq);
     buffer_printf(b, ",\"cluster_id\":\"%016" PRIx64 "\"", s->cluster_id);
+    status_health_json(b, &s->health);
     json_member(b, "members");
     buffer_u8(b, '[');
     for (uint32_t i = 0; i < s->n_members; i++) {
@@ -123,14 +119,16 @@ static void status_json(struct buffer *b, const replog_cluster_status *s) {
     buffer_u8(b, ']');
     json_member(b, "truncation");
     buffer_u8(b, '{');
-    number_member(b, "safe_seq", s->safe_seq);
-    number_member(b, "drop_upto", s->drop_upto);
+    json_number_member(b, "safe_seq", s->safe_seq);
+    json_number_member(b, "drop_upto", s->drop_upto);
     json_member(b, "held_by");
     cli_json_holders(b, s->held_by, s->n_held_by);
     buffer_printf(b, "}}");
 }
 
 static void status_text(struct buffer *b, const replog_cluster_status *s) {
+    if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
+    if (s->health.advice[0]) buffer_printf(b, "%s\n", s->health.advice);
     if (s->leader) {
         buffer_printf(b, "leader %" PRIu64 ", ", s->leader);
     } else {
@@ -177,8 +175,8 @@ static void add_disagreement(void *user, const char *endpoint, const char *text)
     }
     buffer_u8(&d->text, d->text.size_bytes ? ',' : '[');
     buffer_u8(&d->text, '{');
-    text_member(&d->text, "endpoint", endpoint);
-    text_member(&d->text, "reason", text);
+    json_text_member(&d->text, "endpoint", endpoint);
+    json_text_member(&d->text, "reason", text);
     buffer_u8(&d->text, '}');
 }
 

@@ -417,6 +417,25 @@ typedef struct replog_truncate_result {
 replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t timeout_ms,
                               replog_truncate_result *result, replog_error *err);
 
+/* Measurements of a member; all 0 if it is absent, or of an older version. Counters begin at 0 when
+ * its process starts. The buckets count appends and syncs by latency, and are not cumulative. */
+typedef struct replog_member_figures {
+    char version[32];
+    char disk[8]; /* "ok", "low" or "full" */
+    uint64_t disk_free_bytes, disk_total_bytes;
+    uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
+    uint64_t appended_bytes;
+    uint64_t append_buckets[24], sync_buckets[24];
+    uint32_t n_append_buckets, n_sync_buckets;
+} replog_member_figures;
+/* The health of a cluster; all 0 in the reply of an older version. */
+typedef struct replog_cluster_health {
+    char state[24];                  /* "healthy", or the worst finding, such as "member_away" */
+    char level[16];                  /* "ok", "info", "warning" or "critical" */
+    char sentence[256], advice[256]; /* for people; the advice may be empty */
+    uint32_t available;              /* number of members that work fully */
+    uint32_t can_lose;               /* appends survive the loss of this number of members */
+} replog_cluster_health;
 /* The state of a member.
  *
  *     address           where clients reach it
@@ -444,6 +463,7 @@ typedef struct replog_member_status {
     uint64_t incarnation, first_seq, seeded_bytes, seeding_bytes;
     char problem[256];        /* why the member does not serve, or accepts no records */
     char member_address[256]; /* where the other members reach it; empty: at `address` */
+    replog_member_figures figures;
 } replog_member_status;
 /* An empty directory that wants to become member `id`. */
 typedef struct replog_waiting {
@@ -463,6 +483,9 @@ typedef struct replog_cluster_status {
     uint64_t config_seq; /* identifies this list of members, for replog_change_member */
     replog_waiting waiting[16];
     uint32_t n_waiting;
+    replog_cluster_health health;
+    uint64_t latency_bounds_us[24]; /* upper bounds of the buckets; the last bucket has none */
+    uint32_t n_latency_bounds;
 } replog_cluster_status;
 /* Returns the state of the cluster, as reported by one member. `leader` is 0 if that member does
  * not know the leader. */

@@ -94,6 +94,24 @@ void json_number(struct buffer *b, uint64_t value) {
     buffer_append(b, digits + at, sizeof digits - at);
 }
 
+void json_text_member(struct buffer *b, const char *name, const char *text) {
+    json_member(b, name);
+    json_text(b, text);
+}
+
+void json_number_member(struct buffer *b, const char *name, uint64_t value) {
+    json_member(b, name);
+    json_number(b, value);
+}
+
+void json_optional_member(struct buffer *b, const char *name, bool is_known, uint64_t value) {
+    json_member(b, name);
+    if (is_known)
+        json_number(b, value);
+    else
+        buffer_printf(b, "null");
+}
+
 void json_bytes_member(struct buffer *b, const char *name, const char *name_b64, const void *data,
                        size_t size_bytes) {
     if (json_is_utf8(data, size_bytes)) {

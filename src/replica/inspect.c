@@ -16,8 +16,31 @@ static const char *state_text(const struct replica *r, const struct replica_view
 
 static const char *problem_text(const struct replica_view *v) {
     const char *why = replica_not_serving(v);
-    if (!why && v->space_low) return "its disk is full, or nearly full";
+    if (!why && v->space_low) return INSPECT_DISK_FULL;
     return !why ? "" : v->refused[0] ? v->refused : why;
+}
+
+static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {
+    _Static_assert((int)STATS_BUCKETS <= (int)STATUS_MAX_BUCKETS, "room for all buckets");
+    for (unsigned i = 0; i < STATS_BUCKETS; i++) buckets[i] = stats_get(&histogram->buckets[i]);
+    return STATS_BUCKETS;
+}
+
+static void fill_figures(const struct replica *r, const struct replica_view *v,
+                         replog_member_figures *f) {
+    const struct replica_stats *stats = replica_stats(r);
+    f->disk_total_bytes = stats_get(&stats->disk_total_bytes);
+    f->disk_free_bytes = stats_get(&stats->disk_free_bytes);
+    /* The same limits as those of the alert in deploy/prometheus. */
+    bool is_low =
+        f->disk_total_bytes && (f->disk_free_bytes / 2 < stats_get(&stats->disk_reserve_bytes) ||
+                                f->disk_free_bytes < f->disk_total_bytes / 20);
+    (void)snprintf(f->disk, sizeof f->disk, "%s", v->space_low ? "full" : is_low ? "low" : "ok");
+    (void)snprintf(f->version, sizeof f->version, "%s", REPLOG_VERSION);
+    f->certificate_expires_s = stats_get(&stats->certificate_expires_s);
+    f->appended_bytes = v->bytes_appended;
+    f->n_append_buckets = copy_buckets(&stats->append, f->append_buckets);
+    f->n_sync_buckets = copy_buckets(&stats->sync, f->sync_buckets);
 }
 
 void inspect_self(struct replica *r, struct member_report *report) {
@@ -39,8 +62,9 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                      .cluster_id = identity.cluster_id,
                                      .incarnation = identity.incarnation,
                                      .config_seq = v.config_seq,
-                                     .is_seeding = v.is_seeding,
-                                     .seeded_bytes = v.is_seeding ? replica_seeded_bytes(r) : 0};
+                                     .is_lagging = !v.is_current,
+                                     .is_seeding = v.is_seeding};
+    if (v.is_seeding) report->seeded_bytes = replica_seeded_bytes(r, &report->seeding_bytes);
     struct replica_waiting waiting[REPLICA_MAX_WAITING];
     report->n_waiting = replica_waiting(r, waiting);
     for (uint32_t i = 0; i < report->n_waiting; i++) {
@@ -52,14 +76,26 @@ void inspect_self(struct replica *r, struct member_report *report) {
     (void)snprintf(report->state, sizeof report->state, "%s", state_text(r, &v));
     (void)snprintf(report->problem, sizeof report->problem, "%s", problem_text(&v));
     (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
+    fill_figures(r, &v, &report->figures);
     if (v.role != RAFT_LEADER) return;
     for (unsigned i = 0; i < v.n_peers; i++) {
         const struct replica_member *p = &v.peers[i];
-        report->views[report->n_views++] = (struct member_view){
-            p->id, p->match_seq, p->checkpoint_seq, p->applied_seq, p->lag_bytes};
+        report->views[report->n_views++] =
+            (struct member_view){p->id,
+                                 p->match_seq,
+                                 p->checkpoint_seq,
+                                 p->applied_seq,
+                                 p->lag_bytes,
+                                 p->incarnation,
+                                 p->silence_ms == UINT64_MAX ? 0 : p->silence_ms,
+                                 !p->online};
     }
     for (unsigned i = 0; i < v.n_held_by; i++)
         report->held_by[report->n_held_by++] = v.held_by[i].id;
+}
+
+void inspect_events(struct replica *r, struct member_report *report) {
+    report->n_events = logger_recent(replica_logger(r), report->events);
 }
 
 void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report) {
@@ -76,7 +112,7 @@ struct inspect {
     struct task task; /* must be the first member */
     struct replica *replica;
     struct rpc_call *call;
-    uint64_t chain_seq;
+    struct inspect_request request;
 };
 
 static void inspect_send(struct rpc_call *call, const struct member_report *report) {
@@ -95,7 +131,8 @@ static void inspect_run(struct task *task) {
     struct inspect *i = (struct inspect *)(void *)task;
     struct member_report report;
     inspect_self(i->replica, &report);
-    inspect_chain(i->replica, i->chain_seq, &report);
+    inspect_chain(i->replica, i->request.chain_seq, &report);
+    if (i->request.with_events) inspect_events(i->replica, &report);
     inspect_send(i->call, &report);
     rpc_call_unref(i->call);
     free(i);
@@ -103,14 +140,15 @@ static void inspect_run(struct task *task) {
 
 static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct replica *replica = rpc_call_user(call);
-    uint64_t chain_seq;
-    if (!inspect_decode_request(bytes, size_bytes, &chain_seq)) {
+    struct inspect_request request;
+    if (!inspect_decode_request(bytes, size_bytes, &request)) {
         rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed inspect request");
         return;
     }
-    if (chain_seq == 0) { /* without a chain value, no disk access is needed */
+    if (request.chain_seq == 0) { /* without a chain value, no disk access is needed */
         struct member_report report;
         inspect_self(replica, &report);
+        if (request.with_events) inspect_events(replica, &report);
         inspect_send(call, &report);
         return;
     }
@@ -119,7 +157,7 @@ static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t 
         *i = (struct inspect){.task.run = inspect_run,
                               .replica = replica,
                               .call = rpc_call_ref(call),
-                              .chain_seq = chain_seq};
+                              .request = request};
         if (read_workers_offer(replica_read_workers(replica), &i->task)) return;
         rpc_call_unref(i->call);
         free(i);
@@ -145,7 +183,7 @@ static void ask_closed(struct rpc_call *call, replog_status status, const char *
 
 static const struct rpc_handlers ask_handlers = {.message = ask_message, .closed = ask_closed};
 
-bool inspect_member(struct replica *r, uint64_t incarnation, uint64_t chain_seq,
+bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_request question,
                     uint32_t timeout_ms, struct inspect_call *ask) {
     struct rpc_channel *channel = replica_channel(r, incarnation);
     if (!channel) return false;
@@ -154,7 +192,7 @@ bool inspect_member(struct replica *r, uint64_t incarnation, uint64_t chain_seq,
         rpc_start(channel, "/replog.v1.Peer/Inspect", timeout_ms, &ask_handlers, ask);
     if (!call) return false;
     struct buffer request = {0};
-    inspect_encode_request(&request, chain_seq);
+    inspect_encode_request(&request, question);
     (void)rpc_send(call, &(struct rpc_piece){request.data, request.size_bytes, NULL}, 1);
     buffer_free(&request);
     rpc_end(call);

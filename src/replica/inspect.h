@@ -7,8 +7,13 @@
 #include "replica/replica.h"
 #include "wire/status.h"
 
+/* The problem of a member without disk space. Older versions report it in no other way. */
+#define INSPECT_DISK_FULL "its disk is full, or nearly full"
+
 /* Writes this member's own report, without a chain value. */
 void inspect_self(struct replica *r, struct member_report *report);
+/* Adds the latest events that this member has logged. */
+void inspect_events(struct replica *r, struct member_report *report);
 /* Adds the log's chain value at `seq`, if a block ends there. May read from the disk. */
 void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report);
 
@@ -19,9 +24,9 @@ struct inspect_call {
     bool answered;
     struct member_report report;
 };
-/* Requests the report of another member, with the chain value at chain_seq unless that is 0.
+/* Requests the report of another member.
  * Returns false if the request could not be sent; `done` is then not called. */
-bool inspect_member(struct replica *r, uint64_t incarnation, uint64_t chain_seq,
+bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_request question,
                     uint32_t timeout_ms, struct inspect_call *call);
 
 /* The handlers of Peer.Inspect; their user is the replica. */

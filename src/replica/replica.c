@@ -637,8 +637,12 @@ replog_status replica_get(struct replica *r, struct slice key, struct buffer *va
     return status;
 }
 
-uint64_t replica_seeded_bytes(struct replica *r) {
-    return seed_target_bytes(r->seed);
+uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes) {
+    return seed_target_bytes(r->seed, total_bytes);
+}
+
+void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s) {
+    atomic_store(&r->stats.certificate_expires_s, expires_s);
 }
 
 struct store *replica_store(struct replica *r) {

@@ -15,6 +15,7 @@ struct seed {
     struct wal_pos pos;      /* the scan shows the store as of here */
     struct seed_sum sum;
     struct buffer entries;
+    uint64_t total_bytes;
 };
 
 /* Opens the scan, and finds its position in the log. */
@@ -23,6 +24,7 @@ static replog_status begin(struct seed *s, replog_error *err) {
     uint64_t seq;
     replog_status status = s->store->ops->scan_open(s->store, NULL, &s->scan, &seq, err);
     if (status == REPLOG_OK) status = wal_pos_at(wal, seq, &s->pos, err);
+    if (s->store->ops->content_bytes) s->total_bytes = s->store->ops->content_bytes(s->store);
     return status;
 }
 
@@ -47,7 +49,8 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
         err->status = REPLOG_UNAVAILABLE; /* the receiver tries again */
         return TRANSFER_FAILED;
     }
-    struct seed_reply reply = {.entries = {s->entries.data, s->entries.size_bytes}};
+    struct seed_reply reply = {.entries = {s->entries.data, s->entries.size_bytes},
+                               .total_bytes = s->total_bytes};
     if (status == REPLOG_NOT_FOUND) {
         reply.pos = s->pos;
         reply.sum = s->sum;

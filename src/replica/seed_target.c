@@ -1,5 +1,6 @@
 #include "replica/seed_target.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -13,6 +14,7 @@ struct seed_target {
     struct wal *wal;
     struct store *store;
     struct intake *intake;
+    _Atomic uint64_t total_bytes; /* estimate of the source */
 
     struct mutex lock; /* guards is_active, for seed_target_start */
     bool is_active;
@@ -57,7 +59,8 @@ void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint6
     buffer_free(&request);
 }
 
-uint64_t seed_target_bytes(struct seed_target *t) {
+uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes) {
+    *total_bytes = atomic_load(&t->total_bytes);
     return intake_bytes(t->intake);
 }
 
@@ -78,6 +81,7 @@ static replog_status decode(struct seed_target *t, struct slice message, struct 
                             struct seed_sum *sum, replog_error *err) {
     if (!seed_decode_reply(message.data, message.size_bytes, reply))
         return error_set(err, REPLOG_DATA_LOSS, "a message of the transfer is malformed");
+    atomic_store(&t->total_bytes, reply->total_bytes);
     struct store_op op = {.type = STORE_CLEAR};
     bool has_op = !t->is_cleared;
     t->n_ops = 0;

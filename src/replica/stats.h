@@ -27,6 +27,7 @@ struct replica_stats {
     _Atomic uint64_t store_read_bytes;           /* from log files, for the store */
     _Atomic uint64_t peer_messages_in, peer_messages_out, peer_reconnects;
     _Atomic uint64_t scrubbed_bytes, scrub_errors;
+    _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
 };
 
 static inline void stats_add(_Atomic uint64_t *counter, uint64_t n) {

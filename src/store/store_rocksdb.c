@@ -317,6 +317,21 @@ static uint64_t rocks_applied(const struct store *s) {
     return atomic_load(&rocks_of(s)->applied);
 }
 
+static uint64_t number_after(const char *text, const char *label) {
+    const char *at = text ? strstr(text, label) : NULL;
+    return at ? strtoull(at + strlen(label), NULL, 10) : 0;
+}
+
+static uint64_t rocks_content_bytes(const struct store *s) {
+    rocksdb_t *db = rocks_of(s)->db;
+    uint64_t bytes = 0;
+    (void)rocksdb_property_int(db, "rocksdb.cur-size-all-mem-tables", &bytes);
+    char *tables = rocksdb_property_value(db, "rocksdb.aggregated-table-properties");
+    bytes += number_after(tables, "raw key size=") + number_after(tables, "raw value size=");
+    rocksdb_free(tables);
+    return bytes;
+}
+
 static uint64_t rocks_memory_bytes(const struct store *s) {
     return rocks_of(s)->memory_bytes;
 }
@@ -439,6 +454,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .scan_open = rocks_scan_open,
         .scan_next = rocks_scan_next,
         .scan_close = rocks_scan_close,
+        .content_bytes = rocks_content_bytes,
         .memory_bytes = rocks_memory_bytes,
         .close = rocks_close,
     };

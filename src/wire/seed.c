@@ -66,6 +66,7 @@ void seed_encode_reply(struct buffer *out, const struct seed_reply *reply) {
     pb_put_fixed64(out, PB_SEED_REPLY_CHAIN, reply->pos.chain);
     pb_put_varint(out, PB_SEED_REPLY_N_ENTRIES, reply->sum.n_entries);
     pb_put_fixed64(out, PB_SEED_REPLY_HASH, reply->sum.hash);
+    pb_put_varint(out, PB_SEED_REPLY_TOTAL_BYTES, reply->total_bytes);
 }
 
 static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
@@ -82,6 +83,8 @@ static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
         return pb_get_u64(f, &reply->sum.n_entries);
     case PB_SEED_REPLY_HASH:
         return pb_get_fixed64(f, &reply->sum.hash);
+    case PB_SEED_REPLY_TOTAL_BYTES:
+        return pb_get_u64(f, &reply->total_bytes);
     default:
         return true;
     }

@@ -26,6 +26,7 @@ bool seed_next_entry(struct slice *entries, struct store_op *entry, struct seed_
 
 struct seed_reply {
     struct slice entries;
+    uint64_t total_bytes; /* estimated size of the entries of all messages; 0: unknown */
     /* in the last message only; pos.seq is 0 otherwise */
     struct wal_pos pos;
     struct seed_sum sum;

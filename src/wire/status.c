@@ -1,9 +1,110 @@
 #include "wire/status.h"
 
+#include "base/json.h"
 #include "base/protobuf.h"
 #include "peer.fields.h"
 #include "replog.fields.h"
 #include "wire/unary.h"
+
+/* ---- MemberFigures and ClusterHealth */
+
+static void encode_figures(struct buffer *out, uint32_t number, const replog_member_figures *v) {
+    if (!v->version[0]) return;
+    size_t content = pb_begin(out, number);
+    pb_put_text(out, PB_MEMBER_FIGURES_VERSION, v->version);
+    pb_put_text(out, PB_MEMBER_FIGURES_DISK, v->disk);
+    pb_put_varint(out, PB_MEMBER_FIGURES_DISK_FREE_BYTES, v->disk_free_bytes);
+    pb_put_varint(out, PB_MEMBER_FIGURES_DISK_TOTAL_BYTES, v->disk_total_bytes);
+    pb_put_varint(out, PB_MEMBER_FIGURES_CERTIFICATE_EXPIRES_S, v->certificate_expires_s);
+    pb_put_varint(out, PB_MEMBER_FIGURES_APPENDED_BYTES, v->appended_bytes);
+    pb_put_u64_list(out, PB_MEMBER_FIGURES_APPEND_BUCKETS, v->append_buckets, v->n_append_buckets);
+    pb_put_u64_list(out, PB_MEMBER_FIGURES_SYNC_BUCKETS, v->sync_buckets, v->n_sync_buckets);
+    pb_end(out, content);
+}
+
+static bool take_figures_field(const struct pb_field *f, replog_member_figures *v) {
+    switch (f->number) {
+    case PB_MEMBER_FIGURES_VERSION:
+        return pb_get_text(f, v->version, sizeof v->version);
+    case PB_MEMBER_FIGURES_DISK:
+        return pb_get_text(f, v->disk, sizeof v->disk);
+    case PB_MEMBER_FIGURES_DISK_FREE_BYTES:
+        return pb_get_u64(f, &v->disk_free_bytes);
+    case PB_MEMBER_FIGURES_DISK_TOTAL_BYTES:
+        return pb_get_u64(f, &v->disk_total_bytes);
+    case PB_MEMBER_FIGURES_CERTIFICATE_EXPIRES_S:
+        return pb_get_u64(f, &v->certificate_expires_s);
+    case PB_MEMBER_FIGURES_APPENDED_BYTES:
+        return pb_get_u64(f, &v->appended_bytes);
+    case PB_MEMBER_FIGURES_APPEND_BUCKETS:
+        return pb_get_u64_list(f, v->append_buckets, STATUS_MAX_BUCKETS, &v->n_append_buckets);
+    case PB_MEMBER_FIGURES_SYNC_BUCKETS:
+        return pb_get_u64_list(f, v->sync_buckets, STATUS_MAX_BUCKETS, &v->n_sync_buckets);
+    default:
+        return true; /* unknown field: from a later version */
+    }
+}
+
+static bool decode_figures(const struct pb_field *message, replog_member_figures *v) {
+    if (message->wire_type != PB_BYTES) return false;
+    struct pb_reader r = pb_read(message->bytes.data, message->bytes.size_bytes);
+    struct pb_field f;
+    while (pb_next(&r, &f))
+        if (!take_figures_field(&f, v)) return false;
+    return !r.failed;
+}
+
+static void encode_health(struct buffer *out, uint32_t number, const replog_cluster_health *v) {
+    if (!v->state[0]) return;
+    size_t content = pb_begin(out, number);
+    pb_put_text(out, PB_CLUSTER_HEALTH_STATE, v->state);
+    pb_put_text(out, PB_CLUSTER_HEALTH_LEVEL, v->level);
+    pb_put_text(out, PB_CLUSTER_HEALTH_SENTENCE, v->sentence);
+    pb_put_text(out, PB_CLUSTER_HEALTH_ADVICE, v->advice);
+    pb_put_varint(out, PB_CLUSTER_HEALTH_AVAILABLE, v->available);
+    pb_put_varint(out, PB_CLUSTER_HEALTH_CAN_LOSE, v->can_lose);
+    pb_end(out, content);
+}
+
+static bool take_health_field(const struct pb_field *f, replog_cluster_health *v) {
+    switch (f->number) {
+    case PB_CLUSTER_HEALTH_STATE:
+        return pb_get_text(f, v->state, sizeof v->state);
+    case PB_CLUSTER_HEALTH_LEVEL:
+        return pb_get_text(f, v->level, sizeof v->level);
+    case PB_CLUSTER_HEALTH_SENTENCE:
+        return pb_get_text(f, v->sentence, sizeof v->sentence);
+    case PB_CLUSTER_HEALTH_ADVICE:
+        return pb_get_text(f, v->advice, sizeof v->advice);
+    case PB_CLUSTER_HEALTH_AVAILABLE:
+        return pb_get_u32(f, &v->available);
+    case PB_CLUSTER_HEALTH_CAN_LOSE:
+        return pb_get_u32(f, &v->can_lose);
+    default:
+        return true; /* unknown field: from a later version */
+    }
+}
+
+static bool decode_health(const struct pb_field *message, replog_cluster_health *v) {
+    if (message->wire_type != PB_BYTES) return false;
+    struct pb_reader r = pb_read(message->bytes.data, message->bytes.size_bytes);
+    struct pb_field f;
+    while (pb_next(&r, &f))
+        if (!take_health_field(&f, v)) return false;
+    return !r.failed;
+}
+
+void status_health_json(struct buffer *b, const replog_cluster_health *health) {
+    json_member(b, "health");
+    buffer_u8(b, '{');
+    json_text_member(b, "state", health->state);
+    json_text_member(b, "level", health->level);
+    json_text_member(b, "sentence", health->sentence);
+    json_text_member(b, "advice", health->advice);
+    json_number_member(b, "available", health->available);
+    json_number_member(b, "can_lose", health->can_lose);
+    buffer_u8(b, '}');
+}
 
 /* ---- StatusReply: encoding */
 
@@ -27,6 +128,7 @@ static void encode_member(struct buffer *out, const replog_member_status *m) {
     pb_put_varint(out, PB_MEMBER_STATUS_SEEDING_BYTES, m->seeding_bytes);
     pb_put_text(out, PB_MEMBER_STATUS_PROBLEM, m->problem);
     pb_put_text(out, PB_MEMBER_STATUS_MEMBER_ADDRESS, m->member_address);
+    encode_figures(out, PB_MEMBER_STATUS_FIGURES, &m->figures);
     pb_end(out, member);
 }
 
@@ -51,6 +153,9 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         pb_put_text(out, PB_MEMBER_ADDRESS, c->waiting[i].address);
         pb_end(out, waiting);
     }
+    encode_health(out, PB_STATUS_REPLY_HEALTH, &c->health);
+    pb_put_u64_list(out, PB_STATUS_REPLY_LATENCY_BOUNDS_US, c->latency_bounds_us,
+                    c->n_latency_bounds);
 }
 
 /* ---- StatusReply: decoding */
@@ -93,6 +198,8 @@ static bool take_member_field(const struct pb_field *f, replog_member_status *m)
         return pb_get_text(f, m->problem, sizeof m->problem);
     case PB_MEMBER_STATUS_MEMBER_ADDRESS:
         return pb_get_text(f, m->member_address, sizeof m->member_address);
+    case PB_MEMBER_STATUS_FIGURES:
+        return decode_figures(f, &m->figures);
     default:
         return true; /* unknown field: from a later version */
     }
@@ -156,6 +263,11 @@ static bool take_status_field(const struct pb_field *f, struct status_reply *rep
         return pb_get_u64(f, &c->config_seq);
     case PB_STATUS_REPLY_WAITING:
         return decode_waiting(f, c->waiting, &c->n_waiting);
+    case PB_STATUS_REPLY_HEALTH:
+        return decode_health(f, &c->health);
+    case PB_STATUS_REPLY_LATENCY_BOUNDS_US:
+        return pb_get_u64_list(f, c->latency_bounds_us, STATUS_MAX_BUCKETS - 1,
+                               &c->n_latency_bounds);
     default:
         return true; /* unknown field: from a later version */
     }
@@ -172,8 +284,9 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
 
 /* ---- Inspect: encoding */
 
-void inspect_encode_request(struct buffer *out, uint64_t chain_seq) {
-    pb_put_varint(out, PB_INSPECT_REQUEST_CHAIN_SEQ, chain_seq);
+void inspect_encode_request(struct buffer *out, struct inspect_request request) {
+    pb_put_varint(out, PB_INSPECT_REQUEST_CHAIN_SEQ, request.chain_seq);
+    pb_put_varint(out, PB_INSPECT_REQUEST_EVENTS, request.with_events);
 }
 
 static void encode_view(struct buffer *out, const struct member_view *v) {
@@ -183,7 +296,18 @@ static void encode_view(struct buffer *out, const struct member_view *v) {
     pb_put_varint(out, PB_MEMBER_VIEW_CHECKPOINT_SEQ, v->checkpoint_seq);
     pb_put_varint(out, PB_MEMBER_VIEW_APPLIED_SEQ, v->applied_seq);
     pb_put_varint(out, PB_MEMBER_VIEW_LAG_BYTES, v->lag_bytes);
+    pb_put_fixed64(out, PB_MEMBER_VIEW_INCARNATION, v->incarnation);
+    pb_put_varint(out, PB_MEMBER_VIEW_OFFLINE, v->is_offline);
+    pb_put_varint(out, PB_MEMBER_VIEW_SILENCE_MS, v->silence_ms);
     pb_end(out, view);
+}
+
+static void encode_event(struct buffer *out, const struct log_recent *e) {
+    size_t event = pb_begin(out, PB_INSPECT_REPLY_EVENTS);
+    pb_put_varint(out, PB_RECENT_EVENT_TIME_US, e->time_us);
+    pb_put_varint(out, PB_RECENT_EVENT_LEVEL, e->level);
+    pb_put_text(out, PB_RECENT_EVENT_TEXT, e->text);
+    pb_end(out, event);
 }
 
 void inspect_encode_reply(struct buffer *out, const struct member_report *report) {
@@ -218,17 +342,42 @@ void inspect_encode_reply(struct buffer *out, const struct member_report *report
     pb_put_varint(out, PB_INSPECT_REPLY_CONFIG_SEQ, report->config_seq);
     pb_put_text(out, PB_INSPECT_REPLY_PROBLEM, report->problem);
     pb_put_text(out, PB_INSPECT_REPLY_CLIENT_ADDRESS, report->client_address);
+    encode_figures(out, PB_INSPECT_REPLY_FIGURES, &report->figures);
+    pb_put_varint(out, PB_INSPECT_REPLY_LAGGING, report->is_lagging);
+    for (uint32_t i = 0; i < report->n_events; i++) encode_event(out, &report->events[i]);
+    pb_put_varint(out, PB_INSPECT_REPLY_SEEDING_BYTES, report->seeding_bytes);
 }
 
 /* ---- Inspect: decoding */
 
-bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *chain_seq) {
+bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
+                            struct inspect_request *request) {
     struct pb_reader r = pb_read(bytes, size_bytes);
     struct pb_field f;
-    *chain_seq = 0;
-    while (pb_next(&r, &f))
-        if (f.number == PB_INSPECT_REQUEST_CHAIN_SEQ && !pb_get_u64(&f, chain_seq)) return false;
-    return !r.failed;
+    bool ok = true;
+    *request = (struct inspect_request){0};
+    while (ok && pb_next(&r, &f)) {
+        if (f.number == PB_INSPECT_REQUEST_CHAIN_SEQ) ok = pb_get_u64(&f, &request->chain_seq);
+        if (f.number == PB_INSPECT_REQUEST_EVENTS) ok = pb_get_bool(&f, &request->with_events);
+    }
+    return ok && !r.failed;
+}
+
+static bool decode_event(const struct pb_field *message, struct member_report *report) {
+    if (message->wire_type != PB_BYTES) return false;
+    if (report->n_events == LOG_MAX_RECENT) return true;
+    struct log_recent *e = &report->events[report->n_events++];
+    struct pb_reader r = pb_read(message->bytes.data, message->bytes.size_bytes);
+    struct pb_field f;
+    uint32_t level = 0;
+    bool ok = true;
+    while (ok && pb_next(&r, &f)) {
+        if (f.number == PB_RECENT_EVENT_TIME_US) ok = pb_get_u64(&f, &e->time_us);
+        if (f.number == PB_RECENT_EVENT_LEVEL) ok = pb_get_u32(&f, &level);
+        if (f.number == PB_RECENT_EVENT_TEXT) ok = pb_get_text(&f, e->text, sizeof e->text);
+    }
+    e->level = level < LOG_ERROR ? (enum log_level)level : LOG_ERROR;
+    return ok && !r.failed;
 }
 
 static bool take_view_field(const struct pb_field *f, struct member_view *v) {
@@ -243,6 +392,12 @@ static bool take_view_field(const struct pb_field *f, struct member_view *v) {
         return pb_get_u64(f, &v->applied_seq);
     case PB_MEMBER_VIEW_LAG_BYTES:
         return pb_get_u64(f, &v->lag_bytes);
+    case PB_MEMBER_VIEW_INCARNATION:
+        return pb_get_fixed64(f, &v->incarnation);
+    case PB_MEMBER_VIEW_OFFLINE:
+        return pb_get_bool(f, &v->is_offline);
+    case PB_MEMBER_VIEW_SILENCE_MS:
+        return pb_get_u64(f, &v->silence_ms);
     default:
         return true; /* unknown field: from a later version */
     }
@@ -311,6 +466,14 @@ static bool take_report_field(const struct pb_field *f, struct member_report *r)
         return pb_get_u64(f, &r->config_seq);
     case PB_INSPECT_REPLY_PROBLEM:
         return pb_get_text(f, r->problem, sizeof r->problem);
+    case PB_INSPECT_REPLY_FIGURES:
+        return decode_figures(f, &r->figures);
+    case PB_INSPECT_REPLY_LAGGING:
+        return pb_get_bool(f, &r->is_lagging);
+    case PB_INSPECT_REPLY_EVENTS:
+        return decode_event(f, r);
+    case PB_INSPECT_REPLY_SEEDING_BYTES:
+        return pb_get_u64(f, &r->seeding_bytes);
     default:
         return true; /* unknown field: from a later version */
     }

@@ -7,10 +7,13 @@
 #define WIRE_STATUS_H
 
 #include "base/bytes.h"
+#include "base/logger.h"
 #include "raft/raft.h"
 #include "replog/client.h"
 
 /* ---- StatusReply */
+
+enum { STATUS_MAX_BUCKETS = sizeof((replog_member_figures *)0)->sync_buckets / sizeof(uint64_t) };
 
 struct status_reply {
     replog_cluster_status cluster;
@@ -18,15 +21,25 @@ struct status_reply {
 };
 void status_encode_reply(struct buffer *out, const struct status_reply *reply);
 bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply);
+/* Writes the member "health" of a JSON object. */
+void status_health_json(struct buffer *b, const replog_cluster_health *health);
 
 /* ---- Inspect */
 
-void inspect_encode_request(struct buffer *out, uint64_t chain_seq);
-bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *chain_seq);
+struct inspect_request {
+    uint64_t chain_seq; /* requests the chain value at this seq; 0: none */
+    bool with_events;
+};
+void inspect_encode_request(struct buffer *out, struct inspect_request request);
+bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
+                            struct inspect_request *request);
 
 /* The leader's view of a member, from that member's replies. */
 struct member_view {
     uint64_t id, match_seq, checkpoint_seq, applied_seq, lag_bytes;
+    uint64_t incarnation; /* 0: from an older version */
+    uint64_t silence_ms;  /* 0: unknown */
+    bool is_offline;
 };
 /* The report of a member about itself and, if it leads, about all members. */
 struct member_report {
@@ -34,6 +47,11 @@ struct member_report {
         checkpoint_seq, log_bytes, safe_seq, drop_upto, cluster_id, incarnation, config_seq;
     bool is_seeding; /* its store is being filled, and seeded_bytes of it were received */
     uint64_t seeded_bytes;
+    uint64_t seeding_bytes; /* estimated final value of seeded_bytes; 0: unknown */
+    bool is_lagging;        /* it has lacked committed records for some time */
+    replog_member_figures figures;
+    struct log_recent events[LOG_MAX_RECENT]; /* oldest first; on request only */
+    uint32_t n_events;
     replog_waiting waiting[16];
     uint32_t n_waiting;
     char state[16];            /* leader, follower, candidate or damaged */

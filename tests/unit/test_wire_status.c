@@ -124,12 +124,13 @@ static void reports_make_the_round_trip(void **state) {
 static void inspect_requests_make_the_round_trip(void **state) {
     (void)state;
     struct buffer b = {0};
-    uint64_t seq;
-    inspect_encode_request(&b, 300);
+    struct inspect_request got;
+    inspect_encode_request(&b, (struct inspect_request){300, true});
     Replog__V1__InspectRequest *p = reference_unpack(&replog__v1__inspect_request__descriptor, &b);
     assert_int_equal(p->chain_seq, 300);
     replog__v1__inspect_request__free_unpacked(p, NULL);
-    assert_true(inspect_decode_request(b.data, b.size_bytes, &seq) && seq == 300);
+    assert_true(inspect_decode_request(b.data, b.size_bytes, &got));
+    assert_true(got.chain_seq == 300 && got.with_events);
     buffer_free(&b);
 }
 

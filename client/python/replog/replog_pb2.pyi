@@ -127,6 +127,22 @@ class CloseSessionRequest(_message.Message):
     session: int
     def __init__(self, session: _Optional[int] = ..., name: _Optional[str] = ...) -> None: ...
 
+class ClusterHealth(_message.Message):
+    __slots__ = ["advice", "available", "can_lose", "level", "sentence", "state"]
+    ADVICE_FIELD_NUMBER: _ClassVar[int]
+    AVAILABLE_FIELD_NUMBER: _ClassVar[int]
+    CAN_LOSE_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    SENTENCE_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    advice: str
+    available: int
+    can_lose: int
+    level: str
+    sentence: str
+    state: str
+    def __init__(self, state: _Optional[str] = ..., level: _Optional[str] = ..., sentence: _Optional[str] = ..., advice: _Optional[str] = ..., available: _Optional[int] = ..., can_lose: _Optional[int] = ...) -> None: ...
+
 class CommitPositionReply(_message.Message):
     __slots__ = ["consumer"]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
@@ -261,6 +277,26 @@ class Member(_message.Message):
     learner: bool
     def __init__(self, id: _Optional[int] = ..., incarnation: _Optional[int] = ..., address: _Optional[str] = ..., learner: bool = ...) -> None: ...
 
+class MemberFigures(_message.Message):
+    __slots__ = ["append_buckets", "appended_bytes", "certificate_expires_s", "disk", "disk_free_bytes", "disk_total_bytes", "sync_buckets", "version"]
+    APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    APPEND_BUCKETS_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_EXPIRES_S_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    DISK_FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SYNC_BUCKETS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    append_buckets: _containers.RepeatedScalarFieldContainer[int]
+    appended_bytes: int
+    certificate_expires_s: int
+    disk: str
+    disk_free_bytes: int
+    disk_total_bytes: int
+    sync_buckets: _containers.RepeatedScalarFieldContainer[int]
+    version: str
+    def __init__(self, version: _Optional[str] = ..., disk: _Optional[str] = ..., disk_free_bytes: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., certificate_expires_s: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., append_buckets: _Optional[_Iterable[int]] = ..., sync_buckets: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class MemberHash(_message.Message):
     __slots__ = ["chain", "error", "id", "store"]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
@@ -274,13 +310,14 @@ class MemberHash(_message.Message):
     def __init__(self, id: _Optional[int] = ..., chain: _Optional[int] = ..., store: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemberStatus(_message.Message):
-    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "commit_seq", "first_seq", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "problem", "role", "seeded_bytes", "seeding_bytes", "state"]
+    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "commit_seq", "figures", "first_seq", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "problem", "role", "seeded_bytes", "seeding_bytes", "state"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
     CHAIN_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_SEQ_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    FIGURES_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -299,6 +336,7 @@ class MemberStatus(_message.Message):
     chain_seq: int
     checkpoint_seq: int
     commit_seq: int
+    figures: MemberFigures
     first_seq: int
     id: int
     incarnation: int
@@ -311,7 +349,7 @@ class MemberStatus(_message.Message):
     seeded_bytes: int
     seeding_bytes: int
     state: str
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ...) -> None: ...
 
 class OpenSessionReply(_message.Message):
     __slots__ = ["cluster_id", "last_seq", "last_sequence", "session"]
@@ -444,15 +482,17 @@ class SetLogLevelRequest(_message.Message):
     def __init__(self, level: _Optional[str] = ..., duration_s: _Optional[int] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "held_by", "last_seq", "leader", "members", "safe_seq", "term", "waiting"]
+    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONFIG_SEQ_FIELD_NUMBER: _ClassVar[int]
     DROP_UPTO_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
     HELD_BY_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LATENCY_BOUNDS_US_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     SAFE_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -464,14 +504,16 @@ class StatusReply(_message.Message):
     config_seq: int
     drop_upto: int
     first_seq: int
+    health: ClusterHealth
     held_by: _containers.RepeatedCompositeFieldContainer[Holder]
     last_seq: int
+    latency_bounds_us: _containers.RepeatedScalarFieldContainer[int]
     leader: int
     members: _containers.RepeatedCompositeFieldContainer[MemberStatus]
     safe_seq: int
     term: int
     waiting: _containers.RepeatedCompositeFieldContainer[Member]
-    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ...) -> None: ...
+    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = []

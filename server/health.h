@@ -1,0 +1,12 @@
+/* health.h: the health of a cluster in one sentence (docs/monitoring.md). Pure functions. */
+#ifndef SERVER_HEALTH_H
+#define SERVER_HEALTH_H
+
+#include "server/survey.h"
+
+/* Judges the reports. A member counts only if its own report and the leader's show that it works. */
+void health_judge(const struct survey *survey, replog_cluster_health *health);
+/* Returns true if a certificate needs renewal. Times are since 1970; expires_s 0 means no TLS. */
+bool health_expires_soon(uint64_t expires_s, uint64_t now_s);
+
+#endif
