@@ -34,6 +34,7 @@ int cmd_scan(struct cli *cli, int argc, char **argv);
 int cmd_read(struct cli *cli, int argc, char **argv);
 int cmd_checkpoint(struct cli *cli, int argc, char **argv);
 int cmd_truncate(struct cli *cli, int argc, char **argv);
+int cmd_top(struct cli *cli, int argc, char **argv);
 int cmd_status(struct cli *cli, int argc, char **argv);
 int cmd_health(struct cli *cli, int argc, char **argv);
 int cmd_bench(struct cli *cli, int argc, char **argv);
@@ -56,7 +57,7 @@ int cmd_wal_bench(struct cli *cli, int argc, char **argv);
 extern const char help_append[], help_get[], help_scan[], help_read[], help_checkpoint[],
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
-    help_consumer[], help_session[], help_tls[], help_health[], help_log_level[];
+    help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
@@ -97,6 +98,9 @@ int cli_connect(struct cli *cli, const replog_client_options *options);
  * contradicts that. Returns CLI_DONE, or the exit status after an error message if none answers. */
 int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
                     void (*tell)(void *user, const char *endpoint, const char *text), void *user);
+/* Does the same, but prints nothing. cli_connect must have accepted the endpoints. */
+replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *best,
+                               replog_error *err);
 
 /* Prints the buffer and a newline. Returns false if that fails, for example because the reader of a
  * pipe has closed it. */

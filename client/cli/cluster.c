@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/cli.h"
 
@@ -76,11 +77,8 @@ static bool disagrees(const struct question *q, const replog_cluster_status *bes
     return true;
 }
 
-int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
-                    void (*tell)(void *user, const char *endpoint, const char *text), void *user) {
-    struct question *questions = calloc(MAX_ENDPOINTS, sizeof *questions);
-    if (!questions) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-    size_t n = ask_all(cli, questions);
+/* Returns the best answer, or else the most helpful failure. */
+static const struct question *choose(const struct question *questions, size_t n) {
     const struct question *found = NULL, *failed = questions;
     for (size_t i = 0; i < n; i++) {
         const struct question *q = &questions[i];
@@ -88,11 +86,33 @@ int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
         /* A refusal explains more than a member that is down. */
         if (q->outcome != REPLOG_UNAVAILABLE && q->outcome != REPLOG_DEADLINE_EXCEEDED) failed = q;
     }
+    return found ? found : failed;
+}
+
+replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *best,
+                               replog_error *err) {
+    struct question *questions = calloc(MAX_ENDPOINTS, sizeof *questions);
+    if (!questions) return error_no_memory(err, "the status");
+    const struct question *chosen = choose(questions, ask_all(cli, questions));
+    replog_status outcome = chosen->outcome;
+    *best = chosen->answer;
+    *err = chosen->err;
+    free(questions);
+    return outcome;
+}
+
+int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
+                    void (*tell)(void *user, const char *endpoint, const char *text), void *user) {
+    struct question *questions = calloc(MAX_ENDPOINTS, sizeof *questions);
+    if (!questions) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    size_t n = ask_all(cli, questions);
+    const struct question *chosen = choose(questions, n);
+    bool found = n > 0 && !chosen->outcome;
     int status = CLI_DONE;
     if (found)
-        *best = found->answer;
+        *best = chosen->answer;
     else if (n > 0)
-        status = cli_failed(failed->outcome, failed->err.text);
+        status = cli_failed(chosen->outcome, chosen->err.text);
     else
         status = cli_usage(NULL, "-e needs HOST:PORT, or several separated by commas");
     for (size_t i = 0; found && tell && i < n; i++) {

@@ -23,6 +23,7 @@ static const char usage[] =
     "  checkpoint  makes every member flush its store\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
     "  status      shows the cluster, its members, and what holds truncation back\n"
+    "  top         shows health, rates, latencies, lag and disk space live\n"
     "  health      checks that one member can serve requests\n"
     "  init        creates the cluster, once, from the members that --cluster names\n"
     "  member      lists, adds, replaces and removes members\n"
@@ -75,6 +76,7 @@ static const struct command commands[] = {
     {"session", cmd_session, help_session},
     {"checkpoint", cmd_checkpoint, help_checkpoint},
     {"truncate", cmd_truncate, help_truncate},
+    {"top", cmd_top, help_top},
     {"status", cmd_status, help_status},
     {"health", cmd_health, help_health},
     {"init", cmd_init, help_init},

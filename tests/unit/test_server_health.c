@@ -1,0 +1,140 @@
+/* Tests the health sentence. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "replica/inspect.h"
+#include "server/health.h"
+
+#define SET(field, text) (void)snprintf(field, sizeof(field), "%s", text)
+
+static struct config config;
+static struct member_report reports[CONFIG_MAX_MEMBERS];
+static struct survey survey;
+
+/* Makes a healthy cluster that member 1 leads. Each letter is the initial of a member's role. */
+static void begin(const char *roles) {
+    static const char initials[] = "vljio";
+    config.n_members = (uint32_t)strlen(roles);
+    survey = (struct survey){.time_ms = 1000000, .has_cluster = true, .config = &config};
+    for (unsigned i = 0; roles[i]; i++) {
+        enum member_role role = (enum member_role)(strchr(initials, roles[i]) - initials);
+        config.members[i] = (struct config_member){.id = i + 1, .incarnation = i + 9, .role = role};
+        reports[i] =
+            (struct member_report){.id = i + 1, .incarnation = i + 9, .term = 2, .leader = 1};
+        reports[0].views[reports[0].n_views++] =
+            (struct member_view){.id = i + 1, .incarnation = i + 9};
+        survey.reports[i] = &reports[i];
+    }
+}
+
+static void expect(const char *state, const char *sentence) {
+    replog_cluster_health health;
+    health_judge(&survey, &health);
+    assert_string_equal(health.sentence, sentence);
+    assert_string_equal(health.state, state);
+    if (!strstr(sentence, "can lose")) assert_int_equal(health.can_lose, 0);
+}
+
+static void only_voters_add_tolerance(void **state) {
+    (void)state;
+    begin("v");
+    expect("healthy", "Healthy: 1 of 1 member, can lose 0");
+    begin("vvvv");
+    expect("healthy", "Healthy: 4 of 4 members, can lose 1");
+    begin("vvvll");
+    expect("healthy", "Healthy: 5 of 5 members, can lose 1");
+    survey.reports[3] = survey.reports[4] = NULL;
+    expect("member_away", "Members 4 and 5 are away: 3 of 5 members, can lose 1");
+}
+
+static void a_change_counts_the_weaker_set(void **state) {
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        begin(i ? "vvi" : "vvo");
+        expect("healthy", "Healthy: 3 of 3 members, can lose 0");
+    }
+    begin("vvv");
+    reports[0].config_seq = 5;
+    expect("lagging", "The members are changing: 3 of 3 members, can lose 0");
+    survey.config_seq = 5;
+    expect("lagging", "The members are changing: 3 of 3 members, can lose 0");
+    reports[0].commit_seq = 5;
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+}
+
+static void impaired_members_do_not_count(void **state) {
+    (void)state;
+    begin("vvvvv");
+    reports[1].is_lagging = true;
+    expect("lagging", "Member 2 is catching up: 4 of 5 members, can lose 1");
+    reports[0].views[2].is_offline = true;
+    expect("member_away", "Member 3 is cut off from the leader: 3 of 5 members, can lose 0");
+    begin("vvvvv");
+    SET(reports[1].state, "damaged");
+    expect("damaged", "Member 2 has a damaged log: 4 of 5 members, can lose 1");
+    SET(reports[2].figures.disk, "full");
+    expect("disk_full", "Member 3 has a full disk: 3 of 5 members, can lose 0");
+}
+
+static void older_members_report_less(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[0].views[1].incarnation = 0;
+    SET(reports[2].problem, INSPECT_DISK_FULL);
+    expect("disk_full", "Member 3 has a full disk: 2 of 3 members, can lose 0");
+}
+
+static void early_warnings_keep_the_count(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[1].figures.certificate_expires_s = 1001;
+    expect("certificate",
+           "Member 2 has a certificate that expires soon: 3 of 3 members, can lose 1");
+    SET(reports[2].figures.disk, "low");
+    expect("disk_low", "Member 3 has a nearly full disk: 3 of 3 members, can lose 1");
+    reports[1].figures.certificate_expires_s = 1000;
+    expect("certificate", "Member 2 has an expired certificate: 2 of 3 members, can lose 0");
+}
+
+static void a_deposed_leader_does_not_count(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[1].term = reports[2].term = 3;
+    expect("no_leader", "No leader with a majority: 3 of 3 reachable");
+    survey.reports[0] = survey.reports[2] = NULL;
+    expect("no_leader", "No leader, members 1 and 3 are away: 1 of 3 reachable");
+}
+
+static void a_replacement_shows_its_progress(void **state) {
+    (void)state;
+    begin("vvvj");
+    config.members[3].id = reports[3].id = reports[0].views[3].id = 3;
+    survey.reports[2] = NULL;
+    reports[0].views[2].is_offline = reports[3].is_seeding = true;
+    reports[3].log_bytes = 100;
+    expect("seeding", "Member 3 is being seeded: 2 of 3 members, can lose 0");
+    reports[3].seeded_bytes = 155;
+    reports[3].seeding_bytes = 900;
+    expect("seeding", "Member 3 is being seeded (25%): 2 of 3 members, can lose 0");
+    reports[3].seeded_bytes = 2000;
+    expect("seeding", "Member 3 is being seeded (99%): 2 of 3 members, can lose 0");
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_voters_add_tolerance),
+        cmocka_unit_test(a_change_counts_the_weaker_set),
+        cmocka_unit_test(impaired_members_do_not_count),
+        cmocka_unit_test(older_members_report_less),
+        cmocka_unit_test(early_warnings_keep_the_count),
+        cmocka_unit_test(a_deposed_leader_does_not_count),
+        cmocka_unit_test(a_replacement_shows_its_progress),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
