@@ -4,7 +4,8 @@
 
 #include "server/survey.h"
 
-/* Judges the reports. A member counts only if its own report and the leader's show that it works. */
+/* Judges the reports. A member counts only if its own report and the leader's show that it
+ * works. */
 void health_judge(const struct survey *survey, replog_cluster_health *health);
 /* Returns true if a certificate needs renewal. Times are since 1970; expires_s 0 means no TLS. */
 bool health_expires_soon(uint64_t expires_s, uint64_t now_s);

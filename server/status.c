@@ -12,7 +12,7 @@
 /* Both rounds must end before the client's own timeout, after which it tries another member. */
 enum { ASK_MS = 400 };
 
-/* One call of status_gather. Each reply writes only the report of its own member. The reply that lowers
+/* One gathering. Each reply writes only the report of its own member. The reply that lowers
  * `waiting` to 0 continues the call. */
 struct status_op {
     struct task task; /* must be the first field */

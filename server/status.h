@@ -14,7 +14,8 @@ enum status_extra {
 typedef void status_done_fn(struct server *s, void *user, const struct status_reply *reply,
                             const struct survey *survey);
 
-/* Starts to gather, and does not wait. `done` is called once, within a second, perhaps before this function returns. Returns false, and does not call it, if out of memory. Thread-safe. */
+/* Starts to gather, and does not wait. `done` is called once, within a second, perhaps before this
+ * function returns. Returns false, and does not call it, if out of memory. Thread-safe. */
 bool status_gather(struct server *s, enum status_extra extra, status_done_fn *done, void *user);
 
 /* Appends the document /status.json (status_json.c). */

@@ -1,4 +1,5 @@
-/* status_cache.h: shares one /status.json among all viewers, so that their number does not affect the other members. Gathers on request only, and never blocks the HTTP thread. Thread-safe. */
+/* status_cache.h: shares one /status.json among all viewers, so that their number does not affect
+ * the other members. Gathers on request only, and never blocks the HTTP thread. Thread-safe. */
 #ifndef SERVER_STATUS_CACHE_H
 #define SERVER_STATUS_CACHE_H
 
@@ -20,7 +21,8 @@ struct status_cache *status_cache_new(void);
 /* Looks up the document for a request. Only for handlers of libmicrohttpd. */
 enum status_cache_outcome status_cache_get(struct server *s, struct MHD_Connection *connection,
                                            bool may_wait, struct buffer *body);
-/* Resumes the connections of a daemon and stops it. MHD_stop_daemon alone aborts the process if a connection is suspended. Only for the main thread. */
+/* Resumes the connections of a daemon and stops it. MHD_stop_daemon alone aborts the process if a
+ * connection is suspended. Only for the main thread. */
 void status_cache_stop_daemon(struct status_cache *c, struct MHD_Daemon *daemon);
 
 #endif

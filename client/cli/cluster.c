@@ -55,7 +55,9 @@ static size_t ask_all(const struct cli *cli, struct question *questions) {
 static bool is_better(const replog_cluster_status *a, const replog_cluster_status *b) {
     if (!a->leader != !b->leader) return a->leader != 0;
     if (!a->cluster_id != !b->cluster_id) return a->cluster_id != 0;
-    return a->term > b->term || (a->term == b->term && a->config_seq > b->config_seq);
+    if (a->term != b->term) return a->term > b->term;
+    if (a->config_seq != b->config_seq) return a->config_seq > b->config_seq;
+    return a->health.state[0] && !b->health.state[0]; /* older versions report no health */
 }
 
 /* Returns true, and writes how, if the answer contradicts the best one. */

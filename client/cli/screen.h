@@ -18,7 +18,8 @@ void screen_open(struct screen *s);
 void screen_close(struct screen *s);
 /* Updates the size. Returns true if it has changed. */
 bool screen_measure(struct screen *s);
-/* Replaces the page with lines of text, and clips these. The first paragraph gets the SGR attributes `style`. */
+/* Replaces the page with lines of text, and clips these. The first paragraph gets the SGR
+ * attributes `style`. */
 void screen_draw(const struct screen *s, const struct buffer *text, const char *style);
 /* Waits for a key, also if the screen is not open. Returns 0 after the timeout or a signal. */
 char screen_wait_key(struct screen *s, int timeout_ms);

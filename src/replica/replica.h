@@ -158,9 +158,11 @@ size_t replica_inbox_bytes(struct replica *r);       /* size of the events that 
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the
                                                         writer */
 uint64_t replica_store_memory_bytes(const struct replica *r);
-/* Returns the bytes that were received of the store with which this member is being filled. Sets *total_bytes to the estimated final value; 0: unknown. */
+/* Returns the bytes that were received of the store with which this member is being filled. Sets
+ * *total_bytes to the estimated final value; 0: unknown. */
 uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes);
-/* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because rpc_tls_expires_s may wait for a disk. */
+/* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because
+ * rpc_tls_expires_s may wait for a disk. */
 void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s);
 
 /* ---- Reading */

@@ -32,7 +32,8 @@ enum seed_state {
 enum { SEED_WAIT_MS = 20 };
 /* Does one step. Used by the thread that writes the store. */
 enum seed_state seed_target_step(struct seed_target *t, replog_error *err);
-/* Returns the bytes that were received in the current transfer. Sets *total_bytes to the estimate of the source; 0: unknown. Any thread. */
+/* Returns the bytes that were received in the current transfer. Sets *total_bytes to the estimate
+ * of the source; 0: unknown. Any thread. */
 uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes);
 /* Frees the target. No callback of rpc.h may run during or after the call. */
 void seed_target_free(struct seed_target *t);

@@ -67,7 +67,8 @@ struct store_ops {
      * call. NOT_FOUND: there are no more, without an error text. */
     replog_status (*scan_next)(struct store_scan *scan, struct store_op *entry, replog_error *err);
     void (*scan_close)(struct store_scan *scan);
-    /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read from the disk. NULL: the store has no estimate. */
+    /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read
+     * from the disk. NULL: the store has no estimate. */
     uint64_t (*content_bytes)(const struct store *s);
     /* Returns the maximum size of caches and write buffers, in bytes. */
     uint64_t (*memory_bytes)(const struct store *s);
