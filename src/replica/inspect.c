@@ -95,7 +95,8 @@ void inspect_self(struct replica *r, struct member_report *report) {
 }
 
 void inspect_events(struct replica *r, struct member_report *report) {
-    report->n_events = logger_recent(replica_logger(r), report->events);
+    const struct logger *log = replica_logger(r);
+    report->n_events = log ? logger_recent(log, report->events) : 0;
 }
 
 void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report) {
