@@ -1,7 +1,19 @@
 # replogd. All files except main.c are in a library, so that unit tests can link them.
 file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
-add_library(replog_server STATIC ${server_sources})
+
+set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)
+file(GLOB_RECURSE page_names CONFIGURE_DEPENDS RELATIVE ${page}
+  ${page}/*.html ${page}/*.css ${page}/*.js ${page}/LICENSE)
+list(TRANSFORM page_names PREPEND ${page}/ OUTPUT_VARIABLE page_paths)
+set(page_table ${CMAKE_CURRENT_BINARY_DIR}/page_files.c)
+add_custom_command(OUTPUT ${page_table}
+  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page_table} "-DNAMES=${page_names}"
+          -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
+  DEPENDS ${page_paths} ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
+  WORKING_DIRECTORY ${page} VERBATIM)
+
+add_library(replog_server STATIC ${server_sources} ${page_table})
 target_include_directories(replog_server PUBLIC ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/src)
 target_link_libraries(replog_server
   PUBLIC replog_backup replog_replica replog_rpc replog_store replog_wal replog_base replog_proto

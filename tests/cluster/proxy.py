@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+import time
 
 from harness import free_port
 
@@ -15,6 +16,7 @@ class Proxy:
         self.node, self.address = node, f"127.0.0.1:{port}"
         self.listener = socket.create_server(("127.0.0.1", port))
         self.sockets, self.muted = [], set()
+        self.bytes_per_s = None  # of each connection; None: no limit
         node.extra += ["--advertise", self.address]
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -36,6 +38,8 @@ class Proxy:
             while data := source.recv(1 << 16):
                 if target not in self.muted:
                     target.sendall(data)
+                if limit := self.bytes_per_s:
+                    time.sleep(len(data) / limit)
         shut_down(target)
 
     def lose_replies(self):

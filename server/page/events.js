@@ -1,0 +1,96 @@
+// Recent log lines of all members, as sentences. Each opens to the line itself.
+import { byId, el, update } from "./dom.js";
+import { capitalized, clock, date, duration } from "./format.js";
+import { icon } from "./icons.js";
+
+const MAX_NOTABLE = 8;
+const LEVELS = { warn: "warning", error: "critical" };
+
+// Each sentence follows "Member N". {name} is a field of the log line.
+const NOTABLE = {
+  became_leader: "became the leader",
+  certificate_expired: "has an expired certificate",
+  certificate_expires: "has a certificate that expires in {days_left} days",
+  certificates_reloaded: "loaded a new certificate",
+  cluster_bootstrapped: "took part in creating the cluster",
+  cluster_joined: "joined the cluster",
+  consumer_given_up: "stopped keeping the log for consumer {consumer}",
+  disk_full: "could not write its log: the disk is full",
+  disk_slow: "waited {write_ms} ms for its disk",
+  disk_space_low: "has only {free_mib} MiB of disk space left",
+  disk_space_recovered: "has enough disk space again",
+  disk_space_shrinks: "will run out of disk space in about {minutes_left} min",
+  leader_found: "has a leader again: member {leader}",
+  leader_missing: "has had no leader for {for_s} s",
+  leadership_transferred: "asked member {to} to lead",
+  majority_lost: "cannot reach a majority (silent: {silent})",
+  member_away: "reports that member {peer} is away",
+  member_back: "reports that member {peer} is back after {after_s} s",
+  member_released: "stopped keeping the log for member {peer}",
+  members_changed: "changed the list of members to {members}",
+  read_found_damage: "found damage in its log",
+  refused_by_peer: "was refused by member {peer}",
+  scrub_found_damage: "found damage in its log",
+  segment_repaired: "repaired its log from seq {first_seq} to {last_seq}",
+  serving: "started",
+  settings_need_restart: "needs a restart to apply {settings}",
+  settings_reloaded: "reloaded its settings",
+  stopping: "is stopping",
+  store_disk_full: "could not write its store: the disk is full",
+  store_filled: "finished copying the store",
+  store_filling: "began to copy the store",
+  store_lagging: "has a store that is far behind its log",
+};
+const ROUTINE = {
+  became_candidate: "campaigns to become the leader",
+  became_follower: "follows member {leader}",
+  feature_level_raised: "enabled feature level {feature_level}",
+  log_opened: "opened its log",
+  log_trimmed: "dropped the records before seq {first_seq}",
+  lost_leader: "has no leader",
+  peer_connected: "connected to member {peer}",
+  peer_disconnected: "lost its connection to member {peer}",
+  peer_unreachable: "cannot reach member {peer}",
+  store_opened: "opened its store",
+};
+
+function parseFields(text) {
+  return Object.fromEntries([...text.matchAll(/(\w+)=(?:"((?:[^"\\]|\\.)*)"?|(\S*))/g)]
+    .map(([, name, quoted, plain]) => [name, quoted?.replace(/\\(["\\])/g, "$1") ?? plain]));
+}
+
+function roleChange({ role, leader }) {
+  if (role === "leader" || role === "candidate") return `became_${role}`;
+  return leader === "0" ? "lost_leader" : "became_follower";
+}
+
+// Adds `sentence` and `isNotable` to an event. Those without a template appear under their name.
+function describe(event, members) {
+  const fields = parseFields(event.fields);
+  const name = event.event === "role_changed" ? roleChange(fields) : event.event;
+  const words = (NOTABLE[name] ?? ROUTINE[name])?.replace(/{(\w+)}/g, (_, f) => fields[f] ?? "?");
+  const sentence = words ? `Member ${event.member} ${words}`
+    : `${capitalized(name.replaceAll("_", " "))} on member ${event.member}`;
+  // Every start has connection errors. They matter only while the peer is absent.
+  const isPeerAway = members.some((m) => String(m.id) === fields.peer && !m.online);
+  const isProblem = event.level in LEVELS && (isPeerAway || !(name in ROUTINE));
+  return { ...event, sentence, isNotable: name in NOTABLE || isProblem };
+}
+
+function row(event, nowMs) {
+  const line = `${event.event} ${event.fields}`;
+  return el("details", { "data-key": `${event.time_ms} ${event.member} ${line}` },
+    el("summary", {},
+      event.level in LEVELS ? icon(LEVELS[event.level]) : el("i", { class: "icon dot" }),
+      el("span", {}, event.sentence),
+      el("time", { class: "muted" }, `${duration(nowMs - event.time_ms)} ago`)),
+    el("p", { class: "note" }, `${date(event.time_ms)}, ${clock(event.time_ms)}`, el("br", {}),
+      el("code", {}, line)));
+}
+
+export function showEvents(status, showsAll) {
+  let events = status.events.map((event) => describe(event, status.members));
+  if (!showsAll) events = events.filter((event) => event.isNotable).slice(0, MAX_NOTABLE);
+  update(byId("events"), events.map((event) => row(event, status.time_ms)),
+    !events.length && el("p", { class: "muted" }, "Nothing notable has happened recently."));
+}

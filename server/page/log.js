@@ -1,0 +1,37 @@
+// The extent of the log, and the members and consumers that hold back its truncation.
+import { byId, el, facts, prose, update } from "./dom.js";
+import { bytes, capitalized, count, duration } from "./format.js";
+
+function retention({ retain_bytes: size, retain_ms: age }) {
+  return [size && bytes(size), age && duration(age)].filter(Boolean).join(" or ") ||
+    "until you truncate";
+}
+
+function holder(h) {
+  const name = h.consumer ? `Consumer ${h.consumer}` : `Member ${h.id}`;
+  return el("li", { class: "note", "data-key": name },
+    el("strong", {}, name), ` at seq ${count(h.checkpoint_seq)}`,
+    el("p", { class: "muted" }, prose(capitalized(h.reason))));
+}
+
+function truncation(status) {
+  if (status.held_by.length) {
+    return [el("h3", {}, "Truncation waits for"), el("ul", {}, status.held_by.map(holder))];
+  }
+  return el("p", { class: "muted" },
+    status.leader ? "Nothing holds back truncation." : "Truncation needs a leader.");
+}
+
+export function showLog(status) {
+  const source = status.members.find((m) => m.id === (status.leader || status.answered_by));
+  update(byId("log"),
+    facts(
+      ["Size", bytes(source?.log_bytes)],
+      ["First seq", count(status.first_seq)],
+      ["Committed up to", count(status.commit_seq)],
+      ["In every checkpoint up to", status.safe_seq && count(status.safe_seq)],
+      ["Truncation requested up to", status.drop_upto && count(status.drop_upto)],
+      ["Retention", retention(status)],
+      ["Election term", count(status.term)]),
+    el("div", { class: "truncation" }, truncation(status)));
+}

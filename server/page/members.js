@@ -1,0 +1,93 @@
+// One card for each member, and for each directory that waits to become one.
+import { byId, el, facts, prose, update } from "./dom.js";
+import { bytes, capitalized, count, date, duration } from "./format.js";
+import { icon } from "./icons.js";
+
+// Returns the level and the name of a member's worst condition.
+function condition(m, status) {
+  if (!m.online) {
+    const level = status.leader ? "warning" : "critical";
+    return [level, m.silence_ms ? `Away for ${duration(m.silence_ms)}` : "Away"];
+  }
+  if (m.state === "damaged") return ["critical", "Log damaged"];
+  if (m.disk === "full") return ["critical", "Disk full"];
+  if (m.disk === "low") return ["warning", "Disk nearly full"];
+  if (!status.cluster_id) return ["info", "Waits for init"];
+  if (!status.leader) return ["warning", "Has no leader"];
+  if (m.seeding_bytes) return ["info", "Seeding"];
+  if (m.problem) return ["warning", "Limited service"];
+  if (m.certificate_expires_soon) return ["warning", "Renew certificate"];
+  return ["ok", "Online"];
+}
+
+function bar(name, text, share, level) {
+  return el("div", { "data-key": name }, facts([name, text]),
+    el("progress", { class: level, value: share, "aria-hidden": true }));
+}
+
+function disk(m) {
+  const { disk_free_bytes: free, disk_total_bytes: total } = m;
+  const level = { low: "warning", full: "critical" }[m.disk] ?? "unknown";
+  return total && bar("Disk", `${bytes(free)} free of ${bytes(total)}`, 1 - free / total, level);
+}
+
+function replication(m, status) {
+  if (m.online && m.seeding_bytes) {
+    return bar("Copied", `${bytes(m.seeded_bytes)} of ${bytes(m.seeding_bytes)}`,
+      m.seeded_bytes / m.seeding_bytes, "info");
+  }
+  if (!status.leader || m.lag_bytes === null) return facts(["Lag", "unknown"]);
+  return facts(["Lag", m.lag_bytes ? `${bytes(m.lag_bytes)} behind` : "none"]);
+}
+
+function certificate(m, nowMs) {
+  if (!m.certificate_expires_s) return "";
+  const leftMs = m.certificate_expires_s * 1000 - nowMs;
+  return leftMs > 0 ? `expires in ${duration(leftMs)}` : `expired ${duration(-leftMs)} ago`;
+}
+
+function details(m) {
+  return el("details", {}, el("summary", { "aria-label": `Details of member ${m.id}` }, "Details"),
+    facts(
+      ["Role", m.role],
+      ["Replicated up to", count(m.match_seq)],
+      ["Applied up to", count(m.applied_seq)],
+      ["Checkpoint at", count(m.checkpoint_seq)],
+      ["Log size", bytes(m.log_bytes)],
+      ["Certificate until", m.certificate_expires_s && date(m.certificate_expires_s * 1000)],
+      ["Version", m.version],
+      ["Incarnation", m.incarnation && el("code", {}, m.incarnation)]));
+}
+
+function card(m, role, [level, text], ...content) {
+  const key = `${m.id} ${m.incarnation ?? m.address}`;
+  return el("article", { class: `card member ${level}`, "data-key": key, "data-id": m.id },
+    el("div", { class: "row" }, el("h3", {}, `Member ${m.id}`),
+      el("span", { class: "condition" }, icon(level), text)),
+    el("div", { class: "row identity" }, el("code", { class: "muted" }, m.address),
+      el("span", { class: "role", "data-role": role }, role)),
+    content);
+}
+
+function memberCard(m, status, isStale) {
+  return card(m, m.online && m.role === "voter" ? m.state : m.role,
+    isStale ? ["unknown", "Unknown"] : condition(m, status),
+    replication(m, status),
+    disk(m) || facts(["Disk", "unknown"]),
+    facts(["Certificate", certificate(m, status.time_ms)]),
+    m.problem && el("p", { class: "note" }, prose(capitalized(m.problem))),
+    details(m));
+}
+
+function waitingCard(m, status) {
+  const verb = status.members.some(({ id }) => id === m.id) ? "replace" : "add";
+  const command = status.cluster_id ? `replog member ${verb} ${m.id}` : "replog init";
+  return card(m, "empty", ["info", "Waits to join"],
+    el("p", { class: "note" }, prose(`To take it in, run '${command}'.`)));
+}
+
+export function showMembers(status, isStale) {
+  update(byId("members"),
+    status.members.map((m) => memberCard(m, status, isStale)),
+    status.waiting.map((m) => waitingCard(m, status)));
+}
