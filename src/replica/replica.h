@@ -97,8 +97,9 @@ void replica_free(struct replica *r);
 struct replica_request {
     /* Called exactly once, within a turn. */
     void (*done)(struct replica_request *request, const struct replica_reply *reply);
-    struct event event; /* this member and the next two are used by the replica */
+    struct event event; /* this member and the following ones are used by the replica */
     struct replica_request *next, **at;
+    uint64_t taken_ns; /* start of the turn that has taken it from the queue */
 };
 /* Queues a client request: an event of type CORE_EV_APPEND or a later type. Sets its token and
  * deadline. `deadline_ms` is a time of clock_mono_ms(); for 0, see struct core_event. Returns
@@ -157,8 +158,10 @@ size_t replica_inbox_bytes(struct replica *r);       /* size of the events that 
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the
                                                         writer */
 uint64_t replica_store_memory_bytes(const struct replica *r);
-/* Returns the bytes that were received of the store with which this member is being filled. */
-uint64_t replica_seeded_bytes(struct replica *r);
+/* Returns the bytes that were received of the store with which this member is being filled. Sets *total_bytes to the estimated final value; 0: unknown. */
+uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes);
+/* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because rpc_tls_expires_s may wait for a disk. */
+void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s);
 
 /* ---- Reading */
 
