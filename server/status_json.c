@@ -71,6 +71,7 @@ static void put_member(struct buffer *b, const replog_member_status *m, const st
     json_optional_member(b, "applied_seq", has_position, m->applied_seq);
     json_optional_member(b, "checkpoint_seq", has_position, m->checkpoint_seq);
     json_optional_member(b, "lag_bytes", view && has_position, m->lag_bytes);
+    put_literal(b, "lagging", !r ? "null" : r->is_lagging ? "true" : "false");
     json_optional_member(b, "log_bytes", r, r ? r->log_bytes : 0);
     json_optional_member(b, "seeded_bytes", r, m->seeded_bytes);
     json_optional_member(b, "seeding_bytes", r, m->seeding_bytes);

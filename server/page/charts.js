@@ -53,7 +53,7 @@ function plotOptions(chart) {
       y: { range: (_plot, _min, max) => [0, ceiling(Math.max(max * 1.05, 2), chart.base)] },
     },
     axes: [
-      { ...axis, size: 20, grid: { show: false }, splits: (_plot, _axis, min) => [min, 0],
+      { ...axis, size: 22, gap: 8, grid: { show: false }, splits: (_plot, _axis, min) => [min, 0],
         values: (_plot, [min]) => [`${duration(-min * 1000)} ago`, "now"] },
       { ...axis, size: 50, grid: { stroke: colour("--line"), width: 1 },
         splits: (_plot, _axis, _min, max) => [0, max / 2, max],

@@ -12,7 +12,6 @@ const NOTABLE = {
   certificate_expired: "has an expired certificate",
   certificate_expires: "has a certificate that expires in {days_left} days",
   certificates_reloaded: "loaded a new certificate",
-  cluster_bootstrapped: "took part in creating the cluster",
   cluster_joined: "joined the cluster",
   consumer_given_up: "stopped keeping the log for consumer {consumer}",
   disk_full: "could not write its log: the disk is full",
@@ -42,8 +41,11 @@ const NOTABLE = {
   store_lagging: "has a store that is far behind its log",
 };
 const ROUTINE = {
+  address_reached: "reached {address}",
+  address_unreachable: "cannot reach {address}",
   became_candidate: "campaigns to become the leader",
   became_follower: "follows member {leader}",
+  cluster_bootstrapped: "took part in creating the cluster",
   feature_level_raised: "enabled feature level {feature_level}",
   log_opened: "opened its log",
   log_trimmed: "dropped the records before seq {first_seq}",

@@ -34,7 +34,7 @@ export function showNoAnswer(reason, last, ageMs) {
     level: "critical",
     sentence: `No answer from ${member}: the state of the cluster is unknown`,
     advice: `${reason}. ${last ? `Everything below is ${duration(ageMs)} old. ` : ""}` +
-      "This page keeps trying. Meanwhile open that of another member, or run 'replog status'.",
+      "This page keeps trying. Meanwhile open another member, or run 'replog status'.",
   });
   update(byId("source"), last && el("span", {}, `last answer at ${clock(last.time_ms)}`));
 }

@@ -1,6 +1,6 @@
 // The extent of the log, and the members and consumers that hold back its truncation.
 import { byId, el, facts, prose, update } from "./dom.js";
-import { bytes, capitalized, count, duration } from "./format.js";
+import { bytes, count, duration } from "./format.js";
 
 function retention({ retain_bytes: size, retain_ms: age }) {
   return [size && bytes(size), age && duration(age)].filter(Boolean).join(" or ") ||
@@ -10,13 +10,13 @@ function retention({ retain_bytes: size, retain_ms: age }) {
 function holder(h) {
   const name = h.consumer ? `Consumer ${h.consumer}` : `Member ${h.id}`;
   return el("li", { class: "note", "data-key": name },
-    el("strong", {}, name), ` at seq ${count(h.checkpoint_seq)}`,
-    el("p", { class: "muted" }, prose(capitalized(h.reason))));
+    el("strong", {}, name), prose(` ${h.reason}.`),
+    el("p", { class: "muted" }, `Holds the log from seq ${count(h.checkpoint_seq + 1)}`));
 }
 
 function truncation(status) {
   if (status.held_by.length) {
-    return [el("h3", {}, "Truncation waits for"), el("ul", {}, status.held_by.map(holder))];
+    return [el("h3", {}, "Truncation is held back"), el("ul", {}, status.held_by.map(holder))];
   }
   return el("p", { class: "muted" },
     status.leader ? "Nothing holds back truncation." : "Truncation needs a leader.");

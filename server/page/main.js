@@ -8,6 +8,7 @@ import { showMembers } from "./members.js";
 import { measure } from "./rates.js";
 
 const INTERVAL_MS = 1000;
+const MIN_PAUSE_MS = 300; // an earlier request would get the same answer from the member's cache
 const TIMEOUT_MS = 4000;
 
 let status = null; // the last answer
@@ -49,7 +50,7 @@ async function poll() {
     addSample({});
     isStale = true;
   }
-  setTimeout(poll, beganMs + INTERVAL_MS - performance.now());
+  setTimeout(poll, Math.max(MIN_PAUSE_MS, beganMs + INTERVAL_MS - performance.now()));
   showCluster();
 }
 

@@ -5,16 +5,19 @@ import { icon } from "./icons.js";
 
 // Returns the level and the name of a member's worst condition.
 function condition(m, status) {
+  const hasLeader = status.health.state !== "no_leader";
   if (!m.online) {
-    const level = status.leader ? "warning" : "critical";
-    return [level, m.silence_ms ? `Away for ${duration(m.silence_ms)}` : "Away"];
+    const level = hasLeader ? "warning" : "critical";
+    return [level, m.silence_ms >= 1000 ? `Away for ${duration(m.silence_ms)}` : "Away"];
   }
   if (m.state === "damaged") return ["critical", "Log damaged"];
   if (m.disk === "full") return ["critical", "Disk full"];
   if (m.disk === "low") return ["warning", "Disk nearly full"];
   if (!status.cluster_id) return ["info", "Waits for init"];
-  if (!status.leader) return ["warning", "Has no leader"];
-  if (m.seeding_bytes) return ["info", "Seeding"];
+  if (!hasLeader) return ["warning", m.state === "leader" ? "Has no majority" : "Has no leader"];
+  if (m.silence_ms) return ["warning", "Cut off from leader"];
+  if (m.seeding_bytes || m.role === "joining") return ["info", "Seeding"];
+  if (m.lagging) return ["info", "Catching up"];
   if (m.problem) return ["warning", "Limited service"];
   if (m.certificate_expires_soon) return ["warning", "Renew certificate"];
   return ["ok", "Online"];
