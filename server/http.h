@@ -1,4 +1,4 @@
-/* http.h: serves /live, /health, /ready, /metrics and a plain status page, with libmicrohttpd. */
+/* http.h: serves /live, /health, /ready, /metrics and the status page, with libmicrohttpd. */
 #ifndef SERVER_HTTP_H
 #define SERVER_HTTP_H
 

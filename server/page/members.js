@@ -13,7 +13,6 @@ function condition(m, status) {
   if (m.state === "damaged") return ["critical", "Log damaged"];
   if (m.disk === "full") return ["critical", "Disk full"];
   if (m.disk === "low") return ["warning", "Disk nearly full"];
-  if (!status.cluster_id) return ["info", "Waits for init"];
   if (!hasLeader) return ["warning", m.state === "leader" ? "Has no majority" : "Has no leader"];
   if (m.silence_ms) return ["warning", "Cut off from leader"];
   if (m.seeding_bytes || m.role === "joining") return ["info", "Seeding"];
@@ -84,12 +83,22 @@ function memberCard(m, status, isStale) {
 
 function waitingCard(m, status) {
   const verb = status.members.some(({ id }) => id === m.id) ? "replace" : "add";
-  const command = status.cluster_id ? `replog member ${verb} ${m.id}` : "replog init";
   return card(m, "empty", ["info", "Waits to join"],
-    el("p", { class: "note" }, prose(`To take it in, run '${command}'.`)));
+    el("p", { class: "note" }, prose(`To take it in, run 'replog member ${verb} ${m.id}'.`)));
+}
+
+// Without a cluster, `members` is only the configured list, and running peers are in `waiting`.
+function configuredCard(m, status) {
+  const isWaiting = m.id === status.answered_by || status.waiting.some(({ id }) => id === m.id);
+  return isWaiting ? card(m, "empty", ["info", "Waits for a cluster"])
+    : card(m, "configured", ["unknown", "Unknown"]);
 }
 
 export function showMembers(status, isStale) {
+  if (!status.cluster_id) {
+    update(byId("members"), status.members.map((m) => configuredCard(m, status)));
+    return;
+  }
   update(byId("members"),
     status.members.map((m) => memberCard(m, status, isStale)),
     status.waiting.map((m) => waitingCard(m, status)));

@@ -73,6 +73,7 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
     wait(lambda: " serving " in c[1].log(), 10, "member 1 listens")
     with browser(t, url(c[1], "https")) as page:
         reaches(page, "no_cluster", "No cluster yet")
+        page.shows(card(c[2]), "Waits for a cluster")
         page.check_layout("no-cluster")
         own = c.others(c.ready())[0]
         page.driver.get(url(own, "https"))
