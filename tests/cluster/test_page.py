@@ -113,14 +113,15 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
 
 
 def test_seeding(t):
-    c = t.cluster(3, http=True)
+    c = t.cluster(3, http=True, calm=True)
     c.append_lines([f"\t{'v' * 20000}"] * 1500, batch=5)
     new = t.node(4)
     link = Proxy(new)
     link.bytes_per_s = 1 << 20
     new.members, new.extra = f"4={link.address}", ["--join", c.endpoints]
     new.start()
-    with browser(t, url(c[1])) as page:
+    # The leader's own requests for a report time out on this slow link, so it shows "away".
+    with browser(t, url(c.others(c.leader())[0])) as page:
         page.shows(card(new), "replog member add 4")
         spawn([t.replog, "-e", c.endpoints, "member", "add", "4"], stdout=subprocess.DEVNULL)
         page.shows(f'{card(new)} [data-key="Copied"]', "MiB of")
