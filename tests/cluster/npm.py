@@ -11,15 +11,17 @@ import tempfile
 from harness import needs
 
 CLIENTS = pathlib.Path(__file__).resolve().parent / "clients"
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"),
+                     "replog-tests")
 
 
-def cached(parent, sources, fill):
+def cached(parent, sources, fill, name="node"):
     """Returns a directory in `parent`. Calls fill(directory) once for each content of the files
     `sources`, even if tests run concurrently."""
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()
-    directory = parent / f"node-{digest[:16]}"
+    directory = parent / f"{name}-{digest[:16]}"
     parent.mkdir(parents=True, exist_ok=True)
-    with open(parent / "node.lock", "wb") as lock:
+    with open(parent / f"{name}.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not directory.is_dir():
             with tempfile.TemporaryDirectory(dir=parent) as temporary:
@@ -42,5 +44,4 @@ def node_modules():
                               cwd=directory, capture_output=True, timeout=200, check=False)
         needs(done.returncode == 0, f"npm cannot install @grpc/grpc-js: {done.stderr[-300:]}")
 
-    caches = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
-    return cached(pathlib.Path(caches, "replog-tests"), sources, install) / "node_modules"
+    return cached(CACHE, sources, install) / "node_modules"

@@ -1,0 +1,378 @@
+# Run with: promtool test rules alerts_test.yml
+# Series have one value a minute. Cluster "b" comes close to each condition, but has no alert.
+rule_files:
+  - alerts.yml
+
+tests:
+  - name: no member serves, or none answers; one that serves is enough
+    interval: 1m
+    input_series:
+      - series: up{cluster="a",instance="a1",job="replog"}
+        values: 1x30
+      - series: replog_serving{cluster="a",instance="a1"}
+        values: 0x30
+      - series: up{cluster="b",instance="b1",job="replog"}
+        values: 1x30
+      - series: replog_serving{cluster="b",instance="b1"}
+        values: 1x30
+      - series: replog_serving{cluster="b",instance="b2"}
+        values: 0x30
+      - series: up{cluster="c",instance="c1",job="replog"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ReplogNoLeader, eval_time: 0m, exp_alerts: []}
+      - alertname: ReplogNoLeader
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: No member reports a leader, so appends probably fail.
+              runbook: docs/operations.md#there-is-no-leader
+          - exp_labels: {cluster: c, severity: critical}
+            exp_annotations:
+              summary: No member reports a leader, so appends probably fail.
+              runbook: docs/operations.md#there-is-no-leader
+
+  - name: a target is down; other jobs do not count
+    interval: 1m
+    input_series:
+      - series: up{cluster="a",instance="a1",job="replog"}
+        values: 0x30
+      - series: up{cluster="b",instance="b1",job="node"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ReplogScrapeFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogScrapeFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, job: replog, severity: warning}
+            exp_annotations:
+              summary: Prometheus cannot read the metrics of a1.
+              runbook: docs/operations.md#prometheus-cannot-reach-a-member
+
+  - name: a member stays away while the leader changes
+    interval: 1m
+    input_series:
+      - series: replog_peer_online{cluster="a",instance="a1",peer="2"}
+        values: 0 0 0 stale
+      - series: replog_peer_online{cluster="a",instance="a3",peer="2"}
+        values: _ _ _ 0x30
+      - series: replog_peer_online{cluster="b",instance="b1",peer="2"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: ReplogMemberAway, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogMemberAway
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, peer: "2", severity: warning}
+            exp_annotations:
+              summary: Member 2 does not answer the leader.
+              runbook: docs/operations.md#one-machine-is-down
+
+  - name: one member does not serve; a cluster without a leader has another alert
+    interval: 1m
+    input_series:
+      - series: replog_serving{cluster="a",instance="a1"}
+        values: 0x30
+      - series: replog_serving{cluster="a",instance="a2"}
+        values: 1x30
+      - series: replog_serving{cluster="b",instance="b1"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ReplogMemberNotServing, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogMemberNotServing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: a1 serves no clients, although there is a leader.
+              runbook: docs/operations.md#a-member-does-not-serve
+
+  - name: a member falls behind; a short lag and an absent member do not count
+    interval: 1m
+    input_series:
+      - series: replog_commit_seq{cluster="a",instance="a1"}
+        values: 100+100x30
+      - series: replog_peer_match_seq{cluster="a",instance="a1",peer="2"}
+        values: 0+50x30
+      - series: replog_peer_online{cluster="a",instance="a1",peer="2"}
+        values: 1x30
+      - series: replog_peer_match_seq{cluster="a",instance="a1",peer="3"}
+        values: 0x30
+      - series: replog_peer_online{cluster="a",instance="a1",peer="3"}
+        values: 0x30
+      - series: replog_commit_seq{cluster="b",instance="b1"}
+        values: 10+10x30
+      - series: replog_peer_match_seq{cluster="b",instance="b1",peer="2"}
+        values: 5+10x30
+      - series: replog_peer_online{cluster="b",instance="b1",peer="2"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: ReplogMemberLagging, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogMemberLagging
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, peer: "2", severity: warning}
+            exp_annotations:
+              summary: Member 2 is more than a minute behind the leader.
+              runbook: docs/operations.md#a-member-lags
+
+  - name: the fourth restart; other jobs do not count
+    interval: 1m
+    input_series:
+      - series: process_start_time_seconds{cluster="a",instance="a1",job="replog"}
+        values: 0+60x30
+      - series: process_start_time_seconds{cluster="b",instance="b1",job="node"}
+        values: 0+60x30
+    alert_rule_test:
+      - {alertname: ReplogMemberRestarting, eval_time: 3m, exp_alerts: []}
+      - alertname: ReplogMemberRestarting
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, job: replog, severity: warning}
+            exp_annotations:
+              summary: a1 has restarted more than 3 times in an hour.
+              runbook: docs/operations.md#a-member-stops-by-itself
+
+  - name: the sixth election; a new member that adopts the term does not count
+    interval: 1m
+    input_series:
+      - series: replog_term{cluster="a",instance="a1"}
+        values: 1+1x30
+      - series: replog_term{cluster="a",instance="a2"}
+        values: 1+1x30
+      - series: replog_term{cluster="b",instance="b1"}
+        values: 0 90x30
+    alert_rule_test:
+      - {alertname: ReplogFrequentElections, eval_time: 5m, exp_alerts: []}
+      - alertname: ReplogFrequentElections
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: There were more than 5 elections in an hour.
+              runbook: docs/operations.md#the-leader-changes-often
+
+  - name: below two reserves or 5 percent; a full disk has another alert
+    interval: 1m
+    input_series:
+      - series: replog_disk_free_bytes{cluster="a",instance="a1"}
+        values: 199x30
+      - series: replog_disk_reserve_bytes{cluster="a",instance="a1"}
+        values: 100x30
+      - series: replog_disk_size_bytes{cluster="a",instance="a1"}
+        values: 1000x30
+      - series: replog_space_low{cluster="a",instance="a1"}
+        values: 0x30
+      - series: replog_disk_free_bytes{cluster="a",instance="a2"}
+        values: 49x30
+      - series: replog_disk_reserve_bytes{cluster="a",instance="a2"}
+        values: 10x30
+      - series: replog_disk_size_bytes{cluster="a",instance="a2"}
+        values: 1000x30
+      - series: replog_space_low{cluster="a",instance="a2"}
+        values: 0x30
+      - series: replog_disk_free_bytes{cluster="b",instance="b1"}
+        values: 50x30
+      - series: replog_disk_reserve_bytes{cluster="b",instance="b1"}
+        values: 25x30
+      - series: replog_disk_size_bytes{cluster="b",instance="b1"}
+        values: 1000x30
+      - series: replog_space_low{cluster="b",instance="b1"}
+        values: 0x30
+      - series: replog_disk_free_bytes{cluster="b",instance="b2"}
+        values: 1x30
+      - series: replog_disk_reserve_bytes{cluster="b",instance="b2"}
+        values: 25x30
+      - series: replog_disk_size_bytes{cluster="b",instance="b2"}
+        values: 1000x30
+      - series: replog_space_low{cluster="b",instance="b2"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: ReplogDiskNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogDiskNearlyFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The disk of a1 is nearly full.
+              runbook: docs/operations.md#a-disk-is-full
+          - exp_labels: {cluster: a, instance: a2, severity: warning}
+            exp_annotations:
+              summary: The disk of a2 is nearly full.
+              runbook: docs/operations.md#a-disk-is-full
+
+  - name: a disk stays full
+    interval: 1m
+    input_series:
+      - series: replog_space_low{cluster="a",instance="a1"}
+        values: 1x30
+      - series: replog_space_low{cluster="b",instance="b1"}
+        values: 1 0x30
+    alert_rule_test:
+      - {alertname: ReplogDiskFull, eval_time: 0m, exp_alerts: []}
+      - alertname: ReplogDiskFull
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: The disk of a1 is full.
+              runbook: docs/operations.md#a-disk-is-full
+
+  - name: slow syncs; faster ones and an idle member do not count
+    interval: 1m
+    input_series:
+      - series: replog_sync_seconds_sum{cluster="a",instance="a1"}
+        values: 0+3x30
+      - series: replog_sync_seconds_count{cluster="a",instance="a1"}
+        values: 0+10x30
+      - series: replog_sync_seconds_sum{cluster="b",instance="b1"}
+        values: 0+2x30
+      - series: replog_sync_seconds_count{cluster="b",instance="b1"}
+        values: 0+10x30
+      - series: replog_sync_seconds_sum{cluster="c",instance="c1"}
+        values: 0+0x30
+      - series: replog_sync_seconds_count{cluster="c",instance="c1"}
+        values: 0+0x30
+    alert_rule_test:
+      - {alertname: ReplogDiskSlow, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogDiskSlow
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: An fsync of a1 takes more than 250 ms on average.
+              runbook: docs/operations.md#disks-are-slow
+
+  - name: 5 percent of the appends are slow, and not only 0.5
+    interval: 1m
+    input_series:
+      - series: replog_append_seconds_bucket{cluster="a",instance="a1",le="0.8192"}
+        values: 0+950x30
+      - series: replog_append_seconds_bucket{cluster="a",instance="a1",le="1.6384"}
+        values: 0+1000x30
+      - series: replog_append_seconds_bucket{cluster="a",instance="a1",le="+Inf"}
+        values: 0+1000x30
+      - series: replog_append_seconds_bucket{cluster="b",instance="b1",le="0.8192"}
+        values: 0+995x30
+      - series: replog_append_seconds_bucket{cluster="b",instance="b1",le="1.6384"}
+        values: 0+1000x30
+      - series: replog_append_seconds_bucket{cluster="b",instance="b1",le="+Inf"}
+        values: 0+1000x30
+    alert_rule_test:
+      - {alertname: ReplogAppendsSlow, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogAppendsSlow
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: More than 1 % of the appends take longer than a second.
+              runbook: docs/operations.md#appends-are-slow
+
+  - name: rejections go on; a burst and other statuses do not count
+    interval: 1m
+    input_series:
+      - series: replog_rpc_handled_total{cluster="a",instance="a1",status="RESOURCE_EXHAUSTED"}
+        values: 1+1x30
+      - series: replog_rpc_handled_total{cluster="b",instance="b1",status="RESOURCE_EXHAUSTED"}
+        values: 1 500x30
+      - series: replog_rpc_handled_total{cluster="b",instance="b1",status="ABORTED"}
+        values: 1+9x30
+    alert_rule_test:
+      - {alertname: ReplogCallsRejected, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogCallsRejected
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: Calls keep failing with RESOURCE_EXHAUSTED.
+              runbook: docs/operations.md#calls-are-rejected
+
+  - name: the checkpoint of a member stands still; one that advances does not count
+    interval: 1m
+    input_series:
+      - series: replog_truncation_held_by{cluster="a",instance="a1",peer="2"}
+        values: 0x70
+      - series: replog_truncation_held_by{cluster="b",instance="b1",peer="2"}
+        values: 0+1x70
+      - series: replog_truncation_held_by{cluster="b",instance="b1",consumer="mailer"}
+        values: 7x70
+    alert_rule_test:
+      - {alertname: ReplogTruncationHeldByMember, eval_time: 64m, exp_alerts: []}
+      - alertname: ReplogTruncationHeldByMember
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {cluster: a, peer: "2", severity: warning}
+            exp_annotations:
+              summary: Member 2 holds back truncation, so the log grows.
+              runbook: docs/operations.md#one-machine-is-down
+
+  - name: one alert for a consumer that several members report
+    interval: 1m
+    input_series:
+      - series: replog_truncation_held_by{cluster="a",instance="a1",consumer="mailer"}
+        values: 7x70
+      - series: replog_truncation_held_by{cluster="a",instance="a2",consumer="mailer"}
+        values: 7x70
+      - series: replog_truncation_held_by{cluster="b",instance="b1",peer="2"}
+        values: 7x70
+    alert_rule_test:
+      - {alertname: ReplogTruncationHeldByConsumer, eval_time: 59m, exp_alerts: []}
+      - alertname: ReplogTruncationHeldByConsumer
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {cluster: a, consumer: mailer, severity: warning}
+            exp_annotations:
+              summary: Consumer mailer holds back truncation, so the log grows.
+              runbook: docs/operations.md#a-consumer-holds-back-the-log
+
+  - name: new damage; an old count and a restart do not count
+    interval: 1m
+    input_series:
+      - series: replog_scrub_errors_total{cluster="a",instance="a1"}
+        values: 0 0 1x30
+      - series: replog_scrub_errors_total{cluster="b",instance="b1"}
+        values: 1 1 0x30
+    alert_rule_test:
+      - {alertname: ReplogDamageFound, eval_time: 1m, exp_alerts: []}
+      - alertname: ReplogDamageFound
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The disk of a1 has returned wrong data.
+              runbook: docs/operations.md#a-disk-returns-wrong-data
+
+  - name: damage lasts; a repair in time does not count
+    interval: 1m
+    input_series:
+      - series: replog_damaged{cluster="a",instance="a1"}
+        values: 1x30
+      - series: replog_damaged{cluster="b",instance="b1"}
+        values: 1 1 0x30
+    alert_rule_test:
+      - {alertname: ReplogDamageNotRepaired, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogDamageNotRepaired
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: The log of a1 is damaged, and has not been repaired.
+              runbook: docs/operations.md#a-disk-returns-wrong-data
+
+  - name: 13 days are left, and not 15
+    interval: 1m
+    input_series:
+      - series: replog_certificate_expiry_timestamp_seconds{cluster="a",instance="a1"}
+        values: 1123200x30
+      - series: replog_certificate_expiry_timestamp_seconds{cluster="b",instance="b1"}
+        values: 1296000x30
+    alert_rule_test:
+      - {alertname: ReplogCertificateExpiresSoon, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogCertificateExpiresSoon
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The certificate of a1 has less than 14 days left.
+              runbook: docs/operations.md#a-certificate-expires

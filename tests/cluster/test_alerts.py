@@ -1,0 +1,202 @@
+"""Causes the condition of each alert on real clusters, which one real Prometheus watches with TLS.
+
+Each scenario has a cluster of its own. It is a generator that yields while it waits, so that all
+scenarios run concurrently without threads."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+
+from certificates import Certificates
+from documents import text_of
+from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
+from prometheus import PENDING_S, Prometheus, alert_rules, instance
+from test_dirs import flip_a_record
+from test_disk import SMALL, fill, small_disk
+
+RESERVE_MIB = 40
+
+
+class Alerts:
+    def __init__(self, prometheus, cluster):
+        self.prometheus, self.cluster, self.confirmed = prometheus, cluster, set()
+
+    def fires(self, name, **labels):
+        """Yields the name until the alert fires for this cluster, with these labels."""
+        labels.update(alertname=name, alertstate="firing", cluster=self.cluster)
+        selector = ",".join(f'{label}="{value}"' for label, value in labels.items())
+        while not self.prometheus.now(f"ALERTS{{{selector}}}"):
+            yield name
+        self.confirmed.add(name)
+
+
+def repeating(action, waiting):
+    for name in waiting:
+        action()
+        yield name
+
+
+def lose_a_member(t, c, alerts):
+    lost = c.others(c.leader())[0]
+    lost.kill()
+    c.cli("consumer", "create", "mailer", "--hold").ok()
+    c.cli("truncate", "--upto", c.append("k", "v")["last_seq"]).ok()
+    yield from alerts.fires("ReplogScrapeFailing", instance=instance(lost))
+    yield from alerts.fires("ReplogMemberAway", peer=lost.id)
+    shutil.rmtree(lost.dir)
+    lost.start()
+    yield from alerts.fires("ReplogMemberNotServing", instance=instance(lost))
+    yield from alerts.fires("ReplogTruncationHeldByMember", peer=lost.id)
+    yield from alerts.fires("ReplogTruncationHeldByConsumer", consumer="mailer")
+
+
+def lose_the_majority(t, c, alerts):
+    c.leader().kill()
+    yield from alerts.fires("ReplogNoLeader")
+
+
+def slow_down_a_disk(t, c, alerts):
+    slow = c.others(c.leader())[0]
+    with open(os.path.join(t.dir, "slow.err"), "wb") as errors:
+        tracer = spawn(["strace", "-f", "-o", os.devnull, "-p", str(slow.pid), "-e", "fdatasync",
+                        "-e", f"inject=fdatasync:delay_enter={int(2e6 * SLOW)}"], stderr=errors)
+        client = spawn([t.replog, "-e", c.endpoints, *c.cli_options, "--timeout", "100000",
+                        "append", "--ack", "all", "--file", "-"], bufsize=0,
+                       stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=errors)
+
+    def append():
+        client.stdin.write(b"record\n")  # waits for the slow member
+        c.append("k", "v")  # leaves it behind
+
+    yield from repeating(append, alerts.fires("ReplogDiskSlow", instance=instance(slow)))
+    yield from repeating(append, alerts.fires("ReplogMemberLagging", peer=slow.id))
+    yield from repeating(append, alerts.fires("ReplogAppendsSlow"))
+    client.kill()
+    tracer.kill()
+
+
+def fill_a_disk(t, c, alerts):
+    disk = os.path.dirname(c[1].dir)
+    os.rename(fill(disk, RESERVE_MIB * 7 // 4), os.path.join(disk, "first"))
+    yield from alerts.fires("ReplogDiskNearlyFull")
+    fill(disk, RESERVE_MIB // 4)
+    yield from repeating(lambda: c.cli("append", "k", "v", call_ms=300),
+                         alerts.fires("ReplogCallsRejected"))
+    yield from alerts.fires("ReplogDiskFull")
+
+
+def damage_the_log(t, c, alerts):
+    node, value = c[1], "v" * 1000
+    acks = c.append_lines([f"k{i}\t{value}" for i in range(9000)], batch=100)
+    checkpoint_of(c, acks[-1]["last_seq"])
+    node.kill()
+    flip_a_record(node, sorted(f for f in t.files(node) if f.endswith(".seg")), value.encode())
+    node.extra += ["--scrub-start-ms", "300"]
+    node.start()
+    yield from alerts.fires("ReplogDamageFound")
+    yield from alerts.fires("ReplogDamageNotRepaired")
+
+
+def crash_repeatedly(t, c, alerts):
+    for _ in range(6):
+        c[1].kill()
+        query = (f'replog_serving{{cluster="{alerts.cluster}"}} == 1'
+                 f" and process_start_time_seconds > {time.time()}")
+        c[1].start()
+        while not alerts.prometheus.now(query):
+            yield "a scrape after a restart"
+    yield from alerts.fires("ReplogMemberRestarting")
+    yield from alerts.fires("ReplogFrequentElections")
+
+
+def shorten_a_certificate(t, c, alerts):
+    Certificates(t, f"keys-{alerts.cluster}").init("127.0.0.1", "--days", "13")
+    yield from alerts.fires("ReplogCertificateExpiresSoon")
+
+
+# With the number of members.
+SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
+             damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1}
+
+
+def new_cluster(t, keys, name, size):
+    """Uses a tmpfs, because the disk of this machine may really be slow, or nearly full."""
+    own_keys = Certificates(t, f"keys-{name}")
+    shutil.copytree(keys.dir, own_keys.dir)
+    small_disk(os.path.join(t.dir, name), 200 * size)
+    return t.cluster(size, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"], http=True, start=False,
+                     name=f"{name}/{name}", tls=own_keys)
+
+
+def run_scenarios(t, prometheus, clusters):
+    """Returns the alerts that the scenarios have confirmed."""
+    alerts = {s: Alerts(prometheus, s.__name__) for s in SCENARIOS}
+    running = [s(t, clusters[s.__name__], alerts[s]) for s in SCENARIOS]
+    awaited = []
+
+    def step():
+        clusters["healthy"].append("k", "v")
+        try:
+            awaited[:] = filter(None, [next(scenario, None) for scenario in running])
+        except (OSError, TypeError) as e:  # wait() would ignore these
+            raise Failure(f"a scenario has failed: {e!r}") from e
+        return not awaited
+
+    try:
+        wait(step, 25, "the end of all scenarios", interval=0.2)
+    except Failure as e:
+        raise Failure(f"{e}; waiting for {awaited}") from None
+    return set().union(*(a.confirmed for a in alerts.values()))
+
+
+def check_query(prometheus, target, clusters):
+    """Checks that a query of the dashboard names real metrics and labels, and has a result."""
+    query = target["expr"].replace("$__rate_interval", f"{int(5 * SLOW)}s")
+    for name, selector in re.findall(r"\b((?:replog|process)_\w+)(\{.*?\})?", query):
+        check('cluster="$cluster"' in selector, f"{name} is not limited to one cluster: {query}")
+        labels = set().union(*prometheus.since(prometheus.started, name))
+        check(labels, f"the metric {name} does not exist")
+        equal(set(re.findall(r"(\w+)[=!]", selector)) - labels, set(), f"unknown labels of {name}")
+    found = [series for name in clusters
+             for series in prometheus.since(prometheus.started, query.replace("$cluster", name))]
+    check(found, f"no result in any cluster: {query}")
+    for label in re.findall(r"{{(\w+)}}", target.get("legendFormat", "")):
+        check(all(label in series for series in found), f"the legend needs {label}: {query}")
+
+
+def check_dashboard(prometheus, clusters):
+    dashboard = json.loads(text_of("deploy/grafana/replog.json"))
+    menu = next(v for v in dashboard["templating"]["list"] if v["name"] == "cluster")
+    name, label = re.fullmatch(r"label_values\((\w+), (\w+)\)", menu["query"]).groups()
+    equal({s.get(label) for s in prometheus.since(prometheus.started, name)}, set(clusters),
+          "the menu of clusters")
+    for panel in dashboard["panels"]:
+        check(not panel.get("panels"), f"the row {panel['title']} must not be collapsed")
+        for target in panel.get("targets", []):
+            check_query(prometheus, target, clusters)
+
+
+def test_each_alert_fires_and_the_dashboard_has_data(t):
+    needs(shutil.which("strace"), "no strace")
+    keys = Certificates(t).for_cluster()
+    sizes = {"healthy": 3, **{s.__name__: size for s, size in SCENARIOS.items()}}
+    clusters = {name: new_cluster(t, keys, name, size) for name, size in sizes.items()}
+    prometheus = Prometheus(t, keys, clusters)
+    for c in clusters.values():
+        c.start()
+    for c in clusters.values():
+        c.ready()
+    wait(lambda: len(prometheus.now("replog_serving == 1")) == len(t.nodes)
+         and not prometheus.now("ALERTS"), 15, "all members are scraped, and no alert is pending")
+    healthy_since = time.time()
+    time.sleep(PENDING_S + 1)
+    equal(prometheus.since(healthy_since, 'ALERTS{alertstate="firing"}'), [], "alerts when idle")
+
+    confirmed = run_scenarios(t, prometheus, clusters)
+    equal({rule["alert"] for rule in alert_rules()} - confirmed, set(), "alerts without a scenario")
+    equal(prometheus.since(healthy_since, 'ALERTS{alertstate="firing",cluster=~"healthy|"}'), [],
+          "alerts of the healthy cluster, or of none")
+    check_dashboard(prometheus, clusters)

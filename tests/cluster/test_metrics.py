@@ -1,0 +1,130 @@
+"""Tests the values of /metrics, and the files for Prometheus. See also test_alerts.py."""
+
+import os
+import re
+import shutil
+import ssl
+import time
+import urllib.request
+
+from certificates import Certificates
+from documents import ROOT, text_of
+from harness import check, equal, wait
+from prometheus import alert_rules, instance, load, program
+from test_grpc import Stub, tls_channel
+
+
+def page(node, keys=None):
+    context = ssl.create_default_context(cafile=keys.path("ca.crt")) if keys else None
+    url = f"{'https' if keys else 'http'}://{instance(node)}/metrics"
+    with urllib.request.urlopen(url, timeout=20, context=context) as reply:
+        return reply.read()
+
+
+def scrape(node, keys=None):
+    """Returns {name with labels: value}."""
+    values = {}
+    for series, value in re.findall(r"^(\w.*) (\S+)$", page(node, keys).decode(), re.M):
+        check(series not in values, f"{series} appears twice")
+        values[series] = float(value)
+    return values
+
+
+def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):
+    keys = Certificates(t).for_cluster()
+    c = t.cluster(3, http=True, calm=True, tls=keys)
+    leader = c.leader()
+    for node in c.nodes:
+        result = t.run(program("promtool"), "check", "metrics", stdin=page(node, keys)).ok()
+        equal(result.out + result.err, b"", "remarks of promtool")
+        peers = set(re.findall(rb'peer="(\d+)"', page(node, keys)))
+        equal(len(peers), 2 if node is leader else 0, f"peers of member {node.id}")
+    names = set(re.findall(r"# TYPE (\w+)", page(leader, keys).decode()))
+    documented = set(re.findall(r"\b(?:replog|process)_\w+", text_of("docs/monitoring.md")))
+    equal(documented - names, set(), "unknown metrics in the document")
+
+
+def test_values_agree_with_the_system(t):
+    began = time.time()
+    c = t.cluster(1, ["--reserve-bytes", "70M"], http=True)
+    wait(lambda: "replog_disk_size_bytes" in scrape(c[1]), 5, "the first check of the disk")
+    m, disk = scrape(c[1]), shutil.disk_usage(c[1].dir)
+    equal(m["replog_disk_size_bytes"], disk.total, "size of the disk")
+    equal(m["replog_disk_reserve_bytes"], 70 << 20, "reserve")
+    check(began <= m["process_start_time_seconds"] <= time.time(), "start time")
+    check(0 < m["process_cpu_seconds_total"] < (time.time() - began) * os.cpu_count(), "processor")
+    version = t.run(t.replogd, "--version").ok().out.decode().split()[1]
+    equal(m.get(f'replog_build_info{{version="{version}"}}'), 1, "build_info")
+    for name, actual in {
+        "replog_disk_free_bytes": lambda: shutil.disk_usage(c[1].dir).free,
+        "process_resident_memory_bytes": lambda: c[1].memory_kib() * 1024,
+        "process_virtual_memory_bytes": lambda: c[1].memory_kib("VmSize") * 1024,
+        "process_threads": lambda: len(os.listdir(f"/proc/{c[1].pid}/task")),
+        "process_open_fds": lambda: len(os.listdir(f"/proc/{c[1].pid}/fd")),
+    }.items():
+        wait(lambda: 0.9 < scrape(c[1])[name] / actual() < 1.1, 5, name)
+
+
+def test_each_append_is_counted_in_the_bucket_of_its_duration(t):
+    c = t.cluster(1, http=True)
+    for _ in range(10):
+        before = scrape(c[1])
+        limit_s = c.cli("append", "k", "v").ok().seconds
+        added = {series.removeprefix("replog_append_seconds_"): value - before[series]
+                 for series, value in scrape(c[1]).items() if "append_seconds" in series}
+        took_s = round(added.pop("sum"), 9)
+        equal(added.pop("count"), 1, "appends")
+        check(0 < took_s < limit_s, f"{took_s} s of {limit_s} s")
+        equal(added, {b: int(took_s <= float(b.split('"')[1])) for b in added}, f"{took_s} s")
+
+
+def test_calls_are_counted_and_clients_cannot_invent_labels(t):
+    keys = Certificates(t).for_cluster()
+    node = t.cluster(1, http=True, tls=keys)[1]
+    pb = Stub(t, node).pb
+    admin, anonymous = tls_channel(keys, node, "client"), tls_channel(keys, node)
+    get, request = "/replog.v1.Log/Get", pb.GetRequest(key=b"k").SerializeToString()
+    calls = [(admin, get, request), (admin, get, b"\xff"), (anonymous, get, request),
+             *((admin, f'/replog.v1.Log/Invented"{i}', b"") for i in range(50))]
+    wanted = {("replog.v1.Log/Read", "CANCELLED"): 1}
+    for channel, path, message in calls:
+        status = channel.unary_unary(path).future(message, timeout=30).code().name
+        key = (path[1:] if path == get else "other", status)
+        wanted[key] = wanted.get(key, 0) + 1
+    equal(len(wanted), 5, f"different outcomes in {wanted}")
+    read = Stub(t, channel=admin).Read(pb.ReadRequest(from_seq=1, follow=True), timeout=30)
+    next(read)
+    read.cancel()
+    for (method, status), n in wanted.items():
+        series = f'replog_rpc_handled_total{{method="{method}",status="{status}"}}'
+        wait(lambda: scrape(node, keys).get(series) == n, 5, f"{series} is {n}")
+    check(b"Invented" not in page(node, keys), "a client has created a label")
+
+
+def test_series_stay_unique_while_a_member_is_replaced(t):
+    c = t.cluster(3, http=True, calm=True)
+    leader = c.leader()
+    lost = c.others(leader)[0]
+    lost.kill()
+    shutil.rmtree(lost.dir)
+    lost.start()
+    wait(lambda: c.members(at=leader)["waiting"], 10, "the new directory waits")
+    lost.pause()
+    c.cli("member", "replace", lost.id, at=leader).ok()
+    c.cli("truncate", "--upto", c.append("k", "v", at=leader)["last_seq"], at=leader, call_ms=500)
+    wait(lambda: f'replog_truncation_held_by{{peer="{lost.id}"}}' in scrape(leader), 10, "a hold")
+    equal([m["id"] for m in c.members(at=leader)["members"]].count(lost.id), 2, "directories")
+
+
+def test_each_alert_has_unit_tests_and_a_runbook(t):
+    t.run(program("promtool"), "test", "rules", "alerts_test.yml",
+          cwd=os.path.join(ROOT, "deploy/prometheus")).ok()
+    cases = {(case["alertname"], bool(case["exp_alerts"]))
+             for test in load("alerts_test.yml")["tests"] for case in test["alert_rule_test"]}
+    failures = text_of("docs/operations.md").split("\n## When something fails\n")[1]
+    runbooks = ["docs/operations.md#" + title.lower().replace(" ", "-")
+                for title in re.findall(r"^### (.*)", failures, re.M)]
+    for rule in alert_rules():
+        name = rule["alert"]
+        check({(name, True), (name, False)} <= cases, f"{name} needs a firing and a quiet case")
+        check(rule["annotations"]["runbook"] in runbooks, f"the runbook of {name} does not exist")
