@@ -69,7 +69,8 @@ static void put_node(struct buffer *out, const struct replica_view *v) {
             v->elections);
 }
 
-/* Returns true if peer i represents its id. While a member is replaced, two directories have the same id, but a series must be unique. The one with the most recent message is chosen. */
+/* Returns true if peer i represents its id. While a member is replaced, two directories have the
+ * same id, but a series must be unique. The one with the most recent message is chosen. */
 static bool represents_id(const struct replica_view *v, unsigned i) {
     const struct replica_member *p = &v->peers[i];
     for (unsigned k = 0; k < v->n_peers; k++) {

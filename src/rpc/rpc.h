@@ -247,7 +247,9 @@ struct rpc_stats {
     uint64_t calls_open, calls_total, bytes_in, bytes_out, buffered_bytes, protocol_errors;
 };
 void rpc_server_stats(struct rpc_server *server, struct rpc_stats *stats);
-/* Calls `visit` for each method and each status, with the number of calls that have ended so. All unknown methods share the path NULL. A call that ends before its status is sent counts as CANCELLED. */
+/* Calls `visit` for each method and each status, with the number of calls that have ended so. All
+ * unknown methods share the path NULL. A call that ends before its status is sent counts as
+ * CANCELLED. */
 typedef void rpc_ended_fn(void *user, const char *path, replog_status status, uint64_t n);
 void rpc_server_list_ended(struct rpc_server *server, rpc_ended_fn *visit, void *user);
 

@@ -81,7 +81,8 @@ struct disk {
     /* Calls fn with the name of each regular file in dir, in any order. */
     replog_status (*list)(void *ctx, const char *dir, void (*fn)(const char *name, void *user),
                           void *user, replog_error *err);
-    /* Sets *bytes to the space that is available in dir, and *total_bytes, unless that is NULL, to the size of its file system. */
+    /* Sets *bytes to the space that is available in dir, and *total_bytes, unless that is NULL, to
+     * the size of its file system. */
     replog_status (*free_bytes)(void *ctx, const char *dir, uint64_t *bytes, uint64_t *total_bytes,
                                 replog_error *err);
     /* Locks a file exclusively, and creates it if necessary. The lock is released by unlock or when
