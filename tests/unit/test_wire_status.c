@@ -95,7 +95,12 @@ static struct member_report example_report(void) {
                                   .chain = 16,
                                   .n_views = 2,
                                   .n_held_by = 2,
-                                  .views = {{1, 2, 3, 4, 5}, {300, 0, 0, 0, 0}},
+                                  .views = {{1, 2, 3, 4, 5, 6, 7, true}, {.id = 300}},
+                                  .figures = {"1.2", "low", 1, 2, 3, 4, {0, 5}, {6}, 2, 1},
+                                  .is_lagging = true,
+                                  .events = {{8, LOG_WARN, "member_away peer=3"}},
+                                  .n_events = 1,
+                                  .seeding_bytes = 9,
                                   .held_by = {1, 300}};
 }
 
@@ -124,12 +129,13 @@ static void reports_make_the_round_trip(void **state) {
 static void inspect_requests_make_the_round_trip(void **state) {
     (void)state;
     struct buffer b = {0};
-    uint64_t seq;
-    inspect_encode_request(&b, 300);
+    struct inspect_request got;
+    inspect_encode_request(&b, (struct inspect_request){300, true});
     Replog__V1__InspectRequest *p = reference_unpack(&replog__v1__inspect_request__descriptor, &b);
     assert_int_equal(p->chain_seq, 300);
     replog__v1__inspect_request__free_unpacked(p, NULL);
-    assert_true(inspect_decode_request(b.data, b.size_bytes, &seq) && seq == 300);
+    assert_true(inspect_decode_request(b.data, b.size_bytes, &got));
+    assert_true(got.chain_seq == 300 && got.with_events);
     buffer_free(&b);
 }
 
