@@ -1,4 +1,4 @@
-/* The method SetLogLevel, for operators who cannot send SIGHUP, as in a container without a shell. */
+/* The method SetLogLevel, for operators who cannot send SIGHUP, as in the container image. */
 #include "server/calls.h"
 #include "server/services.h"
 #include "wire/admin.h"

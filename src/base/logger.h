@@ -64,9 +64,9 @@ struct logger {
 };
 /* Sets the term that later lines of the member contain. Ignores NULL. */
 void logger_set_term(struct logger *log, uint64_t term);
-/* Copies the latest events of the member, oldest first, and returns their number. These are all from
- * LOG_INFO on, whatever the log level is, except those with the address of a client. A frequent
- * event takes at most LOG_MAX_RECENT_OF_EVENT places. */
+/* Copies the latest events of the member, oldest first, and returns their number. These are all
+ * from LOG_INFO on, whatever the log level is, except those with the address of a client. A
+ * frequent event takes at most LOG_MAX_RECENT_OF_EVENT places. */
 unsigned logger_recent(const struct logger *log, struct log_recent out[LOG_MAX_RECENT]);
 
 /* ---- Events */
