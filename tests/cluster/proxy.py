@@ -17,6 +17,7 @@ class Proxy:
         self.listener = socket.create_server(("127.0.0.1", port))
         self.sockets, self.muted = [], set()
         self.bytes_per_s = None  # of each connection; None: no limit
+        self.rewrite = lambda data: data
         node.extra += ["--advertise", self.address]
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -37,7 +38,7 @@ class Proxy:
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(1 << 16):
                 if target not in self.muted:
-                    target.sendall(data)
+                    target.sendall(self.rewrite(data))
                 if limit := self.bytes_per_s:
                     time.sleep(len(data) / limit)
         shut_down(target)

@@ -120,8 +120,7 @@ def test_seeding(t):
     link.bytes_per_s = 1 << 20
     new.members, new.extra = f"4={link.address}", ["--join", c.endpoints]
     new.start()
-    # The leader's own requests for a report time out on this slow link, so it shows "away".
-    with browser(t, url(c.others(c.leader())[0])) as page:
+    with browser(t, url(c.leader())) as page:
         page.shows(card(new), "replog member add 4")
         spawn([t.replog, "-e", c.endpoints, "member", "add", "4"], stdout=subprocess.DEVNULL)
         page.shows(f'{card(new)} [data-key="Copied"]', "MiB of")
@@ -193,7 +192,7 @@ def test_hostile_text_and_counter_resets_through_a_reverse_proxy(t):
     status = json.loads(health(node, "/status.json")[1])
     markup = "<img src=x onerror=alert(1)>" + "w" * 200
     status["health"]["advice"] = markup
-    status["members"][0].update(address=markup, problem=markup, lagging=True)
+    status["members"][0].update(address=markup, problem=markup, finding="lagging")
     status["held_by"] = [{"consumer": markup, "checkpoint_seq": 1, "reason": markup}]
     status["events"][0].update(event=markup, level="error", fields='cut="off')
     with reverse_proxy(node, status) as address, browser(t, address) as page:

@@ -6,17 +6,20 @@ import json
 import os
 import pty
 import select
+import shutil
 import signal
 import socket
 import ssl
+import subprocess
 import termios
 import time
 import urllib.request
 
 from certificates import Certificates
-from harness import Appender, check, equal, paused, spawn, wait
+from harness import Appender, check, equal, needs, paused, spawn, wait
+from proxy import Proxy
 from test_disk import fill, small_cluster
-from test_members import change, health, join
+from test_members import change, health, join, waits_at
 
 HEALTHY = "Healthy: 3 of 3 members, can lose 1"
 
@@ -65,6 +68,48 @@ def test_a_full_disk_does_not_count(t):
     c = small_cluster(t, [1])
     fill(os.path.join(t.dir, "disk1"), 4)
     shows(c[2], "Member 1 has a full disk: 2 of 3 members, can lose 0")
+
+
+def test_a_member_on_a_slow_link_is_not_away(t):
+    c = t.cluster(2, http=True, calm=True)
+    c.append_lines([f"\t{'v' * 20000}"] * 1500, batch=5)
+    new = t.node(3)
+    link = Proxy(new)
+    link.bytes_per_s = 1 << 20
+    new.members, new.extra = f"3={link.address}", ["--join", c.endpoints]
+    new.start()
+    waits_at(c, 3)
+    spawn([t.replog, "-e", c.endpoints, "member", "add", "3"], stdout=subprocess.DEVNULL)
+
+    def has_progress(node):
+        got = shows(node, "Member 3 is being seeded")["members"][2]
+        return got["finding"] == "seeding" and 1 << 20 < (got["seeded_bytes"] or 0) < 20 << 20
+
+    for node in c.nodes:
+        wait(lambda: has_progress(node), 15, f"member {node.id} shows the progress")
+
+
+def test_a_disk_that_hangs_is_not_healthy(t):
+    needs(shutil.which("strace"), "no strace")
+    c = t.cluster(1, http=True, extra=["--stall-ms", "300"])
+    tracer = spawn(["strace", "-f", "-o", os.devnull, "-p", str(c[1].pid), "-e", "fdatasync",
+                    "-e", "inject=fdatasync:delay_enter=60s"], stderr=subprocess.PIPE)
+    needs(b"attached" in tracer.stderr.readline(), "strace cannot attach")
+    c.cli("append", "k", "v", call_ms=300).fails()
+    shows(c[1], "Member 1 has a stalled disk: 0 of 1")
+    tracer.kill()
+    shows(c[1], "Healthy")
+
+
+def test_texts_of_a_member_cannot_control_the_terminal(t):
+    c = t.cluster(1)
+    c[1].stop()
+    link = Proxy(c[1])
+    link.rewrite = lambda data: data.replace(b"Healthy", b"\033[2J\xc2\x9bH")
+    c[1].start()
+    for command in (["status"], ["top", "--count", "1", "--interval", "100"]):
+        wait(lambda: b"?[2J??H" in t.run(t.replog, "-e", link.address, *command).out, 10,
+             f"{command[0]} replaces control characters")
 
 
 def test_viewers_share_rounds(t):
@@ -169,3 +214,20 @@ def test_top_survives_an_outage_and_restores_the_terminal(t):
         prints(b"\033[?25h\033[?1049l")
         equal(top.wait(10), 0, "the exit status")
         equal(termios.tcgetattr(terminal), before, "the settings of the terminal")
+
+
+def test_top_ends_while_it_waits_for_a_reply(t):
+    master, terminal = pty.openpty()
+
+    def ends_at_once():
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            silent.settimeout(20)
+            top = spawn([t.replog, "-e", f"127.0.0.1:{silent.getsockname()[1]}", "top"],
+                        stdin=terminal, stdout=terminal, env={**os.environ, "TERM": "xterm"})
+            with silent.accept()[0]:
+                begin = time.monotonic()
+                os.write(master, b"q")
+                equal(top.wait(10), 0, "the exit status")
+                return time.monotonic() - begin < 0.6
+
+    wait(ends_at_once, 10, "q ends top before the request times out")

@@ -126,6 +126,27 @@ static void a_replacement_shows_its_progress(void **state) {
     expect("seeding", "Member 3 is being seeded (99%): 2 of 3 members, can lose 0");
 }
 
+static void a_late_report_behind_a_backlog_does_not_count(void **state) {
+    (void)state;
+    begin("vvv");
+    survey.reports[2] = NULL;
+    reports[0].views[2].lag_bytes = INSPECT_BACKLOG_BYTES;
+    expect("lagging", "Member 3 is catching up: 2 of 3 members, can lose 0");
+    config.members[2].needed_seq = 7;
+    expect("seeding", "Member 3 is being seeded: 2 of 3 members, can lose 0");
+    reports[0].views[2].is_offline = true;
+    expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
+}
+
+static void a_new_member_is_not_cut_off_before_its_first_contact(void **state) {
+    (void)state;
+    begin("vvvj");
+    reports[3].leader = reports[3].term = 0;
+    expect("seeding", "Member 4 is waiting for its first data: 3 of 4 members, can lose 1");
+    reports[3].durable_seq = 7;
+    expect("member_away", "Member 4 is cut off from the leader: 3 of 4 members, can lose 1");
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
@@ -135,6 +156,8 @@ int main(void) {
         cmocka_unit_test(early_warnings_keep_the_count),
         cmocka_unit_test(a_deposed_leader_does_not_count),
         cmocka_unit_test(a_replacement_shows_its_progress),
+        cmocka_unit_test(a_late_report_behind_a_backlog_does_not_count),
+        cmocka_unit_test(a_new_member_is_not_cut_off_before_its_first_contact),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
