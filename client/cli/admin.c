@@ -3,6 +3,7 @@
 
 #include "base/json.h"
 #include "client/cli/cli.h"
+#include "client/cli/screen.h"
 #include "wire/status.h"
 
 const char help_checkpoint[] =
@@ -199,6 +200,7 @@ int cmd_status(struct cli *cli, int argc, char **argv) {
         if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);
     }
     buffer_free(&others.text);
+    screen_sanitize(&b);
     cli_print(&b);
     buffer_free(&b);
     return CLI_DONE;

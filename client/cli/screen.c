@@ -62,3 +62,12 @@ char screen_wait_key(struct screen *s, int timeout_ms) {
         s->has_keys = false;
     return key;
 }
+
+void screen_sanitize(struct buffer *text) {
+    for (size_t i = 0; i < text->size_bytes; i++) {
+        uint8_t *c = &text->data[i];
+        bool is_c1 = *c == 0xc2 && i + 1 < text->size_bytes && c[1] >= 0x80 && c[1] < 0xa0;
+        if (is_c1) c[1] = '?';
+        if (is_c1 || *c == 0x7f || (*c < ' ' && *c != '\n')) *c = '?';
+    }
+}

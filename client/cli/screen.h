@@ -23,5 +23,7 @@ bool screen_measure(struct screen *s);
 void screen_draw(const struct screen *s, const struct buffer *text, const char *style);
 /* Waits for a key, also if the screen is not open. Returns 0 after the timeout or a signal. */
 char screen_wait_key(struct screen *s, int timeout_ms);
+/* Replaces control characters other than the newline with '?', in text that servers have sent. */
+void screen_sanitize(struct buffer *text);
 
 #endif

@@ -1,7 +1,9 @@
 /* replog top: samples the status of the cluster at intervals. */
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "client/cli/cli.h"
 #include "client/cli/screen.h"
 #include "client/cli/top_view.h"
@@ -34,7 +36,7 @@ const char help_top[] =
     "  members[].syncs_per_s              syncs of its log\n"
     "  members[].sync_p99_us              their latency, from a histogram\n";
 
-enum { PIPE_COLUMNS = 1000, RESIZE_CHECK_MS = 100 };
+enum { PIPE_COLUMNS = 1000, RESIZE_CHECK_MS = 100, KEY_CHECK_MS = 50 };
 
 struct top {
     const struct cli *cli;
@@ -45,12 +47,37 @@ struct top {
     replog_error err;
 };
 
+/* Waits for a key. Returns true if the user ends the command. */
+static bool user_quits(struct top *t, uint64_t timeout_ms) {
+    char key = screen_wait_key(&t->screen, (int)timeout_ms);
+    return key == 'q' || key == 'Q' || cli_interrupted();
+}
+
+static void *poll_cluster(void *arg) {
+    struct top *t = arg;
+    t->outcome = cli_poll_cluster(t->cli, &t->now.status, &t->err);
+    return NULL;
+}
+
+/* Requests the status. Ends the process if the user quits meanwhile, because the requests cannot be
+ * cancelled. Exit handlers must not run concurrently with them. */
+static void poll_or_exit(struct top *t) {
+    struct thread thread;
+    t->outcome = REPLOG_UNAVAILABLE;
+    if (thread_start(&thread, "top", poll_cluster, t, &t->err)) return;
+    while (!thread_join_within(thread, KEY_CHECK_MS)) {
+        if (!user_quits(t, 0)) continue;
+        screen_close(&t->screen);
+        _exit(CLI_DONE);
+    }
+}
+
 static void sample(struct top *t) {
     replog_cluster_status *s = &t->now.status;
     t->before = t->now;
     t->now.mono_ms = clock_mono_ms();
     t->now.time_us = clock_wall_us();
-    t->outcome = cli_poll_cluster(t->cli, s, &t->err);
+    poll_or_exit(t);
     if (!s->health.state[0])
         snprintf(s->health.sentence, sizeof s->health.sentence,
                  "Health unknown: the members run an older version");
@@ -78,6 +105,7 @@ static bool show(const struct top *t) {
         buffer_printf(&b, "\nq: quit\n");
         screen_draw(&t->screen, &b, style_of(t->now.status.health.level));
     } else {
+        screen_sanitize(&b);
         cli_print(&b);
     }
     buffer_free(&b);
@@ -89,20 +117,20 @@ static bool wait_for_next(struct top *t) {
     for (;;) {
         uint64_t due_ms = t->now.mono_ms + t->interval_ms, now_ms = clock_mono_ms();
         uint64_t left_ms = due_ms > now_ms ? due_ms - now_ms : 0;
-        char key =
-            screen_wait_key(&t->screen, left_ms < RESIZE_CHECK_MS ? (int)left_ms : RESIZE_CHECK_MS);
-        if (key == 'q' || key == 'Q' || cli_interrupted()) return false;
-        if (!left_ms && !key) return true;
+        if (user_quits(t, left_ms < RESIZE_CHECK_MS ? left_ms : RESIZE_CHECK_MS)) return false;
+        if (!left_ms) return true;
         if (t->screen.is_open && screen_measure(&t->screen)) show(t);
     }
 }
 
 static int run(struct top *t) {
-    sample(t);
-    if (t->outcome == REPLOG_UNAUTHENTICATED || t->outcome == REPLOG_PERMISSION_DENIED)
-        return cli_failed(t->outcome, t->err.text);
     cli_catch_signals();
     if (!t->cli->json && !t->count) screen_open(&t->screen);
+    sample(t);
+    if (t->outcome == REPLOG_UNAUTHENTICATED || t->outcome == REPLOG_PERMISSION_DENIED) {
+        screen_close(&t->screen);
+        return cli_failed(t->outcome, t->err.text);
+    }
     if (t->screen.is_open) show(t);
     for (uint64_t n = 0; (!t->count || n < t->count) && wait_for_next(t); n++) {
         sample(t);
