@@ -10,31 +10,50 @@
 enum { EXPIRY_WARNING_S = 14 * 24 * 3600 };
 
 /* Findings about a member, the worst first. */
-enum finding { FULL, DAMAGED, AWAY, CUT_OFF, EXPIRED, LOW, SEEDING, LAGGING, EXPIRES, N_FINDINGS };
+enum finding {
+    FULL,
+    DAMAGED,
+    STALLED,
+    AWAY,
+    CUT_OFF,
+    EXPIRED,
+    LOW,
+    STARTING,
+    SEEDING,
+    LAGGING,
+    EXPIRES,
+    N_FINDINGS
+};
 
 static const struct {
-    const char *state, *level;
+    const char *name, *state, *level;
     const char *of_one, *of_many, *advice;
 } texts[N_FINDINGS] = {
-    [FULL] = {"disk_full", "critical", "has a full disk", "have full disks",
+    [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
               "Free disk space, or shorten the log with 'replog truncate'."},
-    [DAMAGED] = {"damaged", "critical", "has a damaged log", "have damaged logs",
+    [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",
                  "Check the disk. If the automatic repair fails, use 'replog member replace'."},
-    [AWAY] = {"member_away", "warning", "is away", "are away",
+    [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
+                 "have stalled disks",
+                 "A write takes longer than stall_ms. Check the disk and the log of the kernel."},
+    [AWAY] = {"away", "member_away", "warning", "is away", "are away",
               "Check the process and the network. If a disk is lost, use 'replog member replace'."},
-    [CUT_OFF] = {"member_away", "warning", "is cut off from the leader",
+    [CUT_OFF] = {"cut_off", "member_away", "warning", "is cut off from the leader",
                  "are cut off from the leader",
                  "Check the network and the certificates between the members, and their logs."},
-    [EXPIRED] = {"certificate", "critical", "has an expired certificate",
+    [EXPIRED] = {"expired", "certificate", "critical", "has an expired certificate",
                  "have expired certificates",
                  "New connections fail. Renew certificates with 'replog tls init'."},
-    [LOW] = {"disk_low", "warning", "has a nearly full disk", "have nearly full disks",
+    [LOW] = {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
              "Free disk space, or shorten the log with 'replog truncate'."},
-    [SEEDING] = {"seeding", "info", "is being seeded", "are being seeded",
+    [STARTING] = {"starting", "seeding", "info", "is waiting for its first data",
+                  "are waiting for their first data",
+                  "If this lasts, check the network between the leader and the new member."},
+    [SEEDING] = {"seeding", "seeding", "info", "is being seeded", "are being seeded",
                  "Keep the other members running until the copy is complete."},
-    [LAGGING] = {"lagging", "info", "is catching up", "are catching up",
+    [LAGGING] = {"lagging", "lagging", "info", "is catching up", "are catching up",
                  "If the lag does not shrink, check the disk and the network."},
-    [EXPIRES] = {"certificate", "warning", "has a certificate that expires soon",
+    [EXPIRES] = {"expires", "certificate", "warning", "has a certificate that expires soon",
                  "have certificates that expire soon",
                  "Renew certificates with 'replog tls init'."},
 };
@@ -57,24 +76,59 @@ static bool follows(const struct member_report *r, const struct member_report *l
            r->leader == leader->id && strcmp(r->state, "refused") != 0;
 }
 
+/* Returns true if the leader is in contact with a member, and has much to send to it. Older leaders
+ * report neither the incarnation nor a loss of contact. */
+static bool has_backlog(const struct member_view *view) {
+    return view && view->incarnation && !view->is_offline &&
+           view->lag_bytes >= INSPECT_BACKLOG_BYTES;
+}
+
+/* Returns true if replication to a new member has not begun, or began during this round. */
+static bool is_starting(const struct member_report *r, const struct member_report *leader) {
+    const struct member_view *view = survey_view(leader, r->id, r->incarnation);
+    if (!leader || !strcmp(r->state, "refused")) return false;
+    return !r->durable_seq || (r->leader == leader->id && !(view && view->match_seq));
+}
+
 static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     const struct member_report *r = s->reports[index];
     const struct config_member *m = &s->config->members[index];
     uint32_t bit = 1u << index, *with = sets->with;
     sets->all |= bit;
+    const struct member_report *leader = survey_leader(s);
+    bool is_new = m->needed_seq || m->role == MEMBER_JOINING;
+    if (!r && has_backlog(survey_view(leader, m->id, m->incarnation))) {
+        with[is_new ? SEEDING : LAGGING] |= bit;
+        return;
+    }
     if (!r) {
         with[AWAY] |= bit;
         return;
     }
     uint64_t expires_s = r->figures.certificate_expires_s, now_s = s->time_ms / 1000;
-    if (!follows(r, survey_leader(s))) with[CUT_OFF] |= bit;
+    if (!follows(r, leader)) with[is_new && is_starting(r, leader) ? STARTING : CUT_OFF] |= bit;
     if (!strcmp(r->figures.disk, "full") || !strcmp(r->problem, INSPECT_DISK_FULL))
         with[FULL] |= bit;
     if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
+    if (!strcmp(r->problem, INSPECT_DISK_STALLED)) with[STALLED] |= bit;
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
-    if (r->is_seeding || m->needed_seq || m->role == MEMBER_JOINING) with[SEEDING] |= bit;
+    if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
     if (health_expires_soon(expires_s, now_s)) with[expires_s <= now_s ? EXPIRED : EXPIRES] |= bit;
+}
+
+/* Returns N_FINDINGS if there is no finding. */
+static enum finding worst_of(const struct sets *sets) {
+    enum finding worst = FULL;
+    while (worst < N_FINDINGS && !sets->with[worst]) worst++;
+    return worst;
+}
+
+const char *health_finding(const struct survey *survey, unsigned index) {
+    struct sets sets = {0};
+    examine(survey, index, &sets);
+    enum finding worst = worst_of(&sets);
+    return worst < N_FINDINGS ? texts[worst].name : "";
 }
 
 /* Returns the members that have the id of one in `set`. A replacement shares its id. */
@@ -101,9 +155,9 @@ static struct sets examine_all(const struct survey *s) {
     struct sets sets = {0};
     uint32_t *with = sets.with;
     for (unsigned i = 0; i < s->config->n_members; i++) examine(s, i, &sets);
-    sets.following = sets.all & ~with[AWAY] & ~with[CUT_OFF];
-    sets.available = sets.following &
-                     ~(with[FULL] | with[DAMAGED] | with[SEEDING] | with[LAGGING] | with[EXPIRED]);
+    sets.following = sets.all & ~with[AWAY] & ~with[CUT_OFF] & ~with[STARTING];
+    sets.available = sets.following & ~(with[FULL] | with[DAMAGED] | with[STALLED] | with[SEEDING] |
+                                        with[LAGGING] | with[EXPIRED]);
     /* A lost directory needs no attention while its replacement is being seeded. */
     with[AWAY] &= ~with_same_id(s->config, with[SEEDING]);
     return sets;
@@ -175,7 +229,7 @@ static void add_progress(replog_cluster_health *h, const struct survey *s, uint3
 static void judge_without_leader(const struct survey *s, const struct sets *sets,
                                  replog_cluster_health *h) {
     uint64_t ids[CONFIG_MAX_MEMBERS];
-    uint32_t running = sets->following | sets->with[CUT_OFF];
+    uint32_t running = sets->following | sets->with[CUT_OFF] | sets->with[STARTING];
     set_state(h, "no_leader", "critical",
               joint_surplus(s->config, running) < 0
                   ? "Appends need a majority. Start the absent members, or repair the network."
@@ -195,8 +249,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     int spare = joint_surplus(s->config, sets->available);
     h->can_lose = is_settled && spare > 0 ? (uint32_t)spare : 0;
     h->available = list_ids(s->config, sets->available, ids);
-    enum finding worst = FULL;
-    while (worst < N_FINDINGS && !sets->with[worst]) worst++;
+    enum finding worst = worst_of(sets);
     if (worst < N_FINDINGS) {
         set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
         add_finding(h, s, sets, worst);

@@ -9,5 +9,7 @@
 void health_judge(const struct survey *survey, replog_cluster_health *health);
 /* Returns true if a certificate needs renewal. Times are since 1970; expires_s 0 means no TLS. */
 bool health_expires_soon(uint64_t expires_s, uint64_t now_s);
+/* Returns the name of the worst finding about config->members[index], or "". */
+const char *health_finding(const struct survey *survey, unsigned index);
 
 #endif

@@ -65,6 +65,7 @@ static void put_member(struct buffer *b, const replog_member_status *m, const st
     json_text_member(b, "role", m->role);
     json_text_member(b, "state", m->state);
     put_literal(b, "online", m->online ? "true" : "false");
+    put_text(b, "finding", health_finding(survey, index));
     json_text_member(b, "problem", m->problem);
     json_optional_member(b, "silence_ms", silence_ms, silence_ms);
     json_optional_member(b, "match_seq", has_position, m->match_seq);

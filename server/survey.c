@@ -23,7 +23,7 @@ const struct member_view *survey_view(const struct member_report *leader, uint64
 void survey_seeding(const struct config_member *member, const struct member_report *report,
                     const struct member_view *view, uint64_t *done_bytes, uint64_t *total_bytes) {
     *done_bytes = *total_bytes = 0;
-    if (!member->needed_seq && !report->is_seeding) return;
+    if (!report || (!member->needed_seq && !report->is_seeding)) return;
     *done_bytes = report->log_bytes + report->seeded_bytes;
     *total_bytes = *done_bytes + (view ? view->lag_bytes : 0) + 1; /* +1: it is not complete */
     if (report->seeding_bytes > report->seeded_bytes)

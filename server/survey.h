@@ -19,7 +19,7 @@ const struct member_report *survey_leader(const struct survey *survey);
 const struct member_view *survey_view(const struct member_report *leader, uint64_t id,
                                       uint64_t incarnation);
 /* Computes the progress of a member that is being seeded: *done_bytes < *total_bytes. Both are 0
- * for other members. `view` may be NULL. */
+ * for other members. `report` and `view` may be NULL. */
 void survey_seeding(const struct config_member *member, const struct member_report *report,
                     const struct member_view *view, uint64_t *done_bytes, uint64_t *total_bytes);
 

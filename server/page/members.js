@@ -3,23 +3,31 @@ import { byId, el, facts, prose, update } from "./dom.js";
 import { bytes, capitalized, count, date, duration } from "./format.js";
 import { icon } from "./icons.js";
 
+const FINDINGS = {
+  disk_full: ["critical", "Disk full"],
+  damaged: ["critical", "Log damaged"],
+  disk_stalled: ["critical", "Disk stalled"],
+  cut_off: ["warning", "Cut off from leader"],
+  expired: ["critical", "Certificate expired"],
+  disk_low: ["warning", "Disk nearly full"],
+  starting: ["info", "Waits for data"],
+  seeding: ["info", "Seeding"],
+  lagging: ["info", "Catching up"],
+  expires: ["warning", "Renew certificate"],
+};
+
 // Returns the level and the name of a member's worst condition.
 function condition(m, status) {
   const hasLeader = status.health.state !== "no_leader";
-  if (!m.online) {
+  if (m.finding === "away") {
     const level = hasLeader ? "warning" : "critical";
     return [level, m.silence_ms >= 1000 ? `Away for ${duration(m.silence_ms)}` : "Away"];
   }
-  if (m.state === "damaged") return ["critical", "Log damaged"];
-  if (m.disk === "full") return ["critical", "Disk full"];
-  if (m.disk === "low") return ["warning", "Disk nearly full"];
-  if (!hasLeader) return ["warning", m.state === "leader" ? "Has no majority" : "Has no leader"];
-  if (m.silence_ms) return ["warning", "Cut off from leader"];
-  if (m.seeding_bytes || m.role === "joining") return ["info", "Seeding"];
-  if (m.lagging) return ["info", "Catching up"];
-  if (m.problem) return ["warning", "Limited service"];
-  if (m.certificate_expires_soon) return ["warning", "Renew certificate"];
-  return ["ok", "Online"];
+  const found = FINDINGS[m.finding];
+  if (!hasLeader && found?.[0] !== "critical") {
+    return ["warning", m.state === "leader" ? "Has no majority" : "Has no leader"];
+  }
+  return found ?? (m.problem ? ["warning", "Limited service"] : ["ok", "Online"]);
 }
 
 function bar(name, text, share, level) {

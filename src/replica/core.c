@@ -446,6 +446,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->appends = l->appends;
     out->bytes_appended = l->appended_bytes;
     out->elections = c->consensus.elections;
+    out->is_stalled = l->write_since_ms && c->now_ms >= l->write_since_ms + c->options.stall_ms;
     out->space_low = c->space.is_low;
     out->blocks_appends = core_is_leader(c) && c->space.blocks_appends;
     snprintf(out->full, sizeof out->full, "%s", c->space.full);

@@ -489,6 +489,7 @@ struct replica_view {
     enum raft_role role;
     enum wal_bootstrap bootstrap;
     bool ready;      /* this member is a leader that serves reads and accepts appends */
+    bool is_stalled; /* a write to the log has been running for stall_ms */
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
     uint64_t safe_seq, drop_upto; /* of the last committed CHECKPOINT record */

@@ -17,6 +17,7 @@ static const char *state_text(const struct replica *r, const struct replica_view
 static const char *problem_text(const struct replica_view *v) {
     const char *why = replica_not_serving(v);
     if (!why && v->space_low) return INSPECT_DISK_FULL;
+    if (!why && v->is_stalled) return INSPECT_DISK_STALLED;
     return !why ? "" : v->refused[0] ? v->refused : why;
 }
 
@@ -184,9 +185,25 @@ static void ask_closed(struct rpc_call *call, replog_status status, const char *
 
 static const struct rpc_handlers ask_handlers = {.message = ask_message, .closed = ask_closed};
 
+/* Returns the size of the store that this member receives, or of the log that it has to send. */
+static uint64_t backlog_bytes(struct replica *r, uint64_t incarnation) {
+    struct replica_view v;
+    replica_view(r, &v);
+    if (v.is_seeding) {
+        uint64_t total_bytes, done_bytes = replica_seeded_bytes(r, &total_bytes);
+        return total_bytes > done_bytes ? total_bytes : done_bytes;
+    }
+    for (unsigned i = 0; i < v.n_peers; i++)
+        if (v.peers[i].incarnation == incarnation) return v.peers[i].lag_bytes;
+    return 0;
+}
+
 bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_request question,
                     uint32_t timeout_ms, struct inspect_call *ask) {
-    struct rpc_channel *channel = replica_channel(r, incarnation);
+    /* The second connection bypasses a backlog, but it may have to be established first. */
+    struct rpc_channel *channel = backlog_bytes(r, incarnation) < INSPECT_BACKLOG_BYTES
+                                      ? replica_channel(r, incarnation)
+                                      : replica_forward_channel(r, incarnation);
     if (!channel) return false;
     ask->answered = false;
     struct rpc_call *call =

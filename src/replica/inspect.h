@@ -9,6 +9,11 @@
 
 /* The problem of a member without disk space. Older versions report it in no other way. */
 #define INSPECT_DISK_FULL "its disk is full, or nearly full"
+/* The problem of a member whose disk hangs. Other members compare this text, too. */
+#define INSPECT_DISK_STALLED "a write to its log takes longer than stall_ms"
+
+/* On a slow link, this much data on the way to a member can delay a report beyond its timeout. */
+enum { INSPECT_BACKLOG_BYTES = 128 << 10 };
 
 /* Writes this member's own report, without a chain value. */
 void inspect_self(struct replica *r, struct member_report *report);
