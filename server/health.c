@@ -7,7 +7,10 @@
 
 #include "replica/inspect.h"
 
-enum { EXPIRY_WARNING_S = 14 * 24 * 3600 };
+enum {
+    EXPIRY_WARNING_S = 14 * 24 * 3600,
+    SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
+};
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -15,6 +18,7 @@ enum finding {
     DAMAGED,
     STALLED,
     AWAY,
+    REMOVED,
     CUT_OFF,
     EXPIRED,
     LOW,
@@ -38,6 +42,9 @@ static const struct {
                  "A write takes longer than stall_ms. Check the disk and the log of the kernel."},
     [AWAY] = {"away", "member_away", "warning", "is away", "are away",
               "Check the process and the network. If a disk is lost, use 'replog member replace'."},
+    [REMOVED] =
+        {"removed", "member_away", "warning", "was removed", "were removed",
+         "Stop removed members. This list is out of date: request the status from the leader."},
     [CUT_OFF] = {"cut_off", "member_away", "warning", "is cut off from the leader",
                  "are cut off from the leader",
                  "Check the network and the certificates between the members, and their logs."},
@@ -61,7 +68,7 @@ static const struct {
 /* Sets of members: bit i stands for config->members[i]. */
 struct sets {
     uint32_t with[N_FINDINGS];
-    uint32_t all, following, available;
+    uint32_t all, detached, following, available;
 };
 
 bool health_expires_soon(uint64_t expires_s, uint64_t now_s) {
@@ -83,11 +90,20 @@ static bool has_backlog(const struct member_view *view) {
            view->lag_bytes >= INSPECT_BACKLOG_BYTES;
 }
 
-/* Returns true if replication to a new member has not begun, or began during this round. */
-static bool is_starting(const struct member_report *r, const struct member_report *leader) {
+/* Returns the finding for a member that reports, but is not in contact with the leader. */
+static enum finding why_detached(const struct survey *s, const struct member_report *r,
+                                 bool is_new) {
+    const struct member_report *leader = survey_leader(s);
     const struct member_view *view = survey_view(leader, r->id, r->incarnation);
-    if (!leader || !strcmp(r->state, "refused")) return false;
-    return !r->durable_seq || (r->leader == leader->id && !(view && view->match_seq));
+    if (s->awaits_config) return STARTING;
+    if (leader && !view && leader->config_seq > s->config_seq) return REMOVED;
+    if (!leader || !strcmp(r->state, "refused")) return CUT_OFF;
+    bool may_be_receiving = view && r->term == leader->term &&
+                            view->lag_bytes >= INSPECT_BACKLOG_BYTES && view->silence_ms &&
+                            view->silence_ms < SLOW_MESSAGE_MS;
+    if (may_be_receiving && (is_new || r->is_lagging)) return is_new ? SEEDING : LAGGING;
+    bool has_just_begun = r->leader == leader->id && !(view && view->match_seq);
+    return is_new && (!r->durable_seq || has_just_begun) ? STARTING : CUT_OFF;
 }
 
 static void examine(const struct survey *s, unsigned index, struct sets *sets) {
@@ -106,7 +122,10 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
         return;
     }
     uint64_t expires_s = r->figures.certificate_expires_s, now_s = s->time_ms / 1000;
-    if (!follows(r, leader)) with[is_new && is_starting(r, leader) ? STARTING : CUT_OFF] |= bit;
+    if (!follows(r, leader)) {
+        sets->detached |= bit;
+        with[why_detached(s, r, is_new)] |= bit;
+    }
     if (!strcmp(r->figures.disk, "full") || !strcmp(r->problem, INSPECT_DISK_FULL))
         with[FULL] |= bit;
     if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
@@ -126,7 +145,7 @@ static enum finding worst_of(const struct sets *sets) {
 
 const char *health_finding(const struct survey *survey, unsigned index) {
     struct sets sets = {0};
-    examine(survey, index, &sets);
+    if (survey->has_cluster) examine(survey, index, &sets);
     enum finding worst = worst_of(&sets);
     return worst < N_FINDINGS ? texts[worst].name : "";
 }
@@ -155,7 +174,7 @@ static struct sets examine_all(const struct survey *s) {
     struct sets sets = {0};
     uint32_t *with = sets.with;
     for (unsigned i = 0; i < s->config->n_members; i++) examine(s, i, &sets);
-    sets.following = sets.all & ~with[AWAY] & ~with[CUT_OFF] & ~with[STARTING];
+    sets.following = sets.all & ~with[AWAY] & ~sets.detached;
     sets.available = sets.following & ~(with[FULL] | with[DAMAGED] | with[STALLED] | with[SEEDING] |
                                         with[LAGGING] | with[EXPIRED]);
     /* A lost directory needs no attention while its replacement is being seeded. */
@@ -229,7 +248,7 @@ static void add_progress(replog_cluster_health *h, const struct survey *s, uint3
 static void judge_without_leader(const struct survey *s, const struct sets *sets,
                                  replog_cluster_health *h) {
     uint64_t ids[CONFIG_MAX_MEMBERS];
-    uint32_t running = sets->following | sets->with[CUT_OFF] | sets->with[STARTING];
+    uint32_t running = sets->following | sets->detached;
     set_state(h, "no_leader", "critical",
               joint_surplus(s->config, running) < 0
                   ? "Appends need a majority. Start the absent members, or repair the network."
@@ -274,6 +293,9 @@ void health_judge(const struct survey *survey, replog_cluster_health *health) {
         set_state(health, "no_cluster", "warning",
                   "Create a new cluster with 'replog init', or join one with 'replog member'.");
         add(health, "No cluster yet: this member waits with an empty directory");
+    } else if (survey->awaits_config) {
+        set_state(health, "seeding", "info", "Request the status from another member.");
+        add(health, "This member is being seeded, and has no list of the members yet");
     } else if (!leader || joint_surplus(survey->config, sets.following) < 0) {
         judge_without_leader(survey, &sets, health);
     } else {

@@ -86,7 +86,7 @@ static void ask_member(struct status_op *op, unsigned index) {
 /* A directory that replaces another one has the same id, and must not answer for that. */
 static bool is_self(const struct status_op *op, const struct config_member *member) {
     if (member->id != op->s->options.id) return false;
-    return op->view.bootstrap != WAL_BOOTSTRAPPED ||
+    return op->view.bootstrap != WAL_BOOTSTRAPPED || !op->view.config.n_members ||
            member->incarnation == wal_identity(replica_log(op->s->replica)).incarnation;
 }
 
@@ -229,6 +229,7 @@ static void answer(struct status_op *op) {
                             .has_cluster = op->view.bootstrap == WAL_BOOTSTRAPPED,
                             .config = &op->members,
                             .config_seq = op->view.config_seq};
+    survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)
         if (op->answered[i]) survey.reports[i] = &op->reports[i];
     compose(op, &survey, &reply);

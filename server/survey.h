@@ -10,6 +10,7 @@ struct survey {
     bool has_cluster; /* this and the next two: according to the requesting member */
     const struct config *config;
     uint64_t config_seq;
+    bool awaits_config; /* the requesting member has joined, but `config` is still its setting */
     const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
 };
 

@@ -7,6 +7,7 @@ const FINDINGS = {
   disk_full: ["critical", "Disk full"],
   damaged: ["critical", "Log damaged"],
   disk_stalled: ["critical", "Disk stalled"],
+  removed: ["warning", "Removed"],
   cut_off: ["warning", "Cut off from leader"],
   expired: ["critical", "Certificate expired"],
   disk_low: ["warning", "Disk nearly full"],

@@ -147,6 +147,28 @@ static void a_new_member_is_not_cut_off_before_its_first_contact(void **state) {
     expect("member_away", "Member 4 is cut off from the leader: 3 of 4 members, can lose 1");
 }
 
+static void a_message_of_a_backlog_may_take_seconds(void **state) {
+    (void)state;
+    begin("vvv");
+    struct member_view *view = &reports[0].views[2];
+    view->lag_bytes = INSPECT_BACKLOG_BYTES;
+    view->is_offline = reports[2].is_lagging = true;
+    view->silence_ms = 3000;
+    expect("lagging", "Member 3 is catching up: 2 of 3 members, can lose 0");
+    view->silence_ms = 15000;
+    expect("member_away", "Member 3 is cut off from the leader: 2 of 3 members, can lose 0");
+}
+
+static void the_asked_member_may_lack_the_configuration(void **state) {
+    (void)state;
+    begin("vvvv");
+    reports[0].n_views = 3;
+    reports[0].config_seq = 5;
+    expect("member_away", "Member 4 was removed: 3 of 4 members, can lose 0");
+    survey.awaits_config = true;
+    expect("seeding", "This member is being seeded, and has no list of the members yet");
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
@@ -158,6 +180,8 @@ int main(void) {
         cmocka_unit_test(a_replacement_shows_its_progress),
         cmocka_unit_test(a_late_report_behind_a_backlog_does_not_count),
         cmocka_unit_test(a_new_member_is_not_cut_off_before_its_first_contact),
+        cmocka_unit_test(a_message_of_a_backlog_may_take_seconds),
+        cmocka_unit_test(the_asked_member_may_lack_the_configuration),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
