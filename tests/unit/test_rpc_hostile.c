@@ -617,6 +617,8 @@ static void test_cut_anywhere(void **state) {
         int fd = dial();
         send_all(fd, once.data, cut);
         close(fd);
+        /* Also limits the pace: all handshakes at once would delay a PING beyond KEEPALIVE_MS. */
+        assert_true(healthy());
     }
 }
 
