@@ -4,9 +4,9 @@ import os
 import re
 import shutil
 import time
-import urllib.request
 
 from harness import Cluster, Failure, check, checkpoint_of, equal, put_back, wait
+from http_port import scrape
 
 
 def test_two_empty_directories_beside_a_silent_member_never_form_a_cluster(t):
@@ -273,10 +273,7 @@ def test_a_copied_directory_is_refused_until_it_is_declared_as_moved(t):
 
 
 def metric(node, name):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=5) as r:
-        lines = dict(line.rsplit(" ", 1) for line in r.read().decode().splitlines()
-                     if not line.startswith("#"))
-    return float(lines["replog_" + name])
+    return scrape(node)["replog_" + name]
 
 
 def test_the_scrub_finds_rot_and_has_it_repaired(t):

@@ -3,31 +3,14 @@
 import os
 import re
 import shutil
-import ssl
 import time
-import urllib.request
 
 from certificates import Certificates
 from documents import ROOT, text_of
 from harness import check, equal, wait
-from prometheus import alert_rules, instance, load, program
+from http_port import fetch, scrape
+from prometheus import alert_rules, load, program
 from test_grpc import Stub, tls_channel
-
-
-def page(node, keys=None):
-    context = ssl.create_default_context(cafile=keys.path("ca.crt")) if keys else None
-    url = f"{'https' if keys else 'http'}://{instance(node)}/metrics"
-    with urllib.request.urlopen(url, timeout=20, context=context) as reply:
-        return reply.read()
-
-
-def scrape(node, keys=None):
-    """Returns {name with labels: value}."""
-    values = {}
-    for series, value in re.findall(r"^(\w.*) (\S+)$", page(node, keys).decode(), re.M):
-        check(series not in values, f"{series} appears twice")
-        values[series] = float(value)
-    return values
 
 
 def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):
@@ -35,11 +18,12 @@ def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):
     c = t.cluster(3, http=True, calm=True, tls=keys)
     leader = c.leader()
     for node in c.nodes:
-        result = t.run(program("promtool"), "check", "metrics", stdin=page(node, keys)).ok()
+        page = fetch(node, "/metrics", keys)
+        result = t.run(program("promtool"), "check", "metrics", stdin=page).ok()
         equal(result.out + result.err, b"", "remarks of promtool")
-        peers = set(re.findall(rb'peer="(\d+)"', page(node, keys)))
+        peers = set(re.findall(rb'peer="(\d+)"', page))
         equal(len(peers), 2 if node is leader else 0, f"peers of member {node.id}")
-    names = set(re.findall(r"# TYPE (\w+)", page(leader, keys).decode()))
+    names = set(re.findall(r"# TYPE (\w+)", fetch(leader, "/metrics", keys).decode()))
     documented = set(re.findall(r"\b(?:replog|process)_\w+", text_of("docs/monitoring.md")))
     equal(documented - names, set(), "unknown metrics in the document")
 
@@ -98,7 +82,7 @@ def test_calls_are_counted_and_clients_cannot_invent_labels(t):
     for (method, status), n in wanted.items():
         series = f'replog_rpc_handled_total{{method="{method}",status="{status}"}}'
         wait(lambda: scrape(node, keys).get(series) == n, 5, f"{series} is {n}")
-    check(b"Invented" not in page(node, keys), "a client has created a label")
+    check(b"Invented" not in fetch(node, "/metrics", keys), "a client has created a label")
 
 
 def test_series_stay_unique_while_a_member_is_replaced(t):

@@ -8,13 +8,12 @@ import pty
 import select
 import signal
 import socket
-import ssl
 import termios
 import time
-import urllib.request
 
 from certificates import Certificates
 from harness import Appender, check, equal, paused, spawn, wait
+from http_port import fetch
 from test_disk import fill, small_cluster
 from test_members import change, health, join
 
@@ -112,12 +111,9 @@ def test_a_renewal_ends_the_warning_about_a_certificate(t):
     tls = Certificates(t)
     tls.init("127.0.0.1", "--days", "3")
     c = t.cluster(2, http=True, tls=tls)
-    context = ssl.create_default_context(cafile=tls.path("ca.crt"))
 
     def sentence():
-        url = f"https://127.0.0.1:{c[1].http_port}/status.json"
-        with urllib.request.urlopen(url, timeout=5, context=context) as reply:
-            return json.load(reply)["health"]["sentence"]
+        return json.loads(fetch(c[1], "/status.json", tls))["health"]["sentence"]
 
     wait(lambda: "Members 1 and 2 have certificates that expire" in sentence(), 10, "a warning")
     tls.init()

@@ -3,11 +3,10 @@ source with one more feature level and record type, as the next version has."""
 
 import contextlib
 import os
-import re
 import time
-import urllib.request
 
 from harness import Appender, check, check_once, equal, needs, wait
+from http_port import scrape
 from test_members import join
 
 LEVEL = 2  # the highest feature level of this version (src/wal/levels.h)
@@ -55,8 +54,7 @@ def takes_part(c, node):
 
 
 def level(node):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=5) as page:
-        return int(re.search(r"^replog_feature_level (\d+)", page.read().decode(), re.M)[1])
+    return int(scrape(node)["replog_feature_level"])
 
 
 def new_records(c):

@@ -1,0 +1,25 @@
+"""Reads the pages of a member's port `http`. `keys` are its Certificates, or None without TLS."""
+
+import re
+import ssl
+import urllib.request
+
+from harness import check
+
+
+def fetch(node, path, keys=None):
+    """Returns the body. Raises urllib.error.HTTPError for a status such as 503."""
+    context = ssl.create_default_context(cafile=keys.path("ca.crt")) if keys else None
+    url = f"{'https' if keys else 'http'}://127.0.0.1:{node.http_port}{path}"
+    with urllib.request.urlopen(url, timeout=20, context=context) as reply:
+        return reply.read()
+
+
+def scrape(node, keys=None):
+    """Returns the metrics as {name with labels: value}."""
+    values = {}
+    for series, value in re.findall(r"^(\w.*) (\S+)$", fetch(node, "/metrics", keys).decode(),
+                                    re.M):
+        check(series not in values, f"{series} appears twice")
+        values[series] = float(value)
+    return values
