@@ -529,6 +529,7 @@ class Test:
 
     def __init__(self, bin_dir, directory):
         self.dir = directory
+        self.data_dir = directory  # contains the directories of new nodes
         self.replogd = os.path.join(bin_dir, "replogd")
         self.replog = os.path.join(bin_dir, "replog")
         self.nodes = []
@@ -548,7 +549,7 @@ class Test:
         return Result(argv, process.returncode, out, err, time.monotonic() - begin)
 
     def node(self, node_id, name=None):
-        directory = os.path.join(self.dir, name or f"n{node_id}")
+        directory = os.path.join(self.data_dir, name or f"n{node_id}")
         node = Node(self, node_id, directory, free_port())
         self.nodes.append(node)
         return node

@@ -4,6 +4,7 @@ reads and the commands that free space work, and appends work again when there i
 import contextlib
 import ctypes
 import os
+import shutil
 import time
 
 from harness import Appender, check, check_once, equal, needs, wait
@@ -25,6 +26,15 @@ def small_disk(path, size_mib):
     os.makedirs(path, exist_ok=True)
     options = f"size={size_mib}m".encode()
     needs(libc.mount(b"tmpfs", path.encode(), b"tmpfs", 0, options) == 0, "tmpfs cannot be mounted")
+
+
+def healthy_disk(t):
+    """Puts new nodes on a tmpfs if the disk of this machine is nearly full. With less than 5 % of
+    it free, their health would be disk_low."""
+    disk = shutil.disk_usage(t.dir)
+    if disk.free < disk.total // 20 + 2048 * MIB:  # other tests write, too
+        t.data_dir = os.path.join(t.dir, "tmpfs")
+        small_disk(t.data_dir, 4096)
 
 
 def free_mib(path):

@@ -13,7 +13,7 @@ from browser import ENTER, RIGHT, TAB, browser
 from certificates import Certificates
 from harness import Appender, check, equal, paused, spawn, wait
 from proxy import Proxy
-from test_disk import fill, small_cluster
+from test_disk import fill, healthy_disk, small_cluster
 from test_members import health
 
 
@@ -67,6 +67,7 @@ def check_keyboard_and_mouse(page, c):
 
 
 def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
+    healthy_disk(t)
     c = t.cluster(3, http=True, tls=Certificates(t).for_cluster(), start=False)
     for node in c.nodes:
         node.start()
@@ -113,6 +114,7 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
 
 
 def test_seeding(t):
+    healthy_disk(t)
     c = t.cluster(3, http=True, calm=True)
     c.append_lines([f"\t{'v' * 20000}"] * 1500, batch=5)
     new = t.node(4)
@@ -132,6 +134,7 @@ def test_seeding(t):
 
 
 def test_disk_nearly_full_then_a_member_that_hangs(t):
+    healthy_disk(t)
     c = small_cluster(t, [2])
     c.cli("consumer", "create", "billing", "--hold").ok()
     c.cli("truncate", "--upto", str(c.append("k", "v")["last_seq"])).ok()
@@ -189,6 +192,7 @@ def check_rates(page, status):
 
 
 def test_hostile_text_and_counter_resets_through_a_reverse_proxy(t):
+    healthy_disk(t)
     node = t.cluster(1, http=True)[1]
     status = json.loads(health(node, "/status.json")[1])
     markup = "<img src=x onerror=alert(1)>" + "w" * 200

@@ -14,7 +14,7 @@ import time
 from certificates import Certificates
 from harness import Appender, check, equal, paused, spawn, wait
 from http_port import fetch
-from test_disk import fill, small_cluster
+from test_disk import fill, healthy_disk, small_cluster
 from test_members import change, health, join
 
 HEALTHY = "Healthy: 3 of 3 members, can lose 1"
@@ -33,6 +33,7 @@ def shows(node, sentence):
 
 
 def test_every_member_shows_the_whole_cluster(t):
+    healthy_disk(t)
     c = t.cluster(3, http=True, start=False)
     c[1].start()
     equal(shows(c[1], "No cluster yet")["cluster_id"], None, "the id")
@@ -108,6 +109,7 @@ def test_waiting_viewers_delay_neither_probes_nor_a_stop(t):
 
 
 def test_a_renewal_ends_the_warning_about_a_certificate(t):
+    healthy_disk(t)
     tls = Certificates(t)
     tls.init("127.0.0.1", "--days", "3")
     c = t.cluster(2, http=True, tls=tls)
