@@ -1,5 +1,5 @@
 # An example for Prometheus. The alerts and the dashboard need the job name "replog", and the label
-# "cluster", with another value for each cluster.
+# "cluster", with a different value for each cluster.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
