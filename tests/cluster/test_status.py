@@ -9,16 +9,15 @@ import select
 import shutil
 import signal
 import socket
-import ssl
 import subprocess
 import termios
 import time
-import urllib.request
 
 from certificates import Certificates
 from harness import Appender, check, equal, needs, paused, spawn, wait
+from http_port import fetch
 from proxy import Proxy
-from test_disk import fill, small_cluster
+from test_disk import fill, healthy_disk, small_cluster
 from test_members import change, health, join, waits_at
 
 HEALTHY = "Healthy: 3 of 3 members, can lose 1"
@@ -37,6 +36,7 @@ def shows(node, sentence):
 
 
 def test_every_member_shows_the_whole_cluster(t):
+    healthy_disk(t)
     c = t.cluster(3, http=True, start=False)
     c[1].start()
     equal(shows(c[1], "No cluster yet")["cluster_id"], None, "the id")
@@ -71,6 +71,7 @@ def test_a_full_disk_does_not_count(t):
 
 
 def test_a_member_on_a_slow_link_is_not_away(t):
+    healthy_disk(t)
     c = t.cluster(2, http=True, calm=True)
     c.append_lines([f"\t{'v' * 20000}"] * 1500, batch=5)
     new = t.node(3)
@@ -91,6 +92,7 @@ def test_a_member_on_a_slow_link_is_not_away(t):
 
 def test_a_disk_that_hangs_is_not_healthy(t):
     needs(shutil.which("strace"), "no strace")
+    healthy_disk(t)
     c = t.cluster(1, http=True, extra=["--stall-ms", "300"])
     tracer = spawn(["strace", "-f", "-o", os.devnull, "-p", str(c[1].pid), "-e", "fdatasync",
                     "-e", "inject=fdatasync:delay_enter=60s"], stderr=subprocess.PIPE)
@@ -154,15 +156,13 @@ def test_waiting_viewers_delay_neither_probes_nor_a_stop(t):
 
 
 def test_a_renewal_ends_the_warning_about_a_certificate(t):
+    healthy_disk(t)
     tls = Certificates(t)
     tls.init("127.0.0.1", "--days", "3")
     c = t.cluster(2, http=True, tls=tls)
-    context = ssl.create_default_context(cafile=tls.path("ca.crt"))
 
     def sentence():
-        url = f"https://127.0.0.1:{c[1].http_port}/status.json"
-        with urllib.request.urlopen(url, timeout=5, context=context) as reply:
-            return json.load(reply)["health"]["sentence"]
+        return json.loads(fetch(c[1], "/status.json", tls))["health"]["sentence"]
 
     wait(lambda: "Members 1 and 2 have certificates that expire" in sentence(), 10, "a warning")
     tls.init()
