@@ -59,7 +59,7 @@ static const struct spec specs[] = {
     {"dir", KIND_TEXT, TEXT(dir), 0, 0, "DIR", NULL,
      "data directory; created if it does not exist"},
     {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
-     "address of the status page, /live, /health, /ready and /metrics; default: none"},
+     "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
     {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,

@@ -33,7 +33,8 @@ const char help_dev[] =
     "127.0.0.1:BASE+i, and HTTP on port BASE+50+i. Its data are in DIR/i, its log lines\n"
     "in DIR/i/replogd.log, and its process id in DIR/i/replogd.pid. Prints the line\n"
     "'ready leader=ID endpoints=...' when the cluster serves, and then the line\n"
-    "'export REPLOG_ENDPOINTS=...' for the shell in which you use it.\n"
+    "'export REPLOG_ENDPOINTS=...' for the shell in which you use it. The HTTP port of\n"
+    "each member serves the status page and /metrics.\n"
     "\n"
     "SIGINT or SIGTERM stops all members. The next run with the same DIR continues with\n"
     "their data. A member that ends is reported and not restarted; the command that is\n"
@@ -360,6 +361,9 @@ static void print_ready(const struct cli *cli, const struct dev *d, uint64_t lea
            d->endpoints, d->endpoints);
     (void)cli_flush();
     if (cli->json) cli_ignored("--json", "it is for stop, kill and start");
+    unsigned running = 0;
+    while (running + 1 < d->n_nodes && !d->nodes[running].pid) running++;
+    fprintf(stderr, "replog dev: the status page is at http://%s/\n", d->nodes[running].http);
     fprintf(stderr, "replog dev: the data are in %s; Ctrl-C stops the cluster\n", d->dir);
 }
 

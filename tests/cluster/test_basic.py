@@ -358,6 +358,8 @@ def test_dev_runs_a_cluster_and_stops_it(t):
                      f"the number of node {i}'s process") for i in (1, 2, 3)]
         wait(lambda: urllib.request.urlopen(f"http://127.0.0.1:{base + 51}/health", timeout=5), 10,
              "/health")
+        wait(lambda: f"http://127.0.0.1:{base + 51}/" in open(f"{t.dir}/dev.err").read(), 10,
+             "the address of the page")
         t.run(t.replog, "-e", endpoints, "append", "run", str(run)).ok()
         out = t.run(t.replog, "-e", endpoints, "--json", "read").ok().json
         equal([r["value"] for r in out if r["key"] == "run"], ["1", "2"][:run], "goes on where it was")
