@@ -57,7 +57,7 @@ static const struct {
                   "are waiting for their first data",
                   "If this lasts, check the network between the leader and the new member."},
     [SEEDING] = {"seeding", "seeding", "info", "is being seeded", "are being seeded",
-                 "Keep the other members running until the copy is complete."},
+                 "A member counts once its copy is complete. Keep the others running until then."},
     [LAGGING] = {"lagging", "lagging", "info", "is catching up", "are catching up",
                  "If the lag does not shrink, check the disk and the network."},
     [EXPIRES] = {"expires", "certificate", "warning", "has a certificate that expires soon",
@@ -271,6 +271,9 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     enum finding worst = worst_of(sets);
     if (worst < N_FINDINGS) {
         set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
+        if (worst == AWAY && spare >= 0)
+            (void)snprintf(h->advice, sizeof h->advice, "A majority still works. %s",
+                           texts[AWAY].advice);
         add_finding(h, s, sets, worst);
         if (worst == SEEDING) add_progress(h, s, sets->with[SEEDING]);
         if (worst < AWAY) add_finding(h, s, sets, AWAY);
@@ -301,4 +304,13 @@ void health_judge(const struct survey *survey, replog_cluster_health *health) {
     } else {
         judge_with_leader(survey, &sets, leader, health);
     }
+}
+
+void health_name_holder(replog_cluster_health *h, const replog_holder *holder) {
+    if (strcmp(h->state, texts[FULL].state) != 0 && strcmp(h->state, texts[LOW].state) != 0) return;
+    char id[24];
+    (void)snprintf(id, sizeof id, "%" PRIu64, holder->id);
+    (void)snprintf(h->advice, sizeof h->advice,
+                   "Free disk space. The log cannot shrink while %s %s holds back truncation.",
+                   holder->id ? "member" : "consumer", holder->id ? id : holder->consumer);
 }

@@ -11,5 +11,7 @@ void health_judge(const struct survey *survey, replog_cluster_health *health);
 bool health_expires_soon(uint64_t expires_s, uint64_t now_s);
 /* Returns the name of the worst finding about config->members[index], or "". */
 const char *health_finding(const struct survey *survey, unsigned index);
+/* Replaces the advice to truncate the log, which has no effect while `holder` holds it back. */
+void health_name_holder(replog_cluster_health *health, const replog_holder *holder);
 
 #endif

@@ -1,7 +1,6 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
 
-#include "rpc/tls.h"
 #include "server/http.h"
 #include "server/services.h"
 
@@ -230,10 +229,10 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_traffic(out, s);
     head(out, "rpc_handled_total", "counter", "Calls that have ended, by method and status.");
     rpc_server_list_ended(s->rpc, put_ended_calls, out);
-    if (s->tls)
+    uint64_t expires_s = stats_get(&replica_stats(s->replica)->certificate_expires_s);
+    if (expires_s)
         gauge(out, "certificate_expiry_timestamp_seconds",
-              "Time at which the certificate of this member expires.",
-              (uint64_t)rpc_tls_expires_s(s->tls));
+              "Time at which the certificate of this member expires.", expires_s);
     gauge(out, "store_memory_bytes", "Limit of the store's caches and write buffers.",
           replica_store_memory_bytes(s->replica));
     metrics_render_process(s, out);

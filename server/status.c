@@ -218,6 +218,7 @@ static void compose(const struct status_op *op, const struct survey *survey,
     c->cluster_id = op->view.cluster_id;
     c->config_seq = op->view.config_seq;
     health_judge(survey, &c->health);
+    if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
     c->n_latency_bounds = STATS_BUCKETS - 1;
     for (unsigned i = 0; i < c->n_latency_bounds; i++) c->latency_bounds_us[i] = stats_bound_us(i);
     reply->answered_by = op->s->options.id;

@@ -183,7 +183,8 @@ if [ "$fast" = 0 ]; then
     python=/usr/bin/python3
     section "release build, cluster tests"
     if build release; then
-        suite cluster 1500 "$python" tests/cluster/run.py --bin build/bin -j 2
+        # Most of these tests wait for timers, so three of them share two processors.
+        suite cluster 1500 "$python" tests/cluster/run.py --bin build/bin -j 3
         section "quickstart"
         script quickstart
 

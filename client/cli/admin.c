@@ -144,11 +144,16 @@ static void status_text(struct buffer *b, const replog_cluster_status *s) {
                   "state", "durable", "committed", "applied", "checkpoint", "lag bytes", "chain");
     for (uint32_t i = 0; i < s->n_members; i++) {
         const replog_member_status *m = &s->members[i];
+        char committed[24] = "-", chain[40] = "-"; /* only the member itself reports these */
+        if (m->online) {
+            snprintf(committed, sizeof committed, "%" PRIu64, m->commit_seq);
+            snprintf(chain, sizeof chain, "%016" PRIx64 "@%" PRIu64, m->chain, m->chain_seq);
+        }
         buffer_printf(b,
-                      "%4" PRIu64 " %-21s %-8s %-11s %12" PRIu64 " %12" PRIu64 " %12" PRIu64
-                      " %12" PRIu64 " %12" PRIu64 "  %016" PRIx64 "@%" PRIu64 "\n",
-                      m->id, m->address, m->role, m->state, m->match_seq, m->commit_seq,
-                      m->applied_seq, m->checkpoint_seq, m->lag_bytes, m->chain, m->chain_seq);
+                      "%4" PRIu64 " %-21s %-8s %-11s %12" PRIu64 " %12s %12" PRIu64 " %12" PRIu64
+                      " %12" PRIu64 "  %s\n",
+                      m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
+                      m->checkpoint_seq, m->lag_bytes, chain);
     }
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);

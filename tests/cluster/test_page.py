@@ -142,6 +142,7 @@ def test_disk_nearly_full_then_a_member_that_hangs(t):
         reaches(page, "disk_low", "nearly full")
         page.shows(card(c[2]), "Disk nearly full")
         page.shows("#log ul", "Consumer billing")
+        page.shows("body", "while consumer billing holds back truncation")
         page.check_layout("disk-nearly-full")
         os.unlink(ballast)
         reaches(page, "healthy", "3 of 3")
