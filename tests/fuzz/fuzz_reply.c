@@ -76,7 +76,7 @@ struct json {
 
 static bool json_value(struct json *j, int depth);
 
-static bool json_text(struct json *j) {
+static bool scan_text(struct json *j) {
     if (j->at == j->end || *j->at++ != '"') return false;
     while (j->at < j->end && *j->at != '"') {
         if ((unsigned char)*j->at < 0x20) return false;
@@ -96,7 +96,7 @@ static bool json_list(struct json *j, char end, bool named, int depth) {
     j->at++;
     if (j->at < j->end && *j->at == end) return j->at++, true;
     for (;;) {
-        if (named && (!json_text(j) || j->at == j->end || *j->at++ != ':')) return false;
+        if (named && (!scan_text(j) || j->at == j->end || *j->at++ != ':')) return false;
         if (!json_value(j, depth + 1) || j->at == j->end) return false;
         char c = *j->at++;
         if (c == end) return true;
@@ -108,7 +108,7 @@ static bool json_value(struct json *j, int depth) {
     if (j->at == j->end || depth > 4) return false;
     if (*j->at == '{') return json_list(j, '}', true, depth);
     if (*j->at == '[') return json_list(j, ']', false, depth);
-    if (*j->at == '"') return json_text(j);
+    if (*j->at == '"') return scan_text(j);
     const char *begin = j->at;
     for (size_t i = 0; i < 2; i++) {
         static const char *const words[] = {"true", "false"};
