@@ -249,7 +249,8 @@ def test_a_member_that_starts_on_a_full_disk_waits(t):
     wait(lambda: "start_waits_for_disk_space" in c[1].log(), 20, "it waits")
     time.sleep(1.5)
     check(c[1].alive(), f"it runs: {c[1].log()[-300:]}")
-    pages = {"/live": 200, "/health": 503, "/ready": 503, "/metrics": 503, "/": 503}
+    pages = {"/live": 200, "/health": 503, "/ready": 503, "/metrics": 503, "/status.json": 503,
+             "/": 200}  # the files of the page are static
     equal({path: health(c[1], path)[0] for path in pages}, pages, "pages while it waits")
     os.unlink(ballast)
     wait(lambda: c.member(1)["state"] in ("follower", "leader"), 30, "it is back")
