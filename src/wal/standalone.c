@@ -338,6 +338,8 @@ replog_status replog_wal_truncate(replog_wal *wal, uint64_t upto, bool force, ui
                                   replog_error *err) {
     replog_status status = check_writable(wal, err);
     struct truncation truncation = {wal, upto, force};
+    /* A truncation that has failed may have moved the first seq. Its repetition must fail, too. */
+    if (!status) status = wal_check_writable(wal->log, err);
     if (!status && upto >= wal_first_seq(wal->log))
         status = committer_run(wal->committer, truncate_log, &truncation, err);
     if (status == REPLOG_RESOURCE_EXHAUSTED && reserve_use(&wal->reserve))
