@@ -1,5 +1,5 @@
-/* entry.c: the first handler of each call of a client. Checks the cluster for which the call is
- * meant, and decides whether this member processes it. */
+/* entry.c: the first handler of each call of a client. Checks the cluster and the log for which
+ * the call is meant, and decides whether this member processes it. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +10,11 @@
 #include "server/access.h"
 #include "server/calls.h"
 #include "server/forward_impl.h"
+#include "wire/request.h"
+
+const struct failure forward_reserved_field = {.status = REPLOG_INVALID_ARGUMENT,
+                                               .text = REQUEST_RESERVED_TEXT,
+                                               .outcome = REPLOG_OUTCOME_NOT_APPLIED};
 
 replog_status forwards_start(struct server *s, replog_error *err) {
     s->forwards = calloc(1, sizeof *s->forwards);
@@ -94,6 +99,11 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     bool is_here = atomic_load(&e->s->forwards->is_here);
     rpc_call_set_user(call, e->s);
     if (!is_for_this_cluster(e, call)) return;
+    /* The decoder of appends finds the field itself, which saves the leader a second pass. */
+    if (!(e->is_append && is_here) && request_has_reserved((struct slice){bytes, size_bytes})) {
+        server_fail(call, &forward_reserved_field, true);
+        return;
+    }
     if (e->is_administrative) access_log_call(e->s, call, e->path);
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
@@ -164,6 +174,8 @@ void forward_methods(struct server *s, const char *service, struct rpc_method *m
                             .is_stream = methods[i].client_stream,
                             .needs_leader = needs_leader(methods[i].name)};
         (void)snprintf(e->path, sizeof e->path, "/%s/%s", service, methods[i].name);
+        e->is_append = strncmp(methods[i].name, "Append", 6) == 0;
+        e->opens_session = strcmp(methods[i].name, "OpenSession") == 0;
         e->is_administrative = access_is_administrative(e->path);
         e->names_caller = e->is_administrative || strcmp(methods[i].name, "CommitPosition") == 0;
         methods[i].handlers = handlers;

@@ -23,7 +23,10 @@ enum {
 static struct target find_target(struct server *s) {
     struct replica_view view;
     replica_view(s->replica, &view);
-    struct target t = {.id = view.leader, .incarnation = view.leader_incarnation};
+    struct target t = {.id = view.leader,
+                       .incarnation = view.leader_incarnation,
+                       .cluster_id = view.cluster_id,
+                       .level = view.leader_level};
     if (view.role == RAFT_LEADER) {
         t.kind = view.ready ? TARGET_HERE : TARGET_NONE;
     } else if (replica_not_serving(&view)) {
@@ -109,9 +112,8 @@ static void give_up_locked(struct passage *p) {
 /* Returns true if another attempt cannot apply the call twice, although the first one may have been
  * applied. An unused session does no harm. */
 static bool is_repeatable(const struct passage *p) {
-    const char *method = strrchr(p->entry->path, '/') + 1;
-    if (strcmp(method, "OpenSession") == 0) return p->size_bytes == 0; /* it has no name */
-    return strncmp(method, "Append", 6) == 0 && append_is_repeatable(p->message, p->size_bytes);
+    if (p->entry->opens_session) return p->size_bytes == 0; /* it has no name */
+    return p->entry->is_append && append_is_repeatable(p->message, p->size_bytes);
 }
 
 /* Returns true, and lets the call wait, if a failed attempt is followed by another one. */
@@ -166,6 +168,14 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
         remove_locked(p, PHASE_OVER);
         return;
     }
+    if (status == REPLOG_UNIMPLEMENTED) {
+        static const struct failure too_old = {
+            .status = REPLOG_UNIMPLEMENTED,
+            .text = "the leader runs a version without this method: " FORWARD_UPGRADE,
+            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        forward_fail_locked(p, &too_old);
+        return;
+    }
     char lost[300];
     bool is_lost = !rpc_call_metadata(out, "replog-outcome") &&
                    (status == REPLOG_UNAVAILABLE || status == REPLOG_CANCELLED);
@@ -193,10 +203,24 @@ static void on_answer(struct rpc_call *out, replog_status status, const char *te
     rpc_call_unref(call); /* may free `p` */
 }
 
+/* Returns false if the leader would misread the request. The call then fails, or goes on waiting
+ * for a newer leader. */
+static bool may_send_locked(struct passage *p, uint64_t now_ms) {
+    struct failure why;
+    p->level = p->entry->s->forwards->target.level;
+    if (!forward_is_misread_locked(p, (struct slice){p->message, p->size_bytes}, &why)) return true;
+    if (why.status == REPLOG_UNAVAILABLE)
+        p->retry_ms = now_ms + RETRY_MS;
+    else
+        forward_fail_locked(p, &why);
+    return false;
+}
+
 static void send_locked(struct passage *p, uint64_t now_ms) {
     static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_answer};
     struct server *s = p->entry->s;
     const struct target *to = &s->forwards->target;
+    if (!may_send_locked(p, now_ms)) return;
     struct access_caller caller;
     char self[24];
     (void)snprintf(self, sizeof self, "%" PRIu64, s->options.id);
@@ -300,12 +324,14 @@ bool forward_closed(struct passage *p, replog_status status) {
 static void check_sent_locked(struct passage *p, uint64_t now_ms) {
     const struct target *target = &p->entry->s->forwards->target;
     uint64_t grace_ms = target->incarnation ? GRACE_MS : WAIT_MS;
-    if (target->incarnation == p->sent_to)
+    if (target->incarnation == p->sent_to) {
         p->replaced_at_ms = 0;
-    else if (p->replaced_at_ms == 0)
+        p->level = target->level; /* it may rise while a stream is open */
+    } else if (p->replaced_at_ms == 0) {
         p->replaced_at_ms = now_ms;
-    else if (now_ms - p->replaced_at_ms >= grace_ms && p->out)
+    } else if (now_ms - p->replaced_at_ms >= grace_ms && p->out) {
         rpc_cancel(p->out);
+    }
 }
 
 /* Returns true if the handlers of this member have to process a waiting call now. */

@@ -1,4 +1,4 @@
-/* forward_impl.h: internal declarations of entry.c, forward.c and relay.c.
+/* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c and relay.c.
  *
  * Each call of a client has a `struct passage`, which is freed with the call. forwards.lock guards
  * the passages that may be forwarded. The lock is also held around calls of rpc.h, but never while
@@ -17,12 +17,15 @@ enum {
     (UINT64_C(32) << 20) /* limit of stored requests, and of those that were
                                                   relayed in streams and have no reply */
 
+#define FORWARD_UPGRADE "finish the upgrade of all members, then retry"
+
 /* One method, and its handlers on this member. */
 struct entry {
     struct server *s;
     struct rpc_handlers handlers;
     char path[64]; /* "/replog.v1.Log/Append" */
     bool is_stream, needs_leader, is_administrative;
+    bool is_append, opens_session;
     bool names_caller; /* forwarded calls contain the name and the role of the caller */
 };
 
@@ -41,7 +44,8 @@ struct relay {
     uint64_t first_bytes, second_bytes;
     bool is_full;
     bool replies_wait; /* the client does not read, and the leader's call is paused */
-    bool is_ending;    /* this member stops: the stream ends after the last reply */
+    /* Unless its status is OK, the stream ends with this after the last reply. */
+    struct failure ending;
 };
 
 /* The way of one call. */
@@ -59,6 +63,7 @@ struct passage {
     uint64_t give_up_ms, retry_ms;
     struct rpc_call *out;    /* to the leader */
     uint64_t sent_to;        /* the incarnation of that leader */
+    uint32_t level;          /* target.level of that leader */
     uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
     struct relay relay;
     char text[200]; /* of the last refusal */
@@ -74,7 +79,8 @@ enum target_kind {
 };
 struct target {
     enum target_kind kind;
-    uint64_t id, incarnation;
+    uint64_t id, incarnation, cluster_id;
+    uint32_t level; /* the leader understands requests up to this feature level */
     struct rpc_channel *channel;
 };
 
@@ -90,6 +96,10 @@ struct forwards {
     unsigned n_passages, n_streams;
 };
 
+/* ---- entry.c */
+
+extern const struct failure forward_reserved_field; /* see wire/request.h */
+
 /* ---- forward.c */
 
 /* Forwards a call, or lets it wait for a leader. */
@@ -99,6 +109,12 @@ void forward_begin(struct passage *p);
 bool forward_closed(struct passage *p, replog_status status);
 /* Ends the client's call with an error, and a call to the leader. Locked. */
 void forward_fail_locked(struct passage *p, const struct failure *why);
+
+/* ---- forward_check.c */
+
+/* Returns true if a leader with p->level would ignore a field that matters. Sets *why, whose text
+ * is p->text. Its status is UNAVAILABLE if the request can succeed after an upgrade. Locked. */
+bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why);
 
 /* ---- relay.c: streams, after the first reply of the leader */
 

@@ -1,8 +1,15 @@
 /* relay.c: the streams that are forwarded to the leader. Requests and replies are passed on as they
  * arrive. If the client or the leader does not read, the other side is paused. */
 #include "server/forward_impl.h"
+#include "wire/request.h"
 
 enum { BURST_BYTES = 512 << 10, BURST_REQUESTS = 1024 };
+
+/* Ends the stream if it is ending, and all requests have their replies. */
+static void end_if_answered_locked(struct passage *p) {
+    const struct relay *r = &p->relay;
+    if (r->ending.status && r->n_replied == r->n_sent) forward_fail_locked(p, &r->ending);
+}
 
 /* ---- Requests */
 
@@ -38,9 +45,16 @@ static void send_request_locked(struct passage *p, const uint8_t *bytes, size_t 
 
 void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct forwards *f = p->entry->s->forwards;
+    struct slice request = {bytes, size_bytes};
+    bool has_reserved = request_has_reserved(request);
     mutex_lock(&f->lock);
-    if (p->phase != PHASE_SENT || !p->out || p->relay.is_ending) {
+    if (p->phase != PHASE_SENT || !p->out || p->relay.ending.status) {
         /* the stream has ended, or will */
+    } else if (has_reserved) {
+        p->relay.ending = forward_reserved_field;
+        end_if_answered_locked(p);
+    } else if (forward_is_misread_locked(p, request, &p->relay.ending)) {
+        end_if_answered_locked(p);
     } else if (atomic_load(&f->stored_bytes) + size_bytes > FORWARD_MAX_BYTES) {
         bool is_first = p->relay.n_replied == p->relay.n_sent;
         forward_fail_locked(
@@ -64,14 +78,6 @@ void relay_end(struct passage *p) {
 
 /* ---- Replies */
 
-/* Ends the stream of a member that stops, if all requests have their replies. */
-static void end_if_answered_locked(struct passage *p) {
-    static const struct failure stopping = {.status = REPLOG_UNAVAILABLE,
-                                            .text = "this member is stopping; try another one",
-                                            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
-    if (p->relay.n_replied == p->relay.n_sent) forward_fail_locked(p, &stopping);
-}
-
 void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct relay *r = &p->relay;
     r->n_replied++;
@@ -87,7 +93,7 @@ void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_byt
         r->is_full = false;
         rpc_resume(p->call);
     }
-    if (r->is_ending) end_if_answered_locked(p);
+    end_if_answered_locked(p);
 }
 
 void relay_writable(struct passage *p) {
@@ -101,7 +107,10 @@ void relay_writable(struct passage *p) {
 /* ---- Ends */
 
 void relay_drain_locked(struct passage *p) {
-    p->relay.is_ending = true;
+    static const struct failure stopping = {.status = REPLOG_UNAVAILABLE,
+                                            .text = "this member is stopping; try another one",
+                                            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    if (!p->relay.ending.status) p->relay.ending = stopping;
     end_if_answered_locked(p);
 }
 

@@ -417,6 +417,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->self = c->options.self;
     out->leader = members_number(c, c->leader);
     out->leader_incarnation = c->leader;
+    if (c->role != RAFT_LEADER) out->leader_level = upgrade_leader_level(c);
     out->cluster_id = b->cluster_id;
     out->role = c->role;
     out->bootstrap = b->state;

@@ -486,6 +486,8 @@ struct replica_member {
 struct replica_view {
     uint64_t self, term, leader, cluster_id;
     uint64_t leader_incarnation; /* of its directory; 0: no leader is known */
+    /* Another member that leads understands requests up to this feature level; 0: unknown. */
+    uint32_t leader_level;
     enum raft_role role;
     enum wal_bootstrap bootstrap;
     bool ready;      /* this member is a leader that serves reads and accepts appends */

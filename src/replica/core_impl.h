@@ -213,6 +213,8 @@ struct upgrade {
 /* Returns true if the feature level is in force. Ask this before you write a record or send a
  * message that needs a level (wal/levels.h). */
 bool upgrade_has_level(const struct core *c, uint32_t level);
+/* Returns `leader_level` of struct replica_view. */
+uint32_t upgrade_leader_level(const struct core *c);
 void upgrade_load(struct core *c);
 /* Saves the level that the leader needs, and sends hellos after changes. */
 void upgrade_tick(struct core *c, struct core_effects *fx);

@@ -26,6 +26,14 @@ bool upgrade_has_level(const struct core *c, uint32_t level) {
     return level_of(&members_committed(c)->config) >= level;
 }
 
+/* The hello alone is not sufficient: until a level is stored, the leader may be replaced with an
+ * older program at any moment. */
+uint32_t upgrade_leader_level(const struct core *c) {
+    const struct core_peer *p = c->leader ? core_find_peer((struct core *)c, c->leader) : NULL;
+    uint32_t level = p ? p->link.hello.level : 0;
+    return level < c->upgrade.stored ? level : c->upgrade.stored;
+}
+
 uint32_t upgrade_needed(const struct core *c) {
     uint32_t level = c->members.current.config.level;
     return c->upgrade.wanted > level ? c->upgrade.wanted : level;

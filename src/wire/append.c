@@ -7,6 +7,7 @@
 #include "base/protobuf.h"
 #include "replog.fields.h"
 #include "wal/block.h"
+#include "wire/request.h"
 
 /* ---- AppendRequest: encoding */
 
@@ -117,6 +118,8 @@ static bool take_field(const struct pb_field *f, struct append_request *request,
         return pb_get_bool(f, &request->batch);
     case PB_APPEND_REQUEST_CLUSTER_ID:
         return pb_get_u64(f, &request->cluster_id);
+    case REQUEST_RESERVED_FIELD:
+        return false;
     default:
         /* unknown fields are from a later version */
         return f->number != PB_APPEND_REQUEST_RECORDS && f->number != PB_APPEND_REQUEST_CONDITIONS;
@@ -145,6 +148,8 @@ static replog_status decode_fields(struct pb_reader *r, struct block_builder *b,
             replog_status status = count_condition(f.bytes, request, err);
             if (status != REPLOG_OK) return status;
         } else if (!take_field(&f, request, &ack)) {
+            if (f.number == REQUEST_RESERVED_FIELD)
+                return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);
             return malformed(err, "append", f.number);
         }
     }

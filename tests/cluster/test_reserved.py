@@ -1,0 +1,74 @@
+"""Tests that every member rejects the reserved field 15, in every method."""
+
+import queue
+
+from harness import SLOW, check, equal, paused
+from test_forward import keys, trailers_of
+from test_grpc import Stub, fails
+
+T = 10 * SLOW
+# Field 15 as a number, as zero, and as a string.
+RESERVED = (b"\x78\x07", b"\x78\x00", b"\x7a\x03log")
+
+
+def check_rejected(call, what):
+    error = fails(call, "INVALID_ARGUMENT", "field 15", "remove the field")
+    equal(trailers_of(error).get("replog-outcome"), "not-applied", f"the outcome of {what}")
+
+
+def valid_requests(s):
+    """Returns requests that would write, by the name of their type."""
+    pb = s.pb
+    requests = (s.batch([(b"k", b"v")]), pb.TruncateRequest(upto=1), pb.GetRequest(key=b"k"),
+                pb.CreateConsumerRequest(consumer=pb.Consumer(name="c")))
+    return {request.DESCRIPTOR.name: request.SerializeToString() for request in requests}
+
+
+def test_every_method_rejects_it(t):
+    c = t.cluster(3, calm=True)
+    leader, before = c.leader(), c.wait_equal()["last_seq"]
+    for node in (leader, c.others(leader)[0]):
+        s = Stub(t, node)
+        methods = [m for service in s.pb.DESCRIPTOR.services_by_name.values()
+                   for m in service.methods]
+        check(len(methods) >= 20, f"methods of replog.proto: {len(methods)}")
+        for method in methods:
+            call = s.channel.unary_stream(f"/{method.containing_service.full_name}/{method.name}")
+            request = valid_requests(s).get(method.input_type.name, b"")
+            for field in RESERVED:
+                for message in (field + request, request + field):
+                    check_rejected(lambda: call(message, timeout=T), method.name)
+    equal(c.wait_equal()["last_seq"], before, "the end of the log")
+
+
+def test_a_stream_ends_after_the_replies_to_earlier_requests(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    follower, third = c.others(leader)
+    for node in (leader, follower):
+        s, requests = Stub(t, node), queue.Queue()
+        names = [b"%d/%d" % (node.id, i) for i in range(22)]
+        messages = [s.batch([(name, b"v")], ack=s.pb.ALL).SerializeToString() for name in names]
+        messages[20] += RESERVED[0]
+        replies = s.channel.stream_stream("/replog.v1.Log/AppendStream")(
+            iter(requests.get, None), timeout=6 * T)
+        requests.put(messages[0])
+        next(replies)
+        with paused([third]):  # delays the replies
+            for message in (*messages[1:], None):
+                requests.put(message)
+        for _ in range(19):
+            next(replies)
+        check_rejected(lambda: next(replies), "the stream")
+        equal(keys(s, b"%d/" % node.id), names[:20], "the log")
+
+
+def test_other_unknown_fields_are_skipped(t):
+    c = t.cluster(3, calm=True)
+    for node in c.nodes:
+        s = Stub(t, node)
+        request = s.batch([(b"k", RESERVED[0])])
+        request.records[0].MergeFromString(RESERVED[0])  # a record is no request
+        request.MergeFromString(b"\x80\x01\x07")  # field 16
+        s.Append(request, timeout=T)
+    equal(keys(s, b"k"), [b"k"] * 3, "the log")
