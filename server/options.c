@@ -9,6 +9,7 @@
 #include "base/address.h"
 #include "base/check.h"
 #include "base/error.h"
+#include "base/long_options.h"
 #include "base/number.h"
 #include "server/ini_file.h"
 #include "wal/levels.h"
@@ -133,6 +134,18 @@ static const char *const live[] = {
     "retain_ms",     "absent_limit",      "stall_ms",           "tail_bytes",
     "pending_bytes", "reserve_bytes",     "max_connections",    "max_calls",
     "max_readers",   "max_message_bytes", "max_metadata_bytes", "log_level"};
+/* The options that each release has added. They decide what an abbreviation means. A new option
+ * needs no entry until it is released. */
+static const char *const releases[] = {
+    /* 0.1 */
+    "id listen cluster dir http sync insecure segment-bytes pool-segments checkpoint-bytes "
+    "checkpoint-ms retain-bytes retain-ms heartbeat-ms election-ms stall-ms peer-window-bytes "
+    "tail-bytes pending-bytes reserve-bytes store-write-buffer-bytes store-block-cache-bytes "
+    "max-connections scrub scrub-start-ms log-level config help version",
+    /* 0.3 */
+    "advertise join tls-cert tls-key tls-ca access absent-limit feature-level max-calls "
+    "max-readers max-message-bytes max-metadata-bytes log-format",
+    NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {
@@ -608,7 +621,7 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
         opterr = 0;
         int flag;
         /* '+': parsing ends at the first argument that is not an option */
-        while ((flag = getopt_long(argc, argv, "+:", table, NULL)) != -1) {
+        while ((flag = long_options_next(argc, argv, "+:", table, releases)) != -1) {
             if (flag == OPT_HELP) {
                 options_usage(stdout);
                 return OPTIONS_ASKED;

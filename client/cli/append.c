@@ -17,7 +17,8 @@ const char help_append[] =
     "\n"
     "Appends records to the log and waits until they are acknowledged. With an empty\n"
     "KEY the record is only in the log, not in the store. The word after KEY is VALUE,\n"
-    "even if it begins with '-'. If KEY begins with '-', write '--' before it.\n"
+    "even if it begins with '-', except for --help and -h. Write '--' before KEY to\n"
+    "store these, or if KEY begins with '-'.\n"
     "\n"
     "      --value-file FILE  stores a whole file as the value. '-' is standard input\n"
     "      --delete KEY  appends a DELETE record\n"
@@ -193,6 +194,12 @@ static bool parse_options(struct append_cmd *cmd, int argc, char **argv, bool le
     return is_valid;
 }
 
+/* Returns true for -h, --help and its abbreviations. */
+static bool asks_for_help(const char *word) {
+    size_t n = strlen(word);
+    return strcmp(word, "-h") == 0 || (n > 2 && strncmp(word, "--help", n) == 0);
+}
+
 /* Sets cmd->key and cmd->value if the words are [OPTION...] KEY VALUE [OPTION...]. */
 static bool parse_adjacent_pair(struct append_cmd *cmd, int argc, char **argv) {
     static const char value_file[] = "--value-file=";
@@ -202,6 +209,13 @@ static bool parse_adjacent_pair(struct append_cmd *cmd, int argc, char **argv) {
     char *value = argv[at];
     if (strcmp(value, "--") == 0 && at + 2 == argc) return true; /* KEY -- VALUE */
     if (strncmp(value, value_file, strlen(value_file)) == 0) return true;
+    if (asks_for_help(value) && strcmp(argv[optind - 1], "--") != 0) {
+        /* A script that meant the word as a value must not lose it silently. */
+        fprintf(stderr,
+                "replog: warning: nothing was appended: to store '%s', write '--' before KEY\n",
+                value);
+        return true;
+    }
     argv[at] = argv[0]; /* for error messages */
     bool is_valid = parse_options(cmd, argc - at, argv + at, true);
     argv[at] = value;

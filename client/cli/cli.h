@@ -64,6 +64,8 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
  * -1 after the last one, '?' after an error message. Sets cli->help if the caller must print the
  * help text. `own` has at most 16 options and a zero entry. */
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own);
+/* Returns the `releases` of a command for long_options_next. Static storage. */
+const char *const *cli_released_options(const char *command);
 /* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
 /* Parses a time in RFC 3339, or in seconds since 1970. Returns false if it has neither form. */
@@ -72,6 +74,8 @@ bool cli_time(const char *text, uint64_t *time_us);
 bool cli_ack(const char *text, replog_ack *ack);
 /* Sets the name of the running command, for error messages. The string is borrowed. */
 void cli_set_command(const char *command);
+/* Returns that name; "" before a command runs. */
+const char *cli_command(void);
 /* Prints an error message about the command line. `command` may be NULL for the running one.
  * Returns CLI_USAGE. */
 int cli_usage(const char *command, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/json.h"
+#include "base/long_options.h"
 #include "client/cli/cli.h"
 
 enum { MAX_OPTIONS = 32 };
@@ -60,9 +61,10 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
     size_t n = 0;
     for (; own[n].name; n++) all[n] = own[n];
     memcpy(all + n, shared, sizeof shared);
+    const char *const *releases = cli_released_options(cli_command());
     for (;;) {
         uint64_t ms = 0;
-        int option = getopt_long(argc, argv, ":e:h", all, NULL);
+        int option = long_options_next(argc, argv, ":e:h", all, releases);
         switch (option) {
         case 'e':
         case 1001:

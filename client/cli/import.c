@@ -32,6 +32,8 @@ struct import {
     const struct import_options *options;
     uint32_t timeout_ms;
     struct buffer out; /* only used in callbacks */
+    /* Main thread: a pause of the input has ended a batch; the user was warned of that. */
+    bool has_paused, has_warned;
 
     struct mutex mu; /* guards the rest; only the main thread changes `sent` */
     struct cond answer;
@@ -140,10 +142,23 @@ static bool must_stop(struct import *im) {
     return !wait_for_window(im, UINT64_MAX, UINT64_MAX);
 }
 
+static void print_warning(const char *text) {
+    fprintf(stderr, "replog: warning: %s\n", text);
+}
+
+/* Called for each batch. A pause has split a batch only if more records follow it. */
+static void warn_of_split(struct import *im) {
+    if (!im->has_paused || im->has_warned) return;
+    im->has_warned = true;
+    print_warning("a pause in the input has split a batch: add --whole-batches if the lines of "
+                  "each --batch must be atomic");
+}
+
 static bool send_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
     struct import *im = user;
     if (!wait_for_window(im, is_serial(im) ? 0 : CLIENT_WINDOW - 1, CLIENT_WINDOW_BYTES))
         return false;
+    warn_of_split(im);
     struct ticket ticket = {last_line, replog_batch_count(batch), replog_batch_bytes(batch)};
     mutex_lock(&im->mu);
     if (im->sent == im->answered) im->deadline_ms = clock_mono_ms() + im->timeout_ms;
@@ -164,10 +179,6 @@ static bool send_batch(void *user, const replog_batch *batch, bool single, uint6
 }
 
 /* ---- Reading */
-
-static void print_warning(const char *text) {
-    fprintf(stderr, "replog: warning: %s\n", text);
-}
 
 /* Waits for input, and reads it like read(2). Fails with EAGAIN if none arrives until `until_ms`,
  * or within CHECK_MS. */
@@ -192,10 +203,12 @@ static replog_status send_input(struct import *im, struct append_file *file, int
         /* Checked after the read: Ctrl-C also ends the writer of a pipe, perhaps inside a line. */
         if (must_stop(im)) return error_set(err, REPLOG_CANCELLED, "import was stopped");
         if (n == 0) return append_file_end(file, err);
-        if (n > 0)
+        if (n > 0) {
             status = append_file_feed(file, (struct slice){bytes, (size_t)n}, err);
-        else if (clock_mono_ms() >= flush_ms)
+        } else if (clock_mono_ms() >= flush_ms) {
             status = append_file_flush(file, err);
+            im->has_paused = true;
+        }
         if (im->options->whole_batches || !append_file_can_flush(file))
             flush_ms = UINT64_MAX;
         else if (flush_ms == UINT64_MAX || im->sent != sent_before)

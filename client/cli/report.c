@@ -14,6 +14,10 @@ void cli_set_command(const char *command) {
     running_command = command;
 }
 
+const char *cli_command(void) {
+    return running_command;
+}
+
 int cli_usage(const char *command, const char *format, ...) {
     va_list args;
     if (!command) command = running_command;

@@ -68,7 +68,8 @@ def check_prefix(c, n):
 
 def test_values(t):
     c = t.cluster(1)
-    for args, value in (("k -5", "-5"), ("k -east --ack all", "-east"), ("k --help", "--help"),
+    for args, value in (("k -5", "-5"), ("k -east --ack all", "-east"), ("k -- -h", "-h"),
+                        ("-- k --help", "--help"), ("k --helper", "--helper"), ("k -hi", "-hi"),
                         ("k --", "--"), ("k -- -6", "-6"), ("-- k -7", "-7"), ("k --json w", "w"),
                         ("k --ack all v", "v"), ("--ack all k --file", "--file")):
         equal(appended(c, c.cli("append", *args.split()))[0]["value"], value, args)
@@ -136,6 +137,27 @@ def test_text_from_other_systems(t):
     for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
         check("--format json" in load(c, export).ok().text, "a warning")
         equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
+
+
+def test_help_after_a_key_writes_nothing(t):
+    c = t.cluster(1)
+    end = c.append("k", "precious")["last_seq"]
+    for args in ("k --help", "k -h", "k --he", "--ack all k --help", "k --help --ack all"):
+        got = c.cli("append", *args.split()).ok()
+        check(got.out.startswith(b"usage: replog append"), got)
+        check("nothing was appended" in got.text and "'--' before KEY" in got.text, got)
+    equal(c.read("--from", end + 1), [], "new records")
+
+
+def test_a_split_batch_causes_one_warning(t):
+    c = t.cluster(1)
+    for parts, warnings in (([b"a\t1\n"] * 3, 1), ([b"a\t1\n" * 2] * 2, 0), ([b"a\t1\n"], 0)):
+        process = start(c, "--json", "--batch", "2", stdout=subprocess.PIPE)
+        for part in parts:
+            process.stdin.write(part)
+            check(process.stdout.readline(), "an acknowledgement")
+        errors = process.communicate(timeout=LIMIT_S)[1].decode()
+        equal((process.returncode, errors.count("--whole-batches")), (0, warnings), errors)
 
 
 def test_timer_divides_no_atomic_batch(t):

@@ -44,6 +44,7 @@ replog_fuzz(access replog_server)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/append_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common.c
+            ${CMAKE_SOURCE_DIR}/client/cli/released_options.c
             ${CMAKE_SOURCE_DIR}/client/cli/report.c)
 replog_fuzz(h2_server replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(service replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
