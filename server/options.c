@@ -23,6 +23,7 @@ enum kind {
     KIND_SYNC,
     KIND_LEVEL,
     KIND_FORMAT,
+    KIND_RETAIN,
     KIND_CLUSTER,
     KIND_JOIN
 };
@@ -85,6 +86,9 @@ static const struct spec specs[] = {
      "drop old records beyond this size of the log; 0: only on request"},
     {"retain_ms", KIND_NUMBER, AT(retain_ms), 0, 0, UINT64_MAX / 1000, "MS", "0",
      "drop records that are older than this; 0: only on request"},
+    {"retain_beyond", KIND_RETAIN, AT(retain_beyond), 0, 0, 0, "either|both", NULL,
+     "the limits that a record must exceed if both are set; default: either, but\n"
+     "                              both in a directory of version 0.1 or 0.2"},
     {"absent_limit", KIND_SIZE, AT(absent_limit), 0, 0, UINT64_MAX, "SIZE", "0",
      "release an absent member that holds back more log than this; 0: never"},
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
@@ -129,11 +133,12 @@ static const struct spec specs[] = {
      "format of the messages on stderr"},
 };
 /* The options that options_update can change. The owner applies them (server/reload.c). */
-static const char *const live[] = {
-    "insecure",      "checkpoint_bytes",  "checkpoint_ms",      "retain_bytes",
-    "retain_ms",     "absent_limit",      "stall_ms",           "tail_bytes",
-    "pending_bytes", "reserve_bytes",     "max_connections",    "max_calls",
-    "max_readers",   "max_message_bytes", "max_metadata_bytes", "log_level"};
+static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkpoint_ms",
+                                   "retain_bytes",  "retain_ms",         "absent_limit",
+                                   "stall_ms",      "tail_bytes",        "pending_bytes",
+                                   "reserve_bytes", "max_connections",   "max_calls",
+                                   "max_readers",   "max_message_bytes", "max_metadata_bytes",
+                                   "log_level",     "retain_beyond"};
 /* The options that each release has added. They decide what an abbreviation means. A new option
  * needs no entry until it is released. */
 static const char *const releases[] = {
@@ -279,6 +284,7 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
                               replog_error *err) {
     static const char *const syncs[] = {"sync", "batch", "none", NULL};
     static const char *const formats[] = {"text", "json", NULL};
+    static const char *const limits[] = {"either", "both", NULL};
     static const char *const switches[] = {"off", "on", "false", "true", "no",
                                            "yes", "0",  "1",     NULL};
     int index;
@@ -289,6 +295,10 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
     if (spec->kind == KIND_LEVEL && log_parse_level(value, &o->log_level)) return REPLOG_OK;
     if (spec->kind == KIND_FORMAT && parse_word(value, formats, &index)) {
         o->log_format = (enum log_format)index;
+        return REPLOG_OK;
+    }
+    if (spec->kind == KIND_RETAIN && parse_word(value, limits, &index)) {
+        o->retain_beyond = index ? RETAIN_BEYOND_BOTH : RETAIN_BEYOND_EITHER;
         return REPLOG_OK;
     }
     bool is_switch = spec->kind == KIND_FLAG || spec->kind == KIND_SWITCH;
@@ -405,6 +415,8 @@ static size_t value_bytes(const struct spec *spec) {
         return sizeof(enum log_level);
     case KIND_FORMAT:
         return sizeof(enum log_format);
+    case KIND_RETAIN:
+        return sizeof(enum retain_beyond);
     case KIND_NUMBER:
     case KIND_SIZE:
         return sizeof(uint64_t);

@@ -19,6 +19,9 @@ enum {
     OPTIONS_PATH_BYTES = 3072 /* leaves room for file names within PATH_MAX */
 };
 
+/* The limits that a record must exceed to be dropped, if both are set (retention.h). */
+enum retain_beyond { RETAIN_BY_DIRECTORY, RETAIN_BEYOND_EITHER, RETAIN_BEYOND_BOTH };
+
 struct options {
     uint64_t id;
     char listen[OPTIONS_ADDRESS_BYTES];    /* default: the member's own address */
@@ -36,6 +39,7 @@ struct options {
     enum log_format log_format;
     uint64_t segment_bytes, pool_segments;
     uint64_t checkpoint_bytes, checkpoint_ms, retain_bytes, retain_ms, absent_limit;
+    enum retain_beyond retain_beyond;
     uint64_t feature_level; /* 0: all levels of this program */
     uint64_t heartbeat_ms, election_ms, stall_ms;
     uint64_t peer_window_bytes, tail_bytes, pending_bytes;

@@ -2,15 +2,17 @@
 #include "server/access.h"
 #include "server/limits.h"
 #include "server/notify.h"
+#include "server/retention.h"
 #include "server/server.h"
 #include "server/services.h"
 
 static void apply(struct server *s) {
     const struct options *o = &s->options;
-    struct core_limits limits = server_limits(o);
+    struct core_limits limits = server_limits(s);
     replica_set_limits(s->replica, &limits, o->reserve_bytes);
     atomic_store(&s->retain_bytes, o->retain_bytes);
     atomic_store(&s->retain_ms, o->retain_ms);
+    retention_warn(s);
     appends_set_limit(s);
     reads_set_limit(s);
     struct rpc_client_limits clients = limits_of_clients(o);

@@ -25,6 +25,7 @@
 #include "server/health.h"
 #include "server/limits.h"
 #include "server/notify.h"
+#include "server/retention.h"
 #include "server/services.h"
 #include "wal/reserve.h"
 
@@ -162,7 +163,8 @@ static replog_status write_pid(const struct server *s, replog_error *err) {
     return error_errno(err, done < 0 ? errnum : ENOSPC, "cannot write %s", path);
 }
 
-struct core_limits server_limits(const struct options *o) {
+struct core_limits server_limits(const struct server *s) {
+    const struct options *o = &s->options;
     return (struct core_limits){.stall_ms = (uint32_t)o->stall_ms,
                                 .checkpoint_ms = (uint32_t)o->checkpoint_ms,
                                 .tail_bytes = o->tail_bytes,
@@ -170,6 +172,7 @@ struct core_limits server_limits(const struct options *o) {
                                 .checkpoint_bytes = o->checkpoint_bytes,
                                 .retain_bytes = o->retain_bytes,
                                 .retain_ms = o->retain_ms,
+                                .retention_needs_both = retention_needs_both(s),
                                 .absent_limit_bytes = o->absent_limit};
 }
 
@@ -203,7 +206,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                       .scrub_start_ms = o->scrub_start_ms,
                                       .tls = s->tls,
                                       .tls_is_optional = o->insecure};
-    struct core_limits limits = server_limits(o);
+    struct core_limits limits = server_limits(s);
     core_set_limits(&options.core, &limits);
     atomic_store(&s->retain_bytes, o->retain_bytes);
     atomic_store(&s->retain_ms, o->retain_ms);
@@ -268,7 +271,8 @@ static replog_status start_rpc(struct server *s, replog_error *err) {
 }
 
 static replog_status open_data(struct server *s, replog_error *err) {
-    replog_status status = open_replica(s, err);
+    replog_status status = retention_load(s, err);
+    if (status == REPLOG_OK) status = open_replica(s, err);
     if (status == REPLOG_OK) status = replica_load(s->replica, err);
     if (status == REPLOG_OK) status = write_pid(s, err);
     return status;
@@ -390,6 +394,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     }
     atomic_store(&s->is_started, true);
     warn_if_insecure(s);
+    retention_warn(s);
     log_event(&s->log, LOG_INFO, "serving", log_text("listen", s->options.listen),
               log_text("http", s->options.http));
     return REPLOG_OK;

@@ -301,7 +301,7 @@ void checkpoint_leader_lost(struct core *c, struct core_effects *fx) {
     c->checkpoints.drop_requested = 0;
 }
 
-/* Requests truncation of the records that exceed retain_bytes or retain_ms. */
+/* Requests truncation of the records that exceed retain_bytes or retain_ms, or both. */
 static void apply_retention(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
     uint64_t upto = 0;
@@ -310,7 +310,10 @@ static void apply_retention(struct core *c) {
         upto = wal_retention_seq(c->wal, &by_size);
     }
     struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
-    if (by_age.upto_seq) upto = max_u64(upto, wal_retention_seq(c->wal, &by_age));
+    uint64_t old_seq = by_age.upto_seq ? wal_retention_seq(c->wal, &by_age) : 0;
+    bool has_both = c->options.retain_bytes && c->options.retain_ms;
+    upto = has_both && c->options.retention_needs_both ? min_u64(upto, old_seq)
+                                                       : max_u64(upto, old_seq);
     k->drop_requested = max_u64(k->drop_requested, min_u64(upto, raft_commit(c->raft)));
     k->flush_target = max_u64(k->flush_target, k->drop_requested);
 }

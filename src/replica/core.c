@@ -74,6 +74,7 @@ void core_set_limits(struct core_options *options, const struct core_limits *lim
     options->checkpoint_bytes = limits->checkpoint_bytes;
     options->retain_bytes = limits->retain_bytes;
     options->retain_ms = limits->retain_ms;
+    options->retention_needs_both = limits->retention_needs_both;
     options->absent_limit_bytes = limits->absent_limit_bytes;
 }
 

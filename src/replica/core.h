@@ -54,6 +54,7 @@ struct core_options {
     /* Records beyond this size of the log, or older than this, are dropped without a request. 0:
      * never. */
     uint64_t retain_bytes, retain_ms;
+    bool retention_needs_both; /* if both are set, a record must exceed both, not only one */
     /* An absent member that holds back more log than this is released. 0: never. */
     uint64_t absent_limit_bytes;
     const struct ages *ages; /* of the records, from the last process; NULL: unknown. Only used by
@@ -75,6 +76,7 @@ struct core_limits {
     uint32_t stall_ms, checkpoint_ms;
     uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
     uint64_t retain_bytes, retain_ms, absent_limit_bytes;
+    bool retention_needs_both;
 };
 /* Copies the limits to the options. */
 void core_set_limits(struct core_options *options, const struct core_limits *limits);

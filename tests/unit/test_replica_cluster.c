@@ -330,13 +330,15 @@ static void a_checkpoint_names_what_all_stores_hold(void **state) {
 
 /* Writes several segments with a retention limit, and returns the first seq that is still in the
  * log. */
-static uint64_t first_seq_under_retention(uint64_t retain_bytes, uint64_t retain_ms) {
+static uint64_t first_seq_under_retention(uint64_t retain_bytes, uint64_t retain_ms,
+                                          bool needs_both) {
     struct world *w = world_new(3, 15);
     char value[2000];
     memset(value, 'x', sizeof value - 1);
     value[sizeof value - 1] = 0;
     w->options->retain_bytes = retain_bytes;
     w->options->retain_ms = retain_ms;
+    w->options->retention_needs_both = needs_both;
     w->options->checkpoint_ms = 200;
     world_start_all(w);
     uint64_t leader = world_leader(w, 10000);
@@ -352,10 +354,16 @@ static uint64_t first_seq_under_retention(uint64_t retain_bytes, uint64_t retain
 
 static void retention_drops_what_is_beyond_it_and_nothing_else(void **state) {
     (void)state;
-    assert_true(first_seq_under_retention(200000, 0) > 1);
-    assert_true(first_seq_under_retention(0, 1000) > 1);
-    assert_int_equal(first_seq_under_retention(1u << 30, 0), 1);
-    assert_int_equal(first_seq_under_retention(0, 60000), 1); /* the run is shorter than a minute */
+    assert_true(first_seq_under_retention(200000, 0, false) > 1);
+    assert_true(first_seq_under_retention(0, 1000, false) > 1);
+    assert_int_equal(first_seq_under_retention(1u << 30, 0, false), 1);
+    assert_int_equal(first_seq_under_retention(0, 60000, false),
+                     1); /* the run is shorter than a minute */
+    assert_true(first_seq_under_retention(200000, 60000, false) > 1);
+    assert_int_equal(first_seq_under_retention(200000, 60000, true), 1);
+    assert_int_equal(first_seq_under_retention(1u << 30, 1000, true), 1);
+    assert_true(first_seq_under_retention(200000, 1000, true) > 1);
+    assert_true(first_seq_under_retention(200000, 0, true) > 1);
 }
 
 static void a_repeated_append_gets_its_first_answer(void **state) {
