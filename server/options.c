@@ -600,6 +600,10 @@ static void make_table(struct option *table, char (*names)[40]) {
     table[N_SPECS + 3] = (struct option){NULL, 0, NULL, 0};
 }
 
+static const char *name_of(int flag, const struct option *table) {
+    return flag == OPT_CONFIG ? "config" : table[flag].name;
+}
+
 /* Processes one option. The first pass only reads the configuration file, the second pass processes
  * all other options. */
 static replog_status take_flag(int flag, const char *value, bool first_pass, bool *cluster_seen,
@@ -644,8 +648,8 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
             }
             if (flag == '?' || flag == ':') {
                 (void)error_set(err, REPLOG_INVALID_ARGUMENT,
-                                flag == ':' ? "%s needs a value" : "unknown option %s",
-                                argv[optind - 1]);
+                                flag == ':' ? "--%s needs a value" : "unknown option %s",
+                                flag == ':' ? name_of(optopt, table) : argv[optind - 1]);
                 return OPTIONS_REFUSED;
             }
             if (flag == OPT_CONFIG) file = optarg;

@@ -48,6 +48,13 @@ static void reject_option(const char *word, const struct option *all) {
         cli_usage(NULL, "%s option '%.*s'", n_matches ? "ambiguous" : "unknown", length, word);
 }
 
+/* Reports that the option `word` has no value, with its full name. */
+static void reject_missing_value(const char *word, const struct option *all) {
+    while (all->name && all->val != optopt) all++;
+    bool is_long = all->name && strncmp(word, "--", 2) == 0;
+    cli_usage(NULL, "option '%s%s' needs a value", is_long ? "--" : "", is_long ? all->name : word);
+}
+
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own) {
     static const struct option shared[] = {{"endpoints", required_argument, NULL, 1001},
                                            {"json", no_argument, NULL, 1002},
@@ -96,7 +103,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
             cli->help = true;
             break;
         case ':':
-            cli_usage(NULL, "option '%s' needs a value", argv[optind - 1]);
+            reject_missing_value(argv[optind - 1], all);
             return '?';
         case '?':
             reject_option(argv[optind - 1], all);
