@@ -4,6 +4,7 @@
 #   tidy      clang-tidy on every C file of the compile database (or those that changed)
 #   headers   every header compiles alone, with gcc and clang; public ones as C++ too
 #   shell     bash -n on every script
+#   python    flake8 on every Python file that tests/lint_python_exempt.txt does not list
 #   paths     nothing in the tree depends on a place outside it
 #   width     no line of a comment or document is longer than 100 columns
 #   verbs     comments of functions in headers start with a verb
@@ -26,12 +27,12 @@ while [ $# -gt 0 ]; do
     --build) build=${2:?}; shift ;;
     --changed) changed=1 ;;
     --since) since=(--since "${2:?}"); shift ;;
-    -h | --help) sed -n '2,17s/^# \{0,1\}//p' "$0"; exit 0 ;;
+    -h | --help) sed -n '2,18s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) checks+=("$1") ;;
     esac
     shift
 done
-[ "${#checks[@]}" != 0 ] || checks=(format headers shell paths width verbs words links events mutants tidy)
+[ "${#checks[@]}" != 0 ] || checks=(format headers shell python paths width verbs words links events mutants tidy)
 
 # Other versions of clang-format and clang-tidy give other results.
 tool_version=14
@@ -92,6 +93,13 @@ check_shell() {
         bash -n "$file" || bad=1
     done < <(find deploy tests .ci -type f \( -name '*.sh' -o -path .ci/run \))
     return $bad
+}
+
+check_python() {
+    /usr/bin/python3 -c 'import flake8' 2>/dev/null || { why="no flake8"; return 77; }
+    find . \( -path ./.git -o -path './build*' -o -name node_modules \) -prune -o \
+        -type f -name '*.py' -printf '%P\n' | { grep -vxFf tests/lint_python_exempt.txt || true; } |
+        xargs -r -d '\n' /usr/bin/python3 -m flake8 --isolated --max-line-length 100
 }
 
 # Finds absolute paths of somebody's machine: a clone must build and pass its tests anywhere.
