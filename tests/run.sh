@@ -185,6 +185,8 @@ if [ "$fast" = 0 ]; then
     if build release; then
         # Most of these tests wait for timers, so three of them share two processors.
         suite cluster 1500 "$python" tests/cluster/run.py --bin build/bin -j 3
+        section "released versions"
+        suite releases 900 "$python" tests/cluster/run.py --suite releases --timeout 600 -j 3
         section "quickstart"
         script quickstart
 

@@ -285,6 +285,7 @@ class Node:
 class Cluster:
     def __init__(self, test, nodes):
         self.test, self.nodes, self.created = test, nodes, False
+        self.replog = test.replog  # the command line that `cli` and an Appender run
         self.cli_options = []  # for each command of `replog`, such as its certificate
         self.set_members()
 
@@ -329,7 +330,7 @@ class Cluster:
         head = ["-e", endpoints, "--json", *self.cli_options]
         if call_ms:
             head += ["--timeout", str(int(call_ms * SLOW))]
-        return self.test.run(self.test.replog, *head, *args, timeout=timeout, stdin=stdin)
+        return self.test.run(self.replog, *head, *args, timeout=timeout, stdin=stdin)
 
     # -- state
 
@@ -427,15 +428,16 @@ class Appender:
     """A `replog append --file -` that gets lines until it is stopped, and counts
     acknowledgements."""
 
-    def __init__(self, cluster, batch=10, prefix="a", pause_s=0.002, call_ms=30000, keyed=True):
+    def __init__(self, cluster, batch=10, prefix="a", pause_s=0.002, call_ms=30000, keyed=True,
+                 whole_batches=True):
         self.cluster, self.batch, self.prefix, self.pause_s = cluster, batch, prefix, pause_s
         self.keyed = keyed
         self.sent, self.told = [], False
         self.out_path = os.path.join(cluster.test.dir, f"append-{prefix}.out")
         self.err_path = os.path.join(cluster.test.dir, f"append-{prefix}.err")
-        argv = [cluster.test.replog, "-e", cluster.endpoints, "--json", *cluster.cli_options,
+        argv = [cluster.replog, "-e", cluster.endpoints, "--json", *cluster.cli_options,
                 "--timeout", str(int(call_ms * SLOW)), "append", "--file", "-", "--batch",
-                str(batch), "--whole-batches"]
+                str(batch), *["--whole-batches"] * whole_batches]
         self.process = spawn(argv, stdin=subprocess.PIPE, stdout=open(self.out_path, "wb"),
                              stderr=open(self.err_path, "wb"))
 
@@ -512,7 +514,7 @@ def check_once(cluster, appender, acks, first=1, **kwargs):
     """Checks that all lines of the appender are in the log exactly once, in order, and at the
     reported seqs."""
     records = [r for r in cluster.read("--from", str(first), **kwargs)
-               if (r["key"] or r["value"]).startswith(appender.prefix)]
+               if (r["key"] or r.get("value", "")).startswith(appender.prefix)]
     equal(len(records), len(appender.sent), "records in the log")
     equal([as_line(r) for r in records], appender.sent, "records in order")
     seqs = [r["seq"] for r in records]

@@ -108,7 +108,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--bin", default=os.path.join(ROOT, "build", "bin"),
                         help="where replogd and replog are (build/bin)")
-    parser.add_argument("--suite", default="cluster", choices=["cluster", "packages"],
+    parser.add_argument("--suite", default="cluster", choices=["cluster", "packages", "releases"],
                         help="the directory in tests/ whose tests are run")
     parser.add_argument("-j", type=int, default=2, help="tests at a time")
     parser.add_argument("--smoke", action="store_true", help="a few tests only, for slow builds")

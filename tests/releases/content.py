@@ -1,0 +1,89 @@
+"""Fills a cluster of a release with every kind of data, and finds that data again later."""
+
+from harness import check, checkpoint_of, equal, wait
+from versions import current, missing
+
+SMALL_SEGMENTS = ["--segment-bytes", "128K"]
+# Prints the number of appends of the session's predecessors, and adds two.
+WRITER = """import sys, replog
+with replog.Client(sys.argv[1], session_name=sys.argv[2]) as client:
+    print(client.session().last_sequence)
+    client.append(replog.put("", "first"))
+    client.append(replog.put("", "second"))
+"""
+SESSIONS = ("truncated", "in-the-log")
+
+
+class Content:
+    """Data that only programs of the release have written. A part is in the store alone."""
+
+    def __init__(self, old, c):
+        self.has_names, self.store = old.level >= 2, {}
+        c = old.client_of(c)
+        if self.has_names:
+            old.python(WRITER, c.endpoints, SESSIONS[0])
+            c.cli("consumer", "create", "lost").ok()
+        cut = self.put(c, {f"key{i}": str(i).ljust(400, ".") for i in range(1500)}, 25) - 300
+        checkpoint_of(c, cut)
+        if self.has_names:
+            c.cli("consumer", "create", "holds", "--hold", "--from", cut + 100).ok()
+        c.cli("truncate", "--upto", cut).ok()
+        wait(lambda: c.status()["first_seq"] > cut - 30, 20, "the truncation")
+        self.put(c, {"key0": "changed", "empty": "", "large": "v" * 2**20, "k" * 2**16: "v"}, 1)
+        c.cli("append", "--file", "-", stdin=b"\x80 bytes \x00 without a key\n").ok()
+        c.cli("append", "--delete", "key1").ok()
+        del self.store["key1"]
+        if self.has_names:
+            old.python(WRITER, c.endpoints, SESSIONS[1])
+            c.read("--consumer", "holds", "--to", cut + 200)
+            c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
+            self.consumers = c.cli("consumer", "list").ok().json
+        c.wait_equal()
+        self.log = c.read("--markers", "--from", c.status()["first_seq"])
+
+    def put(self, c, pairs, batch):
+        self.store.update(pairs)
+        lines = "".join(f"{key}\t{value}\n" for key, value in pairs.items())
+        done = c.cli("append", "--file", "-", "--batch", batch, stdin=lines.encode())
+        return done.ok().json[-1]["last_seq"]
+
+    def check_data(self, c, other_prefix=None):
+        """Checks log, store and consumers. Ignores keys that begin with `other_prefix`."""
+        end = c.wait_equal()["last_seq"]
+        for node in c.nodes:
+            log = c.read("--markers", "--from", self.log[0]["seq"], at=node, local=True)
+            equal(missing(self.log, log[:len(self.log)]), [], f"the log of member {node.id}")
+            wait(lambda: c.member(node.id)["applied_seq"] >= end, 20, "the store catches up")
+            store = {pair["key"]: pair["value"]
+                     for pair in c.cli("scan", "--stale", at=node).ok().json[:-1]
+                     if not (other_prefix and pair["key"].startswith(other_prefix))}
+            check(store == self.store, f"the store of member {node.id} differs in the keys "
+                  f"{sorted(key[:20] for key, _ in store.items() ^ self.store.items())[:9]}")
+        if self.has_names:
+            equal(missing(self.consumers, c.cli("consumer", "list").ok().json), [], "consumers")
+
+    def check_cluster(self, c, other_prefix=None):
+        """Also checks that sessions continue, and that the features of this version work."""
+        self.check_data(c, other_prefix)
+        for name in SESSIONS * self.has_names:
+            equal(current(c.test).python(WRITER, c.endpoints, name), ["2"], f"the session {name}")
+        wait(lambda: c.cli("consumer", "create", "new").rc == 0, 20, "the feature level rises")
+        c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
+        c.cli("verify", call_ms=60000, timeout=90).ok()
+
+
+def check_acknowledged(c, load):
+    """Checks that the log has the batches of an Appender whole, once, and in their order, and that
+    the acknowledged ones are among them."""
+    records = [r for r in c.read() if r.get("key", "").startswith(load.prefix)]
+    lines, acks = [f"{r['key']}\t{r['value']}" for r in records], load.acknowledged()
+    equal(lines, load.sent[:len(lines)], "the records of the load")
+    equal(len(lines) % load.batch, 0, "records of an incomplete batch")
+    equal([r["seq"] for r in records[::load.batch]][:len(acks)], [a["first_seq"] for a in acks],
+          "the seqs of acknowledged batches")
+
+
+def goes_on(load):
+    """Waits until an Appender that is being fed has further acknowledgements."""
+    wanted = len(load.sent) // load.batch + 20
+    wait(lambda: len(load.acknowledged()) >= wanted, 20, f"appends go on: {load.errors()}")

@@ -1,0 +1,60 @@
+"""Tests that scripts for a release get the same settings, JSON and exit statuses."""
+
+import pathlib
+import re
+
+from harness import check, equal
+from versions import current, for_releases, install, missing, types_of
+
+SCRIPT = ["append a 1", "append --ack leader b 2", "append a --ack all 3", "append c -- -4",
+          "append --delete b", "append --file -", "append --batch 2 --file -", "get a", "get b",
+          "get --stale a", "read", "read --markers --to 3", "read --follow --from 4 --to 4",
+          "read --from 9 --to 8", "read --from 99999", "status", "checkpoint", "truncate --upto 6",
+          "truncate --upto 99999", "read --from 1", "append --file absent", "wal verify absent",
+          "append a", "append --ack some a 1", "get", "truncate", "status --absent", "absent",
+          "bench --warmup 0 --seconds 1 --rate 20 --dir ."]
+SCRIPT_OF_LEVEL_2 = ["append --if-absent d 5", "append --if-absent d 6", "append --if-seq 1 d 7",
+                     "append e -x", "scan", "scan --prefix d", "read --prefix d",
+                     "consumer create --hold one", "read --consumer one --prefix d",
+                     "consumer list", "consumer delete one", "consumer delete one", "session list",
+                     "member list", "init", "health", "verify", "log-level info", "backup saved",
+                     "backup verify saved"]
+DATA = ("op", "key", "value", "value_b64")
+
+
+def transcript(t, old, server, client):
+    """Runs the script, and returns what a script may rely on."""
+    c, results = server.cluster(1), {}
+    directory = pathlib.Path(t.dir, f"{server.name}-{client.name}")
+    directory.mkdir()
+    replog = (client.replog, "-e", c.endpoints)
+    for i, line in enumerate(SCRIPT + SCRIPT_OF_LEVEL_2 * (old.level >= 2)):
+        got = t.run(*replog, "--json", *line.split(), stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)
+        results[f"{i} {line}"] = {
+            "exit status": got.rc,
+            "error": re.findall(r"(?m)^replog: ([A-Z_]+):", got.text) if got.rc == 1 else [],
+            "objects": [{**types_of(o), **{k: o[k] for k in DATA if k in o}} for o in got.json]}
+        if line in ("get a", "read"):
+            results[line] = re.sub(rb"(?m)^\d+\t", b"", t.run(*replog, *line.split()).ok().out)
+    return results
+
+
+@for_releases()
+def scripts_for(t, old):
+    new, wanted = current(t), transcript(t, old, old, old)
+    for client in (old, new):
+        equal(missing(wanted, transcript(t, old, new, client)), [],
+              f"differences with the command line of {client.name}")
+
+
+@for_releases()
+def the_example_settings_of(t, old):
+    text = (old.source / "deploy/replogd.conf.example").read_text()
+    settings = dict(re.findall(r"(?m)^; (\w+) = (\w+)$", text))  # no addresses or files
+    check(len(settings) > 10, f"settings: {settings}")
+    path = pathlib.Path(t.dir, "replogd.conf")
+    path.write_text("\n".join(["[replogd]", *map(" = ".join, settings.items())]) + "\n")
+    c = old.cluster(1, ["--config", str(path)])
+    install(c[1], current(t))
+    c.ready()
+    c.stop()

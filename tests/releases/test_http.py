@@ -1,0 +1,52 @@
+"""Tests that the routes and metrics of a release still exist."""
+
+import contextlib
+import http.client
+import json
+import re
+
+from harness import check, equal, wait
+from http_port import fetch, scrape
+from versions import for_releases, missing, types_of
+
+PATHS = ["/", "/health", "/metrics", "/absent"]
+PATHS_OF_LEVEL_2 = ["/live", "/ready", "/leader", "/status.json"]
+
+
+def answer(node, method, path):
+    """Returns the status and the media type."""
+    connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=20)
+    with contextlib.closing(connection):
+        connection.request(method, path)
+        reply = connection.getresponse()
+        return reply.status, reply.headers.get_content_type()
+
+
+def metrics(node):
+    """Returns the series with their types and buckets, without the values of other labels."""
+    series = {re.sub(r'\b(?!le=)(\w+)="[^"]*"', r"\1", name) for name in scrape(node)}
+    types = re.findall(r"(?m)^# TYPE .*", fetch(node, "/metrics").decode())
+    return {*series, *types}
+
+
+@for_releases()
+def routes_and_metrics_of(t, old):
+    clusters = [old.cluster(3, calm=True), t.cluster(3, http=True, calm=True)]
+    for c in clusters:
+        c.wait_equal()
+    leaders = [c.leader() for c in clusters]
+    followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]
+    for before, after in (leaders, followers):
+        for path in PATHS + PATHS_OF_LEVEL_2 * (old.level >= 2):
+            for method in ("GET", "HEAD", "POST"):
+                wait(lambda: answer(before, method, path) == answer(after, method, path), 5,
+                     f"the same answer to {method} {path}")
+        equal(*(re.sub(rb"\d", b"", fetch(node, "/health")) for node in (before, after)), "/health")
+        # Since 0.3, only the leader reports on other members, or on those that hold the log.
+        wanted = {name for name in metrics(before) if "held_by" not in name
+                  and not (old.is_0_1 and before in followers and "_peer_" in name)}
+        check(len(wanted) > 20, f"metrics: {wanted}")
+        equal(wanted - metrics(after), set(), "lost metrics")
+    if old.level >= 2:
+        wanted, got = (types_of(json.loads(fetch(node, "/status.json"))) for node in leaders)
+        equal(missing(wanted, got), [], "changes of /status.json")

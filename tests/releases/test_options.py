@@ -1,0 +1,61 @@
+"""Tests that the options of all releases exist, and that their abbreviations keep their meaning."""
+
+import re
+import subprocess
+
+from harness import PATIENCE, SLOW, check, equal
+from versions import RELEASES, release
+
+
+def answer(*argv):
+    """Returns all output of a command that ends at once. Much faster than Test.run."""
+    return subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, timeout=10 * SLOW * PATIENCE).stdout
+
+
+def options_of(program, *command):
+    """Returns the names that the help mentions and the program accepts. -Z ends each attempt."""
+    text = answer(program, *command, "--help") + answer(program, "--help")
+    names = [name for name in sorted(set(re.findall(r"--[a-z][-a-z]*[a-z]", text)))
+             if not re.search(f"(unknown|unrecognized|ambiguous) option '?{name}",
+                              answer(program, *command, name, "-Z", "-Z"))]
+    check("--help" in names and len(names) >= 4, f"options of {command}: {names}")
+    return names
+
+
+def add_spellings(spellings, names):
+    """Adds each name, and its abbreviations that are unique among `names`, to a dict of sets."""
+    for name in names:
+        unique = [name[:n] for n in range(3, len(name))
+                  if sum(other.startswith(name[:n]) for other in names) == 1]
+        spellings.setdefault(name, {name}).update(unique)
+
+
+def test_replog(t):
+    commands = {}
+    for old in (release(t, name) for name in RELEASES):
+        listed = re.findall(r"(?m)^  ([a-z][-a-z]+)  ", answer(old.replog, "--help"))
+        for command in ("", *listed, *["wal bench"] * (not old.is_0_1)):
+            names = options_of(old.replog, *command.split())
+            add_spellings(commands.setdefault(command, {}), names)
+    check("--f" in commands["append"]["--file"], f"the options of append: {commands['append']}")
+    for command, spellings in commands.items():
+        argv = (t.replog, *command.split())
+        for name, words in spellings.items():  # both errors contain the full name of the option
+            is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
+            for word in words:
+                text = answer(*argv, word + "=" * is_flag)
+                check(re.search(f"option '{name}' (takes no|needs a) value", text),
+                      f"{command} {word} means {name}: {text}")
+
+
+def test_replogd(t):
+    spellings = {}
+    for name in RELEASES:
+        add_spellings(spellings, options_of(release(t, name).replogd))
+    check("--log" in spellings["--log-level"], f"the options: {spellings}")
+    for name, words in spellings.items():
+        wanted = answer(t.replogd, name)  # such as "--dir needs a value"
+        check("unknown option" not in wanted, wanted)
+        for word in words:
+            equal(answer(t.replogd, word), wanted, word)
