@@ -271,6 +271,11 @@ void call_close(struct rpc_call *call, replog_status status, const char *text, b
         /* a server still sends its queued messages, and the trailers after them */
         if (!call->is_server) call_drop_queue(call);
     }
+    if (abort && !call->is_server) {
+        /* The trailers describe the state after all messages, and some may have been dropped. */
+        metadata_free(call->metadata, call->n_metadata);
+        call->n_metadata = 0;
+    }
     conn_add_ready(call->conn, call, READY_CLOSED);
 }
 
@@ -315,16 +320,26 @@ void call_finish(struct rpc_call *call, replog_status status, const char *text,
     session_send_queue(call);
 }
 
-void call_abort(struct rpc_call *call, replog_status status, const char *text,
-                replog_status close_status) {
+static void abort_with(struct rpc_call *call, replog_status status, const char *text,
+                       replog_status close_status, const struct rpc_trailer *trailer) {
     if (call->close_set) return;
     call_drop_queue(call);
     if (!call->trailers_sent) {
-        set_answer(call, status, text, NULL, 0);
+        set_answer(call, status, text, trailer, trailer ? 1 : 0);
         call->out_ended = true;
         session_send_queue(call);
     }
     call_close(call, close_status, text, true);
+}
+
+void call_abort(struct rpc_call *call, replog_status status, const char *text,
+                replog_status close_status) {
+    abort_with(call, status, text, close_status, NULL);
+}
+
+void call_reject(struct rpc_call *call, replog_status status, const char *text) {
+    static const struct rpc_trailer not_applied = {"replog-outcome", "not-applied"};
+    abort_with(call, status, text, REPLOG_CANCELLED, &not_applied);
 }
 
 void call_refuse(struct rpc_call *call) {

@@ -96,7 +96,9 @@ static replog_status append_pending(struct rpc_call *call, const uint8_t *data, 
 static void fail_call(struct rpc_call *call, replog_status status, const char *text) {
     struct rpc_conn *conn = call->conn;
     mutex_lock(&conn->mu);
-    if (call->is_server) {
+    if (call->is_server && call->n_messages == 0) {
+        call_reject(call, status, text);
+    } else if (call->is_server) {
         call_abort(call, status, text, REPLOG_CANCELLED);
     } else if (!call->closed_called) {
         /* Replaces an outcome that is already known, because messages before it are lost. */

@@ -265,7 +265,7 @@ struct rpc_call {
     bool listed;
     int32_t stream_id;
     bool stream_open;    /* nghttp2 knows the stream */
-    bool response_begun; /* server: headers have been submitted */
+    bool response_begun; /* the headers of the reply were submitted, or have arrived */
     bool deferred;       /* nghttp2 waits for session_send_queue */
     bool out_ended;      /* the queue is complete: trailers (server) or END_STREAM follow */
     bool trailers_sent;  /* only for a server */
@@ -313,6 +313,9 @@ void call_give_up(struct rpc_call *call, replog_status status, const char *text)
  * deadline. `closed` receives close_status. Locked. */
 void call_abort(struct rpc_call *call, replog_status status, const char *text,
                 replog_status close_status);
+/* Does the same for a call of which no handler has received a message, and reports that with the
+ * trailer "replog-outcome: not-applied". Locked. */
+void call_reject(struct rpc_call *call, replog_status status, const char *text);
 /* Ends a server's call that was not processed, so that the client may repeat it elsewhere.
  * Locked. */
 void call_refuse(struct rpc_call *call);

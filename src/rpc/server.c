@@ -150,7 +150,7 @@ static bool find_place(struct rpc_server *server, struct rpc_call *call, bool is
     snprintf(text, sizeof text, "too many connections with open calls: limit %u (max_connections)",
              limit);
     log_limit(NULL, "max_connections", limit, conn->peer);
-    call_abort(call, REPLOG_RESOURCE_EXHAUSTED, text, REPLOG_CANCELLED);
+    call_reject(call, REPLOG_RESOURCE_EXHAUSTED, text);
     return false;
 }
 
@@ -160,7 +160,7 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
     call->max_message_bytes = permission.max_message_bytes;
     if (permission.status == REPLOG_OK)
         return permission.is_public || find_place(server, call, permission.is_privileged);
-    call_abort(call, permission.status, permission.text, REPLOG_CANCELLED);
+    call_reject(call, permission.status, permission.text);
     return false;
 }
 

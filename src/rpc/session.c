@@ -190,6 +190,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     /* Ignores the trailers of a request. They arrive after the call was permitted, and could
      * otherwise contain a forged caller. */
     if (call->is_server && frame->headers.cat != NGHTTP2_HCAT_REQUEST) return 0;
+    if (!call->is_server && call->close_set) return 0; /* they do not belong to its outcome */
     conn->head.bytes += name_size + value_size + 32;
     if (conn->head.bytes > conn->limits.max_metadata_bytes) return drop_header(conn, call);
     if (name_is(name, name_size, "content-type"))
@@ -216,7 +217,7 @@ static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
         snprintf(text, sizeof text, "metadata is too large: limit %u bytes (max_metadata_bytes)",
                  limit);
         log_limit(NULL, "max_metadata_bytes", limit, conn->peer);
-        call_abort(call, REPLOG_RESOURCE_EXHAUSTED, text, REPLOG_CANCELLED);
+        call_reject(call, REPLOG_RESOURCE_EXHAUSTED, text);
         return;
     }
     if (!conn->head.post || conn->head.bad_type) {
@@ -230,14 +231,14 @@ static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
         return;
     }
     if (conn->head.bad_timeout) {
-        call_abort(call, REPLOG_INTERNAL, "malformed grpc-timeout", REPLOG_CANCELLED);
+        call_reject(call, REPLOG_INTERNAL, "malformed grpc-timeout");
         return;
     }
     if (!server_permits(conn->server, call, conn->head.path)) return;
     if (!call->route) {
         char text[320];
         snprintf(text, sizeof text, "no method %s", conn->head.path);
-        call_abort(call, REPLOG_UNIMPLEMENTED, text, REPLOG_CANCELLED);
+        call_reject(call, REPLOG_UNIMPLEMENTED, text);
         return;
     }
     call->is_gzip = conn->head.is_gzip;
@@ -247,6 +248,22 @@ static void begin_request(struct rpc_conn *conn, struct rpc_call *call) {
         call->deadline_ms = clock_mono_ms() + conn->head.timeout_ms;
         conn_due(conn, call->deadline_ms);
     }
+}
+
+/* Ends a client's call if the headers of the reply are not those of gRPC, for example before the
+ * error page of a proxy. The body is then dropped. The status follows gRPC's
+ * http-grpc-status-mapping.md: that of the HTTP status, unless the reply has one of its own. */
+static void begin_reply(struct rpc_conn *conn, struct rpc_call *call, bool has_body) {
+    if (call->response_begun || call->http_status / 100 == 1) return;
+    call->response_begun = true;
+    if (call->http_status == 200 && (!conn->head.bad_type || (!has_body && !call->has_status)))
+        return;
+    char text[300];
+    bool has_status = call->has_status && call->status != REPLOG_OK;
+    snprintf(text, sizeof text, "the reply is not gRPC: HTTP status %d%s: %.200s",
+             call->http_status, call->http_status == 200 ? " with another content type" : "",
+             call->text ? call->text : "check the address, and the proxy if there is one");
+    call_give_up(call, has_status ? call->status : status_of_http(call->http_status), text);
 }
 
 /* Ends the client's side of a call after the server has ended its own, so that the stream
@@ -281,6 +298,8 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     if (frame->hd.type == NGHTTP2_HEADERS && call->is_server &&
         frame->headers.cat == NGHTTP2_HCAT_REQUEST)
         begin_request(conn, call);
+    if (frame->hd.type == NGHTTP2_HEADERS && !call->is_server)
+        begin_reply(conn, call, !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM));
     if (!(frame->hd.flags & NGHTTP2_FLAG_END_STREAM)) return 0;
     if (!call->is_server) {
         end_own_side(call);
@@ -321,12 +340,9 @@ static void close_client_call(struct rpc_call *call, uint32_t error_code) {
     if (call->has_status) {
         call_close(call, call->status, call->text ? call->text : "", false);
     } else if (error_code != NGHTTP2_NO_ERROR) {
-        call->is_unprocessed = error_code == NGHTTP2_REFUSED_STREAM;
+        call->is_unprocessed = error_code == NGHTTP2_REFUSED_STREAM && !call->response_begun;
         snprintf(text, sizeof text, "the stream was reset: %s", nghttp2_http2_strerror(error_code));
         call_close(call, status_of_h2_error(error_code), text, true);
-    } else if (call->http_status != 200) {
-        snprintf(text, sizeof text, "the reply is not gRPC: HTTP status %d", call->http_status);
-        call_close(call, status_of_http(call->http_status), text, true);
     } else {
         call_close(call, REPLOG_INTERNAL, "the server ended the call without a status", true);
     }
