@@ -41,6 +41,24 @@ static inline void mutex_unlock(struct mutex *mutex) {
     (void)pthread_mutex_unlock(&mutex->os);
 }
 
+/* A mutex that many threads can share, or one can lock. Sharing succeeds while another thread waits
+ * to lock it, so it may be nested. */
+struct shared_mutex {
+    pthread_rwlock_t os;
+};
+#define SHARED_MUTEX_INITIALIZER                                                                   \
+    { PTHREAD_RWLOCK_INITIALIZER }
+
+static inline void shared_mutex_share(struct shared_mutex *mutex) {
+    (void)pthread_rwlock_rdlock(&mutex->os);
+}
+static inline void shared_mutex_lock(struct shared_mutex *mutex) {
+    (void)pthread_rwlock_wrlock(&mutex->os);
+}
+static inline void shared_mutex_unlock(struct shared_mutex *mutex) {
+    (void)pthread_rwlock_unlock(&mutex->os);
+}
+
 /* ---- Condition variables */
 
 struct cond {
@@ -92,5 +110,9 @@ static inline bool thread_at_fork(void (*before)(void), void (*in_parent)(void),
 /* Returns a number that identifies this process among its ancestors: a child of fork() has a higher
  * one, if its parent had called this function before. */
 unsigned thread_generation(void);
+/* Ends the calling thread. The process ends with status 0 after its last thread. */
+static inline _Noreturn void thread_exit(void) {
+    pthread_exit(NULL);
+}
 
 #endif

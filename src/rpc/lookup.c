@@ -6,7 +6,9 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/check.h"
 #include "base/thread.h"
+#include "rpc/fork.h"
 
 enum { MAX_QUERIES = 64 };
 
@@ -71,6 +73,18 @@ static struct mutex mu = MUTEX_INITIALIZER; /* guards everything below */
 static struct cond reported = COND_INITIALIZER;
 static struct query *queries;
 static unsigned n_queries;
+
+/* No thread would answer the queries of the parent. */
+static void after_fork_in_child(void) {
+    mutex_init(&mu);
+    reported = (struct cond)COND_INITIALIZER;
+    queries = NULL;
+    n_queries = 0;
+}
+
+AT_LOAD static void watch_forks(void) {
+    CHECK(thread_at_fork(NULL, NULL, after_fork_in_child));
+}
 
 static void remove_query(struct query *query) {
     struct query **at = &queries;

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "rpc/fork.h"
 #include "rpc/rpc_impl.h"
 
 static struct {
@@ -16,6 +17,18 @@ static struct {
     _Atomic uint64_t wake_ms; /* time at which the first thread wakes without a signal */
     bool started;
 } loop = {.mu = MUTEX_INITIALIZER, .work = COND_INITIALIZER, .reap_work = COND_INITIALIZER};
+
+/* The connections belong to the parent, and its threads do not exist here. */
+static void after_fork_in_child(void) {
+    mutex_init(&loop.mu);
+    loop.work = loop.reap_work = (struct cond)COND_INITIALIZER;
+    loop.conns = loop.scheduled = loop.to_reap = NULL;
+    loop.started = false;
+}
+
+AT_LOAD static void watch_forks(void) {
+    CHECK(thread_at_fork(NULL, NULL, after_fork_in_child));
+}
 
 /* Returns the connections whose timers are due, adds a reference to each, and sets wake_ms. */
 static struct rpc_conn *take_due(uint64_t now) {

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/thread.h"
+#include "rpc/fork.h"
 #include "rpc/tls_impl.h"
 
 enum {
@@ -196,6 +197,7 @@ static atomic_uint n_inside; /* threads between tls_enter and tls_leave */
 static atomic_bool is_ending;
 
 bool tls_enter(void) {
+    fork_delay();
     atomic_fetch_add(&n_inside, 1);
     if (!atomic_load(&is_ending)) return true;
     tls_leave();
@@ -204,10 +206,11 @@ bool tls_enter(void) {
 
 void tls_leave(void) {
     atomic_fetch_sub(&n_inside, 1);
+    fork_permit();
 }
 
 /* Called by exit, before OpenSSL's own function. The threads of rpc/ still run then. The time is
- * limited, because a child of fork has no such threads. */
+ * limited, so that the process ends in any case. */
 static void end_use(void) {
     atomic_store(&is_ending, true);
     for (int ms = 0; atomic_load(&n_inside) > 0 && ms < END_MS; ms++) thread_sleep_ms(1);
@@ -229,7 +232,9 @@ replog_status rpc_tls_open(const struct rpc_tls_options *options, struct rpc_tls
                          "a certificate and its private key belong together: %s is missing",
                          names[CERT_FILE] ? "tls_key" : "tls_cert");
     static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
+    fork_delay();
     (void)CRYPTO_THREAD_run_once(&once, begin_use);
+    fork_permit();
     struct rpc_tls *tls = calloc(1, sizeof *tls);
     if (!tls) return error_no_memory(err, "the certificates");
     mutex_init(&tls->mu);
@@ -242,7 +247,9 @@ replog_status rpc_tls_open(const struct rpc_tls_options *options, struct rpc_tls
         tls->files[i] = strdup(names[i]);
         if (!tls->files[i]) status = error_no_memory(err, "the certificates");
     }
+    fork_delay();
     if (!status) status = refresh(tls, err);
+    fork_permit();
     if (status)
         rpc_tls_close(tls);
     else
@@ -252,7 +259,9 @@ replog_status rpc_tls_open(const struct rpc_tls_options *options, struct rpc_tls
 
 void rpc_tls_close(struct rpc_tls *tls) {
     if (!tls) return;
+    fork_delay();
     SSL_CTX_free(tls->context);
+    fork_permit();
     for (int i = 0; i < N_FILES; i++) free(tls->files[i]);
     mutex_destroy(&tls->mu);
     free(tls);

@@ -10,7 +10,7 @@
 
 /* Streams use OpenSSL between these calls, and never wait for another thread there. Returns false
  * if the process is ending: OpenSSL may have freed its memory, if the application has used it
- * before this module. */
+ * before this module. fork() waits for tls_leave. */
 bool tls_enter(void);
 void tls_leave(void);
 /* Returns a new connection with the present certificates, or NULL if out of memory. */

@@ -10,7 +10,10 @@
  *   calling thread. Reads and writes are therefore started, aborted and waited for: they transfer
  *   only what is possible at once.
  *
- * nng does not expose the descriptor of a stream. find_fd finds it by its addresses. */
+ * nng does not expose the descriptor of a stream. find_fd finds it by its addresses.
+ *
+ * nng aborts in a child of a process that has used it, and cannot be reset. There, dialled streams
+ * use their sockets directly, and listening fails. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -22,14 +25,18 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/address.h"
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/thread.h"
+#include "rpc/fork.h"
 #include "rpc/grpc_text.h"
 #include "rpc/lookup.h"
+#include "rpc/socket_dial.h"
 #include "rpc/transport.h"
 
 enum {
@@ -51,7 +58,7 @@ enum { WAITS_SHIFT = 2, HUNG_UP = 16 };
 struct tcp_stream {
     struct byte_stream base;
     _Atomic unsigned state;
-    nng_stream *nng; /* NULL while dialling */
+    nng_stream *nng; /* NULL while dialling, and if is_nng_lost */
     nng_aio *receive, *send;
     struct dialling *dialling; /* NULL: the stream was accepted */
     int fd;                    /* the socket of `nng`; -1: not polled */
@@ -79,6 +86,37 @@ static struct {
     int epoll;
     unsigned n_threads;
 } poller = {.mu = MUTEX_INITIALIZER, .left = COND_INITIALIZER, .epoll = -1};
+
+static bool is_nng_lost; /* an ancestor of this process has used nng */
+
+/* Closes this process's copies of the descriptors, which has no effect on the parent. Its
+ * connections then end with it, even if the child lives longer. */
+static void after_fork_in_child(void) {
+    mutex_init(&poller.mu);
+    if (poller.epoll < 0) return;
+    is_nng_lost = true;
+    for (int fd = 0; fd < MAX_FDS; fd++) {
+        if (!by_fd[fd]) continue;
+        by_fd[fd] = NULL;
+        (void)close(fd);
+    }
+    (void)close(poller.epoll);
+    poller.left = (struct cond)COND_INITIALIZER;
+    poller.epoll = -1;
+    poller.n_threads = 0;
+}
+
+AT_LOAD static void watch_forks(void) {
+    CHECK(thread_at_fork(NULL, NULL, after_fork_in_child));
+}
+
+/* A child of fork() closes the descriptors in by_fd, so it must get both in the same state. Called
+ * with poller.mu held. */
+static void set_stream(int fd, struct tcp_stream *s) {
+    fork_delay();
+    by_fd[fd] = s;
+    fork_permit();
+}
 
 /* Sets the bits of the events, and calls `ready` if the owner waits for one of them. */
 static void report_events(struct tcp_stream *s, unsigned events) {
@@ -118,7 +156,9 @@ static void *poll_main(void *unused) {
 /* Starts the polling threads at the first call. Returns false if none could be started. */
 static bool start_polling(void) {
     mutex_lock(&poller.mu);
+    fork_delay();
     if (poller.epoll < 0) poller.epoll = epoll_create1(EPOLL_CLOEXEC);
+    fork_permit();
     while (poller.epoll >= 0 && poller.n_threads < POLL_THREADS) {
         struct thread thread;
         if (thread_start(&thread, "rpc poll", poll_main, NULL, NULL) != REPLOG_OK) break;
@@ -199,6 +239,14 @@ static void limit_silence(int fd) {
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
 
+/* Returns false if out of memory. Called with poller.mu held. */
+static bool poll_socket(struct tcp_stream *s, int fd) {
+    s->fd = fd;
+    if (s->dialling) limit_silence(fd);
+    set_stream(fd, s);
+    return poll_control(EPOLL_CTL_ADD, fd) == 0;
+}
+
 /* Takes over a connected stream of nng, and starts polling it. Returns 0 or nng's error code. */
 static int attach(struct tcp_stream *s, nng_stream *nng) {
     nng_sockaddr local, remote;
@@ -209,12 +257,7 @@ static int attach(struct tcp_stream *s, nng_stream *nng) {
     format_address(&remote, s->base.peer, sizeof s->base.peer);
     mutex_lock(&poller.mu);
     int fd = find_fd(&local, &remote);
-    if (fd >= 0) {
-        s->fd = fd;
-        if (s->dialling) limit_silence(fd);
-        by_fd[fd] = s;
-        if (poll_control(EPOLL_CTL_ADD, fd) != 0) rv = NNG_ENOMEM;
-    }
+    if (fd >= 0 && !poll_socket(s, fd)) rv = NNG_ENOMEM;
     mutex_unlock(&poller.mu);
     return fd < 0 ? NNG_ECONNRESET : rv;
 }
@@ -262,10 +305,12 @@ struct dialling {
     /* One for each try. nng may still use them, so they are freed with the stream. */
     nng_stream_dialer *dialers[MAX_TRIES];
     unsigned n_dialers;
+    struct socket_dial *direct; /* replaces them if is_nng_lost */
 };
 
 static void stop_dialling(struct dialling *d) {
     lookup_free(d->lookup);           /* waits for on_found */
+    socket_dial_free(d->direct);      /* waits for on_socket */
     if (d->aio) nng_aio_stop(d->aio); /* waits for on_dialled */
     for (unsigned i = 0; i < d->n_dialers; i++) nng_stream_dialer_free(d->dialers[i]);
     if (d->aio) nng_aio_free(d->aio);
@@ -325,14 +370,37 @@ static void on_dialled(void *arg) {
     report_events(s, STREAM_WRITABLE);
 }
 
+static void on_socket(void *user, int fd, int errnum) {
+    struct tcp_stream *s = user;
+    if (fd < 0) {
+        s->base.error = strerror(errnum);
+    } else if (fd >= MAX_FDS) {
+        (void)close(fd);
+        s->base.error = "the process has more than 65536 open files";
+    } else {
+        mutex_lock(&poller.mu);
+        if (!poll_socket(s, fd)) s->base.error = "out of memory";
+        mutex_unlock(&poller.mu);
+    }
+    report_events(s, STREAM_WRITABLE);
+}
+
+/* Starts to connect to the addresses. Returns 0 or nng's error code. */
+static int dial_first(struct tcp_stream *s) {
+    struct dialling *d = s->dialling;
+    d->n_left = d->to.n;
+    if (!is_nng_lost) return dial_present(d);
+    d->direct = socket_dial_start(&d->to, d->port, FIRST_TRY_MS, on_socket, s);
+    return d->direct ? 0 : NNG_ENOMEM;
+}
+
 /* Receives the addresses of the name. */
 static void on_found(void *user, const struct lookup_result *result) {
     struct tcp_stream *s = user;
     struct dialling *d = s->dialling;
     atomic_store(&s->base.overdue, NULL);
     d->to = *result;
-    d->n_left = result->n;
-    int rv = result->n ? dial_present(d) : 0;
+    int rv = result->n ? dial_first(s) : 0;
     if (result->n && rv == 0) return;
     s->base.error = result->n ? nng_strerror(rv) : result->error;
     report_events(s, STREAM_WRITABLE);
@@ -342,13 +410,10 @@ static void on_found(void *user, const struct lookup_result *result) {
 static bool start_dialling(struct tcp_stream *s, const char *address) {
     char host[LOOKUP_HOST_BYTES];
     struct dialling *d = s->dialling = calloc(1, sizeof *d);
-    if (!d || !split(address, host, &d->port) || nng_aio_alloc(&d->aio, on_dialled, s) != 0)
-        return false;
+    if (!d || !split(address, host, &d->port)) return false;
+    if (!is_nng_lost && nng_aio_alloc(&d->aio, on_dialled, s) != 0) return false;
     d->limit_ms = FIRST_TRY_MS;
-    if (lookup_numeric(host, &d->to)) {
-        d->n_left = d->to.n;
-        return dial_present(d) == 0;
-    }
+    if (lookup_numeric(host, &d->to)) return dial_first(s) == 0;
     atomic_store(&s->base.overdue, "timed out while looking up the name");
     d->lookup = lookup_start(host, on_found, s);
     return d->lookup != NULL;
@@ -368,6 +433,22 @@ static ssize_t finish_now(struct tcp_stream *s, nng_aio *aio) {
     return STREAM_FAILED;
 }
 
+/* Does the same for the result of a system call. */
+static ssize_t finish_direct(struct tcp_stream *s, ssize_t n) {
+    if (n > 0) return n;
+    if (n < 0 && errno == EAGAIN) return STREAM_AGAIN;
+    s->base.error = n == 0 || errno == EPIPE ? "closed by peer" : strerror(errno);
+    return STREAM_FAILED;
+}
+
+static ssize_t read_now(struct tcp_stream *s, void *bytes, size_t capacity) {
+    if (!s->nng) return finish_direct(s, recv(s->fd, bytes, capacity, 0));
+    nng_iov iov = {bytes, capacity};
+    nng_aio_set_iov(s->receive, 1, &iov);
+    nng_stream_recv(s->nng, s->receive);
+    return finish_now(s, s->receive);
+}
+
 /* A read that does not fill the buffer has drained the socket: nothing is read again before the
  * next event, which saves a system call. After a hang-up there are no more events, so the owner
  * reads until the end. */
@@ -375,31 +456,32 @@ static ssize_t tcp_read(struct byte_stream *stream, void *bytes, size_t capacity
     struct tcp_stream *s = (struct tcp_stream *)stream;
     if (!(atomic_load(&s->state) & STREAM_READABLE)) return STREAM_AGAIN;
     unsigned state = atomic_fetch_and(&s->state, ~(unsigned)STREAM_READABLE);
-    nng_iov iov = {bytes, capacity};
-    nng_aio_set_iov(s->receive, 1, &iov);
-    nng_stream_recv(s->nng, s->receive);
-    ssize_t n = finish_now(s, s->receive);
+    ssize_t n = read_now(s, bytes, capacity);
     if (n == (ssize_t)capacity || (n > 0 && state & HUNG_UP))
         atomic_fetch_or(&s->state, STREAM_READABLE);
     return n;
 }
 
-static ssize_t write_now(struct tcp_stream *s) {
+static ssize_t write_now(struct tcp_stream *s, const struct iovec *iov, unsigned n) {
+    if (!s->nng) {
+        const struct msghdr message = {.msg_iov = (struct iovec *)iov, .msg_iovlen = n};
+        return finish_direct(s, sendmsg(s->fd, &message, MSG_NOSIGNAL));
+    }
+    nng_iov pieces[STREAM_IOV_MAX];
+    for (unsigned i = 0; i < n; i++) pieces[i] = (nng_iov){iov[i].iov_base, iov[i].iov_len};
+    nng_aio_set_iov(s->send, n, pieces);
     nng_stream_send(s->nng, s->send);
     return finish_now(s, s->send);
 }
 
 static ssize_t tcp_writev(struct byte_stream *stream, const struct iovec *iov, unsigned n) {
     struct tcp_stream *s = (struct tcp_stream *)stream;
-    nng_iov pieces[STREAM_IOV_MAX];
-    for (unsigned i = 0; i < n; i++) pieces[i] = (nng_iov){iov[i].iov_base, iov[i].iov_len};
-    nng_aio_set_iov(s->send, n, pieces);
-    ssize_t written = write_now(s);
+    ssize_t written = write_now(s, iov, n);
     if (written != STREAM_AGAIN) return written;
     /* Tries again once the bit is cleared: if the socket accepts data again before that, there is
      * no further event. */
     atomic_fetch_and(&s->state, ~(unsigned)STREAM_WRITABLE);
-    return write_now(s);
+    return write_now(s, iov, n);
 }
 
 static void tcp_wait(struct byte_stream *stream, unsigned events) {
@@ -412,7 +494,7 @@ static void tcp_wait(struct byte_stream *stream, unsigned events) {
 
 static void stop_polling(struct tcp_stream *s) {
     mutex_lock(&poller.mu);
-    by_fd[s->fd] = NULL;
+    set_stream(s->fd, NULL);
     (void)poll_control(EPOLL_CTL_DEL, s->fd);
     while (s->visits > 0) cond_wait(&poller.left, &poller.mu);
     mutex_unlock(&poller.mu);
@@ -423,6 +505,7 @@ static void tcp_close(struct byte_stream *stream) {
     if (s->dialling) stop_dialling(s->dialling);
     if (s->fd >= 0) stop_polling(s);
     if (s->nng) nng_stream_free(s->nng);
+    if (is_nng_lost && s->fd >= 0) (void)close(s->fd);
     if (s->receive) nng_aio_free(s->receive);
     if (s->send) nng_aio_free(s->send);
     free(s);
@@ -434,6 +517,7 @@ static struct tcp_stream *stream_new(void) {
     if (!s) return NULL;
     s->base.ops = &ops;
     s->fd = -1;
+    if (is_nng_lost) return s;
     if (nng_aio_alloc(&s->receive, NULL, NULL) == 0 && nng_aio_alloc(&s->send, NULL, NULL) == 0)
         return s;
     tcp_close(&s->base);
@@ -555,6 +639,9 @@ static replog_status tcp_listen(const struct transport *transport, const char *a
                                 void *user, struct listener **listener, uint16_t *port,
                                 replog_error *err) {
     (void)transport;
+    if (is_nng_lost)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "cannot listen after fork() in a process with connections: fork earlier");
     struct listener *l = start_polling() ? calloc(1, sizeof *l) : NULL;
     if (!l) return error_set(err, REPLOG_RESOURCE_EXHAUSTED, "out of memory or threads");
     l->accepted = accepted;
