@@ -41,20 +41,29 @@ static void on_writable(struct rpc_call *rpc) {
     mutex_unlock(&call->client->mu);
 }
 
-static void on_closed(struct rpc_call *rpc, replog_status status, const char *text) {
-    struct client_call *call = rpc_call_user(rpc);
-    replog_client *c = call->client;
+static void keep_end_locked(struct client_call *call, const struct rpc_call *rpc,
+                            replog_status status, const char *text) {
     const char *leader = rpc_call_metadata(rpc, "replog-leader");
     const char *outcome = rpc_call_metadata(rpc, "replog-outcome");
     const char *actual_seq = rpc_call_metadata(rpc, "replog-actual-seq");
-    mutex_lock(&c->mu);
     call->closed = true;
-    call->status = client_call_status_locked(c, call->endpoint, rpc, status);
+    call->status = client_call_status_locked(call->client, call->endpoint, rpc, status);
     snprintf(call->text, sizeof call->text, "%s",
              text && *text ? text : replog_status_text(status));
     snprintf(call->leader, sizeof call->leader, "%s", leader ? leader : "");
+    call->has_outcome = outcome != NULL;
     call->is_applied = outcome && strcmp(outcome, "applied") == 0;
+    call->is_not_applied =
+        rpc_call_is_unprocessed(rpc) || (outcome && strcmp(outcome, "not-applied") == 0);
     if (actual_seq) call->actual_seq = strtoull(actual_seq, NULL, 10);
+}
+
+static void on_closed(struct rpc_call *rpc, replog_status status, const char *text) {
+    struct client_call *call = rpc_call_user(rpc);
+    replog_client *c = call->client;
+    mutex_lock(&c->mu);
+    /* After an unusable reply, the trailers would be applied to the wrong append. */
+    if (!call->closed) keep_end_locked(call, rpc, status, text);
     if (call->lane || call->kind == CALL_COMMIT) {
         client_wake_locked(c);
     } else {
@@ -157,9 +166,12 @@ static replog_status wait_for_attempt_locked(replog_client *c, uint64_t at_ms, u
 /* Returns the error of a call. If time ran out after other attempts, adds why the last one of them
  * failed, or which member it led to. */
 static replog_status explain_locked(const replog_client *c, const struct client_call *call,
-                                    bool is_repeated, replog_error *err) {
+                                    bool is_repeated, bool is_in_doubt, replog_error *err) {
     const char *asked = c->endpoints[call->endpoint].address;
     bool has_failed = c->last_failure_status != REPLOG_OK;
+    if (call->status != REPLOG_DEADLINE_EXCEEDED && is_in_doubt)
+        return error_set(err, call->status, "%s; an earlier attempt may have taken effect",
+                         call->text);
     if (call->status != REPLOG_DEADLINE_EXCEEDED || !is_repeated)
         return error_set(err, call->status, "%s", call->text);
     return error_set(err, call->status, "%s; %s: %s", call->text,
@@ -170,6 +182,7 @@ static replog_status explain_locked(const replog_client *c, const struct client_
 replog_status client_unary(replog_client *c, const char *method, const struct buffer *request,
                            uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
                            replog_error *err) {
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
     if (request->failed) {
         return error_no_memory(err, "a call");
     }
@@ -177,6 +190,7 @@ replog_status client_unary(replog_client *c, const char *method, const struct bu
     uint64_t deadline = clock_mono_ms() + timeout_ms, at = 0;
     struct client_backoff backoff = {0};
     unsigned redirects = 0;
+    bool is_in_doubt = false; /* an attempt may have changed something */
     mutex_lock(&c->mu);
     replog_status status = client_may_wait_locked(c, method, err);
     c->callers++;
@@ -200,11 +214,12 @@ replog_status client_unary(replog_client *c, const char *method, const struct bu
         wait_closed_locked(c, call);
         bool again = retry_at_locked(c, call, anywhere, &backoff, &redirects, &at);
         if (!again && call->status) {
-            status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, err);
+            status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, is_in_doubt, err);
         } else if (!again) {
             c->endpoints[call->endpoint].down_since_ms = 0;
             status = take_reply(call, reply, err);
         }
+        is_in_doubt |= !anywhere && !call->is_not_applied;
         client_call_release_locked(call);
         if (!again) break;
     }

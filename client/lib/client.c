@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -105,6 +106,8 @@ replog_status replog_client_open(const char *endpoints, const replog_client_opti
                          "session_name and no_session exclude each other");
     replog_client *c = calloc(1, sizeof *c);
     if (!c) return error_no_memory(err, "a client");
+    c->pid = getpid();
+    c->generation = thread_generation();
     mutex_init(&c->mu);
     cond_init(&c->work);
     cond_init(&c->room);
@@ -140,7 +143,7 @@ replog_status replog_client_open(const char *endpoints, const replog_client_opti
 }
 
 void replog_client_close(replog_client *c) {
-    if (!c) return;
+    if (!c || client_keep_inherited(c, c)) return;
     mutex_lock(&c->mu);
     c->stopping = true;
     cond_broadcast(&c->work);
@@ -234,12 +237,14 @@ static void push_locked(replog_client *c, const struct client_append *model) {
 static replog_status submit(replog_client *c, const replog_batch *batch,
                             const replog_append_options *o, struct client_append *model,
                             replog_error *err) {
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
     replog_status status = check_append(batch, o, err);
     if (status) return status;
     model->timeout_ms = o && o->timeout_ms ? o->timeout_ms : c->timeout_ms;
     model->deadline_ms = clock_mono_ms() + model->timeout_ms;
     model->ack = o ? o->ack : REPLOG_ACK_QUORUM;
     model->batch = !(o && o->single);
+    model->has_conditions = o && o->n_conditions > 0;
     model->records = client_batch_encode(batch, o);
     if (!model->records) {
         return error_no_memory(err, "an append");
@@ -304,6 +309,7 @@ replog_status replog_get_session(replog_client *c, uint32_t timeout_ms, replog_s
     const struct client_lane *lane = &c->lanes[0];
     uint64_t deadline_ms = clock_mono_ms() + (timeout_ms ? timeout_ms : c->timeout_ms);
     bool in_time = true;
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
     if (!c->session_name[0])
         return error_set(err, REPLOG_FAILED_PRECONDITION, "the client has no session_name");
     mutex_lock(&c->mu);
@@ -311,12 +317,15 @@ replog_status replog_get_session(replog_client *c, uint32_t timeout_ms, replog_s
     c->callers++;
     c->wants_session = true;
     client_wake_locked(c);
-    while (!status && !lane->session && !c->is_fenced && !c->stopping && in_time)
+    while (!status && !lane->session && c->wants_session && !c->is_fenced && !c->stopping &&
+           in_time)
         in_time = cond_wait_until(&c->changed, &c->mu, deadline_ms);
     if (!status && c->is_fenced)
         status = client_fenced_locked(c, err);
     else if (!status && c->stopping)
         status = error_set(err, REPLOG_CANCELLED, "client is closing");
+    else if (!status && !lane->session && !c->wants_session)
+        status = error_set(err, c->unsupported.status, "%s", c->unsupported.text);
     else if (!status && !lane->session)
         status = error_set(err, REPLOG_UNAVAILABLE, "the session was not opened in time%s%s",
                            c->last_failure[0] ? "; last failure: " : "", c->last_failure);
@@ -332,6 +341,7 @@ replog_status replog_get_session(replog_client *c, uint32_t timeout_ms, replog_s
 }
 
 replog_status replog_flush(replog_client *c, uint32_t timeout_ms, replog_error *err) {
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
     uint32_t limit_ms = timeout_ms ? timeout_ms : c->timeout_ms;
     uint64_t deadline = clock_mono_ms() + limit_ms;
     bool in_time = true;

@@ -25,6 +25,8 @@
 #ifndef CLIENT_LIB_CLIENT_IMPL_H
 #define CLIENT_LIB_CLIENT_IMPL_H
 
+#include <sys/types.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/thread.h"
@@ -86,6 +88,7 @@ enum client_call_kind {
     CALL_UNARY,    /* made by a thread of the application, which waits */
     CALL_OPEN,     /* a lane's OpenSession */
     CALL_DISCOVER, /* a lane's Status, to find the leader */
+    CALL_PROBE,    /* a lane's CloseSession, to prove the feature level (features.h) */
     CALL_STREAM,   /* a lane's AppendStream */
     CALL_APPEND,   /* a lane's Append */
     CALL_COMMIT    /* CommitPosition, made by the worker */
@@ -106,8 +109,13 @@ struct client_call {
     bool no_memory;     /* a reply was dropped for lack of memory */
     replog_status status;
     char text[400];
-    char leader[300];    /* "ID HOST:PORT" from the trailers; empty if absent */
-    bool is_applied;     /* the trailers say that the append is committed all the same */
+    char leader[300]; /* "ID HOST:PORT" from the trailers; empty if absent */
+    bool is_applied;  /* the trailers say that the append is committed all the same */
+    /* The call was not processed, or a member's trailers report that it changed nothing. In a
+     * stream, this refers to the first append without a reply. A status alone proves nothing: a
+     * proxy may have made it. */
+    bool is_not_applied;
+    bool has_outcome;    /* a member has ended the call, and reported any outcome */
     uint64_t actual_seq; /* from the trailers, if a condition did not hold */
 };
 
@@ -135,7 +143,7 @@ struct client_append {
     replog_status status;
     replog_outcome outcome; /* if it failed */
     uint64_t actual_seq;    /* if a condition did not hold */
-    bool batch;
+    bool batch, has_conditions;
     bool numbered;        /* belongs to the session: may be repeated */
     bool done;            /* `status`, and `reply` or `text`, are set */
     bool reported;        /* the caller has received its outcome */
@@ -160,6 +168,8 @@ struct client_lane {
     unsigned redirects, lost_sessions; /* number of each since the last successful reply */
     uint32_t open_ms;                  /* timeout of the next OpenSession */
     uint64_t last_sequence, last_seq;  /* of the previous owner of the session's name */
+    uint64_t tried; /* a bit for each endpoint that has failed since an older member replied */
+    uint64_t low_since_ms; /* since then the leader reports older members; 0: it does not */
 };
 
 /* ---- Positions of consumers (position.c) */
@@ -177,6 +187,8 @@ struct client_position {
 };
 
 struct replog_client {
+    pid_t pid;           /* of the process that opened it; constant */
+    unsigned generation; /* thread_generation() of that process; constant */
     struct mutex mu;
     struct cond work;    /* wakes the worker */
     struct cond room;    /* there is space in the window */
@@ -215,6 +227,8 @@ struct replog_client {
     bool is_fenced;                               /* another client has taken over the name */
     bool wants_session;                           /* open a session even if there is no append */
     bool halts_at_failure, is_halted;             /* see halt.h */
+    bool has_level;           /* all members support conditions and names; see features.h */
+    replog_error unsupported; /* why that was not proved, after a reply of an older cluster */
     struct client_position *positions;
     const struct client_position
         *busy_position; /* the worker uses it without the lock; NULL: none */
@@ -227,6 +241,17 @@ struct replog_client {
     uint64_t next_expiry_ms; /* no append expires before this time */
     struct buffer header;    /* of the AppendRequest that is being sent */
 };
+
+/* ---- inherited.c: each public function checks for a fork() before it takes the lock */
+
+static inline bool client_is_inherited(const replog_client *c) {
+    return c->generation != thread_generation();
+}
+/* Returns FAILED_PRECONDITION, with a text for a client that was inherited. */
+replog_status client_inherited_error(const replog_client *c, replog_error *err);
+/* Returns true if the client was inherited. `handle`, which is the client, a reader or a scan, must
+ * then not be freed. It is kept in a list, so that leak checkers find it. */
+bool client_keep_inherited(const replog_client *c, void *handle);
 
 /* ---- halt.c */
 

@@ -91,6 +91,9 @@ static void run_callbacks(replog_client *c, struct completion *done, size_t n) {
         fill_error(&error, done[i].status, done[i].outcome, done[i].actual_seq, done[i].text);
         done[i].fn(done[i].user, done[i].status, done[i].status ? NULL : &done[i].result, &error);
         free(done[i].text);
+        /* The callback has called fork(). In the child, this thread would serve the parent's
+         * connections. */
+        if (client_is_inherited(c)) thread_exit();
     }
     mutex_lock(&c->mu);
     c->delivering = false;

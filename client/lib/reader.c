@@ -38,10 +38,34 @@ static void put_request(void *user, struct buffer *message) {
     read_encode_request(message, &request);
 }
 
+/* Returns an option of the current call that version 0.1 does not know, or NULL. */
+static const char *newer_option(const replog_reader *r) {
+    bool begins = r->records.next_seq == 0;
+    if (r->position.name[0]) return "a consumer";
+    if (r->key_prefix.size_bytes) return "a key prefix";
+    if (begins && r->options.since_us) return "a read since a time";
+    if (begins && r->options.from_end) return "a read from the end";
+    return r->options.cluster_id ? "a position with a cluster id" : NULL;
+}
+
+/* Takes the cluster's id from the first reply, where it follows the records: a position within
+ * that reply needs it, too. Only version 0.1 sends none. */
+static const char *check_first(void *user, const struct receiver_chunk *first) {
+    replog_reader *r = user;
+    /* All versions send nothing if no record follows from_seq. */
+    if (!first) return r->records.next_seq == 0 ? newer_option(r) : NULL;
+    struct read_reply reply = {.at = pb_read(first->data, first->size_bytes)};
+    struct read_record record;
+    while (read_decode_record(&reply, &record)) continue;
+    if (reply.cluster_id) r->cluster_id = reply.cluster_id;
+    return reply.cluster_id ? NULL : newer_option(r);
+}
+
 replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
                                  replog_reader **reader, replog_error *err) {
     static const replog_read_options none;
     const replog_read_options *o = options ? options : &none;
+    if (client_is_inherited(client)) return client_inherited_error(client, err);
     if (o->to_seq && o->from_seq > o->to_seq) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "from_seq %llu is greater than to_seq %llu",
                          (unsigned long long)o->from_seq, (unsigned long long)o->to_seq);
@@ -69,6 +93,7 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
                                                     .function = "replog_reader_next",
                                                     .item = "record",
                                                     .put_request = put_request,
+                                                    .check_first = check_first,
                                                     .user = r,
                                                     .is_endless = o->follow && !o->to_seq});
     r->options = *o;
@@ -113,6 +138,7 @@ static void pass_skipped(replog_reader *r) {
 replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_entry *entry,
                                  replog_error *err) {
     struct client_receiver *in = &r->receiver;
+    if (client_is_inherited(in->client)) return client_inherited_error(in->client, err);
     uint32_t limit_ms = timeout_ms ? timeout_ms : in->client->timeout_ms;
     uint64_t deadline_ms = 0; /* set before the first wait */
     replog_status outside = client_receiver_check_woken(in, err);
@@ -122,7 +148,6 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
     while (!in->ended) {
         if (in->current) {
             replog_status status = client_records_next(&r->records, entry, &in->end);
-            if (r->records.reply.cluster_id) r->cluster_id = r->records.reply.cluster_id;
             if (status == REPLOG_OK) {
                 r->returned_seq = entry->seq;
                 return REPLOG_OK;
@@ -153,12 +178,12 @@ replog_position replog_reader_position(const replog_reader *r) {
 }
 
 void replog_reader_wake(replog_reader *r) {
-    client_receiver_wake(&r->receiver);
+    if (!client_is_inherited(r->receiver.client)) client_receiver_wake(&r->receiver);
 }
 
 void replog_reader_commit(replog_reader *r, uint64_t next_seq) {
     replog_position position = replog_reader_position(r);
-    if (!r->position.name[0]) return;
+    if (!r->position.name[0] || client_is_inherited(r->receiver.client)) return;
     if (next_seq > r->processed_seq) r->processed_seq = next_seq;
     bool has_all = r->processed_seq > r->returned_seq; /* then skipped records count, too */
     if (!has_all || next_seq > position.next_seq) position.next_seq = next_seq;
@@ -166,7 +191,7 @@ void replog_reader_commit(replog_reader *r, uint64_t next_seq) {
 }
 
 void replog_reader_close(replog_reader *r) {
-    if (!r) return;
+    if (!r || client_keep_inherited(r->receiver.client, r)) return;
     if (r->position.name[0]) client_position_end(r->receiver.client, &r->position);
     client_receiver_destroy(&r->receiver);
     client_records_free(&r->records);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "client/lib/features.h"
 
 enum {
     QUEUE_HIGH_BYTES = 2 * 1024 * 1024, /* the call is paused above this size */
@@ -18,7 +19,7 @@ struct receiver_call {
     struct rpc_call *rpc;
     unsigned refs;
     int endpoint;
-    bool paused, closed;
+    bool paused, closed, is_checked;
     replog_status status;
     char text[400];
 };
@@ -196,6 +197,39 @@ void client_receiver_drop(struct client_receiver *r) {
     r->current = NULL;
 }
 
+static void drop_queue(struct client_receiver *r) {
+    while (r->first) {
+        struct receiver_chunk *chunk = r->first;
+        r->first = chunk->next;
+        free(chunk);
+    }
+    r->last = NULL;
+    r->queued_bytes = 0;
+}
+
+/* Checks a call once, before its first message is used. If the member has ignored a feature, drops
+ * the call. That is final if no other member is left. A receiver that has had a suitable member
+ * waits for unreachable ones: they may be restarting. */
+static void check_call_locked(struct client_receiver *r) {
+    replog_client *c = r->client;
+    struct receiver_call *call = r->call;
+    if (!call || call->is_checked || !r->options.check_first) return;
+    if (!r->first && !(call->closed && call->status == REPLOG_OK)) return;
+    call->is_checked = true;
+    const char *feature = r->options.check_first(r->options.user, r->first);
+    if (!feature) return;
+    replog_error why;
+    int endpoint = call->endpoint;
+    leave_call_locked(r);
+    drop_queue(r);
+    (void)client_unsupported(&why, feature, c->endpoints[endpoint].address,
+                             "version 0.1 ignores it");
+    client_note_failure_locked(c, endpoint, why.status, why.text);
+    if (r->only >= 0 || client_all_tried_locked(c, &r->too_old, endpoint, !r->has_received))
+        client_receiver_finish(r, why.status, why.text);
+    retry_later_locked(r);
+}
+
 static void take_chunk_locked(struct client_receiver *r) {
     struct receiver_chunk *chunk = r->first;
     r->first = chunk->next;
@@ -205,6 +239,7 @@ static void take_chunk_locked(struct client_receiver *r) {
     r->has_received = true;
     r->backoff.ms = 0;
     r->damaged = 0;
+    r->too_old = 0;
     struct receiver_call *call = r->call;
     if (call && call->paused && r->queued_bytes < QUEUE_LOW_BYTES) {
         call->paused = false;
@@ -252,6 +287,7 @@ replog_status client_receiver_fetch(struct client_receiver *r, uint32_t limit_ms
     replog_status status = REPLOG_OK;
     mutex_lock(&c->mu);
     for (;;) {
+        check_call_locked(r);
         if (r->first) {
             take_chunk_locked(r);
             break;
@@ -291,11 +327,7 @@ void client_receiver_destroy(struct client_receiver *r) {
     mutex_lock(&r->client->mu);
     leave_call_locked(r);
     mutex_unlock(&r->client->mu);
-    while (r->first) {
-        struct receiver_chunk *chunk = r->first;
-        r->first = chunk->next;
-        free(chunk);
-    }
+    drop_queue(r);
     client_receiver_drop(r);
     cond_destroy(&r->cond);
 }

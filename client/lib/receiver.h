@@ -23,6 +23,9 @@ struct receiver_options {
     const char *item;     /* "record" */
     /* Appends the request for the next call. Called with the lock of the client. */
     void (*put_request)(void *user, struct buffer *request);
+    /* Checks the first message of each call; NULL: the call has ended without one. Returns the
+     * feature that the member has ignored, or NULL. Called with the client's lock. Optional. */
+    const char *(*check_first)(void *user, const struct receiver_chunk *first);
     void *user;
     bool is_endless;  /* a call that ends with OK is continued by another one */
     bool is_one_call; /* after its first message, a call cannot be continued */
@@ -47,6 +50,7 @@ struct client_receiver {
     int last_endpoint;
     bool has_received;   /* a message */
     uint32_t damaged;    /* a bit for each endpoint that reported damage since the last message */
+    uint64_t too_old;    /* the same for those that have ignored a feature */
     replog_status ended; /* final status; OK: there may be more */
     replog_error end;
 };

@@ -58,8 +58,9 @@ replog_status client_records_next(struct client_records *r, replog_entry *entry,
     while (read_decode_record(&r->reply, &record)) {
         uint64_t seq = record.entry.seq;
         if (seq < r->next_seq) continue; /* already returned during an earlier call */
-        if (r->to_seq && seq > r->to_seq) continue;
-        return take(r, &record, entry, err);
+        if (!r->to_seq || seq <= r->to_seq) return take(r, &record, entry, err);
+        r->next_seq = seq; /* the position must not pass a record that is not returned */
+        return REPLOG_NOT_FOUND;
     }
     if (r->reply.at.failed) return malformed(err);
     if (r->reply.next_seq > r->next_seq) r->next_seq = r->reply.next_seq;

@@ -22,6 +22,7 @@ replog_status replog_scan_open(replog_client *client, const replog_scan_options 
                                replog_scan **scan, replog_error *err) {
     static const replog_scan_options none;
     const replog_scan_options *o = options ? options : &none;
+    if (client_is_inherited(client)) return client_inherited_error(client, err);
     const struct scan_request request = {.prefix = {o->prefix, o->prefix_bytes},
                                          .from_key = {o->from_key, o->from_key_bytes},
                                          .to_key = {o->to_key, o->to_key_bytes},
@@ -79,6 +80,8 @@ static replog_status next_message(replog_scan *scan, uint64_t deadline_ms, replo
 }
 
 replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_error *err) {
+    const replog_client *c = scan->receiver.client;
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
     replog_status status = REPLOG_OK;
     uint64_t deadline_ms = 0; /* set before the first wait */
     while (status == REPLOG_OK && !next_pair(scan, pair)) {
@@ -93,7 +96,7 @@ uint64_t replog_scan_as_of(const replog_scan *scan) {
 }
 
 void replog_scan_close(replog_scan *scan) {
-    if (!scan) return;
+    if (!scan || client_keep_inherited(scan->receiver.client, scan)) return;
     client_receiver_destroy(&scan->receiver);
     buffer_free(&scan->request);
     free(scan);

@@ -2,18 +2,21 @@
  *
  *     the next append needs                     call                       result
  *     a session (if it is numbered)             OpenSession                session, leader
+ *     the feature level (if it has conditions)  CloseSession               level, leader
  *     a confirmed leader (if it is not)         Status                     leader
  *     nothing else                              AppendStream, or Append    replies
  *
- * If the server rejects an append at the first attempt, the call ends, and the append is not in the
- * log. If it has a number, the numbered appends after it are not in the log either. If a call ends
- * in any other way, the outcome of all its incomplete appends is unknown. Numbered ones are
- * repeated with the same numbers, and all others fail with UNAVAILABLE. */
+ * If a member rejects an append at the first attempt, the call ends with "replog-outcome:
+ * not-applied", and the append is not in the log. If it has a number, the numbered appends after it
+ * are not in the log either. If a call ends in any other way, the outcome of all its incomplete
+ * appends is unknown. Numbered ones are repeated with the same numbers, or fail together with their
+ * session. All others fail. A number that may be in the log is never given to other records. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/client_impl.h"
+#include "client/lib/features.h"
 #include "wire/consumer.h"
 #include "wire/status.h"
 #include "wire/unary.h"
@@ -60,7 +63,7 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
 /* Handles the refusal of an Append call whose condition did not hold. It has used its number. */
 static bool rejected_locked(struct client_lane *lane, const struct client_call *call) {
     struct client_append *a = first_unanswered_locked(lane);
-    if (!a || call->status != REPLOG_ABORTED) return false;
+    if (!a || call->status != REPLOG_ABORTED || !call->is_not_applied) return false;
     client_append_fail(a, REPLOG_ABORTED, REPLOG_OUTCOME_NOT_APPLIED, "%s", call->text);
     a->actual_seq = call->actual_seq;
     note_answered_locked(lane, a);
@@ -107,13 +110,14 @@ static struct rpc_piece encode_header_locked(struct client_lane *lane,
     return (struct rpc_piece){.data = b->data, .size_bytes = b->size_bytes};
 }
 
-/* Returns true if the append must wait: for a session, for a confirmed leader, or for the end of a
- * call that members no longer have to forward. */
+/* Returns true if the append must wait: for a session, for the feature level, for a confirmed
+ * leader, or for the end of a call that members no longer have to forward. */
 static bool held_back_locked(const struct client_lane *lane, const struct client_append *a,
                              const struct client_call *call) {
     const replog_client *c = lane->client;
     bool forwards = call ? call->forwards : client_forwards_locked(c);
     if (call && forwards && !client_forwards_locked(c)) return true;
+    if (a->has_conditions && !c->has_level) return true;
     if (a->numbered) return lane->session == 0;
     return !forwards && (!c->leader_confirmed || (call && c->leader != call->endpoint));
 }
@@ -245,37 +249,57 @@ static void session_lost_locked(struct client_lane *lane, struct client_append *
 
 /* Gives up a session without a name, because it is unknown whether the log has some of its numbers:
  * a later append with such a number would be acknowledged as a repetition. */
-static void retire_session_locked(struct client_lane *lane, const struct client_call *call) {
+static void retire_session_locked(struct client_lane *lane, replog_status status,
+                                  const struct client_call *call) {
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
         if (client_settled(a) || !a->outcome_unknown) continue;
-        client_append_fail(a, call->status, REPLOG_OUTCOME_UNKNOWN, "%s", call->text);
+        client_append_fail(a, status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown", call->text);
     }
     lane->session = 0;
 }
 
-enum verdict { UNKNOWN, REFUSED, REFUSED_LATER, NO_SPACE, SESSION_LOST };
+/* Handles an append whose number the log has for other records: somebody else uses the session. The
+ * member may have accepted the later appends of the call, because their numbers follow. */
+static void number_taken_locked(struct client_lane *lane, struct client_append *first,
+                                const struct client_call *call) {
+    client_append_fail(first, call->status, refused_outcome(first), "%s", call->text);
+    sent_is_unknown_locked(lane, call, lane->reply);
+    if (lane->client->session_name[0])
+        fenced_locked(lane, first, call);
+    else
+        retire_session_locked(lane, REPLOG_FAILED_PRECONDITION, call);
+}
 
-/* Handles a refusal, which proves nothing about an earlier attempt. A session with a name cannot be
- * given up, so its append is repeated until its outcome is known. */
-static enum verdict refused(const struct client_lane *lane, const struct client_append *first) {
-    if (!first->numbered || !first->outcome_unknown) return REFUSED;
-    return lane->client->session_name[0] ? UNKNOWN : REFUSED_LATER;
+enum verdict { UNKNOWN, REFUSED, REFUSED_IN_DOUBT, NUMBER_TAKEN, NO_SPACE, SESSION_LOST };
+
+/* Handles a refusal. It proves nothing about an earlier attempt, and nothing at all unless a member
+ * has reported the outcome. A session with a name cannot be given up, so its append is repeated
+ * until its outcome is known. */
+static enum verdict refused(const struct client_lane *lane, const struct client_append *first,
+                            const struct client_call *call) {
+    if (!first->numbered || (call->is_not_applied && !first->outcome_unknown)) return REFUSED;
+    return lane->client->session_name[0] ? UNKNOWN : REFUSED_IN_DOUBT;
 }
 
 static enum verdict classify(const struct client_lane *lane, const struct client_append *first,
-                             replog_status status) {
-    switch (status) {
+                             const struct client_call *call) {
+    switch (call->status) {
+    case REPLOG_ALREADY_EXISTS:
+        return first->numbered && call->is_not_applied ? NUMBER_TAKEN : refused(lane, first, call);
+    case REPLOG_UNKNOWN:
+        /* A proxy may never pass this append (HTTP 413). After its deadline, it must not block the
+         * later ones. */
+        return first->reported ? refused(lane, first, call) : UNKNOWN;
     case REPLOG_INVALID_ARGUMENT:
     case REPLOG_OUT_OF_RANGE:
     case REPLOG_NOT_FOUND:
-    case REPLOG_ALREADY_EXISTS:
     case REPLOG_PERMISSION_DENIED:
     case REPLOG_UNAUTHENTICATED:
     case REPLOG_UNIMPLEMENTED:
-        return refused(lane, first);
+        return refused(lane, first, call);
     case REPLOG_RESOURCE_EXHAUSTED:
-        return NO_SPACE;
+        return call->is_not_applied ? NO_SPACE : UNKNOWN;
     case REPLOG_FAILED_PRECONDITION:
         return first->numbered ? SESSION_LOST : REFUSED;
     default:
@@ -284,7 +308,8 @@ static enum verdict classify(const struct client_lane *lane, const struct client
 }
 
 /* Returns the member's max_message_bytes if a larger message has ended the call, or else 0. Only
- * the text distinguishes that from a full disk. */
+ * the text distinguishes that from a full disk. It is also the member's proof that it has not read
+ * this message: the trailer can only describe the first append without a reply. */
 static uint64_t exceeded_limit(const struct client_call *call) {
     static const char before[] = ", limit ";
     const char *at = call->status == REPLOG_RESOURCE_EXHAUSTED ? strstr(call->text, before) : NULL;
@@ -314,7 +339,7 @@ static bool too_large_locked(struct client_lane *lane, const struct client_call 
 static void append_call_ended_locked(struct client_lane *lane, const struct client_call *call) {
     if (too_large_locked(lane, call)) return;
     struct client_append *first = first_unanswered_locked(lane);
-    enum verdict verdict = first ? classify(lane, first, call->status) : UNKNOWN;
+    enum verdict verdict = first ? classify(lane, first, call) : UNKNOWN;
     bool at_once = false;
     switch (verdict) {
     case UNKNOWN:
@@ -322,11 +347,20 @@ static void append_call_ended_locked(struct client_lane *lane, const struct clie
         sent_is_unknown_locked(lane, call, lane->reply);
         break;
     case REFUSED:
-        client_append_fail(first, call->status, REPLOG_OUTCOME_NOT_APPLIED, "%s", call->text);
+        if (call->is_not_applied)
+            client_append_fail(first, call->status, REPLOG_OUTCOME_NOT_APPLIED, "%s", call->text);
+        else
+            client_append_fail(first, call->status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown",
+                               call->text);
         at_once = true;
         break;
-    case REFUSED_LATER:
-        retire_session_locked(lane, call);
+    case REFUSED_IN_DOUBT:
+        sent_is_unknown_locked(lane, call, lane->reply);
+        retire_session_locked(lane, call->status, call);
+        at_once = true;
+        break;
+    case NUMBER_TAKEN:
+        number_taken_locked(lane, first, call);
         at_once = true;
         break;
     case NO_SPACE:
@@ -334,6 +368,8 @@ static void append_call_ended_locked(struct client_lane *lane, const struct clie
         client_note_failure_locked(lane->client, call->endpoint, call->status, call->text);
         break;
     case SESSION_LOST:
+        /* A member's "unknown" refers to earlier calls here: it has no record of the session. */
+        if (!call->has_outcome) sent_is_unknown_locked(lane, call, lane->reply);
         session_lost_locked(lane, first, call);
         at_once = lane->lost_sessions == 1;
         break;
@@ -375,22 +411,31 @@ static bool has_no_access_locked(struct client_lane *lane, const struct client_c
     return true;
 }
 
-static void open_ended_locked(struct client_lane *lane, const struct client_call *call) {
+static void open_ended_locked(struct client_lane *lane, struct client_call *call) {
     replog_client *c = lane->client;
     struct open_session_reply opened;
     const struct blob *b = call->status == REPLOG_OK ? call->reply : NULL;
     bool valid = b && open_session_decode_reply(b->data, b->size_bytes, &opened);
-    if (call->status == REPLOG_FAILED_PRECONDITION && c->session_name[0]) {
+    bool is_named = c->session_name[0];
+    /* The session was opened and taken over. "Not applied" is the refusal of an older leader. */
+    if (is_named && call->status == REPLOG_FAILED_PRECONDITION && !call->is_not_applied) {
         fenced_locked(lane, first_unanswered_locked(lane), call);
         return;
+    }
+    if (valid && is_named && !opened.cluster_id) {
+        valid = false;
+        call->status = REPLOG_UNIMPLEMENTED;
+        snprintf(call->text, sizeof call->text, "version 0.1 ignores the name");
     }
     if (has_no_access_locked(lane, call)) return;
     if (!valid || opened.session == 0) {
         if (call->status == REPLOG_DEADLINE_EXCEEDED && lane->open_ms < CLIENT_OPEN_MAX_MS)
             lane->open_ms *= 2;
-        retry_locked(lane, client_endpoint_failed_locked(c, call));
+        retry_locked(lane, is_named ? client_level_missing_locked(lane, call, "a session name")
+                                    : client_endpoint_failed_locked(c, call));
         return;
     }
+    if (is_named) client_level_found_locked(lane);
     lane->client->last_failure_status = REPLOG_OK; /* earlier failures no longer matter */
     lane->open_ms = CLIENT_OPEN_MS;
     lane->session = opened.session;
@@ -400,6 +445,15 @@ static void open_ended_locked(struct client_lane *lane, const struct client_call
     lane->acked_below = opened.last_sequence + 1;
     if (c->wants_session) cond_broadcast(&c->changed);
     client_leader_found_locked(c, call->endpoint);
+}
+
+static void probe_ended_locked(struct client_lane *lane, const struct client_call *call) {
+    if (call->status == REPLOG_NOT_FOUND && call->is_not_applied) {
+        client_level_found_locked(lane);
+        client_leader_found_locked(lane->client, call->endpoint);
+    } else if (!has_no_access_locked(lane, call)) {
+        retry_locked(lane, client_level_missing_locked(lane, call, "conditions"));
+    }
 }
 
 static void discover_ended_locked(struct client_lane *lane, struct client_call *call) {
@@ -447,6 +501,9 @@ static void end_locked(struct client_lane *lane) {
     case CALL_OPEN:
         open_ended_locked(lane, call);
         break;
+    case CALL_PROBE:
+        probe_ended_locked(lane, call);
+        break;
     case CALL_DISCOVER:
         discover_ended_locked(lane, call);
         break;
@@ -479,6 +536,11 @@ static void start_locked(struct client_lane *lane, enum client_call_kind kind, u
         open_session_encode_request(&open, c->session_name);
         request = &open;
         timeout_ms = lane->open_ms;
+    } else if (kind == CALL_PROBE) {
+        method = "CloseSession";
+        close_session_encode_request(&open, &(struct close_session_request){.session = UINT64_MAX});
+        request = &open;
+        timeout_ms = CLIENT_OPEN_MS;
     } else if (kind == CALL_DISCOVER) {
         method = "Status";
         request = &no_fields;
@@ -536,6 +598,13 @@ static uint64_t step_stream_locked(struct client_lane *lane, uint64_t now_ms) {
     return 0;
 }
 
+/* Returns the call for which an append is held back. */
+static enum client_call_kind preparation_locked(const struct client_lane *lane,
+                                                const struct client_append *a) {
+    if (a->numbered && !lane->session) return CALL_OPEN;
+    return a->has_conditions && !lane->client->has_level ? CALL_PROBE : CALL_DISCOVER;
+}
+
 uint64_t client_lane_step_locked(struct client_lane *lane, uint64_t now_ms) {
     if (lane->call && lane->call->closed) {
         end_locked(lane);
@@ -546,7 +615,10 @@ uint64_t client_lane_step_locked(struct client_lane *lane, uint64_t now_ms) {
     struct client_append *a = next_locked(lane);
     bool opens = !a && lane->client->wants_session && !lane->unary && !lane->session &&
                  !lane->client->is_fenced;
-    if (!a && !opens) return UINT64_MAX;
+    if (!a && !opens) {
+        lane->tried = lane->low_since_ms = 0; /* the members may be upgraded meanwhile */
+        return UINT64_MAX;
+    }
     if (now_ms < lane->retry_at_ms) return lane->retry_at_ms;
     if (opens) {
         start_locked(lane, CALL_OPEN, now_ms);
@@ -558,7 +630,7 @@ uint64_t client_lane_step_locked(struct client_lane *lane, uint64_t now_ms) {
         a->no_space && !a->reported && a->deadline_ms < now_ms + CLIENT_LAST_MOMENT_MS;
     if (last_moment) return UINT64_MAX;
     if (held_back_locked(lane, a, NULL)) {
-        start_locked(lane, a->numbered ? CALL_OPEN : CALL_DISCOVER, now_ms);
+        start_locked(lane, preparation_locked(lane, a), now_ms);
     } else {
         start_locked(lane, lane->unary ? CALL_APPEND : CALL_STREAM, now_ms);
         if (lane->call && !lane->unary) return step_stream_locked(lane, now_ms);

@@ -19,6 +19,11 @@
  * may be used by one thread at a time. A client starts one thread. In addition, the first client
  * starts the threads of the transport, which all clients of the process share.
  *
+ * Processes: a client belongs to the process that opened it, and so do its readers and scans. In a
+ * child of fork(), their functions return FAILED_PRECONDITION at once, or have no effect if they
+ * return no status. They never affect the parent, and closing them frees nothing. The child may
+ * open new clients. If a callback calls fork(), its thread ends in the child when it returns.
+ *
  * Order: the appends of one thread enter the log in the order of its calls. There are two
  * exceptions. Appends with REPLOG_ACK_ALL are sent separately, one at a time, so that an absent
  * member does not delay other appends. They are only ordered relative to each other. The client
@@ -41,13 +46,20 @@
  *     DEADLINE_EXCEEDED      unknown
  *     UNAVAILABLE            unknown; only without a session (REPLOG_ACK_LEADER, no_session)
  *     FAILED_PRECONDITION    unknown if the cluster, which stores a limited number of sessions,
- *                            evicted the client's session after the append was sent
+ *                            evicted the client's session after the append was sent, or if the
+ *                            session has ended because of ALREADY_EXISTS
  *     CANCELLED              unknown: the client was closed
- *     all others             nothing was appended
+ *     ALREADY_EXISTS         the log has other records with this number of the session. Later
+ *                            appends use a new session, or fail if the session has a name
+ *     all others             nothing was appended, if a member refused the first attempt
  *
- * The field `outcome` of replog_error has the answer for each append. An append that was sent stays
- * in the window after its deadline, until its outcome is known, because later appends depend on its
- * number.
+ * Only the field `outcome` of replog_error has the answer for each append. A proxy can cause any
+ * status after the records were appended, and version 0.1 does not report outcomes. An append that
+ * was sent stays in the window after its deadline, until its outcome is known, because later
+ * appends depend on its number.
+ *
+ * Upgrades: while a member is too old for conditions or for session_name, appends with them fail
+ * with FAILED_PRECONDITION, and nothing is appended.
  *
  * A new client has a new session, and cannot complete the appends of another client. With the
  * option session_name, it continues the session of the last client with that name, whose appends
@@ -314,7 +326,8 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
  *     NOT_FOUND           the end of a bounded read
  *     OUT_OF_RANGE        the record was truncated; the text names the first seq in the log
  *     DATA_LOSS           the record is damaged on every member that was tried
- *     FAILED_PRECONDITION there is no such consumer, or it was deleted
+ *     FAILED_PRECONDITION there is no such consumer, or it was deleted; or the members are too old
+ *                         for consumer, cluster_id, since_us, from_end or key_prefix
  *
  * If the application stops reading, the reader buffers about 2 MiB and then applies back-pressure
  * to the member. */
@@ -381,8 +394,8 @@ typedef struct replog_session {
     uint64_t last_seq;      /* end of the last one in the log; 0: there is none */
 } replog_session;
 /* Opens the session of this client, unless it is open, and returns the state in which its
- * predecessor has left the name. FAILED_PRECONDITION: the client has no session_name, or another
- * one has taken over the name. */
+ * predecessor has left the name. FAILED_PRECONDITION: the client has no session_name, another
+ * one has taken over the name, or a member is too old for names. */
 replog_status replog_get_session(replog_client *client, uint32_t timeout_ms,
                                  replog_session *session, replog_error *err);
 /* Returns all sessions with a name, in an array that the caller frees with free(). */
@@ -517,7 +530,8 @@ typedef struct replog_change {
 } replog_change;
 /* Changes the members of the cluster. Returns once the change has begun for good, with its seq in
  * *config_seq (may be NULL). A new member becomes a voter later, when it has caught up: see
- * replog_get_status. Other errors than those below: nothing has changed.
+ * replog_get_status. Other errors than those below: nothing has changed, unless the text reports an
+ * earlier attempt, or the error comes from a proxy.
  *
  *     FAILED_PRECONDITION  the members do not allow this change; the text says why
  *     NOT_FOUND            there is no such member

@@ -276,6 +276,9 @@ struct thread thread_self(void) {
 bool thread_is_self(struct thread thread) {
     return pthread_equal(thread.os, pthread_self());
 }
+unsigned thread_generation(void) {
+    return 0;
+}
 void thread_sleep_ms(uint64_t ms) {
     (void)ms; /* only called when the process ends */
 }

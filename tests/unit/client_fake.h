@@ -57,6 +57,14 @@ static struct fake {
     int break_after;       /* records after which a Read stream breaks; 0: never */
     replog_status read_status; /* Read streams of node 1 fail with this at once; OK: no failure */
     replog_status other_read_status; /* the same for the other nodes */
+    /* As in version 0.1, refusals lack "replog-outcome", and a used number is acknowledged whatever
+     * its records are. */
+    bool no_outcomes;
+    unsigned old_nodes; /* a bit for each node that has only the fields and methods of 0.1 */
+    bool low_level;     /* the leader reports older members */
+    uint64_t probes;    /* number of CloseSession calls */
+    uint64_t committed_seq, committed_cluster; /* of the last CommitPosition */
+    bool passes_to_seq;                        /* reads continue after the requested end */
     uint64_t streams, opened, refused, reads;
     uint64_t open_ms; /* timeout of the last OpenSession */
 } fake;
@@ -75,7 +83,7 @@ static void fake_unlock(void) {
     pthread_mutex_unlock(&fake.mu);
 }
 
-static void fake_pause_ms(long ms) {
+static inline void fake_pause_ms(long ms) {
     struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
     nanosleep(&t, NULL);
 }
@@ -98,10 +106,20 @@ static void fake_closed(struct rpc_call *call, replog_status status, const char 
     if (user < fake.nodes || user >= fake.nodes + FAKE_NODES) free(user);
 }
 
+/* Refuses a call that writes, as a member does. */
+static void fake_reject(struct rpc_call *call, replog_status status, const char *text) {
+    rpc_finish_with(call, status, text, &(struct rpc_trailer){"replog-outcome", "not-applied"},
+                    !fake.no_outcomes);
+}
+
 static const char *fake_address(int node) {
     static char text[FAKE_NODES][32];
     sprintf(text[node], "127.0.0.1:%u", fake.ports[node]);
     return text[node];
+}
+
+static bool fake_is_old(struct rpc_call *call) {
+    return fake.old_nodes >> fake_state(call)->node & 1;
 }
 
 static bool fake_leads(const struct rpc_call *call, int node) {
@@ -136,6 +154,7 @@ static void fake_reply(struct rpc_call *call, uint64_t seq, uint64_t sequence) {
  * was refused. */
 static uint64_t fake_admit(struct rpc_call *call, const Replog__V1__AppendRequest *m) {
     uint64_t last = 0;
+    const ProtobufCBinaryData *value = &m->records[0]->value;
     if (fake.denied > 0 && fake.move_after == 0) {
         fake.denied--;
         rpc_finish(call, REPLOG_PERMISSION_DENIED, "HTTP 403");
@@ -144,22 +163,28 @@ static uint64_t fake_admit(struct rpc_call *call, const Replog__V1__AppendReques
     for (uint64_t i = 0; m->session && i < fake.last_seq; i++) {
         if (fake.log[i].session != m->session) continue;
         last = fake.log[i].sequence;
-        if (last == m->sequence) return i + 1;
+        if (last != m->sequence) continue;
+        size_t n = value->len < FAKE_TEXT ? value->len : FAKE_TEXT - 1;
+        if (fake.no_outcomes ||
+            (strlen(fake.log[i].value) == n && memcmp(fake.log[i].value, value->data, n) == 0))
+            return i + 1;
+        fake_reject(call, REPLOG_ALREADY_EXISTS, "the number has other records");
+        return 0;
     }
-    const ProtobufCBinaryData *value = &m->records[0]->value;
     bool bad = value->len == 3 && memcmp(value->data, "bad", 3) == 0;
     bool too_much = value->len == 8 && memcmp(value->data, "too much", 8) == 0;
     if (m->session && (m->session < fake.known_session || m->session > fake.last_session)) {
-        rpc_finish(call, REPLOG_FAILED_PRECONDITION, "session unknown");
+        rpc_finish_with(call, REPLOG_FAILED_PRECONDITION, "session unknown",
+                        &(struct rpc_trailer){"replog-outcome", "unknown"}, !fake.no_outcomes);
     } else if (m->session && m->sequence != last + 1) {
-        rpc_finish(call, REPLOG_FAILED_PRECONDITION, "numbers are missing");
+        fake_reject(call, REPLOG_FAILED_PRECONDITION, "numbers are missing");
     } else if (fake.full > 0) {
         fake.full--;
-        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "the disk is full");
+        fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "the disk is full");
     } else if (too_much) {
-        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "too much waits for its commit");
+        fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "too much waits for its commit");
     } else if (bad) {
-        rpc_finish(call, REPLOG_INVALID_ARGUMENT, "a bad record");
+        fake_reject(call, REPLOG_INVALID_ARGUMENT, "a bad record");
     } else {
         struct fake_record *r = &fake.log[fake.last_seq++];
         size_t n = value->len < FAKE_TEXT ? value->len : FAKE_TEXT - 1;
@@ -188,7 +213,7 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
     } else if (state->late) {
         state->over = true;
         (void)fake_admit(call, m);
-        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "too much waits for its commit");
+        fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "too much waits for its commit");
         return;
     }
     state->over = !stream;
@@ -197,8 +222,8 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
         fake_refuse(call);
         return;
     }
-    bool is_other = m->session && state->cluster_id != fake.cluster_id;
-    if (is_other) rpc_finish(call, REPLOG_FAILED_PRECONDITION, "another cluster");
+    bool is_other = m->session && state->cluster_id != fake.cluster_id && !fake_is_old(call);
+    if (is_other) fake_reject(call, REPLOG_FAILED_PRECONDITION, "another cluster");
     uint64_t seq = is_other ? 0 : fake_admit(call, m);
     if (!seq) {
         state->over = true;
@@ -266,22 +291,53 @@ static void fake_answer(struct rpc_call *call, const ProtobufCMessage *reply) {
     rpc_finish(call, REPLOG_OK, NULL);
 }
 
+static const char fake_low_level[] = "not every member supports this yet";
+
 static void fake_on_open(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     (void)bytes;
-    (void)size_bytes;
+    bool has_name = size_bytes > 0;
     Replog__V1__OpenSessionReply r = REPLOG__V1__OPEN_SESSION_REPLY__INIT;
     fake_lock();
     fake.open_ms = rpc_call_deadline_ms(call) - clock_mono_ms();
     bool goes_on = fake_goes_on(call, true);
     if (goes_on && fake.no_sessions) {
-        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "the disk is full");
+        fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "the disk is full");
+    } else if (goes_on && has_name && fake.low_level) {
+        fake_reject(call, REPLOG_UNAVAILABLE, fake_low_level);
     } else if (goes_on) {
         r.session = ++fake.last_session;
-        r.cluster_id = fake.cluster_id;
+        r.cluster_id = fake_is_old(call) ? 0 : fake.cluster_id;
         fake.opened++;
         fake_answer(call, &r.base);
     }
     fake_unlock();
+}
+
+static void fake_on_close(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    (void)bytes;
+    (void)size_bytes;
+    fake_lock();
+    fake.probes++;
+    if (fake_is_old(call))
+        rpc_finish(call, REPLOG_UNIMPLEMENTED, "no method CloseSession");
+    else if (fake_goes_on(call, true))
+        fake_reject(call, fake.low_level ? REPLOG_UNAVAILABLE : REPLOG_NOT_FOUND,
+                    fake.low_level ? fake_low_level : "there is no session");
+    fake_unlock();
+}
+
+static void fake_on_commit(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    Replog__V1__CommitPositionRequest *q = (Replog__V1__CommitPositionRequest *)rpc_unpack(
+        &replog__v1__commit_position_request__descriptor, bytes, size_bytes, 1 << 20);
+    Replog__V1__CommitPositionReply r = REPLOG__V1__COMMIT_POSITION_REPLY__INIT;
+    fake_lock();
+    if (fake_goes_on(call, true)) {
+        if (q->next_seq > fake.committed_seq) fake.committed_seq = q->next_seq;
+        fake.committed_cluster = q->cluster_id;
+        fake_answer(call, &r.base);
+    }
+    fake_unlock();
+    protobuf_c_message_free_unpacked(&q->base, NULL);
 }
 
 static void fake_on_status(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -357,6 +413,7 @@ static uint64_t fake_send_chunk(struct rpc_call *call, const Replog__V1__ReadReq
     }
     r.records = list;
     r.next_seq = seq;
+    r.cluster_id = fake_is_old(call) ? 0 : fake.cluster_id;
     rpc_send_message(call, &r.base);
     return seq;
 }
@@ -369,6 +426,7 @@ static void fake_on_read(struct rpc_call *call, const uint8_t *bytes, size_t siz
     fake.reads++;
     bool first_node = fake_state(call)->node == 0;
     uint64_t from = q->from_seq ? q->from_seq : 1, to = q->to_seq ? q->to_seq : 1000;
+    if (fake.passes_to_seq) to = 1000;
     uint64_t limit = fake.break_after ? from + (uint64_t)fake.break_after : UINT64_MAX;
     replog_status ends = first_node ? fake.read_status : fake.other_read_status;
     if (ends) {
@@ -418,6 +476,8 @@ static void fake_serve(int node) {
         {"AppendStream", true, true, {.message = fake_on_stream, .closed = fake_closed}, NULL},
         {"Append", false, false, {.message = fake_on_append, .closed = fake_closed}, NULL},
         {"OpenSession", false, false, {.message = fake_on_open, .closed = fake_closed}, NULL},
+        {"CloseSession", false, false, {.message = fake_on_close, .closed = fake_closed}, NULL},
+        {"CommitPosition", false, false, {.message = fake_on_commit, .closed = fake_closed}, NULL},
         {"Status", false, false, {.message = fake_on_status, .closed = fake_closed}, NULL},
         {"Get", false, false, {.message = fake_on_get, .closed = fake_closed}, NULL},
         {"Truncate", false, false, {.message = fake_on_truncate, .closed = fake_closed}, NULL},
@@ -463,6 +523,9 @@ static void fake_reset(void) {
     fake.held = NULL;
     fake.move_after = fake.full = fake.unavailable = fake.all_away = fake.break_after = 0;
     fake.read_status = fake.other_read_status = REPLOG_OK;
+    fake.no_outcomes = fake.low_level = fake.passes_to_seq = false;
+    fake.old_nodes = 0;
+    fake.probes = fake.committed_seq = fake.committed_cluster = 0;
     fake.streams = fake.opened = fake.refused = fake.reads = 0;
     fake_unlock();
 }

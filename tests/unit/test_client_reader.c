@@ -161,6 +161,44 @@ static void test_close_early(void **state) {
     }
 }
 
+/* The reader has received much more than it has returned. A position within the first reply must
+ * name its cluster: a restored one has other records there. */
+static void a_consumer_stays_before_the_records_that_were_not_returned(void **state) {
+    (void)state;
+    for (uint64_t n = 1; n <= 16; n++) {
+        replog_entry e;
+        fake_reset();
+        replog_reader *r = open_reader((replog_read_options){.consumer = "c"});
+        for (uint64_t i = 0; i < n; i++) {
+            assert_int_equal(replog_reader_next(r, 0, &e, NULL), REPLOG_OK);
+            replog_reader_commit(r, e.seq + 1);
+        }
+        uint64_t next_seq = e.seq + 1;
+        replog_reader_wake(r);
+        assert_int_equal(replog_reader_next(r, 0, &e, NULL), REPLOG_CANCELLED);
+        assert_int_equal(replog_reader_position(r).next_seq, next_seq);
+        /* This record is returned, but never committed. */
+        if (n % 2 == 0) assert_int_equal(replog_reader_next(r, 0, &e, NULL), REPLOG_OK);
+        replog_reader_close(r);
+        fake_lock();
+        uint64_t committed_seq = fake.committed_seq, cluster_id = fake.committed_cluster;
+        fake_unlock();
+        assert_int_equal(committed_seq, next_seq);
+        assert_int_equal(cluster_id, 77);
+    }
+}
+
+static void a_position_does_not_pass_the_end_of_a_range(void **state) {
+    (void)state;
+    replog_entry e;
+    fake.passes_to_seq = true;
+    replog_reader *r = open_reader((replog_read_options){.consumer = "c", .to_seq = 3});
+    while (replog_reader_next(r, 0, &e, NULL) == REPLOG_OK) replog_reader_commit(r, e.seq + 1);
+    assert_int_equal(replog_reader_position(r).next_seq, 4);
+    replog_reader_close(r);
+    assert_int_equal(fake.committed_seq, 4);
+}
+
 /* Scans the keys of the fake cluster. Returns the status after the last one. */
 static replog_status scan_keys(unsigned *n, uint64_t *as_of_seq, replog_error *err) {
     replog_scan *scan = NULL;
@@ -305,6 +343,10 @@ int main(int argc, char **argv) {
         cmocka_unit_test_setup_teardown(test_damage_everywhere, before_each, after_each),
         cmocka_unit_test_setup_teardown(test_refused, before_each, after_each),
         cmocka_unit_test_setup_teardown(test_close_early, before_each, after_each),
+        cmocka_unit_test_setup_teardown(a_consumer_stays_before_the_records_that_were_not_returned,
+                                        before_each, after_each),
+        cmocka_unit_test_setup_teardown(a_position_does_not_pass_the_end_of_a_range, before_each,
+                                        after_each),
         cmocka_unit_test_setup_teardown(test_scan, before_each, after_each),
         cmocka_unit_test_setup_teardown(test_scans_that_are_refused, before_each, after_each),
         cmocka_unit_test_setup_teardown(test_unary, before_each, after_each),

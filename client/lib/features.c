@@ -1,0 +1,73 @@
+#include "client/lib/features.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+
+/* A new leader reports older members until it has learnt that the level is committed. */
+enum { LEVEL_PATIENCE_MS = 1000 };
+
+replog_status client_unsupported(replog_error *err, const char *feature, const char *address,
+                                 const char *reply) {
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
+                     "cannot use %s while a member runs an older version: finish the upgrade of "
+                     "all members (%.200s: %.150s)",
+                     feature, address, reply);
+}
+
+bool client_all_tried_locked(const replog_client *c, uint64_t *tried, int endpoint,
+                             bool skips_unreachable) {
+    uint64_t now_ms = clock_mono_ms();
+    *tried |= UINT64_C(1) << endpoint;
+    for (int i = 0; i < (c->fixed_endpoints ? c->n_given : c->n_endpoints); i++) {
+        bool is_skipped = skips_unreachable && now_ms < c->endpoints[i].avoid_until_ms;
+        if (!(*tried >> i & 1) && !is_skipped) return false;
+    }
+    return true;
+}
+
+/* Fails the appends that need the level. None of them was sent. */
+static void refuse_locked(struct client_lane *lane) {
+    replog_client *c = lane->client;
+    bool is_named = c->session_name[0] && !lane->session;
+    for (uint64_t at = lane->reply; at < lane->tail; at++) {
+        struct client_append *a = client_slot(lane, at);
+        if (client_settled(a) || !(a->has_conditions || (is_named && a->numbered))) continue;
+        client_append_fail(a, REPLOG_FAILED_PRECONDITION, REPLOG_OUTCOME_NOT_APPLIED,
+                           "%s; nothing was appended", c->unsupported.text);
+    }
+    lane->tried = lane->low_since_ms = 0; /* the next request asks again */
+    c->wants_session = false;
+    cond_broadcast(&c->changed);
+}
+
+void client_level_found_locked(struct client_lane *lane) {
+    lane->client->has_level = true;
+    lane->tried = lane->low_since_ms = 0;
+}
+
+bool client_level_missing_locked(struct client_lane *lane, const struct client_call *call,
+                                 const char *feature) {
+    replog_client *c = lane->client;
+    uint64_t now_ms = clock_mono_ms();
+    bool is_low = call->status == REPLOG_UNAVAILABLE && call->is_not_applied &&
+                  strstr(call->text, CLIENT_OLD_MEMBERS);
+    bool is_old =
+        call->status == REPLOG_UNIMPLEMENTED || call->status == REPLOG_FAILED_PRECONDITION;
+    if (is_low || is_old)
+        (void)client_unsupported(&c->unsupported, feature, c->endpoints[call->endpoint].address,
+                                 call->text);
+    if (is_low) {
+        client_note_failure_locked(c, call->endpoint, call->status, call->text);
+        client_leader_found_locked(c, call->endpoint);
+        if (!lane->low_since_ms) lane->low_since_ms = now_ms;
+        if (now_ms - lane->low_since_ms >= LEVEL_PATIENCE_MS) refuse_locked(lane);
+        return false;
+    }
+    lane->low_since_ms = 0;
+    bool at_once = client_endpoint_failed_locked(c, call);
+    if ((is_old || lane->tried) && client_all_tried_locked(c, &lane->tried, call->endpoint, true))
+        refuse_locked(lane);
+    return at_once || is_old;
+}

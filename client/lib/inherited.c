@@ -1,0 +1,28 @@
+/* A client in a child of fork(). Its worker does not exist there, a lost thread may hold its lock,
+ * and its session and connections belong to the parent. Only constant fields may be read. */
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "client/lib/client_impl.h"
+
+replog_status client_inherited_error(const replog_client *c, replog_error *err) {
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
+                     "this client was opened by process %d before fork(): open a new client in "
+                     "this process",
+                     (int)c->pid);
+}
+
+bool client_keep_inherited(const replog_client *c, void *handle) {
+    static struct kept {
+        struct kept *next;
+        void *handle;
+    } * _Atomic all;
+    if (!client_is_inherited(c)) return false;
+    struct kept *kept = malloc(sizeof *kept);
+    if (kept) {
+        kept->handle = handle;
+        kept->next = atomic_exchange(&all, kept);
+    }
+    return true;
+}
