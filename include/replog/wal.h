@@ -46,7 +46,9 @@
  * callbacks may use the log. A log that is open for writing has one thread of its own, with all
  * signals blocked, for delayed syncs. Once the log has been idle for 100 ms and is durable, that
  * thread also writes a mark at the end. The next open uses it to distinguish damage from a torn
- * write.
+ * write. Twice a second, and when the log is closed, the last durable seq is saved in the file END.
+ * A log that has lost records up to there does not open. Only the loss of newer records, or of END
+ * itself, can go unnoticed.
  *
  * Processes. One process at a time can have a log open for writing. It locks a file of the log with
  * flock, which the file system must support. Any number of processes can open the log with
@@ -142,7 +144,8 @@ typedef struct replog_write {
  *   FAILED_PRECONDITION  the log is open for writing already, in this process or another, or it
  *                        belongs to a cluster member, and read_only is not set; or there are
  *                        segments, but no manifest or vote file
- *   DATA_LOSS            damage that is not a torn tail; names file, offset, seq; changes nothing
+ *   DATA_LOSS            damage that is not a torn tail, or a lost end; names file, offset, seq;
+ *                        changes nothing
  *   NOT_FOUND            with must_exist or read_only: there is no log
  *   INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNAVAILABLE (I/O) */
 replog_status replog_wal_open(const char *dir, const replog_wal_options *options, replog_wal **wal,

@@ -47,6 +47,7 @@ struct committer {
     struct thread thread; /* does the work that is due while nobody waits */
     struct cond wake_thread;
     uint64_t thread_wakes_ms;
+    uint64_t end_seq, end_due_ms; /* of the last wal_save_end; earliest time of the next one */
     bool is_stopping;
 };
 
@@ -147,6 +148,11 @@ static void step(struct committer *c) {
     if (is_wanted) wal_writer_sync(c->writer);
 }
 
+/* Returns the time at which the file END has to be saved; UINT64_MAX: it is current. */
+static uint64_t end_due_locked(const struct committer *c) {
+    return c->durable_seq > c->end_seq && !c->is_failed ? c->end_due_ms : UINT64_MAX;
+}
+
 /* Passes the role to the first thread that waits, or gives it up if there is none. First wakes the
  * threads that are done, so that their next appends join the group of the new writer. */
 static void release(struct committer *c) {
@@ -158,6 +164,7 @@ static void release(struct committer *c) {
     struct cond *condition = next ? &c->conditions[next->condition] : NULL;
     if (next) next->leads = true;
     bool thread_sleeps_too_long = !next && (c->first || c->due_ms < c->thread_wakes_ms);
+    if (end_due_locked(c) < c->thread_wakes_ms) thread_sleeps_too_long = true;
     mutex_unlock(&c->mutex);
     if (next) cond_broadcast(condition);
     if (thread_sleeps_too_long) cond_signal(&c->wake_thread);
@@ -268,11 +275,26 @@ replog_status committer_run(struct committer *c, replog_status (*fn)(void *user,
 
 /* ---- The background thread */
 
+/* Saves the file END without the role of the writer, so that appends go on. Unlocks the mutex
+ * meanwhile. If this breaks the log, the next call that writes reports it. */
+static void save_end_locked(struct committer *c) {
+    uint64_t seq = c->durable_seq, pause_ms;
+    mutex_unlock(&c->mutex);
+    replog_status status = wal_save_end(c->wal, 0, &pause_ms, NULL);
+    mutex_lock(&c->mutex);
+    if (status == REPLOG_OK) c->end_seq = seq;
+    c->end_due_ms = clock_mono_ms() + pause_ms;
+}
+
 static void *thread_main(void *arg) {
     struct committer *c = arg;
     mutex_lock(&c->mutex);
     while (!c->is_stopping) {
         uint64_t now_ms = clock_mono_ms();
+        if (end_due_locked(c) <= now_ms) {
+            save_end_locked(c);
+            continue;
+        }
         if (!c->is_led && (c->first || c->due_ms <= now_ms)) {
             c->is_led = true;
             mutex_unlock(&c->mutex);
@@ -283,6 +305,7 @@ static void *thread_main(void *arg) {
         }
         /* If another thread runs the writer, it also does the work that is due. */
         c->thread_wakes_ms = c->is_led ? now_ms + BUSY_CHECK_MS : c->due_ms;
+        if (end_due_locked(c) < c->thread_wakes_ms) c->thread_wakes_ms = end_due_locked(c);
         (void)cond_wait_until(&c->wake_thread, &c->mutex, c->thread_wakes_ms);
     }
     mutex_unlock(&c->mutex);
@@ -299,6 +322,7 @@ replog_status committer_new(const struct committer_options *options, struct comm
     c->last = &c->first;
     c->tail = wal_tail(c->wal);
     c->written_seq = c->durable_seq = c->tail.seq;
+    c->end_due_ms = clock_mono_ms() + WAL_END_EVERY_MS;
     mutex_init(&c->mutex);
     cond_init(&c->wake_thread);
     for (int i = 0; i < CONDITIONS; i++) cond_init(&c->conditions[i]);
@@ -326,6 +350,7 @@ replog_status committer_stop(struct committer *c, replog_error *err) {
     mutex_unlock(&c->mutex);
     thread_join(c->thread);
     while (!wal_writer_finish(c->writer)) step(c);
+    (void)wal_save_end(c->wal, 0, NULL, NULL);
     if (!c->is_failed && !wal_broken(c->wal)) return REPLOG_OK;
     return error_set(err, REPLOG_UNAVAILABLE,
                      "a write to the log had failed: records that were not durable may be lost");

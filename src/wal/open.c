@@ -628,12 +628,16 @@ static replog_status open_once(const struct wal_options *options, struct wal **w
         goto out;
     }
     o->wal = made;
-    status = enter_dir(made, options, &o->found, err);
+    /* A process that writes the log saves END after the segments, so a reader begins with END. */
+    if (made->read_only) status = end_file_load(made->disk, made->dir, &made->end, err);
+    if (!status) status = enter_dir(made, options, &o->found, err);
+    if (!status && !made->read_only) status = end_file_load(made->disk, made->dir, &made->end, err);
     if (!status) status = load_identity(made, options, &o->found, err);
     if (!status) status = load_headers(o, err);
     if (!status) drop_candidates(o);
     if (!status) status = check_candidates(o, err);
     if (!status) status = check_segments(o, err);
+    if (!status) status = wal_check_end(made, err);
     if (!status && !made->read_only) status = make_changes(o, err);
     if (!status && made->read_only) find_durable(o);
     if (status) goto out;

@@ -10,6 +10,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "wal/end_file.h"
 #include "wal/group.h"
 #include "wal/listing.h"
 #include "wal/manifest.h"
@@ -71,6 +72,7 @@ struct salvage_reader {
     struct wal_pos pos;    /* end of the last block that was found */
     uint64_t returned_seq; /* last seq that was returned, or that of the base */
     uint64_t last_seq;     /* highest seq that the log is known to have had */
+    uint64_t durable_seq;  /* according to the file END */
     bool end_is_missing;
 };
 
@@ -194,6 +196,7 @@ static void collect_known(struct salvage_reader *r) {
 /* Returns the highest seq that is proved to be durable by the parts from `index` on. */
 static uint64_t durable_seq(const struct salvage_reader *r, size_t index) {
     uint64_t seq = r->manifest.base.seq;
+    raise_to(&seq, r->durable_seq);
     for (size_t i = index; i < r->n_parts; i++) raise_to(&seq, r->parts[i].group.mark.seq);
     return seq;
 }
@@ -446,12 +449,24 @@ static replog_status find_base(struct salvage_reader *r, replog_error *err) {
     return status;
 }
 
+/* Reads the file END. Without the manifest, a later truncation of the tail is unknown. A log
+ * without a cluster has none. */
+static void load_end(struct salvage_reader *r) {
+    struct end_file f;
+    if (!r->has_manifest && !r->is_standalone) return;
+    if (end_file_load(r->disk, r->dir, &f, NULL)) return;
+    end_file_match(&f, &r->manifest);
+    r->durable_seq = f.end.durable_seq;
+    raise_to(&r->last_seq, r->durable_seq);
+}
+
 static replog_status load_log(struct salvage_reader *r, replog_error *err) {
     replog_status status = list_segments(r, err);
     if (!status) status = load_identity(r, err);
     for (size_t i = 0; i < r->n_files && !status; i++) status = load_header(r, &r->files[i], err);
     if (status) return status;
     remove_dropped(r);
+    load_end(r);
     r->scan.incarnation = r->manifest.identity.incarnation;
     r->pos = r->manifest.base;
     if (!r->has_manifest && r->n_files) status = find_base(r, err);

@@ -7,7 +7,8 @@
  *   - the blocks from there on lead to a position that a durable mark, a later group, a seal or the
  *     header of a segment contains.
  * Blocks after the first damage of the last segment could also belong to a torn write. Like in
- * recovery.c, they count only if a later durable mark proves that blocks are missing.
+ * recovery.c, they count only if a later durable mark or the file END proves that blocks are
+ * missing.
  *
  * Not thread-safe. No process may write to the log during the calls. */
 #ifndef WAL_SALVAGE_READER_H

@@ -246,6 +246,7 @@ static void apply_truncation(struct wal *wal, struct truncation *t) {
     wal->tail = wal->durable = t->keep;
     term_runs_truncate_tail(&wal->runs, t->keep.seq);
     term_runs_trim_head(&wal->runs, wal->manifest.base.seq + 1, t->keep.seq);
+    wal->is_truncating = false;
     wal->truncations++;
     wal->last_truncation_seq = t->keep.seq;
     atomic_store(&wal->tail_seq, t->keep.seq);

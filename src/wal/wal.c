@@ -91,6 +91,7 @@ replog_status wal_store_manifest(struct wal *wal, const struct manifest *manifes
     if (status == REPLOG_RESOURCE_EXHAUSTED && !renamed) return status;
     if (status) return wal_break(wal, err);
     lock(wal);
+    if (manifest->truncation.epoch != wal->manifest.truncation.epoch) wal->is_truncating = true;
     wal->manifest = *manifest;
     unlock(wal);
     return REPLOG_OK;
@@ -103,6 +104,7 @@ void wal_close(struct wal *wal) {
         free(wal->segments[i]);
     }
     if (wal->preparing.file) wal->disk->close(wal->preparing.file);
+    if (wal->end.file) wal->disk->close(wal->end.file);
     vote_close(&wal->vote);
     if (wal->vote_lock) wal->disk->unlock(wal->vote_lock);
     if (wal->lock) wal->disk->unlock(wal->lock);

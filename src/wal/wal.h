@@ -1,6 +1,7 @@
 /* wal.h: the log on disk. Used by replicas and by the log library (replog/wal.h). It consists of
- * segment files (segment.h) with groups of blocks (group.h, block.h), a manifest and a vote file
- * (manifest.h, vote.h). README.md in this directory is an overview.
+ * segment files (segment.h) with groups of blocks (group.h, block.h), a manifest, a vote file and
+ * the evidence of its end (manifest.h, vote.h, end_file.h). README.md in this directory is an
+ * overview.
  *
  * Threads: the functions under "Writing" and "Preparing" belong to one thread at a time, the
  * writing thread. Any thread may use queries and readers, concurrently with the writing thread.
@@ -186,6 +187,18 @@ struct wal_vote wal_vote(const struct wal *wal);
  * term is lower than before, or if the member has already voted for another one in this term. Other
  * errors break the log. */
 replog_status wal_save_vote(struct wal *wal, struct wal_vote vote, replog_error *err);
+
+/* ---- Evidence of the end (one thread, which should differ from the writing thread) */
+
+enum { WAL_END_EVERY_MS = 500 };
+/* Records how far the log is durable, unless that is unchanged. A later wal_open returns DATA_LOSS
+ * if the log is shorter. Also records that the log is committed up to commit_seq; 0: unknown. Sets
+ * *pause_ms, which may be NULL, to the time until the next call: WAL_END_EVERY_MS, or longer on a
+ * slow disk. Errors other than RESOURCE_EXHAUSTED break the log. */
+replog_status wal_save_end(struct wal *wal, uint64_t commit_seq, uint64_t *pause_ms,
+                           replog_error *err);
+/* Returns the highest commit_seq that was recorded, also by an earlier process. */
+uint64_t wal_saved_commit(const struct wal *wal);
 
 /* ---- Readers (any number, each used by one thread) */
 

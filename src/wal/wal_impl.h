@@ -5,19 +5,21 @@
  *   spares.c            files of segments, the pool of spare files
  *   reader.c            readers
  *   follow.c            logs that another process writes
+ *   evidence.c          the file END
  *
  * Locking: `mutex` protects all state that readers and queries use. Only the writing thread changes
  * that state, with the mutex held, and may therefore read it without the mutex. There are two
  * exceptions, for which the writing thread needs the mutex, too: readers change `users` and `file`
- * of a segment, and the thread that saves votes changes `broken`, `cause` and `vote.vote`. No disk
- * call is made with the mutex held: closing a deleted file can take a second, and the replica's
- * loop needs the mutex. */
+ * of a segment, and the threads that save the vote or the end change `broken`, `cause` and
+ * `vote.vote`. No disk call is made with the mutex held: closing a deleted file can take a second,
+ * and the replica's loop needs the mutex. */
 #ifndef WAL_WAL_IMPL_H
 #define WAL_WAL_IMPL_H
 
 #include <stdatomic.h>
 
 #include "base/thread.h"
+#include "wal/end_file.h"
 #include "wal/manifest.h"
 #include "wal/wal.h"
 #include "wal/write_cache.h"
@@ -65,12 +67,15 @@ struct wal {
     uint64_t truncations;         /* number of truncations of the tail since the log was opened */
     uint64_t last_truncation_seq; /* last seq that the last truncation kept */
     atomic_bool must_reopen;      /* see wal_must_reopen */
+    bool is_truncating;           /* `durable` may be that before the manifest's last truncation */
     bool broken;
     replog_error cause;           /* the first error, if broken */
     _Atomic uint64_t changes;     /* number of truncations and trims */
     _Atomic uint64_t tail_seq;    /* equals tail.seq; read without the mutex */
     _Atomic uint64_t damaged_seq; /* see wal_damaged_seq */
     atomic_bool is_replacing;     /* a segment's file is being replaced (repair.c) */
+
+    struct end_file end; /* used by the thread that calls wal_save_end only */
 
     /* Used by the writing thread only */
     struct wal_segment *active; /* the last segment; NULL if it is sealed or does not exist */
@@ -133,6 +138,11 @@ struct rescan {
  * DATA_LOSS if the target is not reached, or if a mark proves that blocks are missing (names file,
  * offset and seq). Changes nothing on disk. */
 replog_status wal_rescan(struct wal *wal, struct rescan *rescan, replog_error *err);
+
+/* ---- evidence.c */
+/* Returns DATA_LOSS if the log is shorter than the file END proves. Call it when the log is opened,
+ * after end_file_load. */
+replog_status wal_check_end(struct wal *wal, replog_error *err);
 
 /* ---- follow.c */
 enum { WAL_MAX_READS = 100 }; /* attempts to read a log that another process changes */
