@@ -25,6 +25,7 @@ struct append_stream {
     struct append_stream *next; /* in appends.streams; guarded by appends.lock */
     struct gate *gate;          /* the gate that pauses the stream, or NULL; guarded by
                                    appends.lock */
+    bool is_cut;                /* see struct core_append */
     struct mutex lock;          /* guards all fields below */
     unsigned refs;              /* one for the call, and one for each request in flight */
     struct append *head, **tail;
@@ -254,7 +255,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .number = q.sequence,
                                        .acked_below = q.acked_below,
                                        .conditions = a->conditions,
-                                       .n_conditions = q.n_conditions}};
+                                       .n_conditions = q.n_conditions,
+                                       .is_cut = a->stream ? &a->stream->is_cut : NULL}};
     gate_enter(a, ev.append.ack);
     *gate = a->gate;
     st = server_ask(a->s, &a->request, &ev, call, err);

@@ -45,8 +45,11 @@ void backup_put_begin(struct buffer *out, uint64_t cluster_id, uint64_t now_us, 
     buffer_u64(out, cluster_id);
     buffer_u64(out, now_us);
     put_pos(out, base);
-    if (level > 1) level_encode(level, out);
-    if (level > 1 && !out->failed) put_u16(out->data + start + 12, 2);
+    if (level > 1) level_encode(level_to_copy(level), out);
+    if (level > 1 && !out->failed) {
+        put_u16(out->data + start + 12, 2);
+        out->data[out->size_bytes - 1] = (uint8_t)level;
+    }
     end_item(out, start);
 }
 
@@ -199,7 +202,11 @@ static replog_status take_begin(struct backup_reader *r, const struct slice *byt
         return damaged(r, err, "the beginning is malformed");
     if (has_level && level_check(bytes->data + BEGIN_BYTES, "the backup", err) != REPLOG_OK)
         return REPLOG_FAILED_PRECONDITION;
-    if (has_level) r->summary.level = get_u32(bytes->data + BEGIN_BYTES);
+    if (has_level) {
+        uint32_t to_copy = get_u32(bytes->data + BEGIN_BYTES);
+        uint32_t in_force = bytes->data[bytes->size_bytes - 1];
+        r->summary.level = in_force > to_copy ? in_force : to_copy;
+    }
     r->has_begun = true;
     r->summary.cluster_id = get_u64(bytes->data);
     r->summary.made_us = get_u64(bytes->data + 8);

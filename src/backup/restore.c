@@ -7,6 +7,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "wal/hidden_log.h"
+#include "wal/levels.h"
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 
@@ -35,6 +36,12 @@ static replog_status flush_blocks(struct run *x, replog_error *err) {
 
 static replog_status begin_log(struct run *x, replog_error *err) {
     const struct restore *r = x->r;
+    uint32_t level = backup_reader_summary(x->reader)->level;
+    if (level > level_newest())
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "the backup has feature level %" PRIu32 ", and this program supports "
+                         "levels up to %" PRIu32 ": restore it with a later version of replog",
+                         level, level_newest());
     struct wal_options options = {.disk = r->disk,
                                   .dir = x->log_dir,
                                   .member_id = r->member_id,

@@ -6,6 +6,7 @@
 
 #include "base/logger.h"
 #include "replica/core_impl.h"
+#include "replica/retries.h"
 
 enum {
     MAX_PENDING = 65536,
@@ -282,6 +283,13 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                 "dropped when the client acknowledged it",
                 why->number, why->session);
         break;
+    case SESSION_TAKEN:
+        fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
+                  "sequence %" PRIu64 " of session %" PRIu64 " was used for another append. Each "
+                  "process needs its own session, and may use a sequence again only for the same "
+                  "records: open a new session",
+                  why->number, why->session);
+        break;
     case SESSION_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
             fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
@@ -330,11 +338,39 @@ static void append(struct core *c, const struct core_append *a, struct pending *
                    struct core_effects *fx) {
     p->term = raft_term(c->raft);
     p->first_seq = tail_end(&c->log.tail).seq + 1;
-    if (a->n_conditions > 0 && !conditions_hold(c, a, &p->rejected))
-        p->last_seq = local_log_append_rejected(c, a, &p->rejected, fx);
-    else
+    if (a->n_conditions == 0 || conditions_hold(c, a, &p->rejected)) {
         p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, a->session, a->number,
                                        a->acked_below, fx);
+        return;
+    }
+    if (a->session && upgrade_has_level(c, LEVEL_PROOFS)) p->rejected.content = retries_content(a);
+    p->last_seq = local_log_append_rejected(c, a, &p->rejected, fx);
+}
+
+/* Answers an append whose number is in the log with the result of the first one, if both have the
+ * same content. */
+static void repeat(struct core *c, const struct core_event *event,
+                   const struct session_answer *before, struct pending *p,
+                   struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    (void)session_was_rejected(c->log.sessions, a->session, a->number, &p->rejected);
+    replog_status status = retries_compare(&c->log.tail, c->wal, a, before, &p->rejected);
+    if (status && a->is_cut) *a->is_cut = true;
+    if (status == REPLOG_ALREADY_EXISTS) {
+        struct refusal why = {.verdict = SESSION_TAKEN, .session = a->session, .number = a->number};
+        reads_refuse(c, event, &why, fx);
+        return;
+    }
+    if (status) {
+        fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE,
+                "seq %" PRIu64 " has this sequence, and cannot be read for a comparison: retry",
+                before->first_seq);
+        return;
+    }
+    p->first_seq = before->first_seq;
+    p->last_seq = before->last_seq;
+    p->term = before->term;
+    if (wait_for(c, a->ack, p, fx)) admission_settle(c, fx);
 }
 
 /* Decides about an append by the number in its session, and by the space that is left. */
@@ -342,17 +378,18 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
     const struct core_append *a = &event->append;
     struct pending p = {
         .token = event->token, .number = a->number, .deadline_ms = event->deadline_ms};
+    if (a->is_cut && *a->is_cut) {
+        fx_refuse(c, fx, event->token, REPLOG_ABORTED,
+                  "an earlier append of the stream has failed");
+        return;
+    }
     if (a->session) {
-        struct session_answer before = {0};
+        struct session_answer before;
         struct refusal why = {.session = a->session, .number = a->number};
         why.verdict = session_check(c->log.sessions, a->session, a->number, a->acked_below, &before,
                                     &why.expected);
         if (why.verdict == SESSION_REPEAT) {
-            p.first_seq = before.first_seq;
-            p.last_seq = before.last_seq;
-            p.term = before.term;
-            (void)session_was_rejected(c->log.sessions, a->session, a->number, &p.rejected);
-            if (wait_for(c, a->ack, &p, fx)) admission_settle(c, fx);
+            repeat(c, event, &before, &p, fx);
             return;
         }
         if (why.verdict != SESSION_ADMIT) {

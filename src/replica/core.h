@@ -149,6 +149,10 @@ struct core_append {
     /* Not with ACK_LEADER. The array and its keys must exist until the reply. */
     struct core_condition *conditions;
     uint32_t n_conditions;
+    /* Shared by the appends of one stream, and used by the core only; NULL: a single append. It is
+     * set when a number turns out to be taken. The later appends of the stream are then refused,
+     * although the session expects their numbers. */
+    bool *is_cut;
 };
 
 enum member_change {
@@ -517,6 +521,7 @@ struct replica_view {
     unsigned n_waiting; /* number of directories that wait to be taken in (core_waiting) */
     char refused[240];  /* why another member rejects this one; empty: none does */
     bool leader_refuses; /* it is the leader that rejects this member */
+    bool has_diverged;   /* a leader lacks records that this member keeps */
 };
 void core_view(const struct core *core, struct replica_view *out);
 /* Returns the ages of the records, valid until the next event. */

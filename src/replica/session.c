@@ -27,25 +27,30 @@ struct session {
     uint64_t used_seq;              /* last seq of its newest block, for eviction */
     uint64_t first_kept;            /* first number with a stored result; the last one is `last` */
     struct session_answer *answers; /* answers[0] belongs to first_kept */
-    size_t capacity;
+    struct session_answer *memory;  /* contains `answers`, after results that were dropped */
+    size_t capacity;                /* of `memory` */
 };
 
 struct session_table {
     struct session *items;
     size_t n, capacity, max;
     bool is_max_fixed; /* `max` does not follow the feature level */
+    bool keeps_proofs;
     uint64_t commit_seq;
 };
 
 /* The form in the store: last, used_seq, first_kept; then for each number that is kept: first_seq,
  * last_seq, term. All have 8 bytes.
  *
- * If the session has a name or rejections, these follow: previous (8), before_seq (8), is_detached
- * (1), length of the name (1), name; then for each rejection: number (8), actual_seq (8),
- * condition (4). */
+ * If the session has a name, proofs or rejections, these follow: previous (8), before_seq (8),
+ * flags (1), length of the name (1), name; with STORED_PROOFS, a struct session_proof for each
+ * number that is kept (32); then for each rejection: number (8), actual_seq (8), condition (4). */
 enum {
+    STORED_DETACHED = 1,
+    STORED_PROOFS = 2,
     STORED_HEADER_BYTES = 24,
     STORED_ANSWER_BYTES = 24,
+    STORED_PROOF_BYTES = 32,
     STORED_REJECTION_BYTES = 20,
     SESSION_HARD_MAX = 4 * SESSION_MAX
 };
@@ -65,10 +70,11 @@ struct session_table *session_table_new(size_t max_sessions) {
 
 void session_set_level(struct session_table *t, uint32_t level) {
     if (!t->is_max_fixed) t->max = level_info(level)->max_sessions;
+    t->keeps_proofs = level >= LEVEL_PROOFS;
 }
 
 static void free_parts(struct session *s) {
-    free(s->answers);
+    free(s->memory);
     free(s->rejections);
     free(s->name);
 }
@@ -94,7 +100,7 @@ static bool copy_session(const struct session *from, struct session *to) {
     *to = *from;
     to->capacity = kept(from);
     to->rejections_capacity = from->n_rejections;
-    to->answers = copy_items(from->answers, kept(from), sizeof *from->answers);
+    to->answers = to->memory = copy_items(from->answers, kept(from), sizeof *from->answers);
     to->rejections = copy_items(from->rejections, from->n_rejections, sizeof *from->rejections);
     to->name = from->name ? strdup(from->name) : NULL;
     if ((to->answers || !kept(from)) && (to->rejections || !from->n_rejections) &&
@@ -108,6 +114,7 @@ struct session_table *session_table_copy(const struct session_table *t) {
     struct session_table *copy = session_table_new(t->max);
     if (!copy) return NULL;
     copy->is_max_fixed = t->is_max_fixed;
+    copy->keeps_proofs = t->keeps_proofs;
     copy->items = calloc(t->n ? t->n : 1, sizeof *copy->items);
     if (!copy->items) goto fail;
     copy->capacity = t->n ? t->n : 1;
@@ -223,20 +230,33 @@ static void forget(struct session *s, uint64_t acked_below, uint64_t commit_seq)
         drop++;
     bool is_last = drop == n || (drop > 0 && s->answers[drop].last_seq > commit_seq);
     if (drop > 0 && s->name && is_last) drop--;
-    /* a longer array is moved more rarely, so that an append costs the same */
-    if (drop == 0 || (n > SESSION_WINDOW && drop < n / 4)) return;
-    memmove(s->answers, s->answers + drop, (n - drop) * sizeof *s->answers);
+    if (drop == 0) return;
+    s->answers += drop;
     s->first_kept += drop;
     if (s->n_rejections > 0) forget_rejections(s);
 }
 
+/* Makes room for one more result. Moves the results only if that frees half of the memory, so that
+ * an append costs the same with any number of them. */
+static bool make_room(struct session *s) {
+    size_t n = kept(s), dropped = s->memory ? (size_t)(s->answers - s->memory) : 0;
+    if (dropped + n < s->capacity) return true;
+    if (dropped > 0 && dropped >= n) {
+        s->answers = memmove(s->memory, s->answers, n * sizeof *s->answers);
+        return true;
+    }
+    if (!ARRAY_GROW(s->memory, dropped + n, s->capacity)) return false;
+    s->answers = s->memory + dropped;
+    return true;
+}
+
 static replog_status remember(struct session *s, const struct block_header *h,
-                              uint64_t commit_seq) {
+                              const struct session_proof *proof, uint64_t commit_seq) {
     forget(s, h->acked_below, commit_seq);
     if (kept(s) >= SESSION_WINDOW) forget(s, s->first_kept + 1, commit_seq);
-    if (!ARRAY_GROW(s->answers, kept(s), s->capacity)) return REPLOG_RESOURCE_EXHAUSTED;
+    if (!make_room(s)) return REPLOG_RESOURCE_EXHAUSTED;
     s->answers[kept(s)] = (struct session_answer){
-        .first_seq = h->first_seq, .last_seq = block_last_seq(h), .term = h->term};
+        .first_seq = h->first_seq, .last_seq = block_last_seq(h), .term = h->term, .proof = *proof};
     s->last = h->session_seq;
     s->used_seq = block_last_seq(h);
     return REPLOG_OK;
@@ -253,7 +273,10 @@ replog_status session_append(struct session_table *t, const struct block_header 
             return REPLOG_RESOURCE_EXHAUSTED;
         s->rejections[s->n_rejections++] = (struct rejection){h->session_seq, *rejected};
     }
-    return remember(s, h, t->commit_seq);
+    struct session_proof proof = {0};
+    if (t->keeps_proofs)
+        proof = rejected ? (struct session_proof){.hash = rejected->content} : session_proof_of(h);
+    return remember(s, h, &proof, t->commit_seq);
 }
 
 /* Returns the end of the session's last append, also under an earlier owner of its name. */
@@ -404,13 +427,41 @@ bool session_find_name(const struct session_table *t, struct slice name,
 
 /* ---- The form in the store */
 
+static bool has_proofs(const struct session *s) {
+    for (size_t i = kept(s); i-- > 0;)
+        if (s->answers[i].proof.hash) return true;
+    return false;
+}
+
+static void encode_proofs(const struct session *s, struct buffer *out) {
+    uint8_t *at = buffer_extend(out, kept(s) * STORED_PROOF_BYTES);
+    for (size_t i = 0; at && i < kept(s); i++, at += STORED_PROOF_BYTES) {
+        const struct session_proof *proof = &s->answers[i].proof;
+        put_u64(at, proof->hash);
+        put_u64(at + 8, proof->prev_chain);
+        put_u64(at + 16, proof->timestamp_us);
+        put_u64(at + 24, proof->acked_below);
+    }
+}
+
+static void decode_proofs(struct cursor *c, struct session *s) {
+    for (size_t i = 0; i < kept(s); i++) {
+        struct session_proof *proof = &s->answers[i].proof;
+        proof->hash = cursor_u64(c);
+        proof->prev_chain = cursor_u64(c);
+        proof->timestamp_us = cursor_u64(c);
+        proof->acked_below = cursor_u64(c);
+    }
+}
+
 static void encode_more(const struct session *s, struct buffer *out) {
     size_t name_bytes = s->name ? strlen(s->name) : 0;
     buffer_u64(out, s->previous);
     buffer_u64(out, s->before_seq);
-    buffer_u8(out, s->is_detached);
+    buffer_u8(out, (s->is_detached ? STORED_DETACHED : 0) | (has_proofs(s) ? STORED_PROOFS : 0));
     buffer_u8(out, (uint8_t)name_bytes);
     buffer_append(out, s->name ? s->name : "", name_bytes);
+    if (has_proofs(s)) encode_proofs(s, out);
     for (size_t i = 0; i < s->n_rejections; i++) {
         buffer_u64(out, s->rejections[i].number);
         buffer_u64(out, s->rejections[i].why.actual_seq);
@@ -438,12 +489,15 @@ static bool decode_more(struct cursor *c, struct session *s) {
     if (c->offset == c->size_bytes) return true;
     s->previous = cursor_u64(c);
     s->before_seq = cursor_u64(c);
-    s->is_detached = cursor_u8(c) != 0;
+    uint8_t flags = cursor_u8(c);
+    s->is_detached = flags & STORED_DETACHED;
     size_t name_bytes = cursor_u8(c);
     const uint8_t *name = cursor_bytes(c, name_bytes);
     if (c->failed || (name_bytes && !name_is_valid((struct slice){name, name_bytes}))) return false;
     if (name_bytes) s->name = strndup((const char *)name, name_bytes);
-    return (s->name || !name_bytes) && decode_rejections(c, s) && c->offset == c->size_bytes;
+    if (flags & STORED_PROOFS) decode_proofs(c, s);
+    return (s->name || !name_bytes) && !c->failed && decode_rejections(c, s) &&
+           c->offset == c->size_bytes;
 }
 
 bool session_encode(const struct session_table *t, uint64_t session, struct buffer *out) {
@@ -457,7 +511,7 @@ bool session_encode(const struct session_table *t, uint64_t session, struct buff
         buffer_u64(out, s->answers[i].last_seq);
         buffer_u64(out, s->answers[i].term);
     }
-    if (s->name || s->n_rejections) encode_more(s, out);
+    if (s->name || s->n_rejections || has_proofs(s)) encode_more(s, out);
     return true;
 }
 
@@ -478,7 +532,7 @@ replog_status session_decode(struct session_table *t, uint64_t session, struct s
     struct session *s = insert(t, session);
     if (!s) return error_no_memory(err, "the session table");
     if (n) {
-        s->answers = malloc(n * sizeof *s->answers);
+        s->answers = s->memory = calloc(n, sizeof *s->answers);
         if (!s->answers) {
             remove_at(t, (size_t)(s - t->items));
             return error_no_memory(err, "the session table");

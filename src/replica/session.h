@@ -23,14 +23,24 @@
 enum { SESSION_WINDOW = REPLOG_MAX_INFLIGHT };
 
 struct session_table;
+/* The hash of an append's block, and the fields of its header that a retry does not bring. A retry
+ * that is sealed with them has the same hash. For a rejected append, `hash` is the content in its
+ * REJECTED record. Tables keep proofs from LEVEL_PROOFS on; hash 0: there is none. */
+struct session_proof {
+    uint64_t hash, prev_chain, timestamp_us, acked_below;
+};
 struct session_answer {
     uint64_t first_seq, last_seq, term;
+    struct session_proof proof;
 };
+static inline struct session_proof session_proof_of(const struct block_header *h) {
+    return (struct session_proof){h->hash, h->prev_chain, h->timestamp_us, h->acked_below};
+}
 
 /* Returns a table for at most max_sessions, or NULL if out of memory. 0: the limit follows the
  * feature level of the cluster (session_set_level), and is that of level 1 first. */
 struct session_table *session_table_new(size_t max_sessions);
-/* Sets the limit of the feature level that is in force from here on. */
+/* Sets the rules of the feature level that is in force from here on. */
 void session_set_level(struct session_table *t, uint32_t level);
 void session_table_free(struct session_table *t);
 struct session_table *session_table_copy(const struct session_table *t);
@@ -38,7 +48,8 @@ size_t session_table_count(const struct session_table *t);
 
 enum session_verdict {
     SESSION_ADMIT,   /* the next number: append it */
-    SESSION_REPEAT,  /* a retry: the append is in the log, and *answer is its result */
+    SESSION_REPEAT,  /* an append with that number is in the log, and *answer is its result */
+    SESSION_TAKEN,   /* the same, but it has other content. The caller finds that out */
     SESSION_FENCED,  /* it was closed, or another process has taken over its name, at *expected */
     SESSION_UNKNOWN, /* no such session, or not any more */
     SESSION_GAP,     /* numbers are missing: the next one is *expected */

@@ -89,6 +89,7 @@ replog_status consumer_record_decode(struct slice value, struct consumer_record 
 void rejected_record_encode(const struct rejected_record *record, struct buffer *out) {
     buffer_u32(out, record->condition);
     buffer_u64(out, record->actual_seq);
+    if (record->content) buffer_u64(out, record->content);
 }
 
 replog_status rejected_record_decode(struct slice value, struct rejected_record *record,
@@ -96,6 +97,7 @@ replog_status rejected_record_decode(struct slice value, struct rejected_record 
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
     record->condition = cursor_u32(&c);
     record->actual_seq = cursor_u64(&c);
+    record->content = c.offset < c.size_bytes ? cursor_u64(&c) : 0;
     bool is_sound = !c.failed && c.offset == c.size_bytes && record->condition > 0 &&
                     record->condition <= REPLOG_MAX_CONDITIONS;
     return is_sound ? REPLOG_OK : malformed(err, REPLOG_OP_REJECTED, value);

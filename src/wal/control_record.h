@@ -9,8 +9,9 @@
  *                 closes a session: 2 (1), its id (8)
  *   CONSUMER      enum consumer_change (1), 1 if it holds the log, else 0 (1), next_seq (8),
  *                 hold_limit_bytes (8), name
- *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8). The header
- *                 of its block has the session and the number of the append
+ *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
+ *                 LEVEL_PROOFS on a hash of the append (8). The header of its block has the session
+ *                 and the number of the append
  *
  * All integers are little-endian. */
 #ifndef WAL_CONTROL_RECORD_H
@@ -74,6 +75,7 @@ replog_status consumer_record_decode(struct slice value, struct consumer_record 
 struct rejected_record {
     uint32_t condition; /* the first one that did not hold, from 1 */
     uint64_t actual_seq;
+    uint64_t content; /* hash of the records and conditions of the append; 0: unknown */
 };
 void rejected_record_encode(const struct rejected_record *record, struct buffer *out);
 replog_status rejected_record_decode(struct slice value, struct rejected_record *record,

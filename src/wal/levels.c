@@ -9,6 +9,7 @@
 static const struct level levels[] = {
     {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX},  /* LEVEL_MEMBERS */
     {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX}, /* LEVEL_NAMES */
+    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX}, /* LEVEL_PROOFS */
 #ifdef REPLOG_TEST_LEVEL
     {"99.0.0", (replog_op)LEVEL_TEST_OP, 8},
 #endif
@@ -21,6 +22,11 @@ uint32_t level_newest(void) {
 const struct level *level_info(uint32_t level) {
     CHECK(level <= level_newest());
     return &levels[level ? level - 1 : 0];
+}
+
+uint32_t level_to_copy(uint32_t level) {
+    while (level > 1 && level_info(level - 1)->last_op == level_info(level)->last_op) level--;
+    return level;
 }
 
 void level_encode(uint32_t level, struct buffer *out) {

@@ -27,7 +27,8 @@ enum {
                           Versions up to 0.2 have level 0: the leader refuses to change the members
                           while one of them is connected */
     LEVEL_NAMES = 2,   /* consumers, conditions, and sessions with a name */
-    LEVEL_LAST = LEVEL_NAMES,
+    LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends */
+    LEVEL_LAST = LEVEL_PROOFS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
@@ -46,6 +47,10 @@ uint32_t level_newest(void);
 /* Returns the description of a level: 0 and 1 mean the first one. `level` must not be above
  * level_newest(). */
 const struct level *level_info(uint32_t level);
+
+/* Returns the lowest level whose programs can check and copy the blocks of `level`: the first one
+ * with the same record types. */
+uint32_t level_to_copy(uint32_t level);
 
 /* The form in files: the level (4), and the first version of replog that supports it, padded with
  * zeros (20). So an older version can report which one is necessary. */

@@ -114,7 +114,7 @@ static void a_rejection_uses_its_number(void **state) {
     assert_int_equal(rejected(t), last);
     assert_int_equal(world_request(w, t)->reply.append.first_seq, at);
     t = world_append(w, leader, "a", "value", 1, ACK_QUORUM, session, 1, 0);
-    assert_int_equal(rejected(t), last);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_ALREADY_EXISTS); /* it is no repeat */
     accepted(world_append(w, leader, "a", "value", 1, ACK_QUORUM, session, 2, 0));
 }
 

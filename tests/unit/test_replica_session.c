@@ -444,7 +444,7 @@ static void add_record(struct log *log, struct session_table *t, uint64_t *rng) 
                                                 .session_seq = next,
                                                 .acked_below = rng_between(rng, 1, next)};
     if (rng_next(rng) % 4 == 0)
-        log->at[seq].rejected = (struct rejected_record){1, rng_between(rng, 0, seq)};
+        log->at[seq].rejected = (struct rejected_record){1, rng_between(rng, 0, seq), seq};
 }
 
 static void fold(struct session_table *t, const struct log *log, uint64_t seq) {

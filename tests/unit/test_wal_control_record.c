@@ -270,7 +270,7 @@ static void rejections_go_round(void **state) {
     struct rejected_record out;
     for (uint32_t condition = 0; condition <= REPLOG_MAX_CONDITIONS + 1; condition++) {
         buffer_clear(&bytes);
-        rejected_record_encode(&(struct rejected_record){condition, UINT64_MAX}, &bytes);
+        rejected_record_encode(&(struct rejected_record){condition, UINT64_MAX, 0}, &bytes);
         struct slice value = {bytes.data, bytes.size_bytes};
         bool is_valid = condition > 0 && condition <= REPLOG_MAX_CONDITIONS;
         assert_int_equal(is_rejected(value), is_valid);

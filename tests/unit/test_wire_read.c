@@ -211,7 +211,7 @@ static void changes_of_consumers_are_read(void **state) {
 static void rejections_are_read(void **state) {
     (void)state;
     struct buffer value = {0}, out = {0};
-    rejected_record_encode(&(struct rejected_record){1, 300}, &value);
+    rejected_record_encode(&(struct rejected_record){1, 300, 7}, &value);
     assert_int_equal(control_record(REPLOG_OP_REJECTED, &value, &out).entry.actual_seq, 300);
     buffer_free(&value);
     buffer_free(&out);
