@@ -14,6 +14,7 @@ enum {
 
 /* Findings about a member, the worst first. */
 enum finding {
+    DIVERGED,
     FULL,
     DAMAGED,
     STALLED,
@@ -33,6 +34,11 @@ static const struct {
     const char *name, *state, *level;
     const char *of_one, *of_many, *advice;
 } texts[N_FINDINGS] = {
+    [DIVERGED] = {"diverged", "diverged", "critical", "has committed records that the leader lacks",
+                  "have committed records that the leader lacks",
+                  "Stop the writers, and empty no directory. To keep these records, use 'replog "
+                  "recover' on that member; to give them up, 'replog member replace'. See \"The "
+                  "logs have diverged\" in operations.md."},
     [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
               "Free disk space, or shorten the log with 'replog truncate'."},
     [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",
@@ -106,6 +112,13 @@ static enum finding why_detached(const struct survey *s, const struct member_rep
     return is_new && (!r->durable_seq || has_just_begun) ? STARTING : CUT_OFF;
 }
 
+/* Two histories may have equal terms, so the members themselves may not have noticed it yet. */
+static bool has_diverged(const struct member_report *r, const struct member_report *leader) {
+    return !strcmp(r->state, "diverged") ||
+           (leader && r->chain_seq && r->chain_seq == leader->chain_seq &&
+            r->chain != leader->chain);
+}
+
 static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     const struct member_report *r = s->reports[index];
     const struct config_member *m = &s->config->members[index];
@@ -122,7 +135,8 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
         return;
     }
     uint64_t expires_s = r->figures.certificate_expires_s, now_s = s->time_ms / 1000;
-    if (!follows(r, leader)) {
+    if (has_diverged(r, leader)) with[DIVERGED] |= bit;
+    if (!follows(r, leader) || with[DIVERGED] & bit) {
         sets->detached |= bit;
         with[why_detached(s, r, is_new)] |= bit;
     }
@@ -138,7 +152,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
 
 /* Returns N_FINDINGS if there is no finding. */
 static enum finding worst_of(const struct sets *sets) {
-    enum finding worst = FULL;
+    enum finding worst = DIVERGED;
     while (worst < N_FINDINGS && !sets->with[worst]) worst++;
     return worst;
 }
@@ -254,6 +268,9 @@ static void judge_without_leader(const struct survey *s, const struct sets *sets
                   ? "Appends need a majority. Start the absent members, or repair the network."
                   : "An election takes seconds. If this lasts, check the network and the logs.");
     add(h, "No leader%s", survey_leader(s) ? " with a majority" : "");
+    if (sets->with[DIVERGED])
+        (void)snprintf(h->advice, sizeof h->advice, "%s", texts[DIVERGED].advice);
+    add_finding(h, s, sets, DIVERGED);
     add_finding(h, s, sets, AWAY);
     add_finding(h, s, sets, FULL);
     add(h, ": %u of ", list_ids(s->config, running, ids));

@@ -22,6 +22,7 @@ const NOTABLE = {
   leader_found: "has a leader again: member {leader}",
   leader_missing: "has had no leader for {for_s} s",
   leadership_transferred: "asked member {to} to lead",
+  logs_diverged: "has committed records that member {peer} lacks",
   majority_lost: "cannot reach a majority (silent: {silent})",
   member_away: "reports that member {peer} is away",
   member_back: "reports that member {peer} is back after {after_s} s",

@@ -4,6 +4,7 @@ import { bytes, capitalized, count, date, duration } from "./format.js";
 import { icon } from "./icons.js";
 
 const FINDINGS = {
+  diverged: ["critical", "Log diverged"],
   disk_full: ["critical", "Disk full"],
   damaged: ["critical", "Log damaged"],
   disk_stalled: ["critical", "Disk stalled"],

@@ -180,7 +180,8 @@ static bool has_position(const struct core *c, const struct wal_pos *pos) {
  * acknowledged, so it keeps its identity and its vote. */
 static void begin_again(struct core *c, const struct core_peer *leader, const struct wal_pos *base,
                         uint64_t data_seq, struct core_effects *fx) {
-    if (c->bootstrap.save_pending || c->leader != leader->incarnation || has_position(c, base))
+    if (c->bootstrap.save_pending || c->leader != leader->incarnation || has_position(c, base) ||
+        copies_has_diverged(c))
         return;
     log_event(c->options.log, LOG_WARN, "log_begins_again",
               log_u64("last_seq", tail_end(&c->log.tail).seq), log_u64("first_seq", base->seq + 1));

@@ -41,7 +41,7 @@ replog_status consensus_start(struct core *c, replog_error *err) {
                                .last_seq = last_seq,
                                .runs = runs,
                                .n_runs = n_runs,
-                               .commit_seq = c->replay.applied_seq,
+                               .commit_seq = c->log.loaded_commit_seq,
                                .members = members,
                                .n_members = n_members,
                                .now_ms = c->now_ms,

@@ -5,7 +5,10 @@
  * Two processes with one directory replace each other's streams again and again. A process that was
  * only restarted never returns. A leader also notices if a member lacks records that it has
  * acknowledged to this leader. Another leader does not know that: after a disk was set back, the
- * member must be replaced. */
+ * member must be replaced.
+ *
+ * If such a member helps to elect a leader, that one may lack committed records. A member that
+ * has them keeps them, refuses the leader's blocks, and reports that the logs have diverged. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -66,4 +69,17 @@ void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_s
     log_event(c->options.log, LOG_ERROR, "peer_lost_records", log_u64("peer", p->id),
               log_text("error", text));
     if (p->link.in_stream) peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
+}
+
+void copies_diverge(struct core *c, uint64_t id, const char *text) {
+    if (!c->raft) return;
+    c->divergence = (struct divergence){.was_seen = true, .commit_seq = raft_commit(c->raft)};
+    c->publish = true;
+    log_problem(c->options.log, LOG_ERROR, "logs_diverged", log_object(log_u64("peer", id)),
+                log_u64("commit_seq", raft_commit(c->raft)), log_text("error", text),
+                log_text("action", "keep this directory: it may have the only copy of records"));
+}
+
+bool copies_has_diverged(const struct core *c) {
+    return c->divergence.was_seen && raft_commit(c->raft) == c->divergence.commit_seq;
 }

@@ -458,4 +458,5 @@ void core_view(const struct core *c, struct replica_view *out) {
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     snprintf(out->refused, sizeof out->refused, "%s", c->contacts.refused);
     out->leader_refuses = c->contacts.refused[0] && c->contacts.refused_by == c->leader;
+    out->has_diverged = copies_has_diverged(c);
 }

@@ -9,13 +9,14 @@
  *   leadership.c   transfers leadership to another member
  *   upgrade.c      the feature level of the cluster
  *   peers.c        other directories, and the streams from and to them
- *   copies.c       detects directories that were copied or set back
+ *   copies.c       detects directories that were copied or set back, and its consequences
  *   bootstrap.c    how empty directories become a cluster, or join one
  *   inbound.c      messages of other members, and the blocks in them
  *   validate.c     messages that no correct member sends
  *   local_log.c    the end of this member's log
  *   replication.c  blocks and heartbeats for followers
  *   admission.c    which appends are accepted, and when they are acknowledged
+ *   retries.c      whether an append repeats the one that has its number (retries.h)
  *   reads.c        read indexes
  *   replay.c       committed blocks for the store
  *   checkpoint.c   flushes of the store, CHECKPOINT records, trimming of the log
@@ -308,6 +309,21 @@ bool copies_refuse(const struct core *c, struct core_peer *p, const struct peer_
 void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_seq,
                  struct core_effects *fx);
 
+/* A leader's log contradicts this member's. A majority has lost records then. */
+struct divergence {
+    bool was_seen;
+    uint64_t commit_seq; /* of this member at that time */
+};
+
+/* Part of the text with which a leader refuses a member that has more than its own log. Versions
+ * from 0.1 on send it. */
+#define COPIES_LEADER_LACKS "whose leader has only written"
+
+/* Notes a contradiction with the log of the member `id`, which leads. */
+void copies_diverge(struct core *c, uint64_t id, const char *text);
+/* Returns true from then on, until this member commits further records. */
+bool copies_has_diverged(const struct core *c);
+
 /* ---- bootstrap.c */
 
 enum { INIT_MAX_WAITS = 16 };
@@ -357,7 +373,8 @@ void inbound_message(struct core *c, const struct core_event *event, struct core
 /* ---- validate.c */
 
 struct violation {
-    char text[200]; /* the rest of a sentence that begins with "member N" */
+    char text[200];   /* the rest of a sentence that begins with "member N" */
+    bool is_conflict; /* the message is sound, but of another log than this one */
 };
 
 /* Returns true if a message follows the protocol, and describes the violation otherwise. */
@@ -389,8 +406,9 @@ struct local_log {
     uint64_t logged_ms;      /* write_since_ms of the last write that was logged as slow */
     uint64_t synced_seq;     /* with --sync none: durable up to here */
     uint64_t sync_requested_seq;
-    uint64_t pending_bytes;           /* size of the uncommitted blocks */
-    struct session_table *sessions;   /* the sessions as of the end of the log */
+    uint64_t loaded_commit_seq;     /* an earlier process knew that the log is committed to here */
+    uint64_t pending_bytes;         /* size of the uncommitted blocks */
+    struct session_table *sessions; /* the sessions as of the end of the log */
     struct consumer_table *consumers; /* the consumers as of the last committed record */
     uint64_t last_data_seq;           /* of the last PUT or DELETE in the log; 0: there is none */
     struct pending_record *records;
@@ -444,6 +462,9 @@ void local_log_trimmed(struct core *c, struct wal_pos base);
 /* Logs a write that takes too long. A leader then transfers leadership if a voter has a faster
  * disk. If all disks are slow, another leader would be no better. */
 void local_log_tick(struct core *c, struct core_effects *fx);
+/* Finds the end of the block that contains seq, in memory or on disk. Returns false if the log does
+ * not have it, or cannot be read. */
+bool local_log_find(const struct core *c, uint64_t seq, struct wal_pos *pos);
 /* Returns the size of the log after seq. The size is exact for blocks in memory, and otherwise
  * estimated from the average size of a record. */
 uint64_t local_log_bytes_above(const struct core *c, uint64_t seq);
@@ -454,6 +475,7 @@ uint64_t local_log_bytes_above(const struct core *c, uint64_t seq);
 struct replication {
     bool streaming;
     bool committed_only;    /* the follower is a learner */
+    struct wal_pos start;   /* the follower had the log up to here; chain 0: not looked up */
     uint64_t next_seq;      /* the first seq of the next block to send */
     struct window inflight; /* unacknowledged messages with blocks */
     uint64_t sent_ms;       /* time at which the last message with blocks was sent */
@@ -852,6 +874,7 @@ struct core {
     struct changes changes;
     struct upgrade upgrade;
     struct peers contacts;
+    struct divergence divergence;
     struct bootstrap bootstrap;
     struct local_log log;
     struct admission admission;

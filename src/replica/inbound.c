@@ -105,6 +105,7 @@ static void refuse(struct core *c, const struct core_peer *p, const struct viola
     snprintf(text, sizeof text, "member %" PRIu64 " %s", p->id, violation->text);
     log_problem(c->options.log, LOG_ERROR, "peer_message_rejected",
                 log_object(log_u64("peer", p->id)), log_text("error", violation->text));
+    if (violation->is_conflict) copies_diverge(c, p->id, text);
     peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
 }
 
@@ -127,9 +128,19 @@ static bool take_raft_message(struct core *c, const struct core_peer *p, const s
     return valid;
 }
 
+/* Returns true for an append of the leader whose position is in this log. Otherwise its checkpoint
+ * may be that of another history, and must not trim this one. */
+static bool is_from_leader(const struct core *c, const struct core_peer *p,
+                           const struct peer_msg *msg) {
+    const struct raft_msg *m = &msg->raft;
+    return msg->kind == PEER_RAFT && m->type == RAFT_APPEND && c->leader == p->incarnation &&
+           m->term == raft_term(c->raft) &&
+           (m->seq <= c->log.base.seq || raft_term_at(c->raft, m->seq) == m->seq_term);
+}
+
 static void take_message(struct core *c, struct core_peer *p, const struct peer_msg *msg,
                          struct core_effects *fx) {
-    struct violation violation = {""};
+    struct violation violation = {.text = ""};
     struct peer_report *report = &p->report;
     if (!validate_message(c, p, msg, &violation)) {
         refuse(c, p, &violation, fx);
@@ -152,10 +163,9 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         checkpoint_advance(c, fx);
     }
     if (msg->kind == PEER_READ_ASK) reads_asked(c, p, msg->context, fx);
+    if (copies_has_diverged(c)) return; /* the seqs of others mean other records here */
     if (msg->kind == PEER_READ_ANSWER) reads_answered(c, p, msg, fx);
-    bool from_leader = msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND &&
-                       c->leader == p->incarnation && msg->raft.term == raft_term(c->raft);
-    if (from_leader) checkpoint_from_leader(c, msg, fx);
+    if (is_from_leader(c, p, msg)) checkpoint_from_leader(c, msg, fx);
 }
 
 /* Returns true if the sender belongs to this cluster, even if this member does not know it yet. */

@@ -7,6 +7,7 @@
 /* ---- This member's report */
 
 static const char *state_text(const struct replica *r, const struct replica_view *v) {
+    if (v->has_diverged) return "diverged";
     if (replica_is_damaged(r)) return "damaged";
     if (v->role == RAFT_LEADER) return "leader";
     if (v->leader_refuses) return "refused";
@@ -18,7 +19,7 @@ static const char *problem_text(const struct replica_view *v) {
     const char *why = replica_not_serving(v);
     if (!why && v->space_low) return INSPECT_DISK_FULL;
     if (!why && v->is_stalled) return INSPECT_DISK_STALLED;
-    return !why ? "" : v->refused[0] ? v->refused : why;
+    return !why ? "" : v->refused[0] && !v->has_diverged ? v->refused : why;
 }
 
 static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {

@@ -132,7 +132,11 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     l->write_next = tail_end(&l->tail).seq + 1;
     uint64_t from_seq = apply_seq(applier) < l->base.seq ? l->base.seq : apply_seq(applier);
     l->last_data_seq = wal_last_data_seq(c->wal, from_seq);
-    return load_blocks(c, from_seq + 1, UINT64_MAX, err);
+    replog_status status = load_blocks(c, from_seq + 1, UINT64_MAX, err);
+    uint64_t saved_seq = wal_saved_commit(c->wal), bytes;
+    l->loaded_commit_seq = saved_seq > apply_seq(applier) ? saved_seq : apply_seq(applier);
+    if (status == REPLOG_OK) (void)local_log_commit(c, l->loaded_commit_seq, &bytes);
+    return status;
 }
 
 /* Notes the blocks in memory from from_seq on. */
@@ -470,6 +474,13 @@ void local_log_tick(struct core *c, struct core_effects *fx) {
     if (!p) return;
     l->slow_ms = 0;
     leadership_transfer(c, p, "slow_disk", fx);
+}
+
+bool local_log_find(const struct core *c, uint64_t seq, struct wal_pos *pos) {
+    const struct tail *tail = &c->log.tail;
+    if (seq < tail->base.seq) return wal_pos_at(c->wal, seq, pos, NULL) == REPLOG_OK;
+    while (seq <= tail_end(tail).seq && !tail_pos(tail, seq, pos)) seq++;
+    return seq <= tail_end(tail).seq;
 }
 
 uint64_t local_log_bytes_above(const struct core *c, uint64_t seq) {

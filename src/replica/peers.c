@@ -191,6 +191,7 @@ static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, cons
     snprintf(refused, sizeof c->contacts.refused, "%s", text);
     c->contacts.refused_ms = c->now_ms;
     c->contacts.refused_by = incarnation;
+    if (strstr(text, COPIES_LEADER_LACKS)) copies_diverge(c, id, text);
     c->publish = true;
 }
 

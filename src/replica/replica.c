@@ -364,6 +364,8 @@ static bool make_workers(struct replica *r) {
                                                         .replica = r,
                                                         .writer = r->writer,
                                                         .ages = r->ages,
+                                                        .inbox = &r->inbox,
+                                                        .saves_commit = o->sync != REPLOG_SYNC_NONE,
                                                         .first_round_ms = o->scrub_start_ms});
     return r->scrub != NULL;
 }
@@ -452,6 +454,7 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
                   log_text("effect", "records already written are kept"));
         all = false;
     }
+    if (all) (void)scrub_worker_save_end(r->scrub);
     if (!read_workers_stop(r->readers, timeout_ms) || !run_left_tasks(r)) all = false;
     if (!store_worker_stop(r->applying, flush_ms)) {
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "store"),
@@ -557,6 +560,7 @@ void replica_view(struct replica *r, struct replica_view *view) {
 
 const char *replica_not_serving(const struct replica_view *view) {
     bool has_leader = view->bootstrap == WAL_BOOTSTRAPPED && view->leader != 0;
+    if (view->has_diverged) return "the leader lacks records that are committed here";
     if (has_leader && !view->leader_refuses) return NULL;
     if (view->refused[0]) return "other members refuse this one";
     return view->bootstrap == WAL_BOOTSTRAPPED ? "no leader is known"

@@ -32,6 +32,7 @@ void replication_start(struct core *c, uint64_t peer, uint64_t match_seq, bool c
     r->committed_only = committed_only;
     r->next_seq = match_seq + 1;
     r->acked_seq = match_seq;
+    r->start = (struct wal_pos){.seq = match_seq};
     window_clear(&r->inflight);
     r->read_pending = false;
     r->ticket++;
@@ -110,6 +111,15 @@ void replication_send(struct core *c, const struct raft_msg *msg, struct core_ef
     fx_send(c, fx, p, &out);
 }
 
+/* Returns the chain value for a heartbeat at seq, or 0. Equal terms prove equal logs only if no
+ * vote was lost, so the follower checks the chain where its stream starts. Blocks contain it. */
+static uint64_t start_chain(const struct core *c, struct replication *r, uint64_t seq) {
+    struct wal_pos pos;
+    if (seq != r->start.seq) return 0;
+    if (!r->start.chain && local_log_find(c, seq, &pos)) r->start.chain = pos.chain;
+    return r->start.chain;
+}
+
 static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effects *fx) {
     struct replication *r = &p->replication;
     if (!r->heartbeat_held) return;
@@ -118,6 +128,7 @@ static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effe
     r->heartbeat_held = false;
     r->sent_round = r->heartbeat.round;
     struct peer_msg msg = {.kind = PEER_RAFT, .raft = r->heartbeat};
+    msg.chain = start_chain(c, r, msg.raft.seq);
     fx_send(c, fx, p, &msg);
 }
 

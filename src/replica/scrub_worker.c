@@ -20,7 +20,8 @@ struct scrub_worker {
     struct scrub_worker_options options;
     _Atomic(struct worker *) worker; /* the run loop wakes it, and may have started before it */
     atomic_bool stop;
-    uint64_t due_ms; /* time of the next slice */
+    uint64_t due_ms;     /* time of the next slice */
+    uint64_t end_due_ms; /* time of the next wal_save_end */
     struct wal_reader *reader;
     unsigned slices;  /* since the reader was opened */
     uint64_t seq;     /* position of the current round; 0: a new round begins */
@@ -103,6 +104,16 @@ static void go_on(struct scrub_worker *s, uint64_t seq) {
     atomic_store(s->options.damaged, false);
 }
 
+uint64_t scrub_worker_save_end(struct scrub_worker *s) {
+    const struct scrub_worker_options *o = &s->options;
+    uint64_t commit_seq = o->saves_commit ? atomic_load(o->readable_seq) : 0, pause_ms;
+    replog_error err;
+    replog_status status = wal_save_end(o->wal, commit_seq, &pause_ms, &err);
+    if (status && status != REPLOG_RESOURCE_EXHAUSTED) o->inbox->fail(o->inbox->user, err.text);
+    s->end_due_ms = clock_mono_ms() + pause_ms;
+    return pause_ms;
+}
+
 static uint64_t step(void *user) {
     struct scrub_worker *s = user;
     uint64_t seq;
@@ -110,6 +121,8 @@ static uint64_t step(void *user) {
     if (!atomic_load(&s->is_clean) &&
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
     uint64_t ages_ms = age_file_save(s->options.ages, false);
     uint64_t read_ms = read_log(s), repair_ms = repair_step(s->repair);
     if (repair_is_done(s->repair, &seq)) {
@@ -117,6 +130,7 @@ static uint64_t step(void *user) {
         return 0;
     }
     if (ages_ms < read_ms) read_ms = ages_ms;
+    if (end_ms < read_ms) read_ms = end_ms;
     return read_ms < repair_ms ? read_ms : repair_ms;
 }
 

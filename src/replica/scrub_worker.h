@@ -1,11 +1,13 @@
 /* scrub_worker.h: the worker that reads the whole log from time to time, at a low rate, so that
  * damage is found before the data are needed. It also repairs what it, or any other reader, has
- * found, and saves the ages of the records. */
+ * found. Small files that no append may wait for are saved here: the ages of the records, and the
+ * evidence of the log's end. */
 #ifndef REPLICA_SCRUB_WORKER_H
 #define REPLICA_SCRUB_WORKER_H
 
 #include <stdatomic.h>
 
+#include "replica/inbox.h"
 #include "replica/io.h"
 #include "replica/stats.h"
 #include "wal/wal.h"
@@ -24,6 +26,8 @@ struct scrub_worker_options {
     struct replica *replica;
     struct write_worker *writer;
     struct age_file *ages; /* saved from time to time */
+    struct inbox *inbox;   /* for a fatal error */
+    bool saves_commit;     /* false: a power cut may take committed records from a majority */
 };
 
 /* Returns NULL if out of memory. */
@@ -34,6 +38,9 @@ bool scrub_worker_is_clean(const struct scrub_worker *s);
 void scrub_worker_wake(struct scrub_worker *s);
 replog_status scrub_worker_start(struct scrub_worker *s, replog_error *err);
 bool scrub_worker_stop(struct scrub_worker *s, uint64_t timeout_ms);
+/* Saves the evidence of the log's end. Called by the worker, or after it has stopped. Returns the
+ * time until the next call. */
+uint64_t scrub_worker_save_end(struct scrub_worker *s);
 void scrub_worker_free(struct scrub_worker *s);
 
 #endif

@@ -41,15 +41,30 @@ static bool check_append_reply(const struct core *c, const struct peer_msg *msg,
     if (m->ok && m->match_seq > reported_seq) reported_seq = m->match_seq;
     if (reported_seq > last_seq)
         return invalid(violation,
-                       "reported seq %" PRIu64 " in term %" PRIu64
-                       ", whose leader has only written seq %" PRIu64,
+                       "reported seq %" PRIu64 " in term %" PRIu64 ", " COPIES_LEADER_LACKS
+                       " seq %" PRIu64,
                        reported_seq, m->term, last_seq);
     if (msg->applied_seq > last_seq)
         return invalid(violation,
-                       "applied seq %" PRIu64 " in term %" PRIu64
-                       ", whose leader has only written seq %" PRIu64,
+                       "applied seq %" PRIu64 " in term %" PRIu64 ", " COPIES_LEADER_LACKS
+                       " seq %" PRIu64,
                        msg->applied_seq, m->term, last_seq);
     return true;
+}
+
+/* Compares the chain value of a heartbeat, if this log has the same term at its position. */
+static bool check_chain(const struct core *c, const struct peer_msg *msg,
+                        struct violation *violation) {
+    const struct raft_msg *m = &msg->raft;
+    struct wal_pos pos;
+    if (!msg->chain || m->seq < c->log.base.seq || raft_term_at(c->raft, m->seq) != m->seq_term ||
+        !local_log_find(c, m->seq, &pos) || pos.chain == msg->chain)
+        return true;
+    violation->is_conflict = true;
+    return invalid(violation,
+                   "has other records up to seq %" PRIu64 " (chain %016" PRIx64 " here, %016" PRIx64
+                   " there)",
+                   m->seq, pos.chain, msg->chain);
 }
 
 static bool check_append(const struct core *c, const struct core_peer *p,
@@ -82,7 +97,7 @@ static bool check_append(const struct core *c, const struct core_peer *p,
         return invalid(violation,
                        "ignores flow control: more than %d bytes of blocks are not durable here",
                        MAX_WINDOW_BYTES);
-    return true;
+    return check_chain(c, msg, violation);
 }
 
 bool validate_message(const struct core *c, const struct core_peer *p, const struct peer_msg *msg,
@@ -224,10 +239,9 @@ static bool check_overlap(const struct core *c, const struct incoming *in,
     return true;
 }
 
-bool validate_blocks(const struct core *c, const struct raft_msg *m, const struct incoming *in,
-                     struct violation *violation) {
-    if (!check_each_block(c, in, m, violation)) return false;
-    if (m->type != RAFT_APPEND || m->term < raft_term(c->raft)) return true;
+/* Checks an append of a leader against this log. */
+static bool check_same_log(const struct core *c, const struct raft_msg *m,
+                           const struct incoming *in, struct violation *violation) {
     uint64_t base_seq = c->log.base.seq, memory_seq = c->log.tail.base.seq;
     bool here = m->seq >= base_seq && m->seq <= raft_last(c->raft);
     bool same = here && raft_term_at(c->raft, m->seq) == m->seq_term;
@@ -247,4 +261,12 @@ bool validate_blocks(const struct core *c, const struct raft_msg *m, const struc
         return invalid(violation, "committed seq %" PRIu64 ", which lies inside a block here",
                        m->commit_seq);
     return check_overlap(c, in, violation);
+}
+
+bool validate_blocks(const struct core *c, const struct raft_msg *m, const struct incoming *in,
+                     struct violation *violation) {
+    if (!check_each_block(c, in, m, violation)) return false;
+    if (m->type != RAFT_APPEND || m->term < raft_term(c->raft)) return true;
+    violation->is_conflict = !check_same_log(c, m, in, violation);
+    return !violation->is_conflict;
 }

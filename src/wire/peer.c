@@ -64,6 +64,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         type = 0;
     } else if (msg->kind == PEER_RAFT) {
         type = (uint64_t)r->type + WIRE_RAFT_FIRST;
+        if (msg->chain) pb_put_fixed64(out, PB_PEER_MESSAGE_CHAIN, msg->chain);
     } else if (msg->kind == PEER_READ_ANSWER) {
         ok = msg->read_index.ok;
         seq = msg->read_index.seq;
@@ -230,6 +231,7 @@ static bool set_kind(struct peer_msg *msg, const struct decoded *d) {
     if (d->type >= WIRE_RAFT_FIRST && d->type <= WIRE_RAFT_LAST) {
         msg->kind = PEER_RAFT;
         msg->raft.type = (enum raft_msg_type)(d->type - WIRE_RAFT_FIRST);
+        msg->chain = d->chain;
     } else if (d->type == PEER_READ_ASK) {
         msg->kind = PEER_READ_ASK;
     } else if (d->type == PEER_READ_ANSWER) {

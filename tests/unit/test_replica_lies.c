@@ -98,6 +98,23 @@ static void a_second_leader_of_the_term(void **state) {
     world_free(s.w);
 }
 
+/* After a vote was lost, two logs can have other records with the same seqs and terms. */
+static void a_heartbeat_with_another_chain_at_the_same_term(void **state) {
+    (void)state;
+    struct stage s;
+    set_stage(&s);
+    struct buffer none = {0};
+    struct peer_msg msg = liar_append(s.term, s.tail, s.tail.seq, &none);
+    msg.chain = s.tail.chain + 1;
+    assert_true(liar_say(s.w, s.leader, s.listener, msg));
+    world_run(s.w, 5);
+    assert_non_null(strstr(world_refused(s.w), "has other records up to seq"));
+    assert_true(world_snapshot(s.w, s.listener).has_diverged);
+    check_stage(&s);
+    assert_false(world_snapshot(s.w, s.listener).has_diverged); /* it has committed more */
+    world_free(s.w);
+}
+
 static void a_second_leader_to_the_leader_itself(void **state) {
     (void)state;
     struct stage s;
@@ -724,6 +741,7 @@ int main(int argc, char **argv) {
     if (argc > 1) cmocka_set_test_filter(argv[1]); /* a test name or pattern */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_second_leader_of_the_term),
+        cmocka_unit_test(a_heartbeat_with_another_chain_at_the_same_term),
         cmocka_unit_test(a_second_leader_to_the_leader_itself),
         cmocka_unit_test(a_term_from_the_future),
         cmocka_unit_test(a_candidate_whose_log_ends_in_a_later_term),

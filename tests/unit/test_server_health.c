@@ -68,6 +68,20 @@ static void a_change_counts_the_weaker_set(void **state) {
     expect("healthy", "Healthy: 3 of 3 members, can lose 1");
 }
 
+static void logs_that_have_diverged_are_critical(void **state) {
+    static const char sentence[] =
+        "Member 2 has committed records that the leader lacks: 2 of 3 members, can lose 0";
+    (void)state;
+    begin("vvv");
+    SET(reports[1].state, "diverged");
+    expect("diverged", sentence);
+    begin("vvv"); /* the member has not noticed it */
+    reports[0].chain_seq = reports[1].chain_seq = 7;
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    reports[1].chain = 1;
+    expect("diverged", sentence);
+}
+
 static void impaired_members_do_not_count(void **state) {
     (void)state;
     begin("vvvvv");
@@ -173,6 +187,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
         cmocka_unit_test(a_change_counts_the_weaker_set),
+        cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(impaired_members_do_not_count),
         cmocka_unit_test(older_members_report_less),
         cmocka_unit_test(early_warnings_keep_the_count),
