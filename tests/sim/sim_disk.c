@@ -1,12 +1,13 @@
 /* sim_disk.c: a member's disk, and where it is damaged.
  *
  * Some damage is indistinguishable from a torn write: in the last group before any durable mark, or
- * a missing end of the last segment. A voter that forgets what it acknowledged breaks every
- * majority protocol, so such damage is left out. All other places are possible:
+ * a missing end that is newer than the file END. A voter that forgets what it acknowledged breaks
+ * every majority protocol, so such damage is left out. All other places are possible:
  *
  * - any byte of a segment that the durable mark of a later, undamaged group covers;
  * - any byte and any end of a segment that is not the last one;
  * - in the last segment: the zeros after its groups, the header, the seal;
+ * - all records from one on that END covers;
  * - any byte and any end of MANIFEST and VOTE, in one copy or in both. */
 #include "sim_disk.h"
 
@@ -377,4 +378,83 @@ const char *sim_disk_rot(const struct sim_disk *disk, enum sim_rot_file file, en
              t.content.size_bytes, file == SIM_ROT_VOTE ? "both copies, " : "", at, rots[rot]);
     buffer_free(&t.content);
     return done ? text : NULL;
+}
+
+/* ---- Lost ends and files */
+
+struct wal_end sim_disk_end(const struct sim_disk *disk) {
+    const struct disk *table = disk_mem_table(disk->mem);
+    struct manifest manifest;
+    struct end_file f = {0};
+    disk_mem_observe(disk->mem, true);
+    if (!manifest_load(table, SIM_LOG_DIR, &manifest, NULL) &&
+        !end_file_load(table, SIM_LOG_DIR, &f, NULL))
+        end_file_match(&f, &manifest);
+    disk_mem_observe(disk->mem, false);
+    return f.end;
+}
+
+static void remove_file(const struct sim_disk *disk, const char *name) {
+    const struct disk *table = disk_mem_table(disk->mem);
+    char path[64];
+    snprintf(path, sizeof path, "%s/%s", SIM_LOG_DIR, name);
+    (void)table->unlink(table->ctx, path, NULL);
+    (void)table->sync_dir(table->ctx, SIM_LOG_DIR, NULL);
+}
+
+/* Returns the offset of the group that has seq, if the segment does not begin later; or 0. */
+static uint64_t find_group(const struct buffer *content, uint64_t seq) {
+    struct segment_header header;
+    uint64_t found = 0;
+    if (content->size_bytes < SEGMENT_DATA_OFFSET || !segment_header_decode(content->data, &header))
+        return 0;
+    for (uint64_t at = SEGMENT_DATA_OFFSET; at + WAL_PAGE_BYTES <= content->size_bytes;
+         at += WAL_PAGE_BYTES) {
+        struct group_header group;
+        if (group_decode(content->data + at, &group) && group.segment == header.number &&
+            group.offset == at && group.n_blocks && group.first_seq <= seq)
+            found = at;
+    }
+    return found;
+}
+
+const char *sim_disk_lose_end(const struct sim_disk *disk, uint64_t *rng) {
+    static const char *const ways[] = {"cut", "zeros", "deleted"};
+    static struct file_list list;
+    static char text[200];
+    struct target t = {.low = 0};
+    uint64_t seq = sim_disk_end(disk).durable_seq, group = 0;
+    /* a power cut could still take newer evidence */
+    if (!seq || !disk_mem_is_durable(disk->mem, SIM_LOG_DIR "/END", 0, 2 * WAL_PAGE_BYTES))
+        return NULL;
+    disk_mem_observe(disk->mem, true);
+    size_t n = list_segments(disk, &list), i = n;
+    while (!group && i-- > 0) {
+        snprintf(t.path, sizeof t.path, "%s/%s", SIM_LOG_DIR, list.names[i]);
+        if (load(disk, t.path, &t.content)) group = find_group(&t.content, seq);
+    }
+    if (group) {
+        uint64_t way = rng_between(rng, 0, 2), at = rng_between(rng, SEGMENT_DATA_OFFSET, group);
+        size_t rest = t.content.size_bytes - at;
+        memset(t.content.data, 0, rest);
+        if (way == 0) CHECK(!disk_mem_shorten(disk->mem, t.path, at));
+        if (way == 1) CHECK(!disk_mem_overwrite(disk->mem, t.path, at, t.content.data, rest));
+        for (i += way < 2; i < n; i++) remove_file(disk, list.names[i]);
+        snprintf(text, sizeof text, "%s from %" PRIu64 ", with seq %" PRIu64 ": %s", t.path, at,
+                 seq, ways[way]);
+    }
+    disk_mem_observe(disk->mem, false);
+    buffer_free(&t.content);
+    return group ? text : NULL;
+}
+
+const char *sim_disk_lose_file(const struct sim_disk *disk, bool is_harmless, uint64_t *rng) {
+    static struct file_list list;
+    const char *name = "END";
+    disk_mem_observe(disk->mem, true);
+    size_t n = list_segments(disk, &list);
+    if (!is_harmless) name = n > 1 ? list.names[rng_between(rng, 0, n - 2)] : NULL;
+    if (name) remove_file(disk, name);
+    disk_mem_observe(disk->mem, false);
+    return name;
 }

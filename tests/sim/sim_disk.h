@@ -6,6 +6,7 @@
 #define SIM_DISK_H
 
 #include "sim_impl.h"
+#include "wal/end_file.h"
 
 #define SIM_DIR     "d" /* the replica's directory */
 #define SIM_LOG_DIR "d/wal"
@@ -64,5 +65,14 @@ enum sim_rot_file {
  * sim_disk.c). Returns a description, or NULL if nothing was changed. */
 const char *sim_disk_rot(const struct sim_disk *disk, enum sim_rot_file file, enum sim_rot rot,
                          uint64_t *rng);
+
+/* Returns the content of the file END; zeros if it proves nothing. */
+struct wal_end sim_disk_end(const struct sim_disk *disk);
+/* Removes records of which END is the evidence, and all later ones: cuts their segment short, fills
+ * its end with zeros, or deletes it. Returns a description, or NULL if nothing was changed. */
+const char *sim_disk_lose_end(const struct sim_disk *disk, uint64_t *rng);
+/* Deletes a file of the log. Returns its name, or NULL if nothing was changed. With `is_harmless`
+ * it is END, otherwise a segment that is not the last one. */
+const char *sim_disk_lose_file(const struct sim_disk *disk, bool is_harmless, uint64_t *rng);
 
 #endif

@@ -44,6 +44,8 @@ enum fault_kind {
     FAULT_DEPOSE,       /* isolates the leader until another one is elected, then brings it back */
     FAULT_OLD_COPY,     /* puts back an older copy of the directory */
     FAULT_VERSION,      /* the member restarts with an older or newer program */
+    FAULT_LOST_END,     /* the log of a member that is down loses its newest records */
+    FAULT_LOST_FILE,    /* or one of its files */
     N_FAULTS
 };
 _Static_assert((int)N_FAULTS <= (int)SIM_MAX_FAULT_KINDS, "room for their counts");
@@ -84,6 +86,8 @@ static const struct kind {
     [FAULT_DEPOSE] = {"depose", 24, 100},
     [FAULT_OLD_COPY] = {"old-copy", 4, 20},
     [FAULT_VERSION] = {"version", 20, 100},
+    [FAULT_LOST_END] = {"lost-end", 6, 25},
+    [FAULT_LOST_FILE] = {"lost-file", 4, 15},
 };
 
 struct fault {
@@ -189,7 +193,8 @@ static void draw_sessions(struct sim *sim) {
 /* Returns false for kinds of faults after which the checkers could not judge the run. */
 static bool allowed(const struct sim *sim, enum fault_kind kind) {
     bool destroys = kind == FAULT_ROT || kind == FAULT_ROT_DOWN || kind == FAULT_WIPE ||
-                    kind == FAULT_WIPE_STORE || kind == FAULT_OLD_COPY;
+                    kind == FAULT_WIPE_STORE || kind == FAULT_OLD_COPY || kind == FAULT_LOST_END ||
+                    kind == FAULT_LOST_FILE;
     if (destroys && sim->faults->destroy_at_most == 0) return false;
     if (kind == FAULT_VERSION) return sim->has_versions;
     /* With --sync none, these faults may lose committed records, and few rules can be checked after
@@ -512,6 +517,19 @@ static bool rot(struct sim *sim, struct fault *f, struct sim_member *m) {
     return true;
 }
 
+static bool lose(struct sim *sim, struct fault *f, struct sim_member *m) {
+    /* without END, an end that was lost before would go unnoticed */
+    bool is_harmless = f->kind == FAULT_LOST_FILE && !m->excused && dice(f, 0, 1);
+    if (!sim_faults_bootstrapped(sim) || !may_destroy(sim, m)) return false;
+    end_and_start(f, m, SIM_KILL);
+    const char *done = f->kind == FAULT_LOST_END
+                           ? sim_disk_lose_end(&m->disk, &f->dice)
+                           : sim_disk_lose_file(&m->disk, is_harmless, &f->dice);
+    if (done) sim_trace(sim, (unsigned)m->id, "lost: %s", done);
+    if (done && !is_harmless) sim_member_damaged(m, SIM_DISK_DAMAGED);
+    return done;
+}
+
 static bool wipe(struct sim *sim, struct fault *f, struct sim_member *m) {
     bool store_only = f->kind == FAULT_WIPE_STORE;
     bool is_possible = store_only ? sim_is_spare(sim, m) : may_destroy(sim, m);
@@ -646,6 +664,9 @@ static bool member_fault(struct sim *sim, struct fault *f, struct sim_member *m)
     case FAULT_WIPE:
     case FAULT_WIPE_STORE:
         return wipe(sim, f, m);
+    case FAULT_LOST_END:
+    case FAULT_LOST_FILE:
+        return lose(sim, f, m);
     case FAULT_OLD_COPY:
         return back_up(sim, f, m);
     case FAULT_VERSION:

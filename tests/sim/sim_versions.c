@@ -16,8 +16,9 @@ void sim_versions_draw(struct sim *sim) {
 void sim_versions_start(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "first versions");
     bool is_new = rng_between(&rng, 1, 4) == 1;
+    uint32_t older = rng_between(&rng, 0, 1) ? LEVEL_LAST : LEVEL_NAMES;
     for (uint64_t id = 1; id <= sim->n_nodes && sim->has_versions; id++)
-        if (is_new || rng_between(&rng, 0, 1)) sim_member(sim, id)->level = LEVEL_TEST;
+        sim_member(sim, id)->level = is_new || rng_between(&rng, 0, 1) ? LEVEL_TEST : older;
 }
 
 void sim_versions_install(struct sim_member *m, uint32_t level, uint64_t delay_us) {
@@ -35,7 +36,7 @@ void sim_versions_change(struct sim_member *m, uint64_t *rng) {
                          is_older ? rng_between(rng, 500000, 3000000) : RESTART_US);
     for (uint64_t id = 1; id <= m->sim->n_nodes && is_older; id++) {
         struct sim_member *k = sim_member(m->sim, id);
-        if (k != m && k->level == LEVEL_LAST) sim_versions_install(k, LEVEL_TEST, RESTART_US);
+        if (k != m && k->level < LEVEL_TEST) sim_versions_install(k, LEVEL_TEST, RESTART_US);
     }
 }
 

@@ -36,6 +36,7 @@ void sim_watch_free(struct sim_watch *w) {
     free(w->leaders);
     free(w->votes);
     free(w->model);
+    sim_reuse_free(&w->reuse);
     free(w);
 }
 
@@ -170,6 +171,7 @@ static void truth_add(struct sim_member *m, const struct block_header *h, const 
     sim_note(m->sim, (unsigned)m->id, "committed first: seq, chain", block_last_seq(h), h->hash);
     sim_oracle_committed(m->sim, h, bytes);
     sim_witness_committed(m->sim, m->id, block_last_seq(h), is_session(h, bytes));
+    if (m->sim->witness) sim_reuse_committed(m->sim, &w->reuse, h, bytes);
 }
 
 /* Compares a block that the member reports as committed with the truth. */

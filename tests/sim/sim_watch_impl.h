@@ -7,6 +7,7 @@
 #ifndef SIM_WATCH_IMPL_H
 #define SIM_WATCH_IMPL_H
 
+#include "sim_reuse.h"
 #include "sim_watch.h"
 
 struct truth {
@@ -72,6 +73,7 @@ struct sim_watch {
     struct slot *model;
     size_t model_capacity, n_model;
     uint64_t content, rng;
+    struct sim_reuse reuse;
     uint64_t cluster_id;        /* of the run */
     bool lost;                  /* see sim_has_lost; the truth then contains only what is certain */
     uint64_t probes, probe_seq; /* number of appends by the checkers; the seq of the one that was
@@ -106,6 +108,13 @@ void watch_check_version(const struct sim_member *m);
 /* Checks that a stream was not refused because the cluster has excluded the version of a member. A
  * member with a new disk may need a newer version. */
 void watch_check_not_excluded(const struct sim_member *m, const char *text);
+
+/* ---- sim_watch_end.c */
+
+/* Checks that a member that has started knows what it had saved as committed. */
+void watch_check_knows_commit(struct sim_member *m);
+/* Checks that the file END of a member without faults is at most about a second old. */
+void watch_check_end_is_current(struct sim_member *m);
 
 /* ---- sim_watch_repair.c */
 

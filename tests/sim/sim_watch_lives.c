@@ -69,7 +69,7 @@ void sim_watch_up(struct sim_member *m) {
         if (r->promised_seq > r->again_seq) r->promised_seq = r->again_seq;
         if (r->durable_seq > r->again_seq) r->durable_seq = r->again_seq;
     }
-    /* a restart forgets what was committed, so the member may follow others that have lost it */
+    /* with --sync none, a restart forgets what was committed, and follows others that lost it */
     uint64_t certain = w->n_truth ? w->truth[w->n_truth - 1].end.seq : 0;
     if (w->lost && r->claimed_seq > certain) r->claimed_seq = certain;
     r->apart = false;
@@ -82,6 +82,7 @@ void sim_watch_up(struct sim_member *m) {
     r->votes = r->vote_steps = 0;
     memset(r->received_ms, 0, sizeof r->received_ms);
     check_tail(m, r);
+    watch_check_knows_commit(m);
     check_vote(m, r);
     check_bootstrap(m, r);
     watch_check_store(m);

@@ -41,7 +41,8 @@ static void probe(struct sim *sim, void *arg, uint64_t tag) {
 }
 
 bool sim_watch_reply(struct sim *sim, const struct replica_reply *reply) {
-    if (reply->token < PROBE_TOKEN) return sim_witness_reply(sim, reply);
+    if (reply->token < PROBE_TOKEN)
+        return sim_reuse_reply(sim, reply) || sim_witness_reply(sim, reply);
     struct sim_watch *w = sim->watch;
     sim_trace(sim, 0, "probe: %s %s", replog_status_name(reply->status),
               replica_reply_error(reply));
@@ -141,5 +142,6 @@ void sim_watch_finish(struct sim *sim) {
                      id, s.last_seq, s.commit_seq, s.applied_seq, end,
                      s.refused[0] ? "; refused: " : "", s.refused);
         watch_check_store(m);
+        watch_check_end_is_current(m);
     }
 }
