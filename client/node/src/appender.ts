@@ -1,6 +1,9 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { ConditionFailed, expected, isRefusal, ReplogError, SessionTakenOver } from "./errors.js";
+import {
+  ConditionFailed, expected, isRefusal, MemberError, ReplogError, SessionTakenOver,
+} from "./errors.js";
+import { ConditionSupport, unsupported } from "./features.js";
 import { Backoff } from "./time.js";
 import type { AppendResult } from "./types.js";
 import { Pending, type Window } from "./window.js";
@@ -13,11 +16,20 @@ const LAST_MOMENT_MS = 100;
 const TOO_LARGE = /, limit (\d+) \(max_message_bytes\)/;
 
 /**
+ * Returns true if a member has refused the session, and so all unanswered appends of a call. Its
+ * outcome may be "unknown", which refers to earlier calls.
+ */
+function isLost(error: ReplogError): boolean {
+  return error instanceof MemberError && error.status === "FAILED_PRECONDITION";
+}
+
+/**
  * Sends the appends of a window, on one call at a time. A number of the session that may be in the
  * log is never used for another batch: the cluster would acknowledge it as a repetition.
  */
 export class Appender {
   readonly #backoff = new Backoff();
+  readonly #conditions: ConditionSupport;
   #session?: Promise<Replies["OpenSession"]>;
   #firstNumber = 0n; // of the first append in the window
   #lostSessions = 0;
@@ -26,11 +38,13 @@ export class Appender {
   #lastFailure?: ReplogError;
   #ended?: ReplogError;
 
-  constructor(readonly cluster: Cluster, readonly window: Window, readonly name?: string) {}
+  constructor(readonly cluster: Cluster, readonly window: Window, readonly name?: string) {
+    this.#conditions = new ConditionSupport(cluster);
+  }
 
-  append(body: Buffer, timeoutMs: number): Promise<AppendResult> {
+  append(body: Buffer, hasConditions: boolean, timeoutMs: number): Promise<AppendResult> {
     if (this.#ended) throw this.#ended;
-    const pending = new Pending(body, timeoutMs, (p) => this.#expire(p));
+    const pending = new Pending(body, hasConditions, timeoutMs, (p) => this.#expire(p));
     this.window.add(pending);
     this.#send?.();
     if (!this.#isRunning) void this.#run();
@@ -52,14 +66,18 @@ export class Appender {
   async #open(): Promise<Replies["OpenSession"]> {
     try {
       const reply = await this.cluster.unary("OpenSession", { name: this.name });
+      // Version 0.1 has opened an anonymous session instead.
+      if (this.name && !reply.clusterId) throw unsupported("session names", "the leader runs 0.1");
+      if (this.name) this.#conditions.isProven = true;
       this.#firstNumber = reply.lastSequence + 1n;
       this.#lastFailure = undefined;
       return reply;
     } catch (caught) {
       const error = expected(caught);
       this.#session = undefined;
-      if (this.name && error.status === "FAILED_PRECONDITION") this.#fence(error);
-      throw this.#ended ?? error;
+      if (this.name && isLost(error)) this.#fence(error);
+      if (!(this.#ended instanceof SessionTakenOver)) throw error;
+      throw new SessionTakenOver(this.#ended.message, error.outcome);
     }
   }
 
@@ -68,6 +86,11 @@ export class Appender {
     while (this.window.active.length) {
       try {
         const session = await this.session();
+        if (this.#needsProof(this.window.active[0])) {
+          const refusal = await this.#conditions.prove();
+          if (refusal) this.window.drop(this.window.all().filter((p) => p.hasConditions), refusal);
+          continue;
+        }
         await this.#stream(await this.cluster.start("AppendStream"), session);
       } catch (caught) {
         const error = (this.#lastFailure = expected(caught));
@@ -82,6 +105,11 @@ export class Appender {
     this.#isRunning = false;
   }
 
+  /** Returns true if an append has conditions that a member might ignore. */
+  #needsProof(pending?: Pending): boolean {
+    return !!pending?.hasConditions && !this.#conditions.isProven;
+  }
+
   /** Sends appends and receives their replies, until the call ends. */
   async #stream(call: Call, { session, clusterId }: Replies["OpenSession"]): Promise<void> {
     const { active } = this.window;
@@ -93,6 +121,10 @@ export class Appender {
         return;
       }
       for (const ackedBelow = this.#firstNumber; sent < active.length; sent++) {
+        if (this.#needsProof(active[sent])) {
+          if (!sent) call.stream.cancel();
+          return;
+        }
         const header = { session, clusterId, ackedBelow, sequence: ackedBelow + BigInt(sent) };
         const message = Buffer.concat([encode("AppendStream", header), active[sent].body]);
         call.stream.write(message);
@@ -132,27 +164,31 @@ export class Appender {
     const { active } = this.window;
     const limit = TOO_LARGE.exec(error.message);
     if (limit) return active.find((p) => p.sentBytes > Number(limit[1]));
-    const isRejected = error.status === "FAILED_PRECONDITION" || (error.outcome === "not-applied"
+    const isRejected = isLost(error) || (error.outcome === "not-applied"
       && (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED"));
     return isRejected ? active[0] : undefined;
   }
 
-  /** Handles the end of a call. After a rejected append, the call has appended no later one. */
+  /** Handles the end of a call. */
   #recover(error: ReplogError): void {
     const { active } = this.window;
     this.#lastFailure = error;
     if (!active[0]?.sentBytes) return;
     const rejected = this.#findRejected(error);
-    const end = rejected ? active.indexOf(rejected) : active.length;
+    const isTaken = rejected && error.status === "ALREADY_EXISTS";
+    // After a number that is not in the log, the server accepts no higher one of the session.
+    const isGap = rejected && (isLost(error) || !(isTaken || rejected.isUnknown));
+    const end = isGap ? active.indexOf(rejected) : active.length;
     for (const [i, pending] of active.entries()) {
-      pending.isUnknown ||= pending.sentBytes > 0 && i < end;
+      pending.isUnknown ||= pending.sentBytes > 0 && i < end && pending !== rejected;
       pending.sentBytes = 0;
     }
     const first = rejected ?? active[0];
-    if (error.status === "FAILED_PRECONDITION") {
-      if (this.name) return this.#fence(error);
-      if (++this.#lostSessions > MAX_LOST_SESSIONS) this.window.drop([first], error);
-      this.#retireSession(error);
+    if (isTaken || isLost(error)) {
+      if (isTaken || (!this.name && ++this.#lostSessions > MAX_LOST_SESSIONS))
+        this.window.drop([first], error);
+      if (this.name) this.#fence(error);
+      else this.#retireSession(error);
     } else if (isRefusal(error) || (rejected && TOO_LARGE.test(error.message))) {
       // A refusal proves nothing about an earlier attempt. A named session has to repeat that.
       if (!first.isUnknown) this.window.drop([first], error);

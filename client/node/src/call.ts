@@ -1,5 +1,5 @@
 import * as grpc from "@grpc/grpc-js";
-import { type Outcome, ReplogError, type Status } from "./errors.js";
+import { MemberError, ReplogError, type Status } from "./errors.js";
 import { Waiters } from "./time.js";
 
 const unchanged = (data: Buffer) => data;
@@ -30,8 +30,12 @@ export class Call {
       throw new ReplogError("DEADLINE_EXCEEDED", `${this.address}: no reply in ${timeoutMs} ms`);
     if (reply || !this.#end?.code) return reply ?? undefined;
     const { code, details, metadata } = this.#end;
-    const outcome = (metadata.get("replog-outcome")[0] ?? "unknown") as Outcome;
-    throw new ReplogError(grpc.status[code] as Status, `${this.address}: ${details}`, outcome);
+    const status = (grpc.status[code] ?? "UNKNOWN") as Status, text = `${this.address}: ${details}`;
+    const [trailer] = metadata.get("replog-outcome");
+    // A status proves nothing: a proxy may have made it after a member has processed the call.
+    if (!trailer) throw new ReplogError(status, text, "unknown");
+    const isCertain = trailer === "applied" || trailer === "not-applied";
+    throw new MemberError(status, text, isCertain ? trailer : "unknown");
   }
 
   /** Sends the only request, and returns the only reply. */

@@ -46,7 +46,8 @@ export class Client {
     validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
     checked("append", options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? this.#cluster.timeoutMs);
-    return this.#appender.append(encodeBatch(writes, options.conditions ?? []), timeoutMs);
+    const conditions = options.conditions ?? [];
+    return this.#appender.append(encodeBatch(writes, conditions), conditions.length > 0, timeoutMs);
   }
 
   /**

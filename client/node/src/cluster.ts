@@ -1,6 +1,7 @@
 import * as grpc from "@grpc/grpc-js";
 import { Call } from "./call.js";
 import { expected, isRefusal, type Outcome, positive, ReplogError, validate } from "./errors.js";
+import { isLevelTooLow, unsupported } from "./features.js";
 import { credentials, Member } from "./member.js";
 import { Backoff } from "./time.js";
 import type { ClientOptions } from "./types.js";
@@ -38,11 +39,27 @@ export class Cluster {
     return this.options.fixedEndpoints || performance.now() < this.#forwardUntilMs;
   }
 
+  /** Returns the member for calls that need the leader. */
+  preferred(): Member {
+    return (this.#preferred ??= this.#next());
+  }
+
+  /** Returns the members in turn, if possible without these addresses. */
+  untried(tried: ReadonlySet<string>): Member {
+    const member = this.#next();
+    if (!tried.has(member.address)) return member;
+    return this.members.find((m) => !tried.has(m.address)) ?? member;
+  }
+
+  /** Returns true if no other address is known. */
+  areAll(addresses: ReadonlySet<string>): boolean {
+    return this.members.every((m) => addresses.has(m.address));
+  }
+
   /** Starts a call on a connected member. If this throws, nothing was sent. */
-  async start(method: Method, deadlineMs = Infinity): Promise<Call> {
+  async start(method: Method, deadlineMs = Infinity, member = this.preferred()): Promise<Call> {
     this.checkOpen();
     const isRead = method === "Read" || method === "Scan";
-    const member = isRead ? this.#next() : (this.#preferred ??= this.#next());
     const channel = await this.#connect(member, deadlineMs);
     this.checkOpen();
     const metadata = new grpc.Metadata();
@@ -74,6 +91,10 @@ export class Cluster {
         const error = expected(caught);
         if (writes && outcome === "not-applied") outcome = error.outcome;
         if (this.isClosed) throw new ReplogError("CANCELLED", "client was closed", outcome);
+        if (method === "OpenSession" && isLevelTooLow(error))
+          throw unsupported("session names", error.message, outcome);
+        // A session that was opened and has ended already keeps its MemberError.
+        if (error.outcome === "unknown" && outcome === "unknown" && isRefusal(error)) throw error;
         if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED")
           throw new ReplogError(error.status, error.message, outcome);
         this.lastFailure = error;

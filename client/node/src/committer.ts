@@ -1,5 +1,5 @@
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, ReplogError } from "./errors.js";
+import { expected, isRefusal, type Outcome, ReplogError } from "./errors.js";
 import { Waiters } from "./time.js";
 import type { Position } from "./types.js";
 
@@ -37,17 +37,20 @@ export class Committer {
   }
 
   async #run(): Promise<void> {
+    let outcome: Outcome = "not-applied"; // of all attempts since the last confirmed one
     while (!this.#failure && this.#position.nextSeq > this.#confirmedSeq) {
       const position = this.#position;
       try {
         await this.cluster.unary("CommitPosition", { name: this.name, ...position });
         this.#confirmedSeq = position.nextSeq;
+        outcome = "not-applied";
       } catch (caught) {
         const error = expected(caught);
+        if (outcome === "not-applied") outcome = error.outcome;
         const status = error.status === "NOT_FOUND" ? "FAILED_PRECONDITION" : error.status;
         const text = `cannot commit the position of consumer ${this.name}: ${error.message}`;
         if (isRefusal(error) || this.#isClosing || this.cluster.isClosed)
-          this.#failure = new ReplogError(status, text, error.outcome);
+          this.#failure = new ReplogError(status, text, outcome);
       }
       await this.#waiters.until(() => this.#isClosing, COMMIT_EVERY_MS);
     }

@@ -21,6 +21,11 @@ export class ReplogError extends Error {
   }
 }
 
+/** A failure with the trailer replog-outcome. Any other one may come from a proxy. */
+export class MemberError extends ReplogError {
+  override name = "ReplogError";
+}
+
 /** A condition of an append did not hold. None of its writes were appended. */
 export class ConditionFailed extends ReplogError {
   constructor(

@@ -1,9 +1,13 @@
 import type { Cluster } from "./cluster.js";
 import { Committer } from "./committer.js";
 import { ReplogError, validate } from "./errors.js";
+import { filtersOf } from "./features.js";
 import { receive } from "./receiver.js";
-import type { LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
-import { bytes, validateUint64 } from "./wire.js";
+import type { Bytes, LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
+import { bytes, type Replies, validateUint64 } from "./wire.js";
+
+/** Copies an argument, so that a retry is the same request even if the caller reuses its buffer. */
+const copy = (name: string, data: Bytes) => Buffer.from(bytes(name, data));
 
 /**
  * Returns each record once and in order to `for await`, even if it changes to another member.
@@ -11,7 +15,8 @@ import { bytes, validateUint64 } from "./wire.js";
  *
  * - UNAVAILABLE: no member could be read from within the timeout.
  * - OUT_OF_RANGE: the next record was truncated.
- * - FAILED_PRECONDITION: the consumer does not exist, or the position is from another cluster.
+ * - FAILED_PRECONDITION: the consumer does not exist, the position is from another cluster, or no
+ *   member supports the filters.
  * - DATA_LOSS: the next record is damaged on every member.
  */
 export class Reader implements AsyncIterable<LogRecord> {
@@ -31,7 +36,7 @@ export class Reader implements AsyncIterable<LogRecord> {
       "only one of fromSeq, consumer, sinceUs and fromEnd can be set");
     validate(!toSeq || fromSeq <= toSeq, `fromSeq ${fromSeq} is greater than toSeq ${toSeq}`);
     this.#cluster = cluster;
-    this.#options = { ...options, keyPrefix: bytes("prefix", options.prefix ?? "") };
+    this.#options = { ...options, keyPrefix: copy("prefix", options.prefix ?? "") };
     this.#position = { clusterId, nextSeq: fromSeq };
     if (consumer) this.#committer = new Committer(cluster, consumer);
   }
@@ -67,8 +72,9 @@ export class Reader implements AsyncIterable<LogRecord> {
     const request = () => position.nextSeq
       ? { fromSeq: position.nextSeq, clusterId: position.clusterId, follow, toSeq, keyPrefix }
       : this.#options;
+    const options = { follow, signal, ignored: this.#ignored.bind(this) };
     if (isComplete()) return;
-    for await (const reply of receive(this.#cluster, "Read", request, { follow, signal })) {
+    for await (const reply of receive(this.#cluster, "Read", request, options)) {
       this.#committer?.check();
       position.clusterId ||= reply.clusterId;
       for (const { seq, op, key, value, timeUs, endsBatch } of reply.records) {
@@ -88,6 +94,15 @@ export class Reader implements AsyncIterable<LogRecord> {
       if (isComplete()) return;
     }
   }
+
+  /** Returns the filters of the current call, if its first reply shows that they were ignored. */
+  #ignored(first?: Replies["Read"]): string | undefined {
+    const { keyPrefix: prefix, clusterId } = this.#options, { nextSeq } = this.#position;
+    const filters = filtersOf(nextSeq ? { prefix, clusterId } : this.#options);
+    // No version replies to a fromSeq at the end of the log.
+    const isSupported = first ? first.clusterId : nextSeq;
+    return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
+  }
 }
 
 /**
@@ -103,9 +118,9 @@ export class Scan implements AsyncIterable<Pair> {
   constructor(cluster: Cluster, { prefix = "", fromKey = "", toKey = "", stale }: ScanOptions) {
     this.#cluster = cluster;
     this.#request = {
-      prefix: bytes("prefix", prefix),
-      fromKey: bytes("fromKey", fromKey),
-      toKey: bytes("toKey", toKey),
+      prefix: copy("prefix", prefix),
+      fromKey: copy("fromKey", fromKey),
+      toKey: copy("toKey", toKey),
       stale,
     };
   }

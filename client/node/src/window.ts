@@ -12,7 +12,8 @@ export class Pending {
   isUnknown = false;
   #settle!: (result: AppendResult | ReplogError) => void;
 
-  constructor(readonly body: Buffer, readonly timeoutMs: number, expire: (p: Pending) => void) {
+  constructor(readonly body: Buffer, readonly hasConditions: boolean, readonly timeoutMs: number,
+    expire: (p: Pending) => void) {
     const timer = setTimeout(expire, timeoutMs, this);
     this.deadlineMs = performance.now() + timeoutMs;
     this.result = new Promise((resolve, reject) => {

@@ -7,6 +7,7 @@ import type { AppendResult, Bytes, Consumer, LogRecord, Pair, Position, Session 
 /** The fields of each reply that the module uses. */
 export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
+  CloseSession: object;
   AppendStream: AppendResult & { sequence: bigint; failedCondition: number; actualSeq: bigint };
   Read: Position & { records: LogRecord[] };
   Get: Pair;

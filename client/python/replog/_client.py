@@ -19,8 +19,9 @@ from ._window import Window
 class Client:
     """A connection to a cluster, which finds the leader and retries without duplicates.
 
-    Threads may share a client, but it does not survive a fork. Keys and values of type str are
-    encoded as UTF-8. All methods raise ReplogError. Their `timeout` replaces that of the client.
+    Threads may share a client. In a forked child, `close` does nothing, and all other calls raise
+    "FAILED_PRECONDITION". Keys and values of type str are encoded as UTF-8. All methods raise
+    ReplogError. Their `timeout` replaces that of the client.
 
     Args:
         endpoints: Any members, as a list of "HOST:PORT" or separated by commas. The constructor
@@ -49,7 +50,7 @@ class Client:
         addresses = [address.strip() for address in addresses or ()]
         if tls and not isinstance(tls, Tls):
             raise TypeError('tls must be a Tls: pass Tls(ca="ca.crt")')
-        self._timeout_s: float = self._limit_s(timeout)
+        self._timeout_s = _checked_s(timeout)
         self._members = Members(addresses, fixed_endpoints, tls, token)
         self._window = Window(window, window_bytes)
         self._sender = Sender(self._members, self._window, session_name)
@@ -65,6 +66,7 @@ class Client:
             ReplogError: "INVALID_ARGUMENT" if a limit is exceeded, "RESOURCE_EXHAUSTED" if the disk
                 or the window stayed full, or "DEADLINE_EXCEEDED". Check `outcome` before a retry.
         """
+        self._members.owner.check()
         self._window.check_may_wait("append")
         return self.submit(*writes, conditions=conditions, timeout=timeout).result()
 
@@ -84,6 +86,7 @@ class Client:
 
         Raises "DEADLINE_EXCEEDED" after the timeout, and the appends continue.
         """
+        self._members.owner.check()
         self._window.check_may_wait("flush")
         self._window.flush(self._limit_s(timeout))
 
@@ -180,6 +183,8 @@ class Client:
 
         A `with` block that ends without an exception calls `flush` first.
         """
+        if self._members.owner.is_other():
+            return
         self._window.check_may_wait("close")
         atexit.unregister(self.close)
         self._members.close()
@@ -191,16 +196,23 @@ class Client:
 
     def __exit__(self, exception_type: object, *details: object) -> None:
         try:
-            if exception_type is None:
-                self.flush()
+            if exception_type is None and not self._members.owner.is_other():
+                self._window.check_may_wait("flush")
+                self._window.flush(self._timeout_s)
         finally:
             self.close()
 
     def _limit_s(self, timeout: float | None) -> float:
-        if timeout is not None and not 0 < timeout <= 1e6:
-            raise ReplogError("INVALID_ARGUMENT",
-                              f"timeout is {timeout}: use more than 0, up to a million seconds")
-        return timeout or self._timeout_s
+        """Returns the timeout of a call, or raises an error if this process can make none."""
+        self._members.owner.check()
+        return self._timeout_s if timeout is None else _checked_s(timeout)
+
+
+def _checked_s(timeout: float) -> float:
+    if not 0 < timeout <= 1e6:
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"timeout is {timeout}: use more than 0, up to a million seconds")
+    return timeout
 
 
 def _position(at: int | Position) -> Position:

@@ -54,8 +54,8 @@ class ConditionFailed(ReplogError):
 class SessionTakenOver(ReplogError):
     """The named session has ended, and this client can never append again.
 
-    Another client has opened the name, or the session was deleted, or the cluster was restored.
-    The status is "FAILED_PRECONDITION".
+    Another client has opened the name or used the session, or the session was deleted, or the
+    cluster was restored. The status is "FAILED_PRECONDITION".
     """
 
 

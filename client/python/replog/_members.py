@@ -1,10 +1,11 @@
 """Connections to the members, and the choice among them. Only this file uses gRPC."""
 
+import contextlib
 import random
 import re
 import threading
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
 from pathlib import Path
@@ -15,6 +16,7 @@ import grpc  # type: ignore
 from google.protobuf.message import Message  # type: ignore
 
 from ._errors import REFUSALS, Outcome, ReplogError, closed_error
+from ._fork import Owner, never_free_in_child
 from ._types import Tls
 
 Reply = TypeVar("Reply", bound=Message)
@@ -50,6 +52,31 @@ def _credentials(tls: Tls) -> Any:
     return grpc.ssl_channel_credentials(*files)
 
 
+class _Latch:
+    """Is like threading.Event, but a signal handler may set it or raise an exception in `wait`."""
+
+    def __init__(self) -> None:
+        self._is_set = False
+        self._gate = threading.Lock()
+        self._gate.acquire()
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def set(self) -> None:
+        self._is_set = True
+        self._open()
+
+    def wait(self, timeout_s: float) -> bool:
+        if not self._is_set and timeout_s > 0 and self._gate.acquire(timeout=timeout_s):
+            self._open()
+        return self._is_set
+
+    def _open(self) -> None:
+        with contextlib.suppress(RuntimeError):  # it is open already
+            self._gate.release()
+
+
 @dataclass
 class _Member:
     address: str
@@ -66,7 +93,7 @@ class Call:
     member: _Member
     channel: Any  # gRPC closes a channel that has no references
     rpc: Any
-    is_rejected: bool = False  # the member has rejected the first request without a reply
+    outcome: str | None = None  # from the trailer of a member; a proxy sends none
 
     def receive(self) -> bytes | None:
         """Waits for a reply. Returns None at the end, and raises ReplogError after a failure."""
@@ -76,6 +103,15 @@ class Call:
             raise self.members.failed(self) from None
         self.member.failed_at, self.member.handshake_failed = -inf, False
         return reply
+
+    def only_reply(self, kind: type[Reply]) -> Reply:
+        """Waits for the end of a call that has one reply."""
+        reply = self.receive()
+        if reply is None or self.receive() is not None:
+            raise ReplogError("INTERNAL", f"{self.member.address}: expected exactly one reply",
+                              "unknown")
+        decoded: Reply = kind.FromString(reply)
+        return decoded
 
     def cancel(self) -> None:
         """Ends the call, unless it has ended."""
@@ -96,10 +132,11 @@ class Members:
                               "a token needs TLS, and must be ASCII without spaces or newlines")
         if tls:
             _credentials(tls)
-        self.closed = threading.Event()
+        self.owner = Owner()
+        self.closed = _Latch()
         self._fixed, self._tls = fixed, tls
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # a signal handler may close a reader or the client
         self._known = {address: _Member(address) for address in endpoints}
         self._current = self._known[endpoints[0]]
         self._forward_until = inf if fixed else -inf
@@ -109,18 +146,36 @@ class Members:
         """Returns true if members should forward calls now, instead of naming the leader."""
         return monotonic() < self._forward_until
 
+    def are_all(self, addresses: Collection[str]) -> bool:
+        """Returns true if no other address is known."""
+        return all(address in addresses for address in list(self._known))
+
     def start(self, method: str, requests: Iterator[bytes], forward: bool,
-              timeout_s: float | None = None) -> Call:
-        """Starts a call without waiting. A thread of gRPC consumes `requests`."""
+              timeout_s: float | None = None, avoid: Collection[str] = ()) -> Call:
+        """Starts a call without waiting, if possible at an address that is not in `avoid`.
+
+        A thread of gRPC consumes `requests`.
+        """
         metadata = self._metadata + ([] if forward else [("replog-forward", "no")])
         with self._lock:
             if self.closed.is_set():
                 raise closed_error()
-            member = self._current
-            member.channel = member.channel or self._connect(f"dns:///{member.address}")
-            stub = member.channel.stream_stream(f"/replog.v1.Log/{method}")
-            call = Call(self, member, member.channel, stub(requests, timeout_s, metadata))
+            member = next((m for m in (self._current, *self._known.values())
+                           if m.address not in avoid), self._current)
+            self.owner.connects()
+            channel = member.channel = member.channel or never_free_in_child(
+                self._connect(f"dns:///{member.address}"))
+            try:
+                rpc = channel.stream_stream(f"/replog.v1.Log/{method}")(requests, timeout_s,
+                                                                        metadata)
+            except ValueError:
+                if not self.closed.is_set():
+                    raise
+                raise closed_error() from None
+            call = Call(self, member, channel, never_free_in_child(rpc))
             self._calls.add(call)
+            if self.closed.is_set():  # by a signal handler
+                channel.close()
             return call
 
     def _connect(self, target: str) -> Any:
@@ -133,21 +188,25 @@ class Members:
         member, status = call.member, call.rpc.code().name
         text = f"{member.address}: {call.rpc.details()}"
         trailers = dict(call.rpc.trailing_metadata() or ())
-        outcome = trailers.get("replog-outcome", "unknown")
-        call.is_rejected = status == "FAILED_PRECONDITION" or (
-            outcome == "not-applied" and status in REFUSALS | {"RESOURCE_EXHAUSTED"})
+        call.outcome = trailers.get("replog-outcome")
+        # A status proves nothing: a proxy may have made it after a member has processed the call.
+        outcome: Outcome = "not-applied" if call.outcome == "not-applied" else "unknown"
         if status in REFUSALS:
-            return ReplogError(status, text)
+            return ReplogError(status, text, outcome)
         with self._lock:
             if status == "UNAVAILABLE" and not any(key.startswith("replog-") for key in trailers):
                 member.failed_at = monotonic()
-                member.channel = None  # a new one connects at once, and reads the TLS files again
+                if member.channel is call.channel:
+                    member.channel = None  # a new one connects at once, and reads the TLS files
+                if not any(c.channel is call.channel and c.rpc.is_active() for c in self._calls):
+                    call.channel.close()  # otherwise it keeps connecting, also in a forked child
                 # gRPC reports the reason for a failed connection only as text.
                 member.handshake_failed = bool(re.search("(?i)(ssl|tls) handshake|peer name", text))
                 if all(m.handshake_failed for m in self._known.values()):
                     for other in self._known.values():
                         other.handshake_failed = False
-                    return ReplogError("UNAUTHENTICATED", f"{text}; check the certificates")
+                    return ReplogError("UNAUTHENTICATED", f"{text}; check the certificates",
+                                       outcome)
             if member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED"):
                 self._move_locked(trailers.get("replog-leader", "").partition(" ")[2])
         return ReplogError(status, text, outcome)
@@ -164,14 +223,11 @@ class Members:
             ring = list(self._known.values())
             self._current = ring[(ring.index(self._current) + 1) % len(ring)]
 
-    def attempt(self, method: str, request: Message, kind: type[Reply], timeout_s: float) -> Reply:
-        """Makes one call that has one reply."""
-        call = self.start(method, iter([request.SerializeToString()]), self.forwards(), timeout_s)
-        reply = call.receive()
-        if reply is None or call.receive() is not None:
-            raise ReplogError("INTERNAL", f"{method} did not return exactly one reply", "unknown")
-        decoded: Reply = kind.FromString(reply)
-        return decoded
+    def ask(self, method: str, request: Message, timeout_s: float,
+            avoid: Collection[str] = ()) -> Call:
+        """Starts a call that has one request."""
+        return self.start(method, iter([request.SerializeToString()]), self.forwards(), timeout_s,
+                          avoid)
 
     def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
              writes: bool = False) -> Reply:
@@ -180,7 +236,7 @@ class Members:
         outcome: Outcome = "not-applied"
         while True:
             try:
-                return self.attempt(method, request, kind, deadline - monotonic())
+                return self.ask(method, request, deadline - monotonic()).only_reply(kind)
             except ReplogError as error:
                 failure = error
             if writes and failure.outcome != "not-applied":
@@ -201,3 +257,4 @@ class Members:
             channels = {c.channel for c in self._calls} | {m.channel for m in self._known.values()}
         for channel in channels - {None}:
             channel.close()
+        self.owner.has_closed()

@@ -1,52 +1,95 @@
 """Receives the replies of a Read or a Scan, with a time limit for each of them."""
 
+import _thread
 import queue
-import threading
 from collections.abc import Callable
 from time import monotonic
 
 from ._errors import REFUSALS, ReplogError, closed_error
+from ._features import unsupported
 from ._members import Call, Members, backoff_s
+
+Results = queue.SimpleQueue[bytes | ReplogError | None]
 
 
 class Receiver:
-    """A call that continues at another member after a failure."""
+    """A call that continues at another member after a failure.
+
+    Another thread or a signal handler may call `close` at any time.
+    """
 
     def __init__(self, members: Members, method: str, is_endless: bool = False) -> None:
         self.failure: ReplogError | None = None  # of the last attempt, until a reply arrives
         self.ended = False
         self._members, self._method, self._is_endless = members, method, is_endless
         self._call: Call | None = None
-        self._results: queue.SimpleQueue[bytes | ReplogError | None] = queue.SimpleQueue()
+        self._results: Results = queue.SimpleQueue()
         self._is_fetching = False
+        self._is_receiving = False
+        self._is_first = True  # the call has had no reply yet
+        self._tried: set[str] = set()  # since a member has ignored a part of the request
+        self._refusal: ReplogError | None = None  # names that part
         self._failures = 0
         self._retry_at = 0.0
 
-    def receive(self, request: Callable[[], bytes], deadline: float) -> bytes | None:
-        """Returns the next reply, or None at the deadline and at the end.
+    def receive(self, request: Callable[[], bytes], accept: Callable[[bytes], None],
+                deadline: float, ignored: Callable[[bytes | None], str] = lambda _: "") -> bool:
+        """Passes the next reply to `accept`. Returns false at the deadline and at the end.
 
         `request` returns the request of each attempt, or raises ReplogError if none is possible.
+        `ignored` receives the first reply of each attempt, or None if it ends without one. It
+        returns the feature that the member has ignored, if any.
         """
+        if self._is_receiving and (call := self._call):
+            # An exception such as KeyboardInterrupt has ended this method, and may have lost a
+            # reply. The next request begins after the last accepted one.
+            call.cancel()
+            self._call = None
+        self._is_receiving = True
+        reply = self._wait(request, deadline, ignored)
+        if reply is not None:
+            accept(reply)
+        self._is_receiving = False
+        return reply is not None
+
+    def _wait(self, request: Callable[[], bytes], deadline: float,
+              ignored: Callable[[bytes | None], str]) -> bytes | None:
         while not self.ended:
             if self._members.closed.wait(min(self._retry_at, deadline) - monotonic()):
                 raise closed_error()
             if self._retry_at > deadline:
                 return None
-            self._call = self._call or self._members.start(self._method, iter([request()]), True)
+            call = self._call or self._start(request())
             if not self._is_fetching:
-                # gRPC has no timeout for a single reply.
+                # gRPC has no timeout for a single reply. Thread.start is not safe to interrupt.
                 self._is_fetching = True
-                threading.Thread(target=self._fetch, args=[self._call], daemon=True).start()
+                _thread.start_new_thread(_fetch, (call, self._results))
             try:
                 result = self._results.get(timeout=max(0, deadline - monotonic()))
             except queue.Empty:
                 return None
             self._is_fetching = False
+            if self.ended:
+                return None
+            if (self._is_first and not isinstance(result, ReplogError)
+                    and (feature := ignored(result))):
+                call.cancel()
+                self._refusal = unsupported(feature, f"{call.member.address} runs 0.1")
+                result = ReplogError("UNAVAILABLE", self._refusal.text)
             if isinstance(result, bytes):
-                self.failure, self._failures = None, 0
+                self.failure, self._failures, self._is_first = None, 0, False
+                self._refusal, self._tried = None, set()
                 return result
-            self._call_ended(result)
+            self._call_ended(call, result)
         return None
+
+    def _start(self, request: bytes) -> Call:
+        self._results, self._is_fetching, self._is_first = queue.SimpleQueue(), False, True
+        call = self._call = self._members.start(self._method, iter([request]), True,
+                                                avoid=self._tried)
+        if self.ended:
+            call.cancel()
+        return call
 
     def overdue(self, timeout_s: float) -> ReplogError:
         """Returns the error for a reply that has not arrived in time."""
@@ -62,17 +105,23 @@ class Receiver:
         if call := self._call:
             call.cancel()
 
-    def _fetch(self, call: Call) -> None:
-        try:
-            self._results.put(call.receive())
-        except ReplogError as error:
-            self._results.put(error)
-
-    def _call_ended(self, failure: ReplogError | None) -> None:
+    def _call_ended(self, call: Call, failure: ReplogError | None) -> None:
         self._call, self.failure = None, failure
         self._failures += 1
         self._retry_at = monotonic() + backoff_s(self._failures)
         if failure and failure.status in REFUSALS:
-            raise failure
+            raise ReplogError(failure.status, failure.text)
         if not failure and not self._is_endless:
             self.ended = True
+        elif refusal := self._refusal:
+            self._tried.add(call.member.address)
+            if self._members.are_all(self._tried):
+                self._refusal, self._tried = None, set()
+                raise refusal
+
+
+def _fetch(call: Call, results: Results) -> None:
+    try:
+        results.put(call.receive())
+    except ReplogError as error:
+        results.put(error)

@@ -1,6 +1,8 @@
 """The unanswered appends: their limits, their deadlines, and the delivery of their results."""
 
+import os
 import threading
+import weakref
 from collections import deque
 from concurrent.futures import Future
 from dataclasses import dataclass, field
@@ -9,6 +11,7 @@ from time import monotonic
 
 from . import replog_pb2 as pb
 from ._errors import Outcome, ReplogError, closed_error
+from ._fork import inherited_error
 from ._types import Appended
 
 
@@ -49,6 +52,7 @@ class Window:
         self._next_deadline = inf
         self._thread = threading.Thread(target=self._deliver, name="replog-results", daemon=True)
         self._thread.start()
+        _windows.add(self)
 
     def add(self, request: pb.AppendRequest, timeout_s: float) -> Future[Appended]:
         """Waits for space, except in a callback, and queues an append."""
@@ -109,6 +113,14 @@ class Window:
         for append in appends:
             self.finish_locked(append, type(error)(error.status, error.text, append.outcome))
 
+    def abandon(self) -> None:
+        """Fails the futures in a forked child, in which no thread would complete them."""
+        while self._incomplete:
+            future = self._incomplete.pop()
+            # Drops the callbacks of the parent, and a lock that one of its threads may hold.
+            Future.__init__(future)
+            future.set_exception(inherited_error("unknown"))
+
     def _in_callback(self) -> bool:
         return threading.current_thread() is self._thread
 
@@ -151,3 +163,15 @@ class Window:
                     results, self._results = self._results, []
                     return results
                 self.changed.wait(min(self._next_deadline - monotonic(), 3600))
+
+
+_windows: weakref.WeakSet[Window] = weakref.WeakSet()
+
+
+def _abandon_all() -> None:
+    for window in list(_windows):
+        window.abandon()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_abandon_all)

@@ -1,0 +1,126 @@
+"""Keeps a forked process away from the connections of its parent.
+
+gRPC has threads and an epoll descriptor for the whole process, from its first channel until the
+last one is closed. A child of that time lacks the threads, and shares the descriptor. Its calls
+hang, even on a new channel. A socket that it adds to the descriptor crashes the parent.
+"""
+
+import contextlib
+import ctypes
+import os
+import re
+import select
+import weakref
+from pathlib import Path
+from typing import TypeVar
+
+from ._errors import Outcome, ReplogError
+
+T = TypeVar("T")
+
+GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo")
+
+_objects: weakref.WeakSet[object] = weakref.WeakSet()
+_open: weakref.WeakSet["Owner"] = weakref.WeakSet()
+_has_connected = False
+_parent_runs_grpc = False  # set before a fork, for the child
+_parent_epolls: list[int] = []
+_is_grpc_inherited = False
+
+
+def inherited_error(outcome: Outcome = "not-applied") -> ReplogError:
+    """Returns the error for a call on a client of the parent."""
+    return ReplogError("FAILED_PRECONDITION", "client belongs to the process that has forked this "
+                       "one: create the client after the fork, in the process that uses it",
+                       outcome)
+
+
+class Owner:
+    """The process that has created a client."""
+
+    def __init__(self) -> None:
+        self._pid = os.getpid()
+
+    def is_other(self) -> bool:
+        """Returns true in a child of that process."""
+        return os.getpid() != self._pid
+
+    def check(self) -> None:
+        """Raises "FAILED_PRECONDITION" if the client cannot work in this process."""
+        if self.is_other():
+            raise inherited_error()
+        if _is_grpc_inherited:
+            raise ReplogError(
+                "FAILED_PRECONDITION", "gRPC was in use when this process was forked, and cannot "
+                "work in it: close all clients and gRPC channels before the fork, or start the "
+                'process with multiprocessing.get_context("spawn")')
+
+    def connects(self) -> None:
+        """Notes that the client is about to open a channel."""
+        global _has_connected
+        _has_connected = True
+        _open.add(self)
+
+    def has_closed(self) -> None:
+        """Notes that the client has closed its channels."""
+        _open.discard(self)
+
+
+def never_free_in_child(grpc_object: T) -> T:
+    """Returns its argument, whose destructor would cancel a call or close a connection."""
+    _objects.add(grpc_object)
+    return grpc_object
+
+
+def _runs_grpc() -> bool:
+    """Returns true if gRPC has threads, which may also serve other libraries."""
+    try:
+        threads = os.listdir("/proc/self/task")
+    except OSError:
+        return _has_connected
+    for thread in threads:
+        with contextlib.suppress(OSError):  # it may end meanwhile
+            if Path(f"/proc/self/task/{thread}/comm").read_bytes().startswith(GRPC_THREADS):
+                return True
+    return False
+
+
+def _find_epolls() -> list[int]:
+    """Returns the epoll descriptors of gRPC: they have an entry that points into its library."""
+    found = []
+    with contextlib.suppress(OSError):
+        maps = Path("/proc/self/maps").read_bytes()
+        # Its variables may also lie in the mapping after the last one of the file.
+        spans = re.findall(rb"^(\w+)-.*/(?:cygrpc|libgrpc)[^/\n]*\n(?=\w+-(\w+))", maps, re.M)
+        for fd in os.listdir("/proc/self/fd"):
+            with contextlib.suppress(OSError):  # it may be closed meanwhile
+                if os.readlink(f"/proc/self/fd/{fd}") != "anon_inode:[eventpoll]":
+                    continue
+                entries = re.findall(rb"data: *(\w+)", Path(f"/proc/self/fdinfo/{fd}").read_bytes())
+                if any(int(low, 16) <= int(pointer, 16) < int(high, 16)
+                       for pointer in entries for low, high in spans):
+                    # No effect on epoll. It marks the descriptor, which gRPC may replace itself.
+                    os.set_blocking(int(fd), False)
+                    found.append(int(fd))
+    return found
+
+
+def _before_fork() -> None:
+    global _parent_runs_grpc, _parent_epolls
+    _parent_runs_grpc, _parent_epolls = _runs_grpc(), _find_epolls() if _open else []
+
+
+def _in_child() -> None:
+    global _is_grpc_inherited
+    # gRPC restarts some timers in a child. They connect to members that were unreachable.
+    for fd in _parent_epolls:
+        with contextlib.suppress(OSError), select.epoll() as own:
+            if not os.get_blocking(fd):
+                os.dup2(own.fileno(), fd, inheritable=False)
+    _is_grpc_inherited = _is_grpc_inherited or _parent_runs_grpc or bool(_open)
+    # The reference is never released, not even while the interpreter ends.
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(list(_objects)))
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_before_fork, after_in_child=_in_child)
