@@ -7,7 +7,8 @@ usage() {
     echo "usage: deploy/packages.sh [--packages] [--image] [--tests] [--list]"
     echo "  --packages  also the tools of deploy/package.sh, which builds Debian packages"
     echo "  --image     also the tools of deploy/image.sh, which builds the container image"
-    echo "  --tests     all of these, and the libraries and tools that the tests need"
+    echo "  --tests     all of these, and the libraries and tools that the tests need;"
+    echo "              nginx and HAProxy are only unpacked, into ~/.cache/replog-tests"
     echo "  --list      print the names and install nothing"
 }
 
@@ -32,11 +33,15 @@ package_tests=(lintian systemd-container podman runc python3-yaml)
 
 wanted=("${build[@]}")
 list_only=0
+unpacked=()
 for arg in "$@"; do
     case $arg in
     --packages) wanted+=("${packages[@]}") ;;
     --image) wanted+=("${image[@]}") ;;
-    --tests) wanted+=("${tests[@]}" "${packages[@]}" "${image[@]}" "${package_tests[@]}") ;;
+    --tests)
+        wanted+=("${tests[@]}" "${packages[@]}" "${image[@]}" "${package_tests[@]}")
+        unpacked=(nginx haproxy)
+        ;;
     --list) list_only=1 ;;
     -h | --help) usage; exit 0 ;;
     *) usage >&2; exit 2 ;;
@@ -64,8 +69,16 @@ missing() {
     done
 }
 
+# Unpacks the servers whose installation would start a service.
+unpack() {
+    [ "${#unpacked[@]}" = 0 ] ||
+        python3 -B "$(dirname "$0")/../tests/cluster/debian_programs.py" "${unpacked[@]}" ||
+        echo "packages.sh: the tests that need ${unpacked[*]} will be skipped" >&2
+}
+
 mapfile -t need < <(missing "${wanted[@]}")
 if [ "${#need[@]}" = 0 ]; then
+    unpack
     exit 0
 fi
 
@@ -116,3 +129,4 @@ if [ "${#still[@]}" != 0 ]; then
     echo "packages.sh: still missing after the installation: ${still[*]}" >&2
     exit 1
 fi
+unpack

@@ -4,15 +4,14 @@ import json
 import pathlib
 import re
 import shutil
-import subprocess
 import time
 import urllib.error
 import urllib.parse
 import urllib.request
 
+from debian_programs import program
 from documents import text_of
 from harness import SLOW, Failure, free_port, needs, spawn
-from npm import CACHE, cached
 
 try:
     import yaml
@@ -21,24 +20,6 @@ except ImportError:
 
 INTERVAL_MS = int(500 * SLOW)  # of scrapes and evaluations
 PENDING_S = 4 * SLOW  # replaces each "for"
-
-
-def program(name):
-    """Returns the path of prometheus or promtool. Debian's package is only unpacked, because its
-    installation would start a service that listens on all addresses."""
-    def unpack(directory):
-        needs(shutil.which("apt-get"), f"no {name}")
-        for package in ("prometheus", "promtool"):  # in Debian 12, the first one has both
-            subprocess.run(["apt-get", "-o", "Acquire::Retries=3", "download", package],
-                           cwd=directory, capture_output=True, timeout=100, check=False)
-        for package in list(directory.glob("*.deb")):
-            subprocess.run(["dpkg-deb", "-x", package, directory], timeout=100, check=True)
-            package.unlink()
-        for wanted in ("prometheus", "promtool"):
-            needs((directory / "usr/bin" / wanted).exists(), f"apt-get cannot download {wanted}")
-
-    release = [pathlib.Path("/etc/os-release")]
-    return shutil.which(name) or cached(CACHE, release, unpack, "prometheus") / "usr/bin" / name
 
 
 def load(name):

@@ -14,6 +14,7 @@ struct append {
     replog_append_result result;
 };
 
+static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
 static replog_client *client;
 static replog_reader *reader;
 static replog_error err;
@@ -88,7 +89,6 @@ static void submit(char **items) {
 }
 
 static void results(void) {
-    static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
     replog_status status = replog_flush(client, FLUSH_MS, &err);
     for (const struct append *a = appends; a < appends + n_appends; a++) {
         if (a->error.status)
@@ -196,6 +196,7 @@ static void run(char *line) {
     for (size_t n = 0; (words[n] = strtok(NULL, " \n")); n++) CHECK(n < MAX_WORDS);
     if (strcmp(name, "submit") == 0) submit(words);
     if (strcmp(name, "results") == 0) results();
+    if (strcmp(name, "outcome") == 0) printf("ok %s", outcomes[err.outcome]);
     if (strcmp(name, "session") == 0) session();
     if (strcmp(name, "get") == 0) get(words);
     if (strcmp(name, "scan") == 0) scan(words);
@@ -216,6 +217,7 @@ int main(int argc, char **argv) {
                                            .window = (uint32_t)number(option(argv, "window")),
                                            .timeout_ms =
                                                (uint32_t)number(option(argv, "timeout_ms")),
+                                           .fixed_endpoints = number(option(argv, "fixed")) == 1,
                                            .tls_ca = option(argv, "tls_ca"),
                                            .tls_cert = option(argv, "tls_cert"),
                                            .tls_key = option(argv, "tls_key"),

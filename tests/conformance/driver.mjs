@@ -15,9 +15,10 @@ const client = new Client(process.argv[2], {
   timeoutMs: given.timeout_ms && Number(given.timeout_ms),
   tls: tls.ca || tls.cert ? tls : undefined,
   token: given.token,
+  fixedEndpoints: given.fixed === "1",
 });
 const results = [];
-let reader, records;
+let reader, records, outcome;
 
 // Each command returns the words after "ok".
 const commands = {
@@ -37,6 +38,7 @@ const commands = {
     await client.flush();
     for (const result of results.splice(0)) print(...(await result));
   },
+  outcome: () => [outcome],
   async session() {
     const { lastSequence, lastSeq } = await client.session();
     return [lastSequence, lastSeq];
@@ -53,7 +55,9 @@ const commands = {
   },
   async open(...words) {
     const { from = 0, cluster = 0, consumer, prefix = "x", follow } = settings(words);
-    await reader?.close();
+    const old = reader;
+    reader = undefined;
+    await old?.close();
     reader = client.read({ fromSeq: BigInt(from), clusterId: BigInt(cluster), consumer,
       prefix: bytes(prefix), follow: follow === "1" });
     records = reader[Symbol.asyncIterator]();
@@ -89,6 +93,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     print("ok", ...((await commands[command](...words)) ?? []));
   } catch (error) {
     if (!(error instanceof ReplogError)) throw error;
+    ({ outcome } = error);
     print("error", error.status, error.message);
   }
 }

@@ -24,6 +24,7 @@ class Commands:
 
     def __init__(self, client):
         self.client, self.futures, self.reader = client, [], None
+        self.error = None
 
     def submit(self, *items):
         writes, conditions = [], []
@@ -48,6 +49,9 @@ class Commands:
             else:
                 write_line("appended", future.result().first_seq, future.result().last_seq)
         self.futures.clear()
+
+    def outcome(self):
+        return [self.error.outcome]
 
     def session(self):
         session = self.client.session()
@@ -101,6 +105,7 @@ def main(endpoints, *words):
     client = replog.Client(
         endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
         timeout=int(o.get("timeout_ms", 10000)) / 1000, token=o.get("token"),
+        fixed_endpoints=o.get("fixed") == "1",
         tls=replog.Tls(*files) if any(files) else None)
     commands = Commands(client)
     sys.stdout.reconfigure(line_buffering=True)
@@ -109,6 +114,7 @@ def main(endpoints, *words):
         try:
             write_line("ok", *getattr(commands, name.replace("-", "_"))(*arguments) or ())
         except replog.ReplogError as error:
+            commands.error = error
             write_line("error", error.status, error.text)
     client.close()
 
