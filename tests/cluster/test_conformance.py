@@ -7,6 +7,7 @@ import os
 
 from certificates import Certificates
 from client_driver import Driver
+from faulty_proxy import FaultyProxy
 from harness import check, checkpoint_of, equal, paused, wait
 from proxy import Proxy
 from test_backup import restored
@@ -15,6 +16,11 @@ from test_disk import SMALL, fill, small_disk
 LANGUAGES = ("c", "python", "node")
 MIB = 1 << 20
 REFUSED = ("INVALID_ARGUMENT", "not-applied", 0)
+UNSUPPORTED = ("FAILED_PRECONDITION", "not-applied", 0)
+# What a proxy may answer after the member has processed a call.
+PROXY_FAULTS = [*({"http": status} for status in (401, 403, 404, 413, 502, 503, 504)),
+                {"http": 502, "pageBytes": 40000}, *({"grpc": code} for code in range(1, 17)),
+                *({"reset": code} for code in (2, 8, 11, 12))]
 
 
 def for_each_language(behaviour):
@@ -216,7 +222,7 @@ def a_paused_follower_or_leader_is_left(t, connect):
 def a_cut_connection_repeats_no_append_and_no_record(t, connect):
     c, proxy, endpoints = behind_a_proxy(t)
     client, reader = connect(endpoints, window=8), follow(connect(endpoints))
-    results = [client.append(numbered(0))]
+    results = [client.append(numbered(0), ("if", b"n0", 0))]
     check_next(reader, [0])
     for first in (1, 11, 21):
         proxy.lose_replies()
@@ -310,6 +316,148 @@ def consumers_and_positions_continue_after_truncation(t, connect):
                           ({"consumer": "audit"}, "FAILED_PRECONDITION")):
         client.call("open", **start)
         equal(client.status("next", 1), status, f"a read with {start}")
+
+
+@for_each_language
+def an_answer_of_a_proxy_denies_no_append(t, connect):
+    c = t.cluster(1)
+    proxy, results = FaultyProxy(c[1]), []
+    for options in ({}, {"session": "writer"}):
+        client = connect(proxy.address, fixed=1, **options)
+        for fault in PROXY_FAULTS:
+            proxy.plan({"method": "AppendStream", "after": 2, **fault})
+            client.status("get", b"k")  # meanwhile the client sees the end of its stream
+            submit(client, [len(results), len(results) + 1])
+            results += client.results()
+            check(all(len(r) == 2 or r[1] == "unknown" for r in results[-2:]),
+                  f"after {fault}: {results[-2:]}")
+            results.append(client.append(numbered(len(results))))
+            equal(len(results[-1]), 2, f"the next append after {fault} is {results[-1]}; length")
+            equal(proxy.plan(), 0, "faults that are left")
+    log = logged(c)
+    equal([n for _, n in log], list(range(len(results))), "the log")
+    check(all(len(r) > 2 or r[0] == seq for r, (seq, _) in zip(results, log)), (results, log))
+
+
+@for_each_language
+def an_answer_of_a_proxy_denies_no_other_change(t, connect):
+    c = t.cluster(1)
+    proxy = FaultyProxy(c[1])
+    client = connect(proxy.address, fixed=1)
+
+    def check_not_denied(client, method, fault, *command):
+        # A retry is refused by a member, which proves nothing about the first attempt.
+        proxy.plan({"method": method, "after": 1, **fault},
+                   {"method": method, "grpc": 7, "outcome": "not-applied"})
+        check(client.status(*command) != "OK", f"{method} fails after {fault}")
+        equal(client.value("outcome"), ("unknown",), f"outcome of {method} after {fault}")
+
+    client.append(numbered(0))
+    for fault in PROXY_FAULTS:
+        check_not_denied(client, "CreateConsumer", fault, "create-consumer", "c", 0)
+        client.call("open", consumer="c", prefix=b"n")
+        check_next(client, [0])
+        check_not_denied(client, "CommitPosition", fault, "commit")
+        proxy.plan()
+        client.status("open")  # closes the reader, which may report its failure again
+        check_not_denied(client, "DeleteConsumer", fault, "delete-consumer", "c")
+        equal(client.rows("consumers"), [], "consumers")
+    named = connect(proxy.address, fixed=1, session="writer")
+    for fault in ({"http": 403}, {"http": 502}, {"grpc": 9}, {"reset": 12}):
+        check_not_denied(named, "OpenSession", fault, "session")
+    proxy.plan()
+    equal(named.value("session"), (0, 0), "the session opens afterwards")
+
+
+@for_each_language
+def a_refusal_after_replies_belongs_to_the_next_append(t, connect):
+    c = t.cluster(1)
+    proxy = FaultyProxy(c[1])
+    client = connect(proxy.address, fixed=1)
+    proxy.plan({"method": "AppendStream", "passes": 50, "grpc": 7, "outcome": "not-applied"})
+    submit(client, range(50))
+    check_once(c, client.results(), 50)
+
+
+@for_each_language
+def a_number_that_other_records_have_taken_ends_the_session(t, connect):
+    c = t.cluster(1)
+    proxy = FaultyProxy(c[1])
+    for first, options in ((0, {}), (4, {"session": "writer"})):
+        client = connect(proxy.address, fixed=1, **options)
+        # The member appends other records with the first number, and the two later appends.
+        proxy.plan({"method": "AppendStream", "after": 3, "replace": ["taken", "other"],
+                    "grpc": 6, "outcome": "not-applied"})
+        client.call("submit", ("put", b"taken", b""))
+        submit(client, [first, first + 1])
+        taken, *later = client.results()
+        equal(taken, ("ALREADY_EXISTS", "not-applied", 0), "the append with that number")
+        for n, result in enumerate(later, first):
+            check(result[1] == "unknown" or (result[0], n) in logged(c), f"in flight: {result}")
+        last = client.append(numbered(first + 2))
+        if options:
+            equal(last, ("FAILED_PRECONDITION", "not-applied", 0), "a named session has ended")
+        else:
+            equal(logged(c)[-1], (last[0], 2), "an append in a new session")
+    equal([n for _, n in logged(c)], [0, 1, 2, 4, 5], "the log")
+    c.cli("get", "taken").fails("NOT_FOUND")
+
+
+@for_each_language
+def conditions_and_names_wait_for_the_end_of_an_upgrade(t, connect):
+    c = t.cluster(1, extra=["--feature-level", "1"])
+    client, named = connect(c.endpoints), connect(c.endpoints, session="writer")
+    submit(client, [0])
+    client.call("submit", numbered(99), ("if", b"n99", 0))
+    submit(client, [1])
+    rows = client.rows("results")
+    refused = rows.pop(1)
+    equal(refused[:3], UNSUPPORTED, "an append with a condition")
+    check("conditions" in " ".join(map(str, refused)), f"the error names the feature: {refused}")
+    equal(named.append(numbered(99)), UNSUPPORTED, "an append in a named session")
+    c[1].stop()
+    c[1].extra = []
+    c[1].start()
+    rows.append(wait(lambda: len(r := client.append(numbered(2), ("if", b"n2", 0))) == 2 and r,
+                     10, "a condition after the upgrade"))
+    check_once(c, rows + [named.append(numbered(3))], 4)
+
+
+@for_each_language
+def a_member_that_ignores_fields_is_avoided_or_refused(t, connect):
+    c = t.cluster(1)
+    old = FaultyProxy(c[1])
+    # Version 0.1 sends no cluster_id. Its reply has a record with seq 1 and the key "x".
+    old.plan({"method": "Read", "always": True, "reply": "0a07080118012201781802", "grpc": 0},
+             {"method": "CloseSession", "always": True, "grpc": 12})
+    mixed, alone = connect(f"{old.address},{c.endpoints}", fixed=1), connect(old.address, fixed=1)
+    follow(mixed)
+    seq, _ = alone.append(numbered(0))
+    check_next(mixed, [0])
+    mixed = connect(f"{old.address},{c.endpoints}", fixed=1)
+    equal(mixed.append(numbered(0), ("if", b"n0", 0)), ("ABORTED", "not-applied", seq), "condition")
+    equal(alone.append(numbered(0), ("if", b"n0", 0)), UNSUPPORTED, "without another endpoint")
+    for option in ({"prefix": b"n"}, {"consumer": "c"}, {"cluster": 5, "from": 1}):
+        alone.call("open", **option)
+        alone.send("next", 1)
+        records, last = alone.receive()
+        check(not records and last[1] == "FAILED_PRECONDITION", f"{option}: {records}, {last}")
+    alone.call("open")
+    equal([row[2] for row in alone.rows("next", 1)], [b"x"], "a read without filters")
+    old.plan({"method": "Read", "always": True, "grpc": 0},
+             {"method": "OpenSession", "always": True, "reply": "0801", "grpc": 0})
+    alone.call("open", consumer="c")
+    equal(alone.status("next", 1), "FAILED_PRECONDITION", "an end without a reply")
+    equal(connect(old.address, fixed=1, session="writer").append(numbered(1)), UNSUPPORTED, "name")
+    equal(logged(c), [(seq, 0)], "the log")
+
+
+@for_each_language
+def a_read_with_filters_may_begin_at_the_end_of_the_log(t, connect):
+    client = connect(t.cluster(1).endpoints)
+    _, last = client.append(numbered(0))
+    client.call("open", prefix=b"n", **{"from": last + 1})
+    equal(client.rows("next", 1), [], "records")
 
 
 @for_each_language

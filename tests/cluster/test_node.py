@@ -92,6 +92,14 @@ def test_promises_and_bigints(t):
     t.run("node", checks, c.others(c.leader())[0].address).ok()
 
 
+def test_no_stop_skips_a_record(t):
+    t.run("node", copy_of(t, CLIENTS / "module_stops.mjs"), t.cluster(1).endpoints).ok()
+
+
+def test_children_and_workers_have_their_own_sessions(t):
+    t.run("node", copy_of(t, CLIENTS / "module_processes.mjs"), t.cluster(1).endpoints).ok()
+
+
 def test_scripted_failures(t):
     t.run("node", copy_of(t, CLIENTS / "module_failures.mjs"), ROOT / "proto/replog.proto").ok()
 

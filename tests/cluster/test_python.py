@@ -13,6 +13,7 @@ from pathlib import Path
 
 from documents import ROOT, blocks_of, text_of
 from harness import check, equal, needs, spawn, wait
+from npm import CLIENTS
 
 MODULE = f"{ROOT}/client/python"
 JOB_QUEUE = f"{ROOT}/docs/examples/job_queue.py"
@@ -65,6 +66,17 @@ def test_types_are_strict(t):
 
 def test_threads_futures_and_readers(t):
     t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
+
+
+def test_no_interruption_skips_a_record(t):
+    c = t.cluster(1, extra=["--sync", "none"])  # it commits thousands of positions
+    t.run(*PYTHON, f"{CLIENTS}/python_interrupts.py", c.endpoints, timeout=55).ok()
+
+
+def test_forked_children_work_or_fail_at_once(t):
+    for scenario in ("inherited", "reconnecting", "unused", "closed", "pool", "other_library"):
+        endpoints = t.cluster(1, name=scenario).endpoints
+        t.run(*PYTHON, f"{CLIENTS}/python_fork.py", endpoints, scenario).ok()
 
 
 def test_job_queue_survives_leaders_and_workers(t):

@@ -8,12 +8,13 @@ import { Client, put } from "replog";
 const { FAILED_PRECONDITION, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
 const fail = (call, code, metadata) => call.emit("error", { code, details: "scripted", metadata });
 const notApplied = grpc.Metadata.fromHttp2Headers({ "replog-outcome": "not-applied" });
-let sessions = 0, failures = [], isLeader = true;
+let sessions = 0, keys = [], failures = [], isLeader = true;
 
 const server = new grpc.Server();
 server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
   OpenSession: (_, reply) => reply(null, { session: ++sessions }),
-  AppendStream: (call) => call.on("data", ({ session, sequence }) => {
+  AppendStream: (call) => call.on("data", ({ session, sequence, records }) => {
+    keys.push(`${records[0].key}`);
     const code = failures.shift();
     if (code) return fail(call, code, notApplied);
     if (!isLeader && call.metadata.get("replog-forward").length) {
@@ -45,6 +46,13 @@ assert.equal(await append(), "4/2", "a member forwards to an unreachable leader"
 const codes = [...Array(50).fill(grpc.status.OK), grpc.status.INVALID_ARGUMENT];
 assert.deepEqual((await Promise.all(codes.map(() => append(...codes)))).slice(-2),
   ["4/52", "INVALID_ARGUMENT not-applied"], "no reply before a refusal is dropped");
+
+[keys, failures] = [[], [UNAVAILABLE]];
+const key = Buffer.from("a"), writes = [put(key, "v")], retried = client.append(writes);
+key.write("b");
+writes[0] = put("c", "v");
+await retried;
+assert.deepEqual(keys, ["a", "a"], "a retry has the original records");
 
 const pairs = client.scan()[Symbol.asyncIterator]();
 await pairs.next();

@@ -59,6 +59,14 @@ class Module(unittest.TestCase):
         client.append(put("evicted", "2"))
         self.assertEqual([r.value for r in client.read(prefix="evicted")], [b"1", b"2"])
 
+    def test_an_append_is_a_copy(self):
+        client, key = self.client(), bytearray(b"copy/a")
+        conditions = [Condition(key, 0)]
+        future = client.submit(put(key, key), conditions=conditions)  # it is sent later
+        key[-1:], conditions[0] = b"b", Condition("copy/a", 1)
+        self.assertEqual(future.result().first_seq, client.get("copy/a").seq)
+        self.assertEqual(client.get("copy/a").value, b"copy/a")
+
     def test_window_bytes_deadline_and_close(self):
         client = self.client(NOWHERE, window_bytes=100)
         self.fails("DEADLINE_EXCEEDED", client.append, put("k", ""), timeout=0.05)
