@@ -5,7 +5,7 @@ import { Client, put } from "replog";
 const client = new Client(process.argv[2], { timeoutMs: 60000 });
 const large = Buffer.alloc(300000); // ends a reply
 const { firstSeq } = await client.append([put("job/a", ""), put("job/b", large), put("other", "")]);
-const seqs = [firstSeq, firstSeq + 1n, (await client.append([put("job/c", large)])).firstSeq];
+const seqs = [firstSeq, firstSeq + 1n, (await client.append([put("job/c", "")])).firstSeq];
 await client.append([put("other", "")]);
 await client.createConsumer("c");
 

@@ -59,7 +59,7 @@ class Interrupts(unittest.TestCase):
         cls.client = client = Client(ENDPOINTS, timeout=60)
         cls.addClassCleanup(client.close)
         first = client.append(put("job/a", ""), put("job/b", LARGE), put("other", "")).first_seq
-        last = client.append(put("job/c", LARGE)).first_seq
+        last = client.append(put("job/c", "")).first_seq
         cls.seqs, cls.end = [first, first + 1, last], client.append(put("other", "")).last_seq
         client.create_consumer("c")
 
