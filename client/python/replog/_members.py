@@ -165,18 +165,20 @@ class Members:
             self.owner.connects()
             channel = member.channel = member.channel or never_free_in_child(
                 self._connect(f"dns:///{member.address}"))
-            try:
-                rpc = channel.stream_stream(f"/replog.v1.Log/{method}")(requests, timeout_s,
-                                                                        metadata)
-            except ValueError:
-                if not self.closed.is_set():
-                    raise
-                raise closed_error() from None
+            rpc = self._invoke(channel, method, requests, timeout_s, metadata)
             call = Call(self, member, channel, never_free_in_child(rpc))
             self._calls.add(call)
             if self.closed.is_set():  # by a signal handler
                 channel.close()
             return call
+
+    def _invoke(self, channel: Any, method: str, *arguments: object) -> Any:
+        try:
+            return channel.stream_stream(f"/replog.v1.Log/{method}")(*arguments)
+        except ValueError:
+            if self.closed.is_set():  # by a signal handler
+                raise closed_error() from None
+            raise
 
     def _connect(self, target: str) -> Any:
         if self._tls:
