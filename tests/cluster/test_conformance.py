@@ -416,6 +416,21 @@ def a_number_that_other_records_have_taken_ends_the_session(t, connect):
 
 
 @for_each_language
+def a_member_refuses_a_retry_whose_number_has_other_records(t, connect):
+    c = t.cluster(1)
+    proxy = FaultyProxy(c[1])
+    results = []
+    for outcome, end in (("not-applied", {"grpc": 8, "outcome": "not-applied"}),
+                         ("unknown", {"grpc": 14})):
+        client = connect(proxy.address, fixed=1)
+        proxy.plan({"method": "AppendStream", "after": 1, "replace": ["taken", "other"], **end})
+        equal(client.append(("put", b"taken", b"")), ("ALREADY_EXISTS", outcome, 0), f"after {end}")
+        results.append(client.append(numbered(len(results))))
+    check_once(c, results, 2)
+    c.cli("get", "taken").fails("NOT_FOUND")
+
+
+@for_each_language
 def conditions_and_names_wait_for_the_end_of_an_upgrade(t, connect):
     c = t.cluster(1, extra=["--feature-level", "1"])
     client, named = connect(c.endpoints), connect(c.endpoints, session="writer")
