@@ -169,7 +169,6 @@ struct client_lane {
     uint32_t open_ms;                  /* timeout of the next OpenSession */
     uint64_t last_sequence, last_seq;  /* of the previous owner of the session's name */
     uint64_t tried; /* a bit for each endpoint that has failed since an older member replied */
-    uint64_t low_since_ms; /* since then the leader reports older members; 0: it does not */
 };
 
 /* ---- Positions of consumers (position.c) */

@@ -1,12 +1,8 @@
 #include "client/lib/features.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
-
-/* A new leader reports older members until it has learnt that the level is committed. */
-enum { LEVEL_PATIENCE_MS = 1000 };
 
 replog_status client_unsupported(replog_error *err, const char *feature, const char *address,
                                  const char *reply) {
@@ -37,35 +33,29 @@ static void refuse_locked(struct client_lane *lane) {
         client_append_fail(a, REPLOG_FAILED_PRECONDITION, REPLOG_OUTCOME_NOT_APPLIED,
                            "%s; nothing was appended", c->unsupported.text);
     }
-    lane->tried = lane->low_since_ms = 0; /* the next request asks again */
+    lane->tried = 0; /* the next request asks again */
     c->wants_session = false;
     cond_broadcast(&c->changed);
 }
 
 void client_level_found_locked(struct client_lane *lane) {
     lane->client->has_level = true;
-    lane->tried = lane->low_since_ms = 0;
+    lane->tried = 0;
 }
 
 bool client_level_missing_locked(struct client_lane *lane, const struct client_call *call,
                                  const char *feature) {
     replog_client *c = lane->client;
-    uint64_t now_ms = clock_mono_ms();
-    bool is_low = call->status == REPLOG_UNAVAILABLE && call->is_not_applied &&
-                  strstr(call->text, CLIENT_OLD_MEMBERS);
-    bool is_old =
-        call->status == REPLOG_UNIMPLEMENTED || call->status == REPLOG_FAILED_PRECONDITION;
-    if (is_low || is_old)
-        (void)client_unsupported(&c->unsupported, feature, c->endpoints[call->endpoint].address,
-                                 call->text);
-    if (is_low) {
+    /* Stays with a leader that has older members, so that a timeout reports its reason. */
+    if (call->is_not_applied && strstr(call->text, "not every member supports")) {
         client_note_failure_locked(c, call->endpoint, call->status, call->text);
         client_leader_found_locked(c, call->endpoint);
-        if (!lane->low_since_ms) lane->low_since_ms = now_ms;
-        if (now_ms - lane->low_since_ms >= LEVEL_PATIENCE_MS) refuse_locked(lane);
         return false;
     }
-    lane->low_since_ms = 0;
+    bool is_old = call->status == REPLOG_UNIMPLEMENTED;
+    if (is_old)
+        (void)client_unsupported(&c->unsupported, feature, c->endpoints[call->endpoint].address,
+                                 call->text);
     bool at_once = client_endpoint_failed_locked(c, call);
     if ((is_old || lane->tried) && client_all_tried_locked(c, &lane->tried, call->endpoint, true))
         refuse_locked(lane);

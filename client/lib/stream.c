@@ -301,6 +301,8 @@ static enum verdict classify(const struct client_lane *lane, const struct client
     case REPLOG_RESOURCE_EXHAUSTED:
         return call->is_not_applied ? NO_SPACE : UNKNOWN;
     case REPLOG_FAILED_PRECONDITION:
+        /* Only a member can end a named session. Version 0.1 reports no outcome, and has none. */
+        if (first->numbered && lane->client->session_name[0] && !call->has_outcome) return UNKNOWN;
         return first->numbered ? SESSION_LOST : REFUSED;
     default:
         return UNKNOWN;
@@ -417,8 +419,9 @@ static void open_ended_locked(struct client_lane *lane, struct client_call *call
     const struct blob *b = call->status == REPLOG_OK ? call->reply : NULL;
     bool valid = b && open_session_decode_reply(b->data, b->size_bytes, &opened);
     bool is_named = c->session_name[0];
-    /* The session was opened and taken over. "Not applied" is the refusal of an older leader. */
-    if (is_named && call->status == REPLOG_FAILED_PRECONDITION && !call->is_not_applied) {
+    /* A member reports that the session was opened and taken over. */
+    if (is_named && call->status == REPLOG_FAILED_PRECONDITION && call->has_outcome &&
+        !call->is_not_applied) {
         fenced_locked(lane, first_unanswered_locked(lane), call);
         return;
     }
@@ -616,7 +619,7 @@ uint64_t client_lane_step_locked(struct client_lane *lane, uint64_t now_ms) {
     bool opens = !a && lane->client->wants_session && !lane->unary && !lane->session &&
                  !lane->client->is_fenced;
     if (!a && !opens) {
-        lane->tried = lane->low_since_ms = 0; /* the members may be upgraded meanwhile */
+        lane->tried = 0; /* the members may be upgraded meanwhile */
         return UINT64_MAX;
     }
     if (now_ms < lane->retry_at_ms) return lane->retry_at_ms;

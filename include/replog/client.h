@@ -58,8 +58,9 @@
  * was sent stays in the window after its deadline, until its outcome is known, because later
  * appends depend on its number.
  *
- * Upgrades: while a member is too old for conditions or for session_name, appends with them fail
- * with FAILED_PRECONDITION, and nothing is appended.
+ * Upgrades: while a member is too old for conditions or for session_name, appends with them wait
+ * until their timeout. If the endpoints have version 0.1, they fail with FAILED_PRECONDITION.
+ * Nothing is appended.
  *
  * A new client has a new session, and cannot complete the appends of another client. With the
  * option session_name, it continues the session of the last client with that name, whose appends

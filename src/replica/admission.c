@@ -471,7 +471,9 @@ void admission_close_session(struct core *c, const struct core_event *event,
     uint64_t session = event->close_session.session;
     if (!admission_leads(c, event->token, fx)) return;
     if (!upgrade_has_level(c, LEVEL_NAMES)) {
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "closing a session");
+        /* clients close the highest id to find out whether they may send conditions */
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
+                  session == UINT64_MAX ? "conditions" : "closing a session");
         return;
     }
     bool is_there = session

@@ -8,7 +8,7 @@ import os
 from certificates import Certificates
 from client_driver import Driver
 from faulty_proxy import FaultyProxy
-from harness import check, checkpoint_of, equal, paused, wait
+from harness import SLOW, check, checkpoint_of, equal, paused, wait
 from proxy import Proxy
 from test_backup import restored
 from test_disk import SMALL, fill, small_disk
@@ -58,11 +58,6 @@ def follow(client):
 def check_next(reader, numbers):
     equal([row[2] for row in reader.rows("next", len(numbers))], [b"n%d" % n for n in numbers],
           "keys that the reader returns")
-
-
-def ends_a_named_session(connect, fault):
-    """The C library takes each FAILED_PRECONDITION for a takeover, also that of a proxy."""
-    return connect.args[1] == "c" and fault == {"grpc": 9}
 
 
 def behind_a_proxy(t):
@@ -336,8 +331,6 @@ def an_answer_of_a_proxy_denies_no_append(t, connect):
             results += client.results()
             check(all(len(r) == 2 or r[1] == "unknown" for r in results[-2:]),
                   f"after {fault}: {results[-2:]}")
-            if options and ends_a_named_session(connect, fault):
-                client = connect(proxy.address, fixed=1, **options)
             results.append(client.append(numbered(len(results))))
             equal(len(results[-1]), 2, f"the next append after {fault} is {results[-1]}; length")
             equal(proxy.plan(), 0, "faults that are left")
@@ -375,8 +368,7 @@ def an_answer_of_a_proxy_denies_no_other_change(t, connect):
         equal(client.rows("consumers"), [], "consumers")
     named = connect(proxy.address, fixed=1, session="writer")
     for fault in ({"http": 403}, {"http": 502}, {"grpc": 9}, {"reset": 12}):
-        if not ends_a_named_session(connect, fault):
-            check_not_denied(named, "OpenSession", fault, "session")
+        check_not_denied(named, "OpenSession", fault, "session")
     proxy.plan()
     equal(named.value("session"), (0, 0), "the session opens afterwards")
 
@@ -433,21 +425,20 @@ def a_member_refuses_a_retry_whose_number_has_other_records(t, connect):
 @for_each_language
 def conditions_and_names_wait_for_the_end_of_an_upgrade(t, connect):
     c = t.cluster(1, extra=["--feature-level", "1"])
+    for options, condition, feature in (({}, [("if", b"n99", 0)], "conditions"),
+                                        ({"session": "early"}, [], "sessions with a name")):
+        hasty = connect(c.endpoints, timeout_ms=int(1500 * SLOW), **options)
+        hasty.call("submit", numbered(99), *condition)
+        [refused] = hasty.rows("results")
+        check(refused[0] in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and refused[1] == "not-applied"
+              and feature in " ".join(map(str, refused)), f"a timeout names {feature}: {refused}")
     client, named = connect(c.endpoints), connect(c.endpoints, session="writer")
-    submit(client, [0])
-    client.call("submit", numbered(99), ("if", b"n99", 0))
-    submit(client, [1])
-    rows = client.rows("results")
-    refused = rows.pop(1)
-    equal(refused[:3], UNSUPPORTED, "an append with a condition")
-    check("conditions" in " ".join(map(str, refused)), f"the error names the feature: {refused}")
-    equal(named.append(numbered(99)), UNSUPPORTED, "an append in a named session")
+    rows = [client.append(numbered(0))]
+    client.call("submit", numbered(1), ("if", b"n1", 0))
     c[1].stop()
     c[1].extra = []
     c[1].start()
-    rows.append(wait(lambda: len(r := client.append(numbered(2), ("if", b"n2", 0))) == 2 and r,
-                     10, "a condition after the upgrade"))
-    check_once(c, rows + [named.append(numbered(3))], 4)
+    check_once(c, rows + client.results() + [named.append(numbered(2))], 3)
 
 
 @for_each_language

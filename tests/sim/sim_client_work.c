@@ -63,6 +63,8 @@ static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64
     if (status == REPLOG_OK || !must_succeed(c, asked_us, timeout_ms)) return;
     /* an append may be too large for this run */
     if (status == REPLOG_RESOURCE_EXHAUSTED && !c->verifies) return;
+    /* the feature level rises only while all members are there */
+    if (strstr(text, "not every member supports") && sim_n_destroyed(c->sim) > 0) return;
     /* after a loss of data, the counter may not include every evicted session */
     bool few = sim_max_sessions(c->sim) < SESSION_MAX;
     bool evicts = sim_counters(c->sim)->evicted > 0 || (few && sim_has_lost(c->sim));

@@ -168,10 +168,7 @@ static void check_append(const struct page *page, replog_client_options o, replo
     if (err.status || o.no_session)
         expect_error(err, err.status, REPLOG_OUTCOME_UNKNOWN, page->words);
     if (o.no_session) assert_int_not_equal(err.status, REPLOG_OK);
-    if (o.session_name && page->status == REPLOG_FAILED_PRECONDITION)
-        expect_error(append(c, "B", &options), page->status, REPLOG_OUTCOME_NOT_APPLIED, "taken");
-    else
-        expect_appended(c, "B", &options);
+    expect_appended(c, "B", &options);
     replog_client_close(c);
 }
 

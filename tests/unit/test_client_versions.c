@@ -24,21 +24,17 @@ static void expect_refusal(replog_error err, const char *feature) {
     assert_non_null(strstr(err.text, "finish the upgrade"));
 }
 
-/* Old nodes and the level: all are old, only the leader, and only the followers. */
-static const struct {
-    unsigned old_nodes;
-    bool low_level;
-} mixes[] = {{ALL_NODES, false}, {1, false}, {6, true}};
+static const unsigned mixes[] = {ALL_NODES, 1}; /* old nodes: all, or only the leader */
 
 static void conditions_are_refused_until_the_upgrade_is_finished(void **state) {
     (void)state;
-    for (int i = 0; i < 9; i++) {
+    for (int i = 0; i < 6; i++) {
         replog_append_options o = if_absent;
-        o.ack = i / 3 == 1 ? REPLOG_ACK_ALL : REPLOG_ACK_QUORUM;
+        o.ack = i / 2 == 1 ? REPLOG_ACK_ALL : REPLOG_ACK_QUORUM;
         fake_reset();
-        set_versions(mixes[i % 3].old_nodes, mixes[i % 3].low_level);
+        set_versions(mixes[i % 2], false);
         replog_client *c =
-            open_client(fake.endpoints, (replog_client_options){.no_session = i / 3 == 2});
+            open_client(fake.endpoints, (replog_client_options){.no_session = i / 2 == 2});
         expect_appended(c, "before", NULL);
         expect_refusal(append(c, "conditional", &o), "conditions");
         expect_appended(c, "after", NULL);
@@ -51,11 +47,11 @@ static void conditions_are_refused_until_the_upgrade_is_finished(void **state) {
 
 static void a_session_name_is_refused_until_the_upgrade_is_finished(void **state) {
     (void)state;
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 2; i++) {
         replog_session session;
         replog_error err;
         fake_reset();
-        set_versions(mixes[i].old_nodes, mixes[i].low_level);
+        set_versions(mixes[i], false);
         replog_client *c =
             open_client(fake.endpoints, (replog_client_options){.session_name = "n"});
         assert_int_equal(replog_get_session(c, 0, &session, &err), REPLOG_FAILED_PRECONDITION);
@@ -67,6 +63,20 @@ static void a_session_name_is_refused_until_the_upgrade_is_finished(void **state
         assert_int_equal(fake.probes, 0); /* the name has proved the level */
         replog_client_close(c);
     }
+}
+
+/* The level is about to rise, and programs repeat such a status. */
+static void conditions_wait_for_a_leader_that_has_older_members(void **state) {
+    (void)state;
+    replog_append_options o = if_absent;
+    o.timeout_ms = 1500;
+    set_versions(0, true);
+    replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
+    expect_error(append(c, "x", &o), REPLOG_DEADLINE_EXCEEDED, REPLOG_OUTCOME_NOT_APPLIED,
+                 "not every member");
+    set_versions(0, false);
+    expect_appended(c, "x", &if_absent);
+    replog_client_close(c);
 }
 
 static void the_level_is_proved_once_and_only_for_conditions(void **state) {
@@ -155,6 +165,7 @@ int main(int argc, char **argv) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(conditions_are_refused_until_the_upgrade_is_finished),
         cmocka_unit_test(a_session_name_is_refused_until_the_upgrade_is_finished),
+        cmocka_unit_test_setup(conditions_wait_for_a_leader_that_has_older_members, reset_fake),
         cmocka_unit_test_setup(the_level_is_proved_once_and_only_for_conditions, reset_fake),
         cmocka_unit_test_setup(an_old_endpoint_does_not_hide_a_new_cluster, reset_fake),
         cmocka_unit_test_setup(filters_are_only_read_from_members_that_know_them, reset_fake),

@@ -1,7 +1,6 @@
 import * as grpc from "@grpc/grpc-js";
 import { Call } from "./call.js";
 import { expected, isRefusal, type Outcome, positive, ReplogError, validate } from "./errors.js";
-import { isLevelTooLow, unsupported } from "./features.js";
 import { credentials, Member } from "./member.js";
 import { Backoff } from "./time.js";
 import type { ClientOptions } from "./types.js";
@@ -91,8 +90,6 @@ export class Cluster {
         const error = expected(caught);
         if (writes && outcome === "not-applied") outcome = error.outcome;
         if (this.isClosed) throw new ReplogError("CANCELLED", "client was closed", outcome);
-        if (method === "OpenSession" && isLevelTooLow(error))
-          throw unsupported("session names", error.message, outcome);
         // A session that was opened and has ended already keeps its MemberError.
         if (error.outcome === "unknown" && outcome === "unknown" && isRefusal(error)) throw error;
         if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED")

@@ -1,6 +1,6 @@
 /** Requests that version 0.1 would carry out wrongly, because it ignores unknown fields. */
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, MemberError, type Outcome, ReplogError } from "./errors.js";
+import { expected, isRefusal, MemberError, ReplogError } from "./errors.js";
 import type { ReadOptions } from "./types.js";
 import { encode } from "./wire.js";
 
@@ -9,14 +9,9 @@ import { encode } from "./wire.js";
 const NO_SESSION = 2n ** 64n - 1n;
 
 /** Returns the refusal of a request. */
-export function unsupported(feature: string, cause: string, outcome?: Outcome): ReplogError {
+export function unsupported(feature: string, cause: string): ReplogError {
   return new ReplogError("FAILED_PRECONDITION", `not every member supports ${feature}: `
-    + `finish the upgrade of the cluster, then retry (${cause})`, outcome);
-}
-
-/** Returns true for the answer of a leader that has older members. Only its text shows that. */
-export function isLevelTooLow({ status, message }: ReplogError): boolean {
-  return status === "UNAVAILABLE" && message.includes("not every member supports");
+    + `finish the upgrade of the cluster, then retry (${cause})`);
 }
 
 /** Returns the names of the options of a read that version 0.1 ignores. */
@@ -48,8 +43,7 @@ export class ConditionSupport {
     if (isOld || tried.size) tried.add(member.address);
     this.isProven ||= failure.status === "NOT_FOUND" && failure instanceof MemberError;
     if (this.isProven) return undefined;
-    if (isLevelTooLow(failure) || cluster.areAll(tried))
-      failure = unsupported("conditions", failure.message);
+    if (cluster.areAll(tried)) failure = unsupported("conditions", failure.message);
     else if (isOld) throw new ReplogError("UNAVAILABLE", failure.message);
     else if (!isRefusal(failure)) throw failure;
     tried.clear();

@@ -14,11 +14,6 @@ def unsupported(feature: str, cause: str) -> ReplogError:
                                               f"upgrade of the cluster, then retry ({cause})")
 
 
-def is_level_too_low(error: ReplogError) -> bool:
-    """Returns true for the answer of a leader that has older members. Only its text shows that."""
-    return error.status == "UNAVAILABLE" and "not every member supports" in error.text
-
-
 def filters_of(request: pb.ReadRequest) -> list[str]:
     """Returns the arguments of `Client.read` in a request that version 0.1 ignores."""
     arguments = {"prefix": request.key_prefix, "since_us": request.since_us,

@@ -7,7 +7,7 @@ from time import monotonic
 
 from . import replog_pb2 as pb
 from ._errors import REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTakenOver, closed_error
-from ._features import NO_SESSION, is_level_too_low, unsupported
+from ._features import NO_SESSION, unsupported
 from ._members import Members, backoff_s
 from ._types import Appended, Session
 from ._window import Append, Window
@@ -129,8 +129,6 @@ class Sender:
         self._is_opening = False
         if error.outcome != "not-applied":
             self._open_outcome = "unknown"
-        if is_level_too_low(error):
-            error = unsupported("session names", error.text)
         if self._name and error.status == "FAILED_PRECONDITION" and trailer == "unknown":
             self._fence_locked(error)  # it was opened, and has ended already
         elif error.status in REFUSALS:
@@ -159,7 +157,7 @@ class Sender:
         if failure.status == "NOT_FOUND" and call.outcome:
             self._has_conditions = True
             return
-        if is_level_too_low(failure) or self._members.are_all(self._tried):
+        if self._members.are_all(self._tried):
             failure = unsupported("conditions", failure.text)
         elif failure.status not in REFUSALS - {"UNIMPLEMENTED"}:
             raise failure
