@@ -10,8 +10,7 @@ static void apply(struct server *s) {
     const struct options *o = &s->options;
     struct core_limits limits = server_limits(s);
     replica_set_limits(s->replica, &limits, o->reserve_bytes);
-    atomic_store(&s->retain_bytes, o->retain_bytes);
-    atomic_store(&s->retain_ms, o->retain_ms);
+    retention_publish(s);
     retention_warn(s);
     appends_set_limit(s);
     reads_set_limit(s);

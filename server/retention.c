@@ -49,6 +49,12 @@ bool retention_needs_both(const struct server *s) {
     return rule == RETAIN_BY_DIRECTORY ? s->has_old_retention : rule == RETAIN_BEYOND_BOTH;
 }
 
+void retention_publish(struct server *s) {
+    atomic_store(&s->retain_bytes, s->options.retain_bytes);
+    atomic_store(&s->retain_ms, s->options.retain_ms);
+    atomic_store(&s->retains_until_both, retention_needs_both(s));
+}
+
 void retention_warn(struct server *s) {
     const struct options *o = &s->options;
     if (!s->has_old_retention || o->retain_beyond != RETAIN_BY_DIRECTORY || !o->retain_bytes ||

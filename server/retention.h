@@ -14,6 +14,8 @@
 replog_status retention_load(struct server *s, replog_error *err);
 /* Returns true if a record is dropped only beyond both limits. */
 bool retention_needs_both(const struct server *s);
+/* Copies the limits and the rule into the fields that other threads read. */
+void retention_publish(struct server *s);
 /* Logs a warning if the old rule applies, and the operator has not chosen it. */
 void retention_warn(struct server *s);
 

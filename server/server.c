@@ -208,8 +208,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                       .tls_is_optional = o->insecure};
     struct core_limits limits = server_limits(s);
     core_set_limits(&options.core, &limits);
-    atomic_store(&s->retain_bytes, o->retain_bytes);
-    atomic_store(&s->retain_ms, o->retain_ms);
+    retention_publish(s);
     const struct config_member *self = config_find(&o->cluster, o->id);
     (void)snprintf(options.core.address, sizeof options.core.address, "%s",
                    self ? self->address : o->listen);

@@ -157,6 +157,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     json_number_member(b, "drop_upto", c->drop_upto);
     json_number_member(b, "retain_bytes", atomic_load(&s->retain_bytes));
     json_number_member(b, "retain_ms", atomic_load(&s->retain_ms));
+    json_text_member(b, "retain_beyond", atomic_load(&s->retains_until_both) ? "both" : "either");
     status_health_json(b, &c->health);
     put_list(b, "latency_bounds_us", c->latency_bounds_us, c->n_latency_bounds);
     put_literal(b, "members", "[");

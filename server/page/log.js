@@ -2,9 +2,9 @@
 import { byId, el, facts, prose, update } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 
-function retention({ retain_bytes: size, retain_ms: age }) {
-  return [size && bytes(size), age && duration(age)].filter(Boolean).join(" or ") ||
-    "until you truncate";
+function retention({ retain_bytes: size, retain_ms: age, retain_beyond: rule }) {
+  const limits = [size && bytes(size), age && duration(age)].filter(Boolean);
+  return limits.join(rule === "both" ? " and " : " or ") || "until you truncate";
 }
 
 function holder(h) {

@@ -1,11 +1,12 @@
 """Tests that a directory keeps the rule of its release for retain_bytes together with retain_ms."""
 
+import json
 import pathlib
 import signal
 import time
 
 from harness import SLOW, check, checkpoint_of, equal, wait
-from http_port import scrape
+from http_port import fetch, scrape
 from versions import current, install, release
 
 SEGMENTS = ["--segment-bytes", "64K"]
@@ -27,6 +28,10 @@ def check_kept(c):
 
 def check_dropped(c):
     wait(lambda: c.status()["first_seq"] > 1, 20, "records are dropped")
+
+
+def shown_rule(node):
+    return json.loads(fetch(node, "/status.json"))["retain_beyond"]
 
 
 def reload(node, path, settings):
@@ -60,10 +65,12 @@ def test_the_operator_chooses_the_rule(t):
     path.write_text("[replogd]\n")
     install(c[1], current(t), [*LIMITS, "--config", str(path)])
     check_kept(c)
+    equal(shown_rule(c[1]), "both", "the rule in /status.json")
     reload(c[1], path, "retain_beyond = both")
     check_kept(c)
     reload(c[1], path, "retain_beyond = either")
     check_dropped(c)
+    equal(shown_rule(c[1]), "either", "the rule in /status.json")
     equal(c[1].log().count(WARNING), 1, "warnings")
 
 
