@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "wal/group.h"
 
-enum { SLOT_BYTES = 4096, USED_BYTES = 56, FILE_BYTES = 2 * SLOT_BYTES, VERSION = 1 };
+enum { SLOT_BYTES = 4096, USED_BYTES = 64, FILE_BYTES = 2 * SLOT_BYTES, VERSION = 1 };
 
 static const uint8_t magic[4] = {'R', 'L', 'E', '1'};
 
@@ -22,11 +22,12 @@ static void take_slot(const uint8_t *slot, struct end_file *f) {
         return;
     f->counter = get_u64(slot + 16);
     f->incarnation = get_u64(slot + 24);
-    f->end = (struct wal_end){get_u64(slot + 32), get_u64(slot + 40), get_u64(slot + 48)};
+    f->end = (struct wal_end){get_u64(slot + 32), get_u64(slot + 40), get_u64(slot + 48),
+                              get_u64(slot + 56) != 0};
 }
 
-replog_status end_file_load(const struct disk *disk, const char *dir, struct end_file *f,
-                            replog_error *err) {
+replog_status end_file_load(const struct disk *disk, const char *dir, enum disk_open mode,
+                            struct end_file *f, replog_error *err) {
     struct wal_path path;
     struct disk_file *file = NULL;
     uint8_t bytes[SLOT_BYTES + USED_BYTES] = {0};
@@ -34,7 +35,7 @@ replog_status end_file_load(const struct disk *disk, const char *dir, struct end
     replog_error why;
     *f = (struct end_file){0};
     make_path(dir, &path);
-    replog_status status = disk->open(disk->ctx, path.text, DISK_READ, &file, &why);
+    replog_status status = disk->open(disk->ctx, path.text, mode, &file, &why);
     if (status == REPLOG_NOT_FOUND) return REPLOG_OK;
     if (status) return error_set(err, status, "%s", why.text);
     status = disk->read(file, bytes, sizeof bytes, 0, &got, err);
@@ -62,7 +63,8 @@ static replog_status open_file(const struct disk *disk, const char *dir, struct 
     replog_status status = disk->open(disk->ctx, path.text, DISK_WRITE, &file, &why);
     if (status == REPLOG_NOT_FOUND)
         status = disk->open(disk->ctx, path.text, DISK_CREATE, &file, &why);
-    if (status) return error_set(err, status, "%s", why.text);
+    /* Nothing was written, and the process may only lack a descriptor: a later save retries. */
+    if (status) return error_set(err, REPLOG_RESOURCE_EXHAUSTED, "%s", why.text);
     status = disk->allocate(file, FILE_BYTES, err);
     if (!status) status = disk->sync_dir(disk->ctx, dir, err);
     if (status)
@@ -83,6 +85,7 @@ replog_status end_file_save(const struct disk *disk, const char *dir, struct end
     put_u64(slot + 32, end.epoch);
     put_u64(slot + 40, end.durable_seq);
     put_u64(slot + 48, end.commit_seq);
+    put_u64(slot + 56, end.has_diverged);
     put_u64(slot, hash64(slot + 8, USED_BYTES - 8));
     struct iovec piece = {slot, sizeof slot};
     replog_status status = f->file ? REPLOG_OK : open_file(disk, dir, f, err);

@@ -76,7 +76,8 @@ replog_status hidden_log_create(const struct wal_options *options, struct wal_po
 static replog_status make_durable(struct wal *wal, replog_error *err) {
     replog_status status = wal_sync(wal, err);
     if (!status) status = wal_write_mark(wal, err);
-    return status ? status : wal_sync(wal, err);
+    if (!status) status = wal_sync(wal, err);
+    return status ? status : wal_save_end(wal, 0, NULL, err);
 }
 
 replog_status hidden_log_reveal(struct wal *wal, replog_error *err) {

@@ -629,9 +629,10 @@ static replog_status open_once(const struct wal_options *options, struct wal **w
     }
     o->wal = made;
     /* A process that writes the log saves END after the segments, so a reader begins with END. */
-    if (made->read_only) status = end_file_load(made->disk, made->dir, &made->end, err);
+    if (made->read_only) status = end_file_load(made->disk, made->dir, DISK_READ, &made->end, err);
     if (!status) status = enter_dir(made, options, &o->found, err);
-    if (!status && !made->read_only) status = end_file_load(made->disk, made->dir, &made->end, err);
+    if (!status && !made->read_only)
+        status = end_file_load(made->disk, made->dir, DISK_WRITE, &made->end, err);
     if (!status) status = load_identity(made, options, &o->found, err);
     if (!status) status = load_headers(o, err);
     if (!status) drop_candidates(o);

@@ -449,12 +449,12 @@ static replog_status find_base(struct salvage_reader *r, replog_error *err) {
     return status;
 }
 
-/* Reads the file END. Without the manifest, a later truncation of the tail is unknown. A log
- * without a cluster has none. */
+/* Reads the file END. Without the manifest, a later truncation of the tail is unknown, but only
+ * members of a cluster truncate it. */
 static void load_end(struct salvage_reader *r) {
     struct end_file f;
     if (!r->has_manifest && !r->is_standalone) return;
-    if (end_file_load(r->disk, r->dir, &f, NULL)) return;
+    if (end_file_load(r->disk, r->dir, DISK_READ, &f, NULL)) return;
     end_file_match(&f, &r->manifest);
     r->durable_seq = f.end.durable_seq;
     raise_to(&r->last_seq, r->durable_seq);

@@ -199,6 +199,9 @@ replog_status wal_save_end(struct wal *wal, uint64_t commit_seq, uint64_t *pause
                            replog_error *err);
 /* Returns the highest commit_seq that was recorded, also by an earlier process. */
 uint64_t wal_saved_commit(const struct wal *wal);
+/* Sets a flag that wal_save_end records, and wal_open reads. Any thread may use it. */
+void wal_set_diverged(struct wal *wal, bool has_diverged);
+bool wal_has_diverged(const struct wal *wal);
 
 /* ---- Readers (any number, each used by one thread) */
 

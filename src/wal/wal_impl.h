@@ -75,7 +75,8 @@ struct wal {
     _Atomic uint64_t damaged_seq; /* see wal_damaged_seq */
     atomic_bool is_replacing;     /* a segment's file is being replaced (repair.c) */
 
-    struct end_file end; /* used by the thread that calls wal_save_end only */
+    struct end_file end;      /* used by the thread that calls wal_save_end only */
+    atomic_bool has_diverged; /* for the next wal_save_end */
 
     /* Used by the writing thread only */
     struct wal_segment *active; /* the last segment; NULL if it is sealed or does not exist */

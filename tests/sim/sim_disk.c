@@ -388,7 +388,7 @@ struct wal_end sim_disk_end(const struct sim_disk *disk) {
     struct end_file f = {0};
     disk_mem_observe(disk->mem, true);
     if (!manifest_load(table, SIM_LOG_DIR, &manifest, NULL) &&
-        !end_file_load(table, SIM_LOG_DIR, &f, NULL))
+        !end_file_load(table, SIM_LOG_DIR, DISK_READ, &f, NULL))
         end_file_match(&f, &manifest);
     disk_mem_observe(disk->mem, false);
     return f.end;
