@@ -36,9 +36,9 @@ static const struct {
 } texts[N_FINDINGS] = {
     [DIVERGED] = {"diverged", "diverged", "critical", "has committed records that the leader lacks",
                   "have committed records that the leader lacks",
-                  "Stop the writers, and empty no directory. To keep these records, use 'replog "
-                  "recover' on that member; to give them up, 'replog member replace'. See \"The "
-                  "logs have diverged\" in operations.md."},
+                  "Stop the writers, and save both histories. Then keep these records with 'replog "
+                  "recover', or give them up with 'replog member replace'. Follow \"The logs "
+                  "have diverged\" in operations.md."},
     [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
               "Free disk space, or shorten the log with 'replog truncate'."},
     [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",

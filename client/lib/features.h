@@ -4,8 +4,8 @@
  *
  * Conditions and names need feature level 2, which all members support and which never falls. A
  * client proves it once: a session with a name has opened, or CloseSession has returned NOT_FOUND
- * for a session that cannot exist. A newer leader answers UNAVAILABLE until the level rises, and the
- * client waits for that. Any member serves reads, so readers check each call. */
+ * for a session that cannot exist. A newer leader answers UNAVAILABLE until the level rises, and
+ * the client waits for that. Any member serves reads, so readers check each call. */
 #ifndef CLIENT_LIB_FEATURES_H
 #define CLIENT_LIB_FEATURES_H
 
@@ -19,8 +19,9 @@ bool client_all_tried_locked(const replog_client *c, uint64_t *tried, int endpoi
                              bool skips_unreachable);
 /* Records that a call of the lane has proved the level. */
 void client_level_found_locked(struct client_lane *lane);
-/* Handles a failed call that should have proved the level. If an endpoint has version 0.1, and
- * no other one proves it, fails the appends that need it. Returns true if the next attempt needs no pause. */
+/* Handles a failed call that should have proved the level. If an endpoint has version 0.1, and no
+ * other one proves it, fails the appends that need it. Returns true if the next attempt needs no
+ * pause. */
 bool client_level_missing_locked(struct client_lane *lane, const struct client_call *call,
                                  const char *feature);
 

@@ -52,7 +52,7 @@ static const char *newer_option(const replog_reader *r) {
  * that reply needs it, too. Only version 0.1 sends none. */
 static const char *check_first(void *user, const struct receiver_chunk *first) {
     replog_reader *r = user;
-    /* All versions send nothing if no record follows from_seq. */
+    /* Newer members always answer a from_seq of 0. For others, all versions may send nothing. */
     if (!first) return r->records.next_seq == 0 ? newer_option(r) : NULL;
     struct read_reply reply = {.at = pb_read(first->data, first->size_bytes)};
     struct read_record record;

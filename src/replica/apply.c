@@ -548,7 +548,8 @@ replog_status apply_open(struct wal *wal, struct store *store, size_t max_sessio
     if (a->applied > tail) {
         status = error_set(err, REPLOG_DATA_LOSS,
                            "the store has applied records up to %llu, but the log ends at %llu: "
-                           "the log was lost or replaced",
+                           "the log was lost or replaced. See \"A log has lost its end\" in "
+                           "operations.md",
                            (unsigned long long)a->applied, (unsigned long long)tail);
         goto out;
     }

@@ -51,6 +51,7 @@ replog_status consensus_start(struct core *c, replog_error *err) {
     if (!c->raft) return error_no_memory(err, "the raft core");
     local_log_synced(c, last_seq, raft_epoch(c->raft)); /* the log was made durable when it was
                                                            opened */
+    c->divergence = (struct divergence){wal_has_diverged(c->wal), raft_commit(c->raft)};
     logger_set_term(c->options.log, vote.term);
     c->consensus.leader_known_ms = c->now_ms; /* a new cluster may have waited for long */
     c->role = RAFT_FOLLOWER;

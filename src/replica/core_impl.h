@@ -51,7 +51,8 @@ enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
 
 /* Text of errors while a member does not support a feature. The argument names the feature. */
 #define CORE_OLD_MEMBERS                                                                           \
-    "not every member supports %s yet: install this version on all members, then retry"
+    "not every member supports %s yet: install this version on all members, without the "          \
+    "setting feature_level, then retry"
 
 /* ---- effects.c */
 
@@ -321,7 +322,7 @@ struct divergence {
 
 /* Notes a contradiction with the log of the member `id`, which leads. */
 void copies_diverge(struct core *c, uint64_t id, const char *text);
-/* Returns true from then on, until this member commits further records. */
+/* Returns true from then on, also after a restart, until this member commits further records. */
 bool copies_has_diverged(const struct core *c);
 
 /* ---- bootstrap.c */
@@ -475,7 +476,7 @@ uint64_t local_log_bytes_above(const struct core *c, uint64_t seq);
 struct replication {
     bool streaming;
     bool committed_only;    /* the follower is a learner */
-    struct wal_pos start;   /* the follower had the log up to here; chain 0: not looked up */
+    struct wal_pos probed;  /* of the last probe: its chain value may cost a read of the disk */
     uint64_t next_seq;      /* the first seq of the next block to send */
     struct window inflight; /* unacknowledged messages with blocks */
     uint64_t sent_ms;       /* time at which the last message with blocks was sent */

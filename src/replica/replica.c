@@ -77,7 +77,7 @@ static void publish(void *user) {
     enum raft_role role = fresh->role;
     enum wal_bootstrap bootstrap = fresh->bootstrap;
     uint64_t term = fresh->term, leader = fresh->leader, n_changes = fresh->n_address_changes;
-    bool was_serving = replica_not_serving(fresh) == NULL;
+    bool was_serving = replica_not_serving(fresh) == NULL, had_diverged = fresh->has_diverged;
     mutex_lock(&r->view_lock);
     core_view(r->core, fresh);
     bool news = role != fresh->role || term != fresh->term || leader != fresh->leader ||
@@ -90,6 +90,7 @@ static void publish(void *user) {
     uint64_t readable = commit_seq < durable_seq ? commit_seq : durable_seq;
     bool grew = readable != atomic_load(&r->readable_seq);
     atomic_store(&r->readable_seq, readable);
+    if (fresh->has_diverged != had_diverged) wal_set_diverged(r->wal, fresh->has_diverged);
     atomic_store(&r->cut_off, fresh->cut_off);
     atomic_store(&r->is_seeding, fresh->is_seeding);
     atomic_store(&r->can_repair, fresh->config.n_members != 1);

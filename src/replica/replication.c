@@ -32,7 +32,6 @@ void replication_start(struct core *c, uint64_t peer, uint64_t match_seq, bool c
     r->committed_only = committed_only;
     r->next_seq = match_seq + 1;
     r->acked_seq = match_seq;
-    r->start = (struct wal_pos){.seq = match_seq};
     window_clear(&r->inflight);
     r->read_pending = false;
     r->ticket++;
@@ -46,6 +45,7 @@ void replication_stop(struct core *c, uint64_t peer) {
 void replication_reset(struct core_peer *p) {
     p->replication.streaming = false;
     p->replication.heartbeat_held = false;
+    p->replication.probed = (struct wal_pos){0};
 }
 
 /* Counts a write that the follower has completed, and this leader has not. */
@@ -95,6 +95,16 @@ static void restart(struct core *c, const struct core_peer *p, struct core_effec
 
 /* ---- Heartbeats */
 
+/* Returns the chain value for a probe, or 0. Equal terms prove equal logs only if no vote was lost,
+ * so the follower compares the chain, too. The blocks of a stream contain it. */
+static uint64_t probe_chain(const struct core *c, struct replication *r, const struct raft_msg *m) {
+    struct wal_pos pos;
+    if (r->probed.seq == m->seq && r->probed.term == m->seq_term) return r->probed.chain;
+    if (!local_log_find(c, m->seq, &pos)) return 0;
+    r->probed = (struct wal_pos){m->seq, m->seq_term, pos.chain};
+    return pos.chain;
+}
+
 void replication_send(struct core *c, const struct raft_msg *msg, struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, msg->to);
     if (!p) return;
@@ -108,16 +118,8 @@ void replication_send(struct core *c, const struct raft_msg *msg, struct core_ef
         return;
     }
     struct peer_msg out = {.kind = PEER_RAFT, .raft = *msg};
+    if (msg->type == RAFT_APPEND) out.chain = probe_chain(c, r, msg);
     fx_send(c, fx, p, &out);
-}
-
-/* Returns the chain value for a heartbeat at seq, or 0. Equal terms prove equal logs only if no
- * vote was lost, so the follower checks the chain where its stream starts. Blocks contain it. */
-static uint64_t start_chain(const struct core *c, struct replication *r, uint64_t seq) {
-    struct wal_pos pos;
-    if (seq != r->start.seq) return 0;
-    if (!r->start.chain && local_log_find(c, seq, &pos)) r->start.chain = pos.chain;
-    return r->start.chain;
 }
 
 static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effects *fx) {
@@ -128,7 +130,6 @@ static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effe
     r->heartbeat_held = false;
     r->sent_round = r->heartbeat.round;
     struct peer_msg msg = {.kind = PEER_RAFT, .raft = r->heartbeat};
-    msg.chain = start_chain(c, r, msg.raft.seq);
     fx_send(c, fx, p, &msg);
 }
 

@@ -52,7 +52,7 @@ static bool check_append_reply(const struct core *c, const struct peer_msg *msg,
     return true;
 }
 
-/* Compares the chain value of a heartbeat, if this log has the same term at its position. */
+/* Compares the chain value of a probe, if this log has the same term at its position. */
 static bool check_chain(const struct core *c, const struct peer_msg *msg,
                         struct violation *violation) {
     const struct raft_msg *m = &msg->raft;
@@ -228,8 +228,10 @@ static bool check_overlap(const struct core *c, const struct incoming *in,
         if (!same) return check_continues(c, h, violation);
         struct wal_pos pos;
         bool here = end_seq <= last_seq && raft_term_at(c->raft, end_seq) == h->term;
-        bool differs = here && end_seq > c->log.tail.base.seq &&
-                       (!tail_pos(&c->log.tail, end_seq, &pos) || pos.chain != h->hash);
+        /* A chain covers all blocks before it, so only the last one is read from the disk. */
+        bool known, is_compared = here && (end_seq > c->log.tail.base.seq || i + 1 == in->n);
+        bool differs =
+            is_compared && (find_own_end(c, end_seq, &pos, &known) ? pos.chain != h->hash : known);
         if (!here || differs)
             return invalid(violation,
                            "sent a block at seq %" PRIu64 " of term %" PRIu64

@@ -5,7 +5,7 @@ import os
 import time
 import urllib.error
 
-from harness import check, equal, wait
+from harness import Failure, check, equal, wait
 from http_port import fetch
 
 LINES = [f"k{i}\t{i:01000}" for i in range(1600)]
@@ -35,9 +35,9 @@ def write_without_member_3(c):
         node.kill()
 
 
-def lose_end(node, how):
+def lose_end(directory, how):
     """Damages the segment with the last line, and deletes those after it."""
-    for path in sorted(glob.glob(os.path.join(node.dir, "wal", "*.seg")), reverse=True):
+    for path in sorted(glob.glob(os.path.join(directory, "wal", "*.seg")), reverse=True):
         with open(path, "r+b") as f:
             content = f.read()
             at = content.rfind(b"k1599") // 2
@@ -56,7 +56,7 @@ def lost_end_is_repaired(t, how):
     c = t.cluster(3, extra=["--segment-bytes", "1M"])
     c[3].stop()
     write_without_member_3(c)
-    lose_end(c[2], how)
+    lose_end(c[2].dir, how)
     t.verify(c[2]).fails("DATA_LOSS", "END", "durable up to seq")
     c[2].start()
     c[3].start()
@@ -86,8 +86,8 @@ def test_a_single_member_starts_with_a_shorter_log_only_if_the_operator_accepts_
     c = t.cluster(1)
     wait_for_evidence(c[1], c.append_lines(LINES, batch=20)[-1]["last_seq"])
     c[1].kill()
-    lose_end(c[1], "cut")
-    t.run(*c[1].argv()).fails("DATA_LOSS|END: offset", "durable up to seq", "delete")
+    lose_end(c[1].dir, "cut")
+    t.run(*c[1].argv()).fails("DATA_LOSS|END: offset", "durable up to seq", "operations.md")
     os.unlink(os.path.join(c[1].dir, "wal", "END"))
     c[1].start()
     c.ready()
@@ -96,10 +96,10 @@ def test_a_single_member_starts_with_a_shorter_log_only_if_the_operator_accepts_
     equal(kept, LINES[:len(kept)], "the records before the cut")
 
 
-def diverge(t, newer_lines):
+def diverge(t, newer_lines, args=()):
     """Lets members 2 and 3 go on without LINES, which only member 1 has. Member 2 has an old copy
     of its own files, which nothing reveals."""
-    c = t.cluster(3, http=True)
+    c = t.cluster(3, args, http=True)
     c.wait_equal()
     c[3].stop()
     c[2].stop()
@@ -159,3 +159,82 @@ def test_committed_records_are_kept_against_a_longer_log_until_they_are_given_up
     c.cli("member", "replace", "1", "--wait", timeout=60).ok()
     c.wait_equal()
     check(c.status()["health"]["state"] != "diverged", "the finding has ended")
+
+
+def test_a_released_member_keeps_its_diverged_records_across_a_restart(t):
+    c = diverge(t, newer_lines=0, args=["--absent-limit", "4M", "--retain-bytes", "4M",
+                                        "--segment-bytes", "4M", "--checkpoint-bytes", "1M"])
+    c[1].stop()
+
+    def is_truncated():
+        c.append_lines(["newer" * 200] * 2000, batch=100)
+        return c.status()["first_seq"] > 2 * len(LINES)
+
+    wait(is_truncated, 60, "the leader releases member 1, and truncates the log")
+    c[1].start()
+    wait(lambda: "role=follower" in c[1].log()[c[1].began_at:], 10, "member 1 hears the leader")
+    time.sleep(3)  # for the leader's request to begin again
+    check("log_begins_again" not in c[1].log(), "member 1 keeps its log")
+    wait_until_member_1_has_diverged(c)
+    equal(data(c, at=c[1], local=True)[-1:], LINES[-1:], "the last record of member 1")
+
+
+def diverge_in_one_term(t, args=()):
+    """Like diverge, but both histories have the same term. Member 1 is still down."""
+    for attempt in range(8):
+        c = t.cluster(3, args, http=True, name=f"try{attempt}-")
+        c.wait_equal()
+        c.stop()
+        old = t.copy(c[2], f"old{attempt}")
+        c[1].start()
+        c[2].start()
+        term = c.append_lines(LINES, batch=20)[-1]["term"]
+        time.sleep(1)  # for the evidence, if the mode has any
+        c[1].kill()
+        c[2].kill()
+        t.run("cp", "-a", old + "/.", c[2].dir).ok()
+        c[2].start()
+        c[3].start()
+        if c.append_lines(["newer"])[-1]["term"] == term:
+            return c
+        c[2].kill()
+        c[3].kill()
+    raise Failure("no attempt has elected two leaders in one term")
+
+
+def wait_until_member_1_has_diverged(c):
+    wait(lambda: "Member 1 has committed" in str(c.status()), 30, "the health names member 1")
+
+
+def test_other_records_of_the_same_term_count_for_no_acknowledgement(t):
+    c = diverge_in_one_term(t, ["--sync", "none"])  # member 1 has forgotten its commit seq
+    c[1].start()
+    wait_until_member_1_has_diverged(c)
+    c.cli("append", "--ack", "all", "a", "b", call_ms=3000).fails("DEADLINE_EXCEEDED|UNAVAILABLE")
+    wait_until_member_1_has_diverged(c)
+
+
+def test_a_leader_with_other_records_of_the_same_term_is_replaced(t):
+    c = diverge_in_one_term(t)
+    c[2].kill()
+    c[3].kill()
+    c[1].start()
+    c[2].start()  # only member 1, with the longer log, can win this election
+    wait(lambda: "logs_diverged" in c[2].log(), 30, "member 2 refuses the leader")
+    c[3].start()
+    c.append("after", "the elections", call_ms=60000)
+    wait_until_member_1_has_diverged(c)
+
+
+def test_a_restored_and_a_salvaged_log_have_evidence_from_the_start(t):
+    c = t.cluster(1)
+    c.append_lines(LINES, batch=20)
+    backup, restored, salvaged = (os.path.join(t.dir, name) for name in ("b", "r", "s"))
+    c.cli("backup", backup).ok()
+    c.stop()
+    t.run(t.replog, "restore", backup, "--dir", restored, "--id", "1").ok()
+    os.mkdir(salvaged)
+    t.run(t.replog, "wal", "salvage", c[1].dir, os.path.join(salvaged, "wal")).ok()
+    for directory in (restored, salvaged):
+        lose_end(directory, "cut")
+        t.run(t.replog, "wal", "verify", directory).fails("DATA_LOSS", "durable up to seq")

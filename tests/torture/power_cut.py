@@ -35,7 +35,8 @@ SETTLES_S = 3  # longer than that in any case
 # For --sync none, after a power failure of all members: log lines of a member that has committed
 # more than the current leader and followers, and of the others about it.
 WILL_NOT_FOLLOW = r"peer_message_rejected .*(is committed here|, and committed)"
-KEPT_MORE = WILL_NOT_FOLLOW + (r"|(re(jected|fused)|peer_disconnected).*(holds seq \d+ of term|is committed here"
+KEPT_MORE = WILL_NOT_FOLLOW + (r"|(re(jected|fused)|peer_disconnected|logs_diverged).*"
+                               r"(holds seq \d+ of term|is committed here"
                                r"|, and committed|leader has only written seq)")
 
 
