@@ -11,7 +11,7 @@ from test_reserved import RESERVED, check_rejected
 from versions import current, install, release
 
 T = 10 * SLOW
-REFUSAL_S = 1.5 * SLOW  # a refused request may wait for the upgrade until its deadline
+REFUSAL_S = 10 + T  # a refused request waits 10 seconds for the upgrade
 
 
 def mixed(t):
@@ -42,10 +42,11 @@ def check_refused(call, feature, status="UNAVAILABLE"):
 def test_a_new_member_forwards_only_what_the_leader_understands(t):
     c, leader, new = mixed(t)
     s, cluster_id = Stub(t, new), int(c.status()["cluster_id"], 16)
-    check_refused(lambda: s.Append(conditional(s), timeout=REFUSAL_S), "conditions")
+    append = s.Append.future(conditional(s), timeout=REFUSAL_S)
+    session = s.OpenSession.future(s.pb.OpenSessionRequest(name="n"), timeout=REFUSAL_S)
     check_refused(lambda: s.AppendStream(iter([conditional(s)]), timeout=REFUSAL_S), "conditions")
-    check_refused(lambda: s.OpenSession(s.pb.OpenSessionRequest(name="n"), timeout=REFUSAL_S),
-                  "sessions with a name")
+    check_refused(append.result, "conditions")
+    check_refused(session.result, "sessions with a name")
     check_refused(lambda: s.channel.unary_unary("/replog.v1.Log/CloseSession")(b"", timeout=T),
                   "without this method", "UNIMPLEMENTED")
     request = s.batch([(b"lock", b"second")], cluster_id=cluster_id ^ 2)
@@ -110,7 +111,7 @@ def test_the_command_line_refuses(t):
 
 def check_library(t, language):
     c, leader, new = mixed(t)
-    timeout_ms = int(2000 * REFUSAL_S)
+    timeout_ms = int(3000 * SLOW)
     for node in (leader, new):
         client = Driver(t, language, node.address, timeout_ms=timeout_ms)
         wait(lambda: isinstance(client.append(("put", b"plain", b"v"))[0], int), 20, "an append")
