@@ -678,6 +678,7 @@ static void note_voters(struct sim *sim, const struct replica_view *s) {
 void sim_watch_turn(struct sim_member *m) {
     struct record *r = watch_record(m);
     if (m->sim->unchecked) return;
+    watch_check_end_is_true(m);
     /* also check leaders when nothing has changed */
     uint64_t now_ms = sim_member_mono_ms(m);
     bool look = r->leader_term != 0 && now_ms - r->looked_ms >= LEADER_EVERY_MS;

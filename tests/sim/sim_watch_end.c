@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "sim_watch_impl.h"
+#include "wal/wal_impl.h"
 
 enum { MOST_AGE_US = 1500000 };
 
@@ -14,6 +15,19 @@ void watch_check_knows_commit(struct sim_member *m) {
                  "[end] member %" PRIu64 " restarts with commit seq %" PRIu64 ", but had saved "
                  "%" PRIu64 ": a leader could truncate committed records",
                  m->id, view.commit_seq, saved_seq);
+}
+
+void watch_check_end_is_true(struct sim_member *m) {
+    struct record *r = watch_record(m);
+    uint64_t n_changes = m->wal->end.counter + m->wal->manifest.epoch;
+    if (n_changes == r->n_end_changes) return;
+    r->n_end_changes = n_changes;
+    uint64_t saved_seq = sim_disk_end(&m->disk).durable_seq, durable_seq = wal_durable(m->wal).seq;
+    if (saved_seq > durable_seq)
+        sim_fail(m->sim,
+                 "[end] member %" PRIu64 " has evidence of seq %" PRIu64 ", but its log is durable "
+                 "up to %" PRIu64 ": a power cut would look like damage",
+                 m->id, saved_seq, durable_seq);
 }
 
 void watch_check_end_is_current(struct sim_member *m) {

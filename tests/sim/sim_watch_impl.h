@@ -41,16 +41,17 @@ struct record {
     uint64_t wiped_seq;   /* durable_seq when the disk was wiped: other members still rely on it */
     uint64_t synced_seq;  /* synced when the process ended: with --sync none, a power cut leaves
                              only this */
-    bool apart;           /* see sim_watch_is_apart */
-    uint64_t voter;       /* incarnation with which it was last a voter */
-    uint64_t listed;      /* incarnation with which it was last in a CONFIG */
-    uint64_t term;        /* when last observed */
-    unsigned cuts;        /* number of truncations of the tail that were ordered and are not done */
-    uint64_t cut_seq;     /* the lowest seq that they keep */
-    bool flushes;         /* a flush was ordered and is not done */
-    unsigned slices;      /* steps of the store worker since that order */
-    unsigned votes;       /* number of votes that were ordered and are not saved */
-    unsigned vote_steps;  /* steps of the log's writer since its last result, while a vote waits */
+    uint64_t n_end_changes; /* saves of END and epochs, when it was last checked */
+    bool apart;             /* see sim_watch_is_apart */
+    uint64_t voter;         /* incarnation with which it was last a voter */
+    uint64_t listed;        /* incarnation with which it was last in a CONFIG */
+    uint64_t term;          /* when last observed */
+    unsigned cuts;       /* number of truncations of the tail that were ordered and are not done */
+    uint64_t cut_seq;    /* the lowest seq that they keep */
+    bool flushes;        /* a flush was ordered and is not done */
+    unsigned slices;     /* steps of the store worker since that order */
+    unsigned votes;      /* number of votes that were ordered and are not saved */
+    unsigned vote_steps; /* steps of the log's writer since its last result, while a vote waits */
     uint64_t leader_term, leader_commit, leader_since_ms, looked_ms;
     uint64_t received_ms[SIM_MAX_NODES + 1]; /* of the member's own clock */
     enum wal_bootstrap bootstrap;            /* as reported by the writer */
@@ -113,6 +114,8 @@ void watch_check_not_excluded(const struct sim_member *m, const char *text);
 
 /* Checks that a member that has started knows what it had saved as committed. */
 void watch_check_knows_commit(struct sim_member *m);
+/* Checks that the file END names only durable records, after each save and each truncation. */
+void watch_check_end_is_true(struct sim_member *m);
 /* Checks that the file END of a member without faults is at most about a second old. */
 void watch_check_end_is_current(struct sim_member *m);
 
