@@ -69,7 +69,7 @@ void sim_watch_up(struct sim_member *m) {
         if (r->promised_seq > r->again_seq) r->promised_seq = r->again_seq;
         if (r->durable_seq > r->again_seq) r->durable_seq = r->again_seq;
     }
-    /* with --sync none, a restart forgets what was committed, and follows others that lost it */
+    /* with --sync none, the commit seq is not saved, so the member may follow a shorter log */
     uint64_t certain = w->n_truth ? w->truth[w->n_truth - 1].end.seq : 0;
     if (w->lost && r->claimed_seq > certain) r->claimed_seq = certain;
     r->apart = false;
