@@ -276,8 +276,14 @@ void forward_begin(struct passage *p) {
 
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
     struct passage *p = rpc_call_attached(call);
-    if (!p || !p->may_forward || p->entry->is_stream) return false;
+    if (!p || !p->may_forward) return false;
     struct forwards *f = s->forwards;
+    if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
+        mutex_lock(&f->lock);
+        correct(p, why);
+        mutex_unlock(&f->lock);
+        return false;
+    }
     bool is_stopping = replica_is_draining(s->replica);
     struct target latest = {0};
     if (is_stopping) latest = find_target(s); /* the successor has just been elected */

@@ -225,3 +225,19 @@ def test_a_call_for_another_cluster(t):
             fails(lambda: call([("replog-cluster", "00000000000000ab")]), "FAILED_PRECONDITION",
                   "cluster 00000000000000ab", own)
             fails(lambda: call([("replog-cluster", "none")]), "INVALID_ARGUMENT")
+
+
+def test_a_stream_that_an_earlier_leader_has_had_reports_no_lost_session(t):
+    """After FAILED_PRECONDITION, a client would append the batch again in a new session. One of
+    the followers becomes the leader, and the other one forwards the stream again."""
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    stubs = [Stub(t, node) for node in c.others(leader)]
+    for s in stubs:
+        s.Append(s.batch([(b"connect", b"v")]), timeout=T)
+    with paused([leader]):
+        streams = [s.AppendStream(iter([s.batch([(b"k", b"v")], session=1, sequence=1)]),
+                                  timeout=3 * T) for s in stubs]
+        for replies in streams:
+            error = fails(lambda replies=replies: next(replies), "UNAVAILABLE")
+            equal(trailers_of(error).get("replog-outcome"), "unknown", "the outcome")
