@@ -168,6 +168,8 @@ static uint32_t make_append(struct sim_client *c, unsigned thread, replog_batch 
         .ack = a.ack, .single = a.single, .timeout_ms = sim_client_timeout_ms(c)};
     *condition = (replog_condition){0};
     if (!c->verifies) sim_names_draw_condition(c->sim, &a, condition);
+    /* The key of a condition counts towards the limit of the batch. */
+    if (a.n_records == 65535 && condition->key_bytes > 48) a.value_min = a.value_max = 38;
     options->conditions = condition;
     options->n_conditions = a.has_condition;
     uint32_t append = sim_oracle_append(c->sim, &a);
