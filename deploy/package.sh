@@ -29,7 +29,7 @@ commit_s=$([ -e "$root/.git" ] && git -C "$root" log -1 --format=%ct 2>/dev/null
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-${commit_s:-$(stat -c %Y "$root/CHANGELOG.md")}}
 if [ -z "$version" ]; then
     version=$(sed -n 's/^project(replog VERSION \([0-9.]*\).*/\1/p' "$root/CMakeLists.txt")
-    if grep -qx '## Unreleased' "$root/CHANGELOG.md"; then # "~" sorts before the release
+    if grep -q '^## .* (unreleased)$' "$root/CHANGELOG.md"; then # "~" sorts before the release
         version+=$(date -u -d "@$SOURCE_DATE_EPOCH" +~%Y%m%d.%H%M%S)
     fi
 fi

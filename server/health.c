@@ -38,7 +38,7 @@ static const struct {
                   "have committed records that the leader lacks",
                   "Stop the writers, and save both histories. Then keep these records with 'replog "
                   "recover', or give them up with 'replog member replace'. Follow \"The logs "
-                  "have diverged\" in operations.md."},
+                  "have diverged\" in recovery.md."},
     [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
               "Free disk space, or shorten the log with 'replog truncate'."},
     [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",

@@ -1,4 +1,5 @@
-/* health.h: the health of a cluster in one sentence (docs/monitoring.md). Pure functions. */
+/* health.h: the health of a cluster in one sentence (docs/operate/monitoring.md). Pure
+ * functions. */
 #ifndef SERVER_HEALTH_H
 #define SERVER_HEALTH_H
 

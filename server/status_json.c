@@ -1,4 +1,4 @@
-/* The document /status.json (docs/monitoring.md). */
+/* The document /status.json (docs/reference/http.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -11,7 +11,7 @@
 #   words     no word of the old dialect (the list is in lint_text.py, the rules in CONTRIBUTING.md)
 #   mutants   every edit of tests/sim/mutants.txt (deliberate bugs) still applies to the source
 #   links     links and paths in documents exist; no sentence stands in two documents
-#   events    docs/operations.md explains each log line above INFO
+#   events    docs/reference/log-events.md explains each log line above INFO
 # usage: tests/lint.sh [--build DIR] [--changed] [--since REVISION] [CHECK...]
 #   --changed         tidy: only files that are not committed yet
 #   --since REVISION  width, verbs, words, links, events: only lines that changed since then

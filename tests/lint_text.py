@@ -42,8 +42,9 @@ START_RE = re.compile(r"^(Like [a-z_]+,|Same as |Both |Each |All |The [a-z ]+ mu
 
 LINK_RE = re.compile(r"(?<!!)\[[^]]*\]\(([^)\s]+)\)|!\[[^]]*\]\(([^)\s]+)\)")
 PATH_RE = re.compile(r"`((?:src|server|client|include|proto|tests|docs|deploy|cmake)/[\w./-]*)`")
+PAGE_RE = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 SENTENCE_BYTES = 60
-OPERATIONS = Path("docs/operations.md")
+EVENTS = Path("docs/reference/log-events.md")
 
 
 def files(*patterns):
@@ -176,8 +177,19 @@ def sentences(path):
         paragraph += " " + re.sub(r"^\s*([-*]|\d+\.) ", "", line)
 
 
+def pages_in_other_files():
+    """Pages of docs/ that are named in source, messages, alerts or units, and do not exist."""
+    for path in files(":!*.md", ":!*.png"):
+        text = path.read_text(errors="replace")
+        for match in PAGE_RE.finditer(text):
+            page, anchor = Path(match[1]), match[2]
+            if not page.exists() or (anchor and anchor not in anchors(page)):
+                yield path, text.count("\n", 0, match.start()) + 1, f"{match[0]} does not exist"
+
+
 def links():
-    """Links and paths in documents that lead nowhere, and sentences that stand in two of them."""
+    """Links and paths that lead nowhere, and sentences that stand in two documents."""
+    yield from pages_in_other_files()
     seen = {}
     for path in documents():
         for number, line in prose(path):
@@ -219,8 +231,8 @@ def arguments_of(code, at):
 
 
 def events():
-    """Events of the server above INFO that the table of docs/operations.md does not explain."""
-    rows = re.findall(r"^\| (`.*?) \| \S", OPERATIONS.read_text(), re.MULTILINE)
+    """Events of the server above INFO that the table of log events does not explain."""
+    rows = re.findall(r"^\| (`.*?) \| \S", EVENTS.read_text(), re.MULTILINE)
     explained = {event for row in rows for event in re.findall(r"`(\w+)`", row)}
     for path in files("src/*.c", "server/*.c"):
         code = c_code(path.read_text(errors="replace"), False)
@@ -233,7 +245,7 @@ def events():
                 yield path, line, "the event must be a string literal"
             for name in names:
                 if level not in (["LOG_DEBUG"], ["LOG_INFO"]) and name not in explained:
-                    yield path, line, f"{OPERATIONS} does not explain the event {name}"
+                    yield path, line, f"{EVENTS} does not explain the event {name}"
 
 
 def main(arguments):

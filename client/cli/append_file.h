@@ -1,6 +1,6 @@
 /* append_file.h: turns the input of `replog append --file` into batches. Does no I/O.
- * docs/shell.md describes the formats. Lines are numbered from 1. After an error, whose text names
- * the line, only append_file_free may be called. */
+ * docs/use/shell.md describes the formats. Lines are numbered from 1. After an error, whose text
+ * names the line, only append_file_free may be called. */
 #ifndef CLIENT_CLI_APPEND_FILE_H
 #define CLIENT_CLI_APPEND_FILE_H
 

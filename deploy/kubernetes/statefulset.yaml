@@ -1,4 +1,4 @@
-# The members. docs/containers.md creates the secret replog-tls, and then the cluster.
+# The members. docs/operate/containers.md creates the secret replog-tls, and then the cluster.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -132,7 +132,7 @@ def function_page(header, function, declarations):
 
 def pages(root, docdir):
     headers = {path.name: read_header(path) for path in sorted(root.glob("include/replog/*.h"))}
-    guide = f"{docdir}/docs/guide.md"
+    guide = f"{docdir}/docs/use/"
     for header, (introduction, declarations) in headers.items():
         page = header_page(header, introduction, declarations)
         page.see_also(["replog(1)", *(f"replog_{other}(3)" for other in headers)], guide)

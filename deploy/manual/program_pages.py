@@ -74,7 +74,7 @@ def command_page(command, program, everything, docdir):
     related = [reference(other) for other in everything if other in command.children
                or " " not in other.name or re.search(rf"\b{other.name}\b", text)]
     page.see_also(related + (FILE_PAGES if command is program else []),
-                  f"{docdir}/docs/operations.md")
+                  f"{docdir}/docs/operate/")
     return page
 
 
@@ -120,7 +120,8 @@ def access_page(example, docdir):
         page.blocks(layout.parse(re.sub(r"(?m)^(?=[a-z][\w.-]* = )", "  ", uncomment(text))))
     page.section("files")
     page.item(f"{docdir}/access.conf.example", "a template for this file")
-    page.see_also(["replog-tls(1)", "replogd(8)", *FILE_PAGES], f"{docdir}/docs/security.md")
+    page.see_also(["replog-tls(1)", "replogd(8)", *FILE_PAGES],
+                  f"{docdir}/docs/operate/security.md")
     return page
 
 

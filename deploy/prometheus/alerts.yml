@@ -11,7 +11,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No member reports a leader, so appends probably fail."
-          runbook: docs/operations.md#there-is-no-leader
+          runbook: docs/operate/runbooks.md#there-is-no-leader
 
       - alert: ReplogScrapeFailing
         expr: up{job="replog"} == 0
@@ -19,7 +19,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot read the metrics of {{ $labels.instance }}."
-          runbook: docs/operations.md#prometheus-cannot-reach-a-member
+          runbook: docs/operate/runbooks.md#prometheus-cannot-reach-a-member
 
       - alert: ReplogMemberAway
         expr: max by (cluster, peer) (replog_peer_online) == 0
@@ -27,7 +27,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.peer }} does not answer the leader."
-          runbook: docs/operations.md#one-machine-is-down
+          runbook: docs/operate/runbooks.md#one-machine-is-down
 
       - alert: ReplogMemberNotServing
         expr: replog_serving == 0 and on (cluster) replog_serving == 1
@@ -35,7 +35,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} serves no clients, although there is a leader."
-          runbook: docs/operations.md#a-member-does-not-serve
+          runbook: docs/operate/runbooks.md#a-member-does-not-serve
 
       - alert: ReplogMemberLagging
         expr: |
@@ -45,21 +45,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.peer }} is more than a minute behind the leader."
-          runbook: docs/operations.md#a-member-lags
+          runbook: docs/operate/runbooks.md#a-member-lags
 
       - alert: ReplogMemberRestarting
         expr: changes(process_start_time_seconds{job="replog"}[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has restarted more than 3 times in an hour."
-          runbook: docs/operations.md#a-member-stops-by-itself
+          runbook: docs/operate/runbooks.md#a-member-stops-by-itself
 
       - alert: ReplogFrequentElections
         expr: max by (cluster) (changes(replog_term[1h])) > 5
         labels: {severity: warning}
         annotations:
           summary: "There were more than 5 elections in an hour."
-          runbook: docs/operations.md#the-leader-changes-often
+          runbook: docs/operate/runbooks.md#the-leader-changes-often
 
       - alert: ReplogDiskNearlyFull
         expr: |
@@ -70,7 +70,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full."
-          runbook: docs/operations.md#a-disk-is-full
+          runbook: docs/operate/runbooks.md#a-disk-is-full
 
       - alert: ReplogDiskFull
         expr: replog_space_low == 1
@@ -78,7 +78,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full."
-          runbook: docs/operations.md#a-disk-is-full
+          runbook: docs/operate/runbooks.md#a-disk-is-full
 
       - alert: ReplogDiskSlow
         expr: rate(replog_sync_seconds_sum[5m]) / rate(replog_sync_seconds_count[5m]) > 0.25
@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "An fsync of {{ $labels.instance }} takes more than 250 ms on average."
-          runbook: docs/operations.md#disks-are-slow
+          runbook: docs/operate/runbooks.md#disks-are-slow
 
       - alert: ReplogAppendsSlow
         expr: |
@@ -96,7 +96,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "More than 1 % of the appends take longer than a second."
-          runbook: docs/operations.md#appends-are-slow
+          runbook: docs/operate/runbooks.md#appends-are-slow
 
       - alert: ReplogCallsRejected
         expr: |
@@ -105,7 +105,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Calls keep failing with RESOURCE_EXHAUSTED."
-          runbook: docs/operations.md#calls-are-rejected
+          runbook: docs/operate/runbooks.md#calls-are-rejected
 
       - alert: ReplogTruncationHeldByMember
         expr: |
@@ -115,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.peer }} holds back truncation, so the log grows."
-          runbook: docs/operations.md#one-machine-is-down
+          runbook: docs/operate/runbooks.md#one-machine-is-down
 
       - alert: ReplogTruncationHeldByConsumer
         expr: min by (cluster, consumer) (replog_truncation_held_by{consumer!=""})
@@ -123,14 +123,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Consumer {{ $labels.consumer }} holds back truncation, so the log grows."
-          runbook: docs/operations.md#a-consumer-holds-back-the-log
+          runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
 
       - alert: ReplogDamageFound
         expr: increase(replog_scrub_errors_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} has returned wrong data."
-          runbook: docs/operations.md#a-disk-returns-wrong-data
+          runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
 
       - alert: ReplogDamageNotRepaired
         expr: replog_damaged == 1
@@ -138,7 +138,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The log of {{ $labels.instance }} is damaged, and has not been repaired."
-          runbook: docs/operations.md#a-disk-returns-wrong-data
+          runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
 
       - alert: ReplogCertificateExpiresSoon
         expr: replog_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
@@ -146,4 +146,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} has less than 14 days left."
-          runbook: docs/operations.md#a-certificate-expires
+          runbook: docs/operate/runbooks.md#a-certificate-expires

@@ -27,11 +27,11 @@ tests:
           - exp_labels: {cluster: a, severity: critical}
             exp_annotations:
               summary: No member reports a leader, so appends probably fail.
-              runbook: docs/operations.md#there-is-no-leader
+              runbook: docs/operate/runbooks.md#there-is-no-leader
           - exp_labels: {cluster: c, severity: critical}
             exp_annotations:
               summary: No member reports a leader, so appends probably fail.
-              runbook: docs/operations.md#there-is-no-leader
+              runbook: docs/operate/runbooks.md#there-is-no-leader
 
   - name: a target is down; other jobs do not count
     interval: 1m
@@ -48,7 +48,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, job: replog, severity: warning}
             exp_annotations:
               summary: Prometheus cannot read the metrics of a1.
-              runbook: docs/operations.md#prometheus-cannot-reach-a-member
+              runbook: docs/operate/runbooks.md#prometheus-cannot-reach-a-member
 
   - name: a member stays away while the leader changes
     interval: 1m
@@ -67,7 +67,7 @@ tests:
           - exp_labels: {cluster: a, peer: "2", severity: warning}
             exp_annotations:
               summary: Member 2 does not answer the leader.
-              runbook: docs/operations.md#one-machine-is-down
+              runbook: docs/operate/runbooks.md#one-machine-is-down
 
   - name: one member does not serve; a cluster without a leader has another alert
     interval: 1m
@@ -86,7 +86,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: warning}
             exp_annotations:
               summary: a1 serves no clients, although there is a leader.
-              runbook: docs/operations.md#a-member-does-not-serve
+              runbook: docs/operate/runbooks.md#a-member-does-not-serve
 
   - name: a member falls behind; a short lag and an absent member do not count
     interval: 1m
@@ -115,7 +115,7 @@ tests:
           - exp_labels: {cluster: a, peer: "2", severity: warning}
             exp_annotations:
               summary: Member 2 is more than a minute behind the leader.
-              runbook: docs/operations.md#a-member-lags
+              runbook: docs/operate/runbooks.md#a-member-lags
 
   - name: the fourth restart; other jobs do not count
     interval: 1m
@@ -132,7 +132,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, job: replog, severity: warning}
             exp_annotations:
               summary: a1 has restarted more than 3 times in an hour.
-              runbook: docs/operations.md#a-member-stops-by-itself
+              runbook: docs/operate/runbooks.md#a-member-stops-by-itself
 
   - name: the sixth election; a new member that adopts the term does not count
     interval: 1m
@@ -151,7 +151,7 @@ tests:
           - exp_labels: {cluster: a, severity: warning}
             exp_annotations:
               summary: There were more than 5 elections in an hour.
-              runbook: docs/operations.md#the-leader-changes-often
+              runbook: docs/operate/runbooks.md#the-leader-changes-often
 
   - name: below two reserves or 5 percent; a full disk has another alert
     interval: 1m
@@ -196,11 +196,11 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: warning}
             exp_annotations:
               summary: The disk of a1 is nearly full.
-              runbook: docs/operations.md#a-disk-is-full
+              runbook: docs/operate/runbooks.md#a-disk-is-full
           - exp_labels: {cluster: a, instance: a2, severity: warning}
             exp_annotations:
               summary: The disk of a2 is nearly full.
-              runbook: docs/operations.md#a-disk-is-full
+              runbook: docs/operate/runbooks.md#a-disk-is-full
 
   - name: a disk stays full
     interval: 1m
@@ -217,7 +217,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: critical}
             exp_annotations:
               summary: The disk of a1 is full.
-              runbook: docs/operations.md#a-disk-is-full
+              runbook: docs/operate/runbooks.md#a-disk-is-full
 
   - name: slow syncs; faster ones and an idle member do not count
     interval: 1m
@@ -242,7 +242,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: warning}
             exp_annotations:
               summary: An fsync of a1 takes more than 250 ms on average.
-              runbook: docs/operations.md#disks-are-slow
+              runbook: docs/operate/runbooks.md#disks-are-slow
 
   - name: 5 percent of the appends are slow, and not only 0.5
     interval: 1m
@@ -267,7 +267,7 @@ tests:
           - exp_labels: {cluster: a, severity: warning}
             exp_annotations:
               summary: More than 1 % of the appends take longer than a second.
-              runbook: docs/operations.md#appends-are-slow
+              runbook: docs/operate/runbooks.md#appends-are-slow
 
   - name: rejections go on; a burst and other statuses do not count
     interval: 1m
@@ -286,7 +286,7 @@ tests:
           - exp_labels: {cluster: a, severity: warning}
             exp_annotations:
               summary: Calls keep failing with RESOURCE_EXHAUSTED.
-              runbook: docs/operations.md#calls-are-rejected
+              runbook: docs/operate/runbooks.md#calls-are-rejected
 
   - name: the checkpoint of a member stands still; one that advances does not count
     interval: 1m
@@ -305,7 +305,7 @@ tests:
           - exp_labels: {cluster: a, peer: "2", severity: warning}
             exp_annotations:
               summary: Member 2 holds back truncation, so the log grows.
-              runbook: docs/operations.md#one-machine-is-down
+              runbook: docs/operate/runbooks.md#one-machine-is-down
 
   - name: one alert for a consumer that several members report
     interval: 1m
@@ -324,7 +324,7 @@ tests:
           - exp_labels: {cluster: a, consumer: mailer, severity: warning}
             exp_annotations:
               summary: Consumer mailer holds back truncation, so the log grows.
-              runbook: docs/operations.md#a-consumer-holds-back-the-log
+              runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
 
   - name: new damage; an old count and a restart do not count
     interval: 1m
@@ -341,7 +341,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: warning}
             exp_annotations:
               summary: The disk of a1 has returned wrong data.
-              runbook: docs/operations.md#a-disk-returns-wrong-data
+              runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
 
   - name: damage lasts; a repair in time does not count
     interval: 1m
@@ -358,7 +358,7 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: critical}
             exp_annotations:
               summary: The log of a1 is damaged, and has not been repaired.
-              runbook: docs/operations.md#a-disk-returns-wrong-data
+              runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
 
   - name: 13 days are left, and not 15
     interval: 1m
@@ -375,4 +375,4 @@ tests:
           - exp_labels: {cluster: a, instance: a1, severity: warning}
             exp_annotations:
               summary: The certificate of a1 has less than 14 days left.
-              runbook: docs/operations.md#a-certificate-expires
+              runbook: docs/operate/runbooks.md#a-certificate-expires

@@ -549,7 +549,7 @@ replog_status apply_open(struct wal *wal, struct store *store, size_t max_sessio
         status = error_set(err, REPLOG_DATA_LOSS,
                            "the store has applied records up to %llu, but the log ends at %llu: "
                            "the log was lost or replaced. See \"A log has lost its end\" in "
-                           "operations.md",
+                           "recovery.md",
                            (unsigned long long)a->applied, (unsigned long long)tail);
         goto out;
     }

@@ -15,7 +15,7 @@ replog_status wal_check_end(struct wal *wal, replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS,
                      "%s/END: offset 0, seq %" PRIu64 ": the log was durable up to seq %" PRIu64
                      ", but ends with seq %" PRIu64 ": its newest file was cut short, deleted or "
-                     "overwritten. See \"A log has lost its end\" in operations.md",
+                     "overwritten. See \"A log has lost its end\" in recovery.md",
                      wal->dir, wal->tail.seq + 1, end->durable_seq, wal->tail.seq);
 }
 

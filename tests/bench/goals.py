@@ -181,8 +181,12 @@ def touched_memory(directory):
 
 # ---- Output
 
-def text(results):
-    rows = [(name, results["rows"][name]) for name in ROWS if name in results["rows"]]
+def rows_of(results):
+    return [(name, results["rows"][name]) for name in ROWS if name in results["rows"]]
+
+
+def summary(results):
+    rows = rows_of(results)
     measured = {}  # rows by machine
     for name, row in rows:
         origin = f"{report.machine_line(row['machine'])} replog {row['release']}"
@@ -195,11 +199,17 @@ def text(results):
         [str(line[key]).replace("|", "/") for key in ("what", "goal", "measured")] +
         ["yes" if line["met"] else "**no**"] for _, row in rows for line in row["lines"]]
     parts.append(report.markdown(table))
-    for name, row in rows:
-        if row["table"]:
-            parts.append(f"Row {name}:\n\n" + report.markdown(row["table"]))
     notes = [f"* {name}: {note}" for name, row in rows for note in row["notes"]]
     return "\n\n".join(parts + (["\n".join(notes)] if notes else []))
+
+
+def profiles(results):
+    return "\n\n".join(f"Row {name}:\n\n" + report.markdown(row["table"])
+                       for name, row in rows_of(results) if row["table"])
+
+
+def text(results):
+    return f"{summary(results)}\n\n{profiles(results)}".rstrip()
 
 
 def earlier(o):
@@ -255,14 +265,16 @@ def has_failed(row):
 
 
 def write_page(results):
-    """Writes the results to docs/performance.md. Returns false without changing it if a row
-    failed."""
+    """Writes the results to docs/performance.md, and the profiles to tests/bench/README.md. Returns
+    false without changing them if a row failed."""
     failed = [name for name, row in results["rows"].items() if has_failed(row)]
     if failed:
         say(f"goals.sh: docs/performance.md stays as it is, because these rows failed: "
             f"{', '.join(failed)}")
         return False
-    report.write_between(os.path.join(ROOT, "docs", "performance.md"), BEGIN, END, text(results))
+    report.write_between(os.path.join(ROOT, "docs", "performance.md"), BEGIN, END, summary(results))
+    report.write_between(os.path.join(ROOT, "tests", "bench", "README.md"), BEGIN, END,
+                         profiles(results))
     return True
 
 

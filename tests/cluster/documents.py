@@ -21,12 +21,8 @@ def blocks_of(document, language):
 
 
 def commands_of(document, title):
-    """Returns the indented blocks of a section, or of a paragraph that begins with **title**."""
-    text = text_of(document)
-    if f"\n**{title}**" in text:
-        part = re.split(r"\n\*\*[A-Z]", text.split(f"\n**{title}**")[1])[0]
-    else:
-        part = "\n" + re.split(r"\n#", text.split(f"# {title}\n")[1])[0]
+    """Returns the indented blocks of a section."""
+    part = "\n" + re.split(r"\n#", text_of(document).split(f"# {title}\n")[1])[0]
     blocks = re.findall(r"\n\n((?:    .*\n|\n(?=    ))+)", part)
     check(blocks, f"no commands under {title!r}")
     return [textwrap.dedent(block) for block in blocks]

@@ -15,7 +15,7 @@ def test_the_generated_code_compiles_and_appends(t):
     os.makedirs(module)
     for file in ("proto/replog.proto", "tests/cluster/clients/stock_client.go"):
         shutil.copy(os.path.join(ROOT, file), module)
-    t.run("sh", "-ec", commands_of("docs/guide.md", "Go")[0], cwd=module).ok()
+    t.run("sh", "-ec", commands_of("docs/use/grpc.md", "Go")[0], cwd=module).ok()
     t.run("protoc", f"--go_out={sources}", f"--go-grpc_out={sources}", "replog.proto",
           cwd=module).ok()  # with the path of go_package
     env = dict(os.environ, GO111MODULE="off", GOPATH=f"{t.dir}:/usr/share/gocode",

@@ -1,4 +1,4 @@
-"""Tests `replog append` and `replog get` as docs/shell.md describes them."""
+"""Tests `replog append` and `replog get` as docs/use/shell.md describes them."""
 
 import base64
 import contextlib

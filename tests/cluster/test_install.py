@@ -51,7 +51,8 @@ def test_the_readme_program_compiles_and_runs(t):
 def test_the_guides_programs_compile_and_run(t):
     c = t.cluster(3)
     _, pc_dir = installed(t)
-    blocks = blocks_of("docs/guide.md", "c")
+    blocks = [block for page in sorted(os.listdir(os.path.join(ROOT, "docs", "use")))
+              for block in blocks_of(f"docs/use/{page}", "c")]
     check(len(blocks) >= 3, "the guide shows C programs")
     for i, source in enumerate(blocks):
         package = "replog-wal" if "replog/wal.h" in source else "replog"
@@ -97,7 +98,7 @@ def test_the_guides_python_program_runs(t):
         needs(False, "no python3-grpcio")
     needs(shutil.which("protoc"), "no protoc")
     c = t.cluster(3)
-    blocks = blocks_of("docs/guide.md", "python")
+    blocks = blocks_of("docs/use/grpc.md", "python")
     check(blocks, "the guide shows a Python program")
     t.run("protoc", "-I", os.path.join(ROOT, "proto"), f"--python_out={t.dir}", "replog.proto").ok()
     source = blocks[0].replace('"127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"',

@@ -87,7 +87,7 @@ def test_a_single_member_starts_with_a_shorter_log_only_if_the_operator_accepts_
     wait_for_evidence(c[1], c.append_lines(LINES, batch=20)[-1]["last_seq"])
     c[1].kill()
     lose_end(c[1].dir, "cut")
-    t.run(*c[1].argv()).fails("DATA_LOSS|END: offset", "durable up to seq", "operations.md")
+    t.run(*c[1].argv()).fails("DATA_LOSS|END: offset", "durable up to seq", "recovery.md")
     os.unlink(os.path.join(c[1].dir, "wal", "END"))
     c[1].start()
     c.ready()

@@ -24,7 +24,7 @@ def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):
         peers = set(re.findall(rb'peer="(\d+)"', page))
         equal(len(peers), 2 if node is leader else 0, f"peers of member {node.id}")
     names = set(re.findall(r"# TYPE (\w+)", fetch(leader, "/metrics", keys).decode()))
-    documented = set(re.findall(r"\b(?:replog|process)_\w+", text_of("docs/monitoring.md")))
+    documented = set(re.findall(r"\b(?:replog|process)_\w+", text_of("docs/reference/http.md")))
     equal(documented - names, set(), "unknown metrics in the document")
 
 
@@ -105,9 +105,9 @@ def test_each_alert_has_unit_tests_and_a_runbook(t):
           cwd=os.path.join(ROOT, "deploy/prometheus")).ok()
     cases = {(case["alertname"], bool(case["exp_alerts"]))
              for test in load("alerts_test.yml")["tests"] for case in test["alert_rule_test"]}
-    failures = text_of("docs/operations.md").split("\n## When something fails\n")[1]
-    runbooks = ["docs/operations.md#" + title.lower().replace(" ", "-")
-                for title in re.findall(r"^### (.*)", failures, re.M)]
+    failures = text_of("docs/operate/runbooks.md")
+    runbooks = ["docs/operate/runbooks.md#" + title.lower().replace(" ", "-")
+                for title in re.findall(r"^## (.*)", failures, re.M)]
     for rule in alert_rules():
         name = rule["alert"]
         check({(name, True), (name, False)} <= cases, f"{name} needs a firing and a quiet case")

@@ -57,7 +57,7 @@ def test_certificates_are_renewed_under_load(t):
 
 
 def test_another_authority_takes_over_under_load(t):
-    """As docs/security.md describes it."""
+    """As docs/operate/security.md describes it."""
     keys, new = Certificates(t).for_cluster(), Certificates(t, "new").for_cluster()
     old = Certificates(t, "old")
     shutil.copytree(keys.dir, old.dir)

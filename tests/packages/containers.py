@@ -1,4 +1,5 @@
-"""Runs the image of deploy/image.sh with podman, and reads the commands of docs/containers.md."""
+"""Runs the image of deploy/image.sh with podman, and reads the commands of
+docs/operate/containers.md."""
 
 import contextlib
 import json
@@ -32,7 +33,7 @@ exec {podman} --root {dir}/storage --runroot {run}/run --tmpdir {run}/tmp --even
 def blocks(heading):
     """Returns the code blocks of a section of the document, each as a list of commands."""
     return [block.replace("\\\n", "").splitlines()
-            for block in commands_of("docs/containers.md", heading)]
+            for block in commands_of("docs/operate/containers.md", heading)]
 
 
 def shell(t, command):

@@ -1,5 +1,6 @@
 """Does with podman what Kubernetes does with the manifests: pods, volumes, names and probes. Each
-start of a pod gets a new address. Only the commands of kubectl in docs/containers.md exist."""
+start of a pod gets a new address. Only the commands of kubectl in docs/operate/containers.md
+exist."""
 
 import http.client
 import itertools

@@ -1,5 +1,5 @@
 """Tests the Debian packages: their content, and their whole life in minimal systems with systemd,
-with the commands of docs/install.md."""
+with the commands of docs/operate/install.md."""
 
 import json
 import os
@@ -11,7 +11,8 @@ from harness import check, equal, needs, wait
 from machines import Machines, package
 
 NAMES = ("replog", "libreplog0", "libreplog-dev")
-PAGE = "docs/install.md"
+PAGE = "docs/operate/install.md"
+LINKING = "docs/use/linking.md"
 HEADERS = [f"replog/{name}.h" for name in ("client", "limits", "status", "wal")]
 
 
@@ -124,7 +125,7 @@ def check_sandbox(site):
 def build_programs(site):
     """Builds the program of the README in each way that the page lists."""
     server = site.servers[0]
-    server.run(commands_of(PAGE, "Programs in C")[0] + "apt install -y cmake make", online=True)
+    server.run(commands_of(LINKING, "Programs in C")[0] + "apt install -y cmake make", online=True)
     server.write("/srv/first.c", blocks_of("README.md", "c")[0])
     server.write("/srv/CMakeLists.txt", """cmake_minimum_required(VERSION 3.25)
         project(first C)
@@ -135,7 +136,7 @@ def build_programs(site):
         foreach(name replog static wal)
           target_link_libraries(${name} replog::${name})
         endforeach()\n""")
-    static = re.search(r"`(-l:libreplog.a .*?)`", text_of(PAGE)).group(1)
+    static = re.search(r"`(-l:libreplog.a .*?)`", text_of(LINKING)).group(1)
     server.run(f"""cc first.c -o first $(pkg-config --cflags --libs replog)
         cc first.c -o static {static}
         cc /usr/share/doc/replog/docs/examples/kv.c $(pkg-config --cflags --libs replog-wal)

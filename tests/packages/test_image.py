@@ -1,4 +1,4 @@
-"""Tests the container image with the commands of docs/containers.md."""
+"""Tests the container image with the commands of docs/operate/containers.md."""
 
 import os
 

@@ -1,4 +1,5 @@
-"""Runs the manifests of deploy/kubernetes in the image, with the commands of docs/containers.md."""
+"""Runs the manifests of deploy/kubernetes in the image, with the commands of
+docs/operate/containers.md."""
 
 import contextlib
 import ssl

@@ -3,7 +3,7 @@
  * The oracle makes up the content of every append, and so recognises each record. It learns of
  * committed blocks from sim_watch, in order; of requests and answers from the clients; and of the
  * members' replies from their services. An answer about a part of the log that is not known yet is
- * checked later. The guarantees are those of replog/client.h and docs/guide.md.
+ * checked later. The guarantees are those of replog/client.h and docs/use/.
  *
  * Encapsulates the models of the log, of the store, and of sessions. */
 #ifndef SIM_ORACLE_H

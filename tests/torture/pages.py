@@ -1,4 +1,4 @@
-"""Runs the pages of docs/operations.md literally: every command of a page, as it is printed there, on
+"""Runs the pages of docs/operate/ literally: every command of a page, as it is printed there, on
 machines with the addresses of the page. Appends go on all the time, and none may fail.
 
 A machine is a network namespace (networks.py) with its own /etc/replog, /var/lib/replog and /mnt.
@@ -41,8 +41,8 @@ esac
 """
 
 
-def page(title, document="operations"):
-    return commands_of(f"docs/{document}.md", title)
+def page(title, document):
+    return commands_of(f"docs/operate/{document}.md", title)
 
 
 class Machines:
@@ -173,18 +173,18 @@ def follow(t, m):
     m.run(1, create)
     appends = Appends(t, m)
     wait(lambda: os.path.exists(appends.path) and appends.count() > 20, 30, "appends")
-    for block in page("Drop old records."):
+    for block in page("Drop old records", "settings"):
         m.run(2, block.replace("5000", "10"))
 
     m.lose(3)
-    empty, replace = page("A disk is lost")
+    empty, replace = page("A disk is lost", "recovery")
     m.run(3, empty)
     m.run(1, replace)
     check_members(m, [1, 2, 3])
     appends.go_on()
 
     m.lose(3)
-    issue, conf, commands = page("A machine is lost")
+    issue, conf, commands = page("A machine is lost", "recovery")
     m.certify(4, issue)
     m.configure(4, conf)
     m.run(4, commands)
@@ -193,14 +193,14 @@ def follow(t, m):
 
     m.certify(5, issue.replace(f"{SUBNET}.4", f"{SUBNET}.5"))
     m.configure(5, conf.replace("id = 3", "id = 4").replace(f"{SUBNET}.4", f"{SUBNET}.5"))
-    m.run(5, page("Add a member.")[0])
+    m.run(5, page("Add a member", "members")[0])
     check_members(m, [1, 2, 3, 4])
     appends.go_on()
-    m.run(1, page("Remove a member.")[0])
+    m.run(1, page("Remove a member", "members")[0])
     check_members(m, [1, 2, 3])
     appends.go_on()
 
-    move, start = page("A directory moves to another disk")
+    move, start = page("A directory moves to another disk", "members")
     m.run(2, move)
     path = os.path.join(m.home(2), "etc", "replogd.conf")
     with open(path) as f:
@@ -222,14 +222,14 @@ def used(number, path):
 def after_a_disaster(t, m, appends):
     """Runs the pages for damage that the cluster does not survive by itself. The members are on
     machines 1, 2 (with another directory) and 4."""
-    whole, follow, _ = page("Backups")  # test_backup.py has pipes
+    whole, follow, _ = page("Make a backup", "backups")  # test_backup.py has pipes
     backup = os.path.join(t.dir, "backup")
     os.mkdir(backup)
     m.run(1, whole.replace("/backup", backup))
     log = open(os.path.join(t.dir, "backup.err"), "w")
     following = m.start(1, follow.replace("/backup", backup), log)
     rot(m, 4)
-    m.run(1, page("A disk returns wrong data")[0])
+    m.run(1, page("A disk returns wrong data", "runbooks")[0])
     appends.go_on()
     moment, before = time.time(), appends.count()
     appends.go_on()
@@ -237,7 +237,7 @@ def after_a_disaster(t, m, appends):
     following.send_signal(signal.SIGINT)
     equal(following.wait(30), 0, "exit status of the backup that follows")
 
-    aside, restore, join = page("Return to an earlier state")
+    aside, restore, join = page("Return to an earlier state", "backups")
     for number in (1, 2, 4):
         m.run(number, aside.replace("/var/lib/replog", used(number, "/var/lib/replog")))
     stamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(moment + 1))
@@ -253,7 +253,7 @@ def after_a_disaster(t, m, appends):
 
     for number in (2, 4):
         os.kill(m.pid(number), signal.SIGKILL)
-    for block in page("Most machines are lost for good"):
+    for block in page("Most machines are lost for good", "recovery"):
         m.run(1, block)
     wait(lambda: m.run(1, "replog --json status").json[0]["leader"] == 1, 30, "one member leads")
     again = [r for r in m.run(1, "replog --json read").json if r["value"].startswith("r")]
