@@ -72,7 +72,7 @@ missing() {
 # Unpacks the servers whose installation would start a service.
 unpack() {
     [ "${#unpacked[@]}" = 0 ] ||
-        python3 -B "$(dirname "$0")/../tests/cluster/debian_programs.py" "${unpacked[@]}" ||
+        python3 -B "$(dirname "$0")/../tests/lib/debian_programs.py" "${unpacked[@]}" ||
         echo "packages.sh: the tests that need ${unpacked[*]} will be skipped" >&2
 }
 

@@ -28,7 +28,7 @@ import traceback
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, HERE)
+sys.path[:0] = [HERE, os.path.join(ROOT, "tests", "lib")]
 
 import common  # noqa: E402
 from common import PART, SLOW, Failure, Loss, Skip, Torture, harness  # noqa: E402

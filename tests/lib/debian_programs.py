@@ -2,7 +2,7 @@
 """Provides servers from Debian's packages. These are only unpacked, because their installation
 would start a service that listens on all addresses.
 
-usage: tests/cluster/debian_programs.py PROGRAM...      unpacks them in advance
+usage: tests/lib/debian_programs.py PROGRAM...      unpacks them in advance
 """
 
 import os

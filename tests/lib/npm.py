@@ -10,7 +10,7 @@ import tempfile
 
 from harness import needs
 
-CLIENTS = pathlib.Path(__file__).resolve().parent / "clients"
+CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "cluster/clients"
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"),
                      "replog-tests")
 
