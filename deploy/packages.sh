@@ -19,6 +19,7 @@ build=(build-essential cmake ninja-build pkg-config python3
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
     chromium chromium-driver python3-selenium fonts-liberation
+    python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     mypy flake8 python3-pip python3-setuptools python3-wheel
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev

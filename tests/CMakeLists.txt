@@ -54,8 +54,7 @@ foreach(kind sim fuzz torture bench conformance)
   endif()
 endforeach()
 
-# Tests with real processes, written in Python. Label: cluster. tests/cluster/run.py runs single
-# ones.
+# Tests with real processes, written in Python. Label: cluster. pytest runs single ones.
 find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(PYTHON3)
   # The next version, for tests of upgrades.
@@ -64,7 +63,7 @@ if(PYTHON3)
   target_link_libraries(replogd-next PRIVATE replog_server replog_options)
   target_compile_definitions(replogd-next PRIVATE REPLOG_TEST_LEVEL)
   set_target_properties(replogd-next PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-  add_test(NAME cluster COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run.py
-                                --bin ${CMAKE_BINARY_DIR}/bin)
-  set_tests_properties(cluster PROPERTIES LABELS cluster TIMEOUT 1200)
+  add_test(NAME cluster COMMAND ${PYTHON3} -B -m pytest ${CMAKE_CURRENT_SOURCE_DIR}/cluster
+                                -n 2 --bin=${CMAKE_BINARY_DIR}/bin)
+  set_tests_properties(cluster PROPERTIES LABELS cluster TIMEOUT 2400)
 endif()

@@ -26,7 +26,7 @@ if [ "$run" = 1 ]; then
     # Failures are ignored: other suites report them, and the lines count all the same.
     ctest --test-dir "$dir" -LE 'cluster|bench' -j 2 --timeout 600 >"$dir/ctest.log" 2>&1 ||
         echo "coverage.sh: some unit tests failed, see $dir/ctest.log" >&2
-    /usr/bin/python3 tests/cluster/run.py --bin "$dir/bin" -j 2 >"$dir/cluster.log" 2>&1 ||
+    /usr/bin/python3 -m pytest tests/cluster --bin="$dir/bin" -n 2 >"$dir/cluster.log" 2>&1 ||
         echo "coverage.sh: some cluster tests failed, see $dir/cluster.log" >&2
     "$dir/bin/replog-sim" --seeds 1..100 --jobs 2 >"$dir/sim.log" 2>&1 ||
         echo "coverage.sh: some seeds failed, see $dir/sim.log" >&2

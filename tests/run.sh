@@ -140,7 +140,7 @@ export -f unit_tests
 smoke_tests() {
     local dir=$1 name=$2
     set -o pipefail
-    /usr/bin/python3 tests/cluster/run.py --bin "$dir" --smoke -j 2 |
+    /usr/bin/python3 -m pytest tests/cluster --bin="$dir" -n 2 -k "three_nodes_hold_the_same_log or a_killed_follower_catches_up or killed_leaders_exactly_once or grpc.health_ or checkpoint_then_truncate" |
         sed -u -E "s/^(ok|FAILED|skipped) cluster /\1 cluster ($name) /"
 }
 export -f smoke_tests
@@ -184,16 +184,16 @@ if [ "$fast" = 0 ]; then
     section "release build, cluster tests"
     if build release; then
         # Most of these tests wait for timers, so three of them share two processors.
-        suite cluster 1500 "$python" tests/cluster/run.py --bin build/bin -j 3
+        suite cluster 1500 "$python" -m pytest tests/cluster -n 3
         section "released versions"
-        suite releases 900 "$python" tests/cluster/run.py --suite releases --timeout 600 -j 3
+        suite releases 900 "$python" -m pytest tests/releases -n 3
         section "quickstart"
         script quickstart
 
         section "Debian packages and the container image"
         if script package; then
             if [ "$(id -u)" = 0 ]; then script image; else skip "image: needs root"; fi
-            suite packages 1200 "$python" tests/cluster/run.py --suite packages --timeout 900 -j 2
+            suite packages 1200 "$python" -m pytest tests/packages -n 2
         fi
 
         section "simulator"
@@ -204,7 +204,7 @@ if [ "$fast" = 0 ]; then
         suite mutants 1200 "$python" tests/sim/mutants.py --build build-mutants --jobs 2 \
             --within 1500
         section "torture"
-        suite torture 1500 "$python" tests/torture/run.py --bin build/bin -j 2
+        suite torture 1500 "$python" -m pytest tests/torture -n 2
     fi
 
     section "the same with clang"

@@ -4,7 +4,7 @@ processes of the command are frozen at once, while the clocks continue, as on a 
 a busy host. Needs root and a cgroup with a freezer.
 
 usage: tests/stall.py [--every S] [--longest S] [--limit S] [--seed N] -- COMMAND...
-  e.g. tests/stall.py -- /usr/bin/python3 tests/cluster/run.py --bin build/bin -j 2
+  e.g. tests/stall.py -- pytest-3 tests/cluster -n 2
 """
 
 import argparse

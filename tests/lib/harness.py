@@ -1,8 +1,8 @@
 """Runs real replogd processes for tests: clusters on loopback, the command line, waiting with
 deadlines.
 
-Every test runs in its own process (see run.py). When that process ends, the kernel kills its nodes,
-so nothing outlives a test.
+Every test runs in its own process (see tests/conftest.py). When that process ends, the kernel kills
+its nodes, so nothing outlives a test.
 """
 
 import contextlib

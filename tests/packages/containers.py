@@ -5,16 +5,12 @@ import contextlib
 import json
 import os
 import shutil
-import sys
 import tempfile
 
 from documents import ROOT, commands_of
 from harness import check, needs
-
-sys.path.append(os.path.join(ROOT, "tests", "torture"))
-
-from networks import Net  # noqa: E402
-from test_disk import small_disk  # noqa: E402
+from networks import Net
+from test_disk import small_disk
 
 ARCHIVE = os.path.join(ROOT, "build-packages", "replog-image.tar")
 

@@ -9,14 +9,10 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 
 from documents import ROOT
 from harness import needs, spawn, wait
-
-sys.path.insert(0, os.path.join(ROOT, "tests", "torture"))
-
-import networks  # noqa: E402
+import networks
 
 ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8",
                "DEBIAN_FRONTEND": "noninteractive"}

@@ -1,6 +1,6 @@
 """Common code of the torture tests: the test object, loads, and checks of a whole cluster.
 
-A module of this directory defines TESTS = {"name": function(t)}. run.py calls the function with a
+A module of this directory defines TESTS = {"name": function(t)}. pytest calls the function with a
 Torture, which is a harness.Test with a seeded random generator and a time limit. A function made by
 `timed` runs for some time, which is its share of --minutes. The others run once.
 """
@@ -13,19 +13,14 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-import harness  # noqa: E402
-from harness import (SLOW, Failure, Skip, check, equal, needs, shorten, spawn,  # noqa: E402, F401
+import harness
+from harness import (SLOW, Failure, Skip, check, equal, needs, shorten, spawn,  # noqa: F401
                      wait)
-from oracle import Loss, Oracle, Told_by, parse, sound  # noqa: E402, F401
+from oracle import Loss, Oracle, Told_by, parse, sound  # noqa: F401
 
 FULL = bool(os.environ.get("REPLOG_TORTURE_FULL"))
-PART = "skipped part: "  # prefix of a line of the test's output, for run.py
 
 
 def timed(function, *args, short_s, share=1, long_only=False, **kwargs):
@@ -43,6 +38,7 @@ class Torture(harness.Test):
         self.tests_dir = os.path.join(os.path.dirname(bin_dir), "tests")
         self.seed, self.rng, self.seconds = seed, random.Random(seed), seconds
         self.disks, self.loads, self.children = [], [], []
+        self.skipped_parts = []
         self.begun = time.monotonic()
 
     def program(self, name):
@@ -52,7 +48,7 @@ class Torture(harness.Test):
 
     def skip_part(self, part, why):
         """Reports that a part of the test is skipped. The rest of it continues."""
-        print(f"{PART}{part}: {why}")
+        self.skipped_parts.append(f"{part}: {why}")
 
     def time_left(self):
         return self.begun + self.seconds - time.monotonic()

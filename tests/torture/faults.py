@@ -11,13 +11,9 @@ import random
 import re
 import signal
 import struct
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-from common import ended_by_rocksdb, preloadable  # noqa: E402
-from harness import check, needs  # noqa: E402
+from common import ended_by_rocksdb, preloadable
+from harness import check, needs
 
 FULL = bool(os.environ.get("REPLOG_TORTURE_FULL"))  # test everything, without samples
 # use samples only where everything would take more than half a minute

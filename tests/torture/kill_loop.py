@@ -1,13 +1,9 @@
-#!/usr/bin/env python3
 """Kills, stops, pauses and continues the members of a cluster under load at random, and simulates
 power failures. In the end, the log must agree exactly with the oracle.
-
-usage: tests/torture/kill_loop.py [as run.py: --minutes M --seed S]
 """
 
 import os
 import signal
-import sys
 import time
 
 from common import (Loads, Oracle, Skip, agree, check_alive, check_offline, check_said,
@@ -272,7 +268,3 @@ TESTS = {
     "three_nodes_batch_xfs": timed(kill_loop, sync="batch", fs="xfs", short_s=6, share=4,
                                    long_only=True),
 }
-
-if __name__ == "__main__":
-    import run
-    sys.exit(run.main(sys.argv[1:] + ["kill_loop.*"]))

@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
 """Loses disks and releases absent members, among the kills, pauses and power failures of kill_loop.
 Clients continue all the time. In the end, the log must agree exactly with the oracle.
-
-usage: tests/torture/members.py [as run.py: --minutes M --seed S]
 """
 
 import os
 import shutil
 import signal
-import sys
 
 from common import end_of, timed, wait
 from kill_loop import KillLoop
@@ -73,7 +69,3 @@ def replaced_and_released(t):
 
 
 TESTS = {"replaced_and_released": timed(replaced_and_released, short_s=12, share=6)}
-
-if __name__ == "__main__":
-    import run
-    sys.exit(run.main(sys.argv[1:] + ["members.*"]))

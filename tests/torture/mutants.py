@@ -2,7 +2,7 @@
 the programs that contain them first, then name the tests, which do not run otherwise:
 
     tests/sim/mutant_build.py build-mutants all
-    tests/torture/run.py --bin build-mutants/bin 'mutants.*'
+    pytest-3 tests/torture/mutants.py --bin=build-mutants/bin
 """
 
 import re

@@ -15,17 +15,13 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-from common import (FULL, SLOW, Failure, Loads, Oracle, agree, check_stores,  # noqa: E402
+from common import (FULL, SLOW, Failure, Loads, Oracle, agree, check_stores,
                     environment, timed)
-from harness import Cluster, Node, check, die_with_parent, equal, needs, wait  # noqa: E402
-from test_grpc import Stub, grpc  # noqa: E402
+from harness import Cluster, Node, check, die_with_parent, equal, needs, wait
+from test_grpc import Stub, grpc
 
 
 

@@ -10,15 +10,11 @@ import re
 import shlex
 import shutil
 import signal
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
-
-import networks  # noqa: E402
-from common import SLOW, check, equal, spawn, wait  # noqa: E402
-from documents import commands_of  # noqa: E402
+import networks
+from common import SLOW, check, equal, spawn, wait
+from documents import commands_of
 
 SUBNET = "10.0.0"
 BOUND = {"etc": "/etc/replog", "lib": "/var/lib/replog", "mnt": "/mnt"}

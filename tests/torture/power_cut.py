@@ -1,8 +1,5 @@
-#!/usr/bin/env python3
 """Simulates power failures on real file systems. Everything that was not synced is lost, and
 then the machine starts again. All guaranteed data must be there.
-
-usage: tests/torture/power_cut.py [as run.py]
 """
 
 import errno
@@ -12,7 +9,6 @@ import re
 import signal
 import struct
 import subprocess
-import sys
 import time
 
 from common import (SLOW, Failure, Loads, Oracle, agree, check, check_alive, check_offline,
@@ -631,7 +627,3 @@ for _fs in ("ext4", "xfs"):
         f"what_never_syncs_is_caught_wal_{_fs}": _once(no_syncs_wal, short_s=3, share=0),
         f"what_never_syncs_is_caught_node_{_fs}": _once(no_syncs_node, short_s=3, share=0),
     })
-
-if __name__ == "__main__":
-    import run
-    sys.exit(run.main(sys.argv[1:] + ["power_cut.*"]))

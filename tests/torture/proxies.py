@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from common import SLOW, check, check_alive, equal, harness, sound, spawn, timed, wait
-from client_driver import Driver  # after common, which adds tests/cluster to the path
+from client_driver import Driver
 from debian_programs import command
 
 LANGUAGES = ("c", "python", "node")
