@@ -58,6 +58,7 @@ struct oracle_session {
 };
 
 struct oracle_consumer {
+    uint64_t moved_seq; /* of the record with its last move */
     char name[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t next_seq;
     bool holds, is_given_up;

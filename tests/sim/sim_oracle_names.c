@@ -95,6 +95,8 @@ static void create(struct oracle *o, const struct consumer *wanted) {
 static void check_move(const struct oracle *o, const struct oracle_consumer *c, uint64_t seq,
                        uint64_t next_seq) {
     if (next_seq <= c->next_seq) return; /* a client has repeated the request */
+    /* The leader may have decided before the previous move was committed. */
+    if (next_seq <= c->moved_seq) return;
     bool is_useful = o->last_data_seq >= c->next_seq || o->drop_upto >= c->next_seq ||
                      o->most_truncated >= c->next_seq || c->is_given_up;
     if (!is_useful && !sim_has_lost(o->sim))
@@ -117,6 +119,7 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
         break;
     case CONSUMER_MOVE:
         check_move(o, c, r->seq, next_seq);
+        c->moved_seq = r->seq;
         if (next_seq > c->next_seq) c->next_seq = next_seq;
         if (next_seq == c->next_seq && next_seq > o->dropped_seq) c->is_given_up = false;
         break;
