@@ -60,18 +60,18 @@ if(REPLOG_COVERAGE)
   target_link_libraries(replog_options INTERFACE $<LINK_ONLY:replog_coverage>)
 endif()
 
-# Builds a module: a static library replog_NAME from all C files in the current directory. The other
-# arguments are the libraries that the module uses.
+# Builds a module: a static library replog_NAME from all C files below the current directory. The
+# other arguments are the libraries that the module uses.
 function(replog_module name)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
   add_library(replog_${name} STATIC ${sources})
   target_link_libraries(replog_${name} PUBLIC ${ARGN} PRIVATE replog_options)
   target_include_directories(replog_${name} PUBLIC ${CMAKE_SOURCE_DIR}/src ${CMAKE_SOURCE_DIR}/include)
 endfunction()
 
 # Each directory follows those that it depends on. Missing ones are skipped.
-foreach(part proto src/base src/wal src/raft src/store src/wire src/backup src/rpc src/replica server client/lib
-             client/cli)
+foreach(part proto src/base src/record src/disk src/wal src/raft src/store src/wire src/backup
+             src/state src/core src/rpc src/replica server client/lib client/cli)
   if(EXISTS ${CMAKE_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()

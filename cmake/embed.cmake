@@ -1,4 +1,4 @@
-# Writes the table page_files of server/page.h. Run as a script, in the directory of the files:
+# Writes the table page_files of server/http/page.h. Run as a script, in the directory of the files:
 #   cmake -DOUTPUT=FILE.c "-DNAMES=index.html;..." -P embed.cmake
 set(type.html text/html)
 set(type.css text/css)
@@ -15,4 +15,4 @@ foreach(name IN LISTS NAMES)
                      "(const unsigned char[]){${bytes}}, ${size_bytes}},\n")
 endforeach()
 file(WRITE ${OUTPUT}
-  "#include \"server/page.h\"\n\nconst struct page_file page_files[] = {\n${rows}{0}};\n")
+  "#include \"server/http/page.h\"\n\nconst struct page_file page_files[] = {\n${rows}{0}};\n")

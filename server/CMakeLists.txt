@@ -1,5 +1,5 @@
 # replogd. All files except main.c are in a library, so that unit tests can link them.
-file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
+file(GLOB_RECURSE server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)

@@ -9,7 +9,7 @@
 
 #include "base/logger.h"
 #include "base/thread.h"
-#include "server/access.h"
+#include "server/call/access.h"
 #include "server/notify.h"
 #include "server/restore.h"
 #include "server/server.h"

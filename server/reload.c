@@ -1,10 +1,10 @@
 /* reload.c: new settings for a running process, after SIGHUP. */
-#include "server/access.h"
-#include "server/limits.h"
+#include "server/call/access.h"
+#include "server/call/limits.h"
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/server.h"
-#include "server/services.h"
+#include "server/methods/services.h"
 
 static void apply(struct server *s) {
     const struct options *o = &s->options;

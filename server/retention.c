@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/logger.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 #include "wal/manifest.h"
 
 #define MARKER "retain-beyond-both"
@@ -37,7 +37,7 @@ replog_status retention_load(struct server *s, replog_error *err) {
     bool has_ages, renamed;
     replog_status status = find_file(s, MARKER, &s->has_old_retention, err);
     if (status != REPLOG_OK || s->has_old_retention) return status;
-    /* Since 0.3, every start writes this file (replica/age_file.h). */
+    /* Since 0.3, every start writes this file (replica/workers/age_file.h). */
     status = find_file(s, "ages", &has_ages, err);
     if (status != REPLOG_OK || has_ages || !may_have_old_log(s)) return status;
     s->has_old_retention = true;

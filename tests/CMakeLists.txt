@@ -1,8 +1,8 @@
 add_subdirectory(support)
 
-# All files that differ in a program with one more feature level (src/wal/levels.h). Their objects
+# All files that differ in a program with one more feature level (src/record/levels.h). Their objects
 # replace those in the libraries, because they are linked first.
-set(next_level_sources src/wal/levels.c src/replica/apply.c src/replica/upgrade.c)
+set(next_level_sources src/record/levels.c src/state/apply.c src/core/cluster/upgrade.c)
 
 # Unit tests: tests/unit/test_MODULE_WHAT.c becomes the program test_MODULE_WHAT. It is linked with
 # that module and its imports, and with the helpers tests/unit/MODULE_*.c that have no main. Label:
@@ -17,8 +17,8 @@ foreach(source ${unit_tests})
   file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}_*.c)
   list(FILTER helpers EXCLUDE REGEX "_main\\.c$")
   if(module STREQUAL rpc) # rpc_certs.c makes certificates as the command line does
-    list(APPEND helpers ${CMAKE_SOURCE_DIR}/client/cli/certificate.c
-                        ${CMAKE_SOURCE_DIR}/client/cli/certificate_dir.c)
+    list(APPEND helpers ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate.c
+                        ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate_dir.c)
   endif()
   set(world "")
   if(name STREQUAL test_replica_threads) # needs real threads

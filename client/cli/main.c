@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/cli/cli.h"
+#include "client/cli/common/cli.h"
 
 enum { OUTPUT_BYTES = 256 * 1024 };
 

@@ -7,8 +7,8 @@
 
 #include "base/error.h"
 #include "base/hash.h"
-#include "wal/control_record.h"
-#include "wal/levels.h"
+#include "record/control_record.h"
+#include "record/levels.h"
 
 enum { POS_BYTES = 24, BEGIN_BYTES = 40, STORE_BYTES = 40 };
 

@@ -1,5 +1,5 @@
 /* format.h: writes and reads backups. A backup is a sequence of items without gaps. Some are blocks
- * of the log, with the same bytes as everywhere (wal/block.h). The others begin like a block:
+ * of the log, with the same bytes as everywhere (record/block.h). The others begin like a block:
  *
  *   offset size
  *     0     8  hash: XXH3-64 of bytes 8 .. length
@@ -8,7 +8,7 @@
  *    14     2  type: enum backup_type
  *    16     4  length in bytes, including this header
  *    20        BEGIN      cluster id (8), time of the backup (8), position before the log (24).
- *                         Version 2 also has a feature level above 1 (wal/levels.h): the one that
+ *                         Version 2 also has a feature level above 1 (record/levels.h): the one that
  *                         a program needs to check and copy the backup. The last byte of its
  *                         padding is the level that a restore needs; 0: the same
  *              ENTRIES    entries of the store, as in SeedReply (proto/peer.proto)
@@ -29,8 +29,8 @@
 #define BACKUP_FORMAT_H
 
 #include "store/store.h"
-#include "wal/block.h"
-#include "wal/types.h"
+#include "record/block.h"
+#include "record/types.h"
 #include "wire/seed.h"
 
 enum backup_type {

@@ -6,8 +6,8 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "wal/hidden_log.h"
-#include "wal/levels.h"
+#include "wal/offline/hidden_log.h"
+#include "record/levels.h"
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 

@@ -4,7 +4,7 @@
 #define BACKUP_RESTORE_H
 
 #include "backup/format.h"
-#include "wal/disk.h"
+#include "disk/disk.h"
 
 struct restore {
     /* Set by the caller, who keeps everything valid */

@@ -1,1 +1,1 @@
-replog_module(replica replog_wal replog_raft replog_store replog_wire replog_rpc replog_proto)
+replog_module(replica replog_core replog_rpc)

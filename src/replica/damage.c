@@ -4,8 +4,8 @@
 
 #include "base/error.h"
 #include "base/logger.h"
-#include "replica/apply.h"
-#include "wal/adopt.h"
+#include "state/apply.h"
+#include "wal/offline/adopt.h"
 
 enum { PATH_BYTES = 4096 };
 

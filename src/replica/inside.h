@@ -3,7 +3,7 @@
 #ifndef REPLICA_INSIDE_H
 #define REPLICA_INSIDE_H
 
-#include "replica/apply.h"
+#include "state/apply.h"
 #include "replica/replica.h"
 
 /* Returns the protocol core, or NULL before replica_load. */

@@ -4,7 +4,7 @@
 #define REPLICA_REPAIR_H
 
 #include "replica/replica.h"
-#include "replica/write_worker.h"
+#include "replica/workers/write_worker.h"
 
 struct repair;
 

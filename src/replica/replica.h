@@ -9,10 +9,10 @@
 #ifndef REPLICA_REPLICA_H
 #define REPLICA_REPLICA_H
 
-#include "replica/inbox.h"
-#include "replica/io.h"
-#include "replica/read_workers.h"
-#include "replica/stats.h"
+#include "replica/workers/inbox.h"
+#include "replica/workers/io.h"
+#include "replica/workers/read_workers.h"
+#include "replica/workers/stats.h"
 #include "replog/wal.h"
 #include "rpc/rpc.h"
 

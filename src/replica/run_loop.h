@@ -7,13 +7,13 @@
 #ifndef REPLICA_RUN_LOOP_H
 #define REPLICA_RUN_LOOP_H
 
-#include "replica/feed_worker.h"
-#include "replica/inbox.h"
-#include "replica/lookup_worker.h"
+#include "replica/workers/feed_worker.h"
+#include "replica/workers/inbox.h"
+#include "replica/workers/lookup_worker.h"
 #include "replica/replica.h"
-#include "replica/store_worker.h"
+#include "replica/workers/store_worker.h"
 #include "replica/streams.h"
-#include "replica/write_worker.h"
+#include "replica/workers/write_worker.h"
 
 struct run_loop;
 

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/logger.h"
-#include "replica/age_file.h"
+#include "replica/workers/age_file.h"
 #include "replica/damage.h"
 #include "replica/repair.h"
 

@@ -7,9 +7,9 @@
 
 #include <stdatomic.h>
 
-#include "replica/inbox.h"
-#include "replica/io.h"
-#include "replica/stats.h"
+#include "replica/workers/inbox.h"
+#include "replica/workers/io.h"
+#include "replica/workers/stats.h"
 #include "wal/wal.h"
 
 struct scrub_worker;

@@ -4,7 +4,7 @@
 #ifndef REPLICA_SNAPSHOT_H
 #define REPLICA_SNAPSHOT_H
 
-#include "replica/transfer.h"
+#include "replica/peer/transfer.h"
 #include "wire/verify.h"
 
 /* Keeps a snapshot of the store for some seconds after each CHECKPOINT, in case that somebody asks

@@ -6,8 +6,8 @@
 #ifndef REPLICA_STREAMS_H
 #define REPLICA_STREAMS_H
 
-#include "replica/inbox.h"
-#include "replica/stats.h"
+#include "replica/workers/inbox.h"
+#include "replica/workers/stats.h"
 #include "rpc/rpc.h"
 
 struct streams;

@@ -1,1 +1,1 @@
-replog_module(wal replog_base)
+replog_module(wal replog_record replog_disk)

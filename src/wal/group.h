@@ -37,9 +37,9 @@
 #ifndef WAL_GROUP_H
 #define WAL_GROUP_H
 
-#include "wal/block.h"
-#include "wal/disk.h"
-#include "wal/types.h"
+#include "record/block.h"
+#include "disk/disk.h"
+#include "record/types.h"
 #include "wal/write_cache.h"
 
 enum {

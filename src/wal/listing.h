@@ -2,7 +2,7 @@
 #ifndef WAL_LISTING_H
 #define WAL_LISTING_H
 
-#include "wal/disk.h"
+#include "disk/disk.h"
 
 struct wal_numbers {
     uint64_t *items;

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "wal/group.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 
 enum { FIXED_BYTES = 140, ADOPTED_BYTES = 24, DATA_SEQ_BYTES = 8, MAX_BYTES = 16384 };
 

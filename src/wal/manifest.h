@@ -45,9 +45,9 @@
 #ifndef WAL_MANIFEST_H
 #define WAL_MANIFEST_H
 
-#include "wal/config.h"
-#include "wal/disk.h"
-#include "wal/types.h"
+#include "record/config.h"
+#include "disk/disk.h"
+#include "record/types.h"
 
 struct manifest_truncation {
     uint64_t segment, epoch, end_offset;

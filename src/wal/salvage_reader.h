@@ -14,10 +14,10 @@
 #ifndef WAL_SALVAGE_READER_H
 #define WAL_SALVAGE_READER_H
 
-#include "wal/block.h"
-#include "wal/disk.h"
+#include "record/block.h"
+#include "disk/disk.h"
 #include "wal/segment.h"
-#include "wal/types.h"
+#include "record/types.h"
 
 struct salvage_reader;
 

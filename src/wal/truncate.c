@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/error.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal_impl.h"
 

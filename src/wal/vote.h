@@ -32,8 +32,8 @@
 #ifndef WAL_VOTE_H
 #define WAL_VOTE_H
 
-#include "wal/disk.h"
-#include "wal/types.h"
+#include "disk/disk.h"
+#include "record/types.h"
 
 struct vote_file {
     const struct disk *disk;

@@ -12,10 +12,10 @@
 #define WAL_WAL_H
 
 #include "base/term_runs.h"
-#include "wal/block.h"
-#include "wal/config.h"
-#include "wal/disk.h"
-#include "wal/types.h"
+#include "record/block.h"
+#include "record/config.h"
+#include "disk/disk.h"
+#include "record/types.h"
 
 struct wal;
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "wal/disk.h"
+#include "disk/disk.h"
 
 void write_cache_init(struct write_cache *r) {
     *r = (struct write_cache){0};

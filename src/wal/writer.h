@@ -14,7 +14,7 @@
 
 #include "base/queue.h"
 #include "replog/wal.h"
-#include "wal/reserve.h"
+#include "disk/reserve.h"
 #include "wal/wal.h"
 
 /* ---- Jobs */

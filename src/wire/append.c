@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/protobuf.h"
 #include "replog.fields.h"
-#include "wal/block.h"
+#include "record/block.h"
 #include "wire/request.h"
 
 /* ---- AppendRequest: encoding */

@@ -37,7 +37,7 @@ void append_decode_conditions(const uint8_t *bytes, size_t size_bytes,
 /* The records of a request and their COMMIT, as a block without a position in the log. */
 struct append_block {
     struct blob *blob; /* one reference, owned by the caller; the header is empty, see block_finish
-                          in wal/block.h */
+                          in record/block.h */
     uint32_t n_records;
     uint16_t flags;
 };

@@ -7,7 +7,7 @@
 
 #include "base/protobuf.h"
 #include "replog/client.h"
-#include "wal/control_record.h"
+#include "record/control_record.h"
 
 /* Text of the error after name_is_valid has returned false. */
 #define NAME_RULES "a name has 1 to 128 characters: letters, digits, and .-_:/@+=#"

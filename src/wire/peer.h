@@ -7,8 +7,8 @@
 #include "base/bytes.h"
 #include "raft/raft.h"
 #include "replog/status.h"
-#include "wal/config.h"
-#include "wal/types.h"
+#include "record/config.h"
+#include "record/types.h"
 
 enum {
     PEER_VERSION = 1,

@@ -4,8 +4,8 @@
 
 #include "base/error.h"
 #include "replog.fields.h"
-#include "wal/config.h"
-#include "wal/control_record.h"
+#include "record/config.h"
+#include "record/control_record.h"
 #include "wire/consumer.h"
 
 /* ---- ReadRequest */

@@ -4,7 +4,7 @@
 
 #include "base/protobuf.h"
 #include "replog/client.h"
-#include "wal/block.h"
+#include "record/block.h"
 
 /* ---- ReadRequest */
 

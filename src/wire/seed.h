@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "store/store.h"
-#include "wal/types.h"
+#include "record/types.h"
 
 void seed_encode_request(struct buffer *out, uint64_t min_seq);
 bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *min_seq);

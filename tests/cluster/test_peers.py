@@ -98,7 +98,7 @@ def test_only_the_last_stream_of_a_member_counts_and_the_others_are_told(t):
 
 
 def block(seq, term, chain):
-    """Returns a block in the format of src/wal/block.h, with one plain record. `chain` is the
+    """Returns a block in the format of src/record/block.h, with one plain record. `chain` is the
     hash of the previous block."""
     try:
         hash64 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits

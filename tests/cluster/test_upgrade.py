@@ -9,7 +9,7 @@ from harness import Appender, check, check_once, equal, needs, wait
 from http_port import scrape
 from test_members import join
 
-LEVEL = 3  # the highest feature level of this version (src/wal/levels.h)
+LEVEL = 3  # the highest feature level of this version (src/record/levels.h)
 NEW_RECORD = "?"  # the name of a record type that this version of the command line does not know
 
 

@@ -42,13 +42,13 @@ replog_fuzz(text replog_client replog_server)
 replog_fuzz(options replog_server)
 replog_fuzz(access replog_server)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
-  ${CMAKE_SOURCE_DIR}/client/cli/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/append_json.c)
-replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common.c
-            ${CMAKE_SOURCE_DIR}/client/cli/released_options.c
-            ${CMAKE_SOURCE_DIR}/client/cli/report.c)
+  ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c)
+replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/report.c)
 replog_fuzz(h2_server replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(service replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(h2_client replog_rpc SOURCES ${one_thread})
 replog_fuzz(client replog_client)
 replog_fuzz(tls replog_rpc SOURCES ${unit}/rpc_certs.c ${one_thread}
-  ${CMAKE_SOURCE_DIR}/client/cli/certificate.c ${CMAKE_SOURCE_DIR}/client/cli/certificate_dir.c)
+  ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate.c ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate_dir.c)

@@ -1,10 +1,10 @@
-/* Tests the parser of `replog append --file` (client/cli/append_file.c). Byte 0 is the batch size,
+/* Tests the parser of `replog append --file` (client/cli/data/append_file.c). Byte 0 is the batch size,
  * and the rest is the file. With --format bytes, its lines must arrive as records, in order, in
  * batches of that size. In the other formats, batches must not depend on the size of reads. */
-#include "client/cli/append_file.h"
+#include "client/cli/data/append_file.h"
 #include "client/lib/client_impl.h"
 #include "fuzz.h"
-#include "wal/block.h"
+#include "record/block.h"
 
 struct expected {
     const uint8_t *data; /* the part of the file that is expected next */

@@ -1,4 +1,4 @@
-/* Tests the decoder of blocks (src/wal/block.h) and the encoder of Read replies (src/wire/read.h).
+/* Tests the decoder of blocks (src/record/block.h) and the encoder of Read replies (src/wire/read.h).
  * Byte 0 determines whether the hash is corrected first. The rest is the block, perhaps followed by
  * more bytes.
  *
@@ -7,8 +7,8 @@
 #include "base/hash.h"
 #include "fuzz.h"
 #include "replog.pb-c.h"
-#include "wal/config.h"
-#include "wal/control_record.h"
+#include "record/config.h"
+#include "record/control_record.h"
 #include "wire/read.h"
 
 static void rebuild(const uint8_t *bytes, const struct block_header *h) {

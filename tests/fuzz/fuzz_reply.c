@@ -6,7 +6,7 @@
  * A reply must complete the next append or end the call. Records must be in order of seq. Every
  * printed line must be one JSON object in UTF-8. */
 #include "base/json.h"
-#include "client/cli/cli.h"
+#include "client/cli/common/cli.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/records.h"
 #include "fuzz.h"

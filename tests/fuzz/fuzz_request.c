@@ -5,7 +5,7 @@
 #include "fuzz.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
-#include "wal/block.h"
+#include "record/block.h"
 #include "wire/append.h"
 #include "wire/consumer.h"
 #include "wire/read.h"

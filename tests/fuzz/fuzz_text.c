@@ -5,7 +5,7 @@
 #include "rpc/grpc_text.h"
 #include "rpc/rpc.h"
 #include "base/number.h"
-#include "server/options.h"
+#include "server/config/options.h"
 
 static void endpoints(const char *text) {
     replog_client *c = calloc(1, sizeof *c);

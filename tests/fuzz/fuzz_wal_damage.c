@@ -12,7 +12,7 @@
 #include "wal_world.h"
 
 #include "base/hash.h"
-#include "wal/salvage.h"
+#include "wal/offline/salvage.h"
 #include "wal/wal_impl.h"
 
 enum { MAX_OPS = 40, MAX_DAMAGES = 6, MAX_GROUPS = 512, MAX_FILES = 64, MAX_BLOCKS = 200 };

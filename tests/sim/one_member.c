@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "one_thread.h"
-#include "server/services.h"
+#include "server/methods/services.h"
 #include "transport_mem.h"
 #include "tests/support/init_cluster.h"
 
@@ -27,7 +27,7 @@ static struct {
     bool held[WORKER_KINDS];
 } stage;
 
-/* ---- replica/io.h */
+/* ---- replica/workers/io.h */
 
 static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
                            struct worker **out, replog_error *err) {

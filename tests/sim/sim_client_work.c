@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "replica/session.h"
+#include "state/session.h"
 #include "sim_backup.h"
 #include "sim_client.h"
 #include "sim_rpc.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "server/status.h"
+#include "server/status/status.h"
 #include "sim_node.h"
 
 enum { ONE_RUN_IN = 8, INTERVAL_US = 700000 };

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "server/roles.h"
+#include "server/call/roles.h"
 #include "sim_rpc.h"
 #include "sim_thread.h"
 #include "wire/append.h"

@@ -9,7 +9,7 @@
 #include "replica/damage.h"
 #include "sim_node.h"
 #include "sim_watch.h"
-#include "wal/hidden_log.h"
+#include "wal/offline/hidden_log.h"
 
 enum {
     TURN_US = 30,      /* minimum time from a wake to the loop's turn; more events may arrive

@@ -1,9 +1,9 @@
-/* sim_io.h: replica/io.h in virtual time. The steps of each worker are events; disk and store are
+/* sim_io.h: replica/workers/io.h in virtual time. The steps of each worker are events; disk and store are
  * those of the member. */
 #ifndef SIM_IO_H
 #define SIM_IO_H
 
-#include "replica/io.h"
+#include "replica/workers/io.h"
 #include "sim_impl.h"
 
 enum { SIM_MAX_WORKERS = 8 };

@@ -15,7 +15,7 @@
 #include "sim_versions.h"
 #include "sim_watch.h"
 #include "tally.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 
 enum { LOOK_LOW_US = 100000, LOOK_HIGH_US = 900000, FAILED_STARTS = 3, WORN_US = 1500000 };
 

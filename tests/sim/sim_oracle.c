@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replica/session.h"
+#include "state/session.h"
 #include "sim_oracle_impl.h"
 #include "tally.h"
 #include "wal/wal.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "sim_oracle_impl.h"
-#include "wal/control_record.h"
+#include "record/control_record.h"
 #include "wal/wal.h"
 
 /* ---- Sessions */

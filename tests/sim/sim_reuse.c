@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 
 enum { EVERY_BLOCKS = 32, PATIENCE_MS = 2000 };
 #define REUSE_TOKEN (UINT64_MAX - (UINT64_C(1) << 22)) /* less than the tokens of sim_witness.c */

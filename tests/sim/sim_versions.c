@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "sim_node.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 
 enum { RESTART_US = 50000 };
 

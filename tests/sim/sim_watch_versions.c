@@ -5,8 +5,8 @@
 
 #include "sim_watch.h"
 #include "sim_watch_impl.h"
-#include "wal/control_record.h"
-#include "wal/levels.h"
+#include "record/control_record.h"
+#include "record/levels.h"
 
 static uint32_t level_of_record(const replog_record *r) {
     if (r->op == (replog_op)LEVEL_TEST_OP) return LEVEL_TEST;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "replica/session.h"
+#include "state/session.h"
 
 enum {
     MAX_QUESTIONS = 4096,

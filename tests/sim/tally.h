@@ -2,7 +2,7 @@
 #ifndef SIM_TALLY_H
 #define SIM_TALLY_H
 
-#include "wal/config.h"
+#include "record/config.h"
 
 struct tally {
     unsigned n_old, n_new;           /* voters that meet the condition */

@@ -1,4 +1,4 @@
-/* disk_mem.h: a disk in memory behind the table of wal/disk.h, for tests. It keeps, loses and tears
+/* disk_mem.h: a disk in memory behind the table of disk/disk.h, for tests. It keeps, loses and tears
  * data as a machine with a page cache does.
  *
  * Every call that returns a status is counted, from 1. disk_mem_cut_at arms a power cut: the call
@@ -12,7 +12,7 @@
 #ifndef SUPPORT_DISK_MEM_H
 #define SUPPORT_DISK_MEM_H
 
-#include "wal/disk.h"
+#include "disk/disk.h"
 
 struct disk_mem;
 struct disk_mem *disk_mem_new(uint64_t capacity_bytes); /* 0: unlimited */

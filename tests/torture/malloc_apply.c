@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 #include "malloc_fail.h"
-#include "replica/apply.h"
+#include "state/apply.h"
 
 enum { ATTEMPTS = 50, SESSIONS = SESSION_MAX + 6, APPENDS = 40 };
 

@@ -26,8 +26,8 @@ endfunction()
 malloc_fail_program(malloc_fail
   SOURCES malloc_wal.c malloc_apply.c malloc_net.c malloc_server.c
           ${CMAKE_SOURCE_DIR}/tests/unit/rpc_certs.c
-          ${CMAKE_SOURCE_DIR}/client/cli/certificate.c
-          ${CMAKE_SOURCE_DIR}/client/cli/certificate_dir.c
+          ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate.c
+          ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate_dir.c
   LIBRARIES replog_replica replog_client)
 target_include_directories(malloc_fail PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/tests/unit)
 

@@ -13,7 +13,7 @@
 #include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "rpc/rpc.h"
-#include "wal/block.h"
+#include "record/block.h"
 #include "wire/append.h"
 #include "wire/read.h"
 #include "wire/status.h"
@@ -54,7 +54,7 @@ static void refuse(struct rpc_call *call) {
                     &(struct rpc_trailer){"replog-leader", hint}, 1);
 }
 
-/* Sends a reply like server/append.c. */
+/* Sends a reply like server/methods/append.c. */
 static void send_built(struct rpc_call *call, struct buffer *out, bool last) {
     if (out->failed) {
         rpc_finish(call, last ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_UNAVAILABLE, "memory is short");

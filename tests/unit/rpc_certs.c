@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/cli/certificate_dir.h"
-#include "client/cli/certificate.h"
+#include "client/cli/tls/certificate_dir.h"
+#include "client/cli/tls/certificate.h"
 
 static char dir[128];
 

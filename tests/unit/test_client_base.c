@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/json.h"
-#include "client/cli/histogram.h"
+#include "client/cli/common/histogram.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/records.h"
 #include "replog.pb-c.h"

@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "replica/ages.h"
+#include "core/common/ages.h"
 
 enum { HOUR_MS = 3600 * 1000 };
 

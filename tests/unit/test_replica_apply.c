@@ -2,8 +2,8 @@
  * a full disk the store must make progress between two attempts to flush. */
 #include "wal_world.h"
 
-#include "replica/apply.h"
-#include "replica/apply_worker.h"
+#include "state/apply.h"
+#include "replica/workers/apply_worker.h"
 #include "store/store.h"
 
 enum { N_BLOCKS = 300, VALUE_BYTES = 100 << 10, SLICES_AT_MOST = 10 };

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "replica/inside.h"
-#include "replica/inspect.h"
+#include "replica/peer/inspect.h"
 #include "replica_world.h"
 #include "sim_net.h"
 

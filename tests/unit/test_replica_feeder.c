@@ -1,6 +1,6 @@
 /* Tests the feeder, which reads blocks for a follower from the log. It must return the current
  * content of the log, even if its reader had read blocks that were truncated since. */
-#include "replica/feeder.h"
+#include "replica/workers/feeder.h"
 #include "wal_world.h"
 
 static struct blob *make_block(struct wal_pos prev, uint64_t term, const char *value,

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "replica/forecast.h"
+#include "replica/workers/forecast.h"
 
 enum { MINUTE_MS = 60000 };
 static const uint64_t gib = 1 << 30;

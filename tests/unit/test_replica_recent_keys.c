@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "replica/recent_keys.h"
+#include "core/requests/recent_keys.h"
 
 enum { TABLE_RECORDS = 16, MAX_RECORDS = RECENT_KEYS_TABLES * TABLE_RECORDS };
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "replica/session.h"
+#include "state/session.h"
 
 static void open_session(struct session_table *t, uint64_t seq) {
     struct session_record record = {.change = SESSION_OPENS};

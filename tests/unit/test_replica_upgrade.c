@@ -1,5 +1,5 @@
 /* Tests clusters in which two versions of the program run: the normal one, and one with a further
- * feature level (wal/levels.h). */
+ * feature level (record/levels.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 #include "replica_world.h"
-#include "wal/levels.h"
+#include "record/levels.h"
 
 static void install(struct world *w, uint64_t id, uint32_t level) {
     struct sim_member *m = sim_member(w->sim, id);

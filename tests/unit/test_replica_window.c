@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "replica/window.h"
+#include "state/window.h"
 
 static void bounds(void **state) {
     (void)state;

@@ -16,8 +16,8 @@
 #include "reflection.pb-c.h"
 #include "reflection_v1alpha.pb-c.h"
 #include "replog.pb-c.h"
-#include "server/access.h"
-#include "server/limits.h"
+#include "server/call/access.h"
+#include "server/call/limits.h"
 
 /* "secret" and its SHA-256 */
 #define TOKEN "Bearer secret"
@@ -90,7 +90,7 @@ static size_t find_all(const ProtobufCServiceDescriptor *service) {
     for (unsigned i = 0; i < service->n_methods; i++) {
         char path[160];
         (void)snprintf(path, sizeof path, "/%s/%s", service->name, service->methods[i].name);
-        if (!role_of_method(path)) fail_msg("server/roles.c has no role for %s", path);
+        if (!role_of_method(path)) fail_msg("server/call/roles.c has no role for %s", path);
     }
     return service->n_methods;
 }

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "replica/inspect.h"
-#include "server/health.h"
+#include "replica/peer/inspect.h"
+#include "server/status/health.h"
 
 #define SET(field, text) (void)snprintf(field, sizeof(field), "%s", text)
 

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "base/number.h"
-#include "server/options.h"
+#include "server/config/options.h"
 
 static replog_error err;
 static char file_path[] = "/tmp/test_server_options_XXXXXX";

@@ -1,6 +1,6 @@
 /* Tests how a new cluster adopts the log of a lost one (wal_adopt_dir): the directory is afterwards
  * that of a new cluster or unchanged, whatever disk call is the last one before a power cut. */
-#include "wal/adopt.h"
+#include "wal/offline/adopt.h"
 #include "wal_world.h"
 
 enum { CLUSTER = 5, NEW_CLUSTER = 6, N_BLOCKS = 40 };

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/hash.h"
-#include "wal/block.h"
+#include "record/block.h"
 
 static struct slice text(const char *s) {
     return (struct slice){(const uint8_t *)s, strlen(s)};

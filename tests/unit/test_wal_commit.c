@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "disk_mem.h"
-#include "wal/standalone.h"
+#include "wal/library/standalone.h"
 
 enum { MAX_THREADS = 16, MAX_APPENDS = 400, VALUE_BYTES = 256 };
 

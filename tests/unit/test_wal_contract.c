@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 #include "disk_mem.h"
-#include "wal/standalone.h"
+#include "wal/library/standalone.h"
 
 enum { ACCOUNTS = 4, ROUNDS = 9, VALUE_BYTES = 9000 };
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "wal/config.h"
-#include "wal/control_record.h"
+#include "record/config.h"
+#include "record/control_record.h"
 
 static struct config sample(uint32_t n_members) {
     struct config config = {.n_members = n_members};

@@ -1,4 +1,4 @@
-/* Tests the table of disk functions (src/wal/disk.h) on real files, on a disk that is bound to a
+/* Tests the table of disk functions (src/disk/disk.h) on real files, on a disk that is bound to a
  * directory, and in memory. The disk in memory has additional tests of power cuts and crashes. */
 #include <fcntl.h>
 #include <limits.h>

@@ -2,9 +2,9 @@
 #include "wal_world.h"
 
 #include "base/thread.h"
-#include "wal/salvage.h"
+#include "wal/offline/salvage.h"
 #include "wal/segment.h"
-#include "wal/standalone.h"
+#include "wal/library/standalone.h"
 
 #define FIRST_SEGMENT "log/0000000000000001.seg"
 

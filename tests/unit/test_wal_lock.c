@@ -12,7 +12,7 @@
 
 #include "child.h"
 #include "tmp_dir.h"
-#include "wal/disk.h"
+#include "disk/disk.h"
 
 /* ---- File systems with other locks */
 static enum {

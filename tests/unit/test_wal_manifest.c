@@ -1,5 +1,5 @@
 /* Tests the identity of a directory: MANIFEST, VOTE and bootstrap, with all kinds of damage. */
-#include "wal/levels.h"
+#include "record/levels.h"
 #include "wal/manifest.h"
 #include "wal_world.h"
 

@@ -1,9 +1,9 @@
-/* Tests wal/salvage.h: which records it copies from a damaged log, and which it reports as lost. */
+/* Tests wal/offline/salvage.h: which records it copies from a damaged log, and which it reports as lost. */
 #include "wal_places.h"
 
 #include "base/error.h"
-#include "wal/salvage.h"
-#include "wal/standalone.h"
+#include "wal/offline/salvage.h"
+#include "wal/library/standalone.h"
 
 /* ---- Helpers */
 

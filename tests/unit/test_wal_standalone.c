@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "disk_mem.h"
 #include "wal/wal.h"
-#include "wal/standalone.h"
+#include "wal/library/standalone.h"
 
 /* The error of a call that must succeed. */
 static _Thread_local replog_error failure;

@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 #include "disk_mem.h"
-#include "wal/standalone.h"
+#include "wal/library/standalone.h"
 
 enum { MAX_SEQ = 256, VALUE_BYTES = 15000 };
 

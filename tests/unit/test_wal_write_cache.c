@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "wal/disk.h"
+#include "disk/disk.h"
 #include "wal/write_cache.h"
 
 enum { PAGE = 4096, FILE_BYTES = 24 << 20 };

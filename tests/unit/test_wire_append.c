@@ -2,7 +2,7 @@
  * hostile bytes. */
 #include "base/protobuf.h"
 #include "replog.pb-c.h"
-#include "wal/block.h"
+#include "record/block.h"
 #include "wire/append.h"
 #include "wire_reference.h"
 

@@ -2,8 +2,8 @@
  * bytes. */
 #include "replog.fields.h"
 #include "replog.pb-c.h"
-#include "wal/config.h"
-#include "wal/control_record.h"
+#include "record/config.h"
+#include "record/control_record.h"
 #include "wire/read.h"
 #include "wire_reference.h"
 

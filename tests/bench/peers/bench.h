@@ -22,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/cli/histogram.h"
+#include "client/cli/common/histogram.h"
 
 enum { BENCH_PATIENCE_S = 30 }; /* for a system to start, and for the last answers */
 

@@ -1,0 +1,212 @@
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+#include "client/cli/common/screen.h"
+#include "wire/status.h"
+
+const char help_checkpoint[] =
+    "usage: replog checkpoint\n"
+    "\n"
+    "Makes every online member flush its store, and logs a CHECKPOINT record with\n"
+    "safe_seq: the stores of all members hold the log up to there. An absent member\n"
+    "holds safe_seq back.\n"
+    "\n"
+    "JSON:\n"
+    "  seq       the CHECKPOINT record\n"
+    "  safe_seq  the stores of all members hold the log up to here\n";
+
+const char help_status[] =
+    "usage: replog status\n"
+    "\n"
+    "Shows the health, the leader, the log, all members, and what holds truncation back.\n"
+    "Asks all endpoints, and names those that do not reply or that contradict the others.\n"
+    "The exit status is 0 even if no leader is known (leader 0).\n"
+    "\n"
+    "JSON:\n"
+    "  health.state                         healthy, or the worst finding\n"
+    "  health.level                         ok, info, warning or critical\n"
+    "  health.sentence, health.advice       the state and the next step, for people\n"
+    "  health.available                     the number of members that work fully\n"
+    "  health.can_lose                      how many may fail without stopping appends\n"
+    "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
+    "  leader, term                         the leader (0: none is known) and its term\n"
+    "  first_seq, last_seq                  the first and the last record\n"
+    "  commit_seq                           the last committed record\n"
+    "  members[].id                         the number of the member\n"
+    "  members[].address                    its address for clients\n"
+    "  members[].member_address             its address for other members\n"
+    "  members[].role                       such as voter or learner\n"
+    "  members[].state                      as in the table that is printed without --json\n"
+    "  members[].online                     false if the member is absent\n"
+    "  members[].match_seq                  the last record that is durable there\n"
+    "  members[].commit_seq                 its last committed record\n"
+    "  members[].applied_seq                the last record in its store\n"
+    "  members[].checkpoint_seq             the last record that its store has flushed\n"
+    "  members[].lag_bytes                  the amount of log that it lacks\n"
+    "  members[].chain                      the hash of its log, in hexadecimal\n"
+    "  members[].chain_seq                  the last record that this hash covers\n"
+    "  members[].problem                    a text; empty if there is no problem\n"
+    "  truncation.safe_seq                  truncation is possible up to here\n"
+    "  truncation.drop_upto                 truncation is requested up to here\n"
+    "  truncation.held_by[].id              a member that holds truncation back; 0 for a\n"
+    "                                       consumer\n"
+    "  truncation.held_by[].checkpoint_seq  the last record that it no longer needs\n"
+    "  truncation.held_by[].consumer        the name, if it is a consumer\n"
+    "  disagree[].endpoint                  an endpoint that fails or contradicts the others\n"
+    "  disagree[].reason                    a text\n";
+
+static int no_arguments(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{0}};
+    if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    if (optind < argc) return cli_usage(argv[0], "unexpected argument '%s'", argv[optind]);
+    return cli_connect(cli, NULL);
+}
+
+int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
+    int status = no_arguments(cli, argc, argv);
+    if (status || cli->help) return status;
+    uint64_t seq, safe_seq;
+    replog_error err;
+    replog_status outcome = replog_checkpoint(cli->client, cli->timeout_ms, &seq, &safe_seq, &err);
+    if (outcome) return cli_failed(outcome, err.text);
+    printf(cli->json ? "{\"seq\":%" PRIu64 ",\"safe_seq\":%" PRIu64 "}\n"
+                     : "checkpoint at seq %" PRIu64 "; the stores of all members hold seq %" PRIu64
+                       "\n",
+           seq, safe_seq);
+    return CLI_DONE;
+}
+
+/* ---- Status ---------------------------------------------------------------------------------- */
+
+static void member_json(struct buffer *b, const replog_member_status *m) {
+    buffer_u8(b, '{');
+    json_number_member(b, "id", m->id);
+    json_text_member(b, "address", m->address);
+    json_text_member(b, "role", m->role);
+    json_text_member(b, "state", m->state);
+    json_member(b, "online");
+    buffer_printf(b, "%s", m->online ? "true" : "false");
+    json_number_member(b, "match_seq", m->match_seq);
+    json_number_member(b, "commit_seq", m->commit_seq);
+    json_number_member(b, "applied_seq", m->applied_seq);
+    json_number_member(b, "checkpoint_seq", m->checkpoint_seq);
+    json_number_member(b, "lag_bytes", m->lag_bytes);
+    json_number_member(b, "chain_seq", m->chain_seq);
+    json_member(b, "chain");
+    buffer_printf(b, "\"%016" PRIx64 "\"", m->chain);
+    json_text_member(b, "problem", m->problem);
+    json_text_member(b, "member_address", m->member_address[0] ? m->member_address : m->address);
+    buffer_u8(b, '}');
+}
+
+static void status_json(struct buffer *b, const replog_cluster_status *s) {
+    buffer_u8(b, '{');
+    json_number_member(b, "leader", s->leader);
+    json_number_member(b, "term", s->term);
+    json_number_member(b, "first_seq", s->first_seq);
+    json_number_member(b, "commit_seq", s->commit_seq);
+    json_number_member(b, "last_seq", s->last_seq);
+    buffer_printf(b, ",\"cluster_id\":\"%016" PRIx64 "\"", s->cluster_id);
+    status_health_json(b, &s->health);
+    json_member(b, "members");
+    buffer_u8(b, '[');
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        if (i) buffer_u8(b, ',');
+        member_json(b, &s->members[i]);
+    }
+    buffer_u8(b, ']');
+    json_member(b, "truncation");
+    buffer_u8(b, '{');
+    json_number_member(b, "safe_seq", s->safe_seq);
+    json_number_member(b, "drop_upto", s->drop_upto);
+    json_member(b, "held_by");
+    cli_json_holders(b, s->held_by, s->n_held_by);
+    buffer_printf(b, "}}");
+}
+
+static void status_text(struct buffer *b, const replog_cluster_status *s) {
+    if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
+    if (s->health.advice[0]) buffer_printf(b, "%s\n", s->health.advice);
+    if (s->leader) {
+        buffer_printf(b, "leader %" PRIu64 ", ", s->leader);
+    } else {
+        buffer_printf(b, s->cluster_id ? "no leader known, "
+                                       : "no cluster yet: create it with 'replog init'; ");
+    }
+    buffer_printf(b,
+                  "term %" PRIu64 "; log from seq %" PRIu64 " to %" PRIu64
+                  ", committed up to %" PRIu64 "\n",
+                  s->term, s->first_seq, s->last_seq, s->commit_seq);
+    buffer_printf(b, "%4s %-21s %-8s %-11s %12s %12s %12s %12s %12s  %s\n", "id", "address", "role",
+                  "state", "durable", "committed", "applied", "checkpoint", "lag bytes", "chain");
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        char committed[24] = "-", chain[40] = "-"; /* only the member itself reports these */
+        if (m->online) {
+            snprintf(committed, sizeof committed, "%" PRIu64, m->commit_seq);
+            snprintf(chain, sizeof chain, "%016" PRIx64 "@%" PRIu64, m->chain, m->chain_seq);
+        }
+        buffer_printf(b,
+                      "%4" PRIu64 " %-21s %-8s %-11s %12" PRIu64 " %12s %12" PRIu64 " %12" PRIu64
+                      " %12" PRIu64 "  %s\n",
+                      m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
+                      m->checkpoint_seq, m->lag_bytes, chain);
+    }
+    buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
+                  s->safe_seq, s->drop_upto);
+    for (uint32_t i = 0; i < s->n_held_by; i++) {
+        buffer_printf(b, "%s", i ? "," : "; held by");
+        cli_holder(b, &s->held_by[i]);
+    }
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        if (m->problem[0])
+            buffer_printf(b, "\nmember %" PRIu64 " has a problem: %s", m->id, m->problem);
+    }
+}
+
+struct disagreements {
+    bool json;
+    struct buffer text;
+};
+
+static void add_disagreement(void *user, const char *endpoint, const char *text) {
+    struct disagreements *d = user;
+    if (!d->json) {
+        buffer_printf(&d->text, "\n%s %s", endpoint, text);
+        return;
+    }
+    buffer_u8(&d->text, d->text.size_bytes ? ',' : '[');
+    buffer_u8(&d->text, '{');
+    json_text_member(&d->text, "endpoint", endpoint);
+    json_text_member(&d->text, "reason", text);
+    buffer_u8(&d->text, '}');
+}
+
+int cmd_status(struct cli *cli, int argc, char **argv) {
+    int status = no_arguments(cli, argc, argv);
+    if (status || cli->help) return status;
+    replog_cluster_status s;
+    struct disagreements others = {.json = cli->json};
+    status = cli_ask_cluster(cli, &s, add_disagreement, &others);
+    if (status) return status;
+    struct buffer b = {0};
+    if (cli->json) {
+        status_json(&b, &s);
+        b.size_bytes--; /* the closing brace */
+        json_member(&b, "disagree");
+        if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);
+        buffer_printf(&b, "%s]}", others.text.size_bytes ? "" : "[");
+    } else {
+        status_text(&b, &s);
+        if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);
+    }
+    buffer_free(&others.text);
+    screen_sanitize(&b);
+    cli_print(&b);
+    buffer_free(&b);
+    return CLI_DONE;
+}

@@ -1,0 +1,343 @@
+/* replog init and replog member: create a cluster, and change its members. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/json.h"
+#include "base/thread.h"
+#include "client/cli/common/cli.h"
+
+const char help_init[] =
+    "usage: replog init\n"
+    "\n"
+    "Unites all members that the option --cluster of replogd names into a new cluster.\n"
+    "Waits for missing members until the timeout. Then nothing is created, and the message\n"
+    "lists them. If the cluster exists already, prints its id and changes nothing.\n"
+    "\n"
+    "JSON:\n"
+    "  cluster_id  16 hexadecimal digits\n";
+
+const char help_member[] =
+    "usage: replog member list\n"
+    "       replog member add ID [--learner] [--wait]\n"
+    "       replog member replace ID [--wait]\n"
+    "       replog member remove ID\n"
+    "       replog member promote ID [--wait]\n"
+    "       replog member release ID\n"
+    "\n"
+    "  list     shows the members, and the empty directories that wait to be taken in\n"
+    "  add      takes in the directory that waits as member ID. It receives the log and the\n"
+    "           store, and then votes, unless it stays a learner\n"
+    "  replace  does the same, and removes the old directory of the member in one step\n"
+    "  remove   removes a member. A leader transfers leadership first\n"
+    "  promote  makes a learner a voter\n"
+    "  release  gives up on an absent member: old records can be dropped without it. When it\n"
+    "           returns and lacks some of them, it receives everything again\n"
+    "\n"
+    "A directory waits if replogd runs there with --id ID, an empty --dir, and --join or\n"
+    "--cluster with the address of a member.\n"
+    "\n"
+    "      --wait         shows the progress, and ends when the member is complete\n"
+    "      --learner      keeps the new member a learner, which does not vote\n"
+    "      --incarnation HEX\n"
+    "                     names one of several directories that wait as the same member\n"
+    "\n"
+    "JSON:\n"
+    "list prints one object.\n"
+    "  config_seq                the CONFIG record that is in force\n"
+    "  members[].id              the number of the member\n"
+    "  members[].address         its address for clients\n"
+    "  members[].member_address  its address for other members\n"
+    "  members[].role            such as voter or learner\n"
+    "  members[].state           as in the table that is printed without --json\n"
+    "  members[].online          false if the member is absent\n"
+    "  members[].match_seq       the last record that is durable there\n"
+    "  members[].first_seq       the first record in its log\n"
+    "  members[].incarnation     the id of its directory, in hexadecimal\n"
+    "  members[].seeding         null, or an object with done_bytes and total_bytes while it\n"
+    "                            receives the log and the store\n"
+    "  waiting[].id              the number with which a directory waits\n"
+    "  waiting[].incarnation     the id of that directory\n"
+    "  waiting[].address         its address\n"
+    "  waiting[].reason          a text\n"
+    "\n"
+    "add, replace, remove, promote and release print one object.\n"
+    "  config_seq  the CONFIG record of the change\n";
+
+/* Waits until the members have elected a leader, for LEADER_MS at most. `replog status`, which
+ * usually follows, would otherwise report a problem. Does not wait for a member that lacks the
+ * cluster, because its directory is new. */
+static void wait_for_leader(const struct cli *cli, uint64_t cluster_id) {
+    enum { LEADER_MS = 3000, INTERVAL_MS = 50 };
+    uint64_t end_ms = clock_mono_ms() + LEADER_MS;
+    for (replog_cluster_status now; clock_mono_ms() < end_ms; thread_sleep_ms(INTERVAL_MS))
+        if (replog_get_status(cli->client, INTERVAL_MS * 10, &now, NULL) == REPLOG_OK &&
+            (now.leader || now.cluster_id != cluster_id))
+            return;
+}
+
+int cmd_init(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{0}};
+    if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    if (optind < argc) return cli_usage("init", "unexpected argument '%s'", argv[optind]);
+    int status = cli_connect(cli, NULL);
+    if (status) return status;
+    uint64_t cluster_id;
+    replog_error err;
+    replog_status outcome = replog_init_cluster(cli->client, cli->timeout_ms, &cluster_id, &err);
+    if (outcome) return cli_failed(outcome, err.text);
+    printf(cli->json ? "{\"cluster_id\":\"%016" PRIx64 "\"}\n" : "cluster %016" PRIx64 "\n",
+           cluster_id);
+    (void)cli_flush();
+    wait_for_leader(cli, cluster_id);
+    return CLI_DONE;
+}
+
+/* ---- List */
+
+static void text_field(struct buffer *b, const char *name, const char *text) {
+    size_t n = strlen(text);
+    json_member(b, name);
+    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
+}
+
+static void member_json(struct buffer *b, const replog_member_status *m) {
+    buffer_printf(b, "{\"id\":%" PRIu64 ",\"incarnation\":\"%016" PRIx64 "\"", m->id,
+                  m->incarnation);
+    text_field(b, "address", m->address);
+    text_field(b, "member_address", m->member_address[0] ? m->member_address : m->address);
+    text_field(b, "role", m->role);
+    text_field(b, "state", m->state);
+    buffer_printf(b,
+                  ",\"online\":%s,\"match_seq\":%" PRIu64 ",\"first_seq\":%" PRIu64 ",\"seeding\":",
+                  m->online ? "true" : "false", m->match_seq, m->first_seq);
+    if (m->seeding_bytes)
+        buffer_printf(b, "{\"done_bytes\":%" PRIu64 ",\"total_bytes\":%" PRIu64 "}}",
+                      m->seeded_bytes, m->seeding_bytes);
+    else
+        buffer_printf(b, "null}");
+}
+
+static void list_json(struct buffer *b, const replog_cluster_status *s) {
+    buffer_printf(b, "{\"config_seq\":%" PRIu64 ",\"members\":[", s->config_seq);
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        if (i) buffer_u8(b, ',');
+        member_json(b, &s->members[i]);
+    }
+    buffer_printf(b, "],\"waiting\":[");
+    for (uint32_t i = 0; i < s->n_waiting; i++) {
+        const replog_waiting *w = &s->waiting[i];
+        buffer_printf(b, "%s{\"id\":%" PRIu64 ",\"incarnation\":\"%016" PRIx64 "\"", i ? "," : "",
+                      w->id, w->incarnation);
+        text_field(b, "address", w->address);
+        text_field(b, "reason", "empty directory");
+        buffer_u8(b, '}');
+    }
+    buffer_printf(b, "]}");
+}
+
+static void list_text(struct buffer *b, const replog_cluster_status *s) {
+    buffer_printf(b, "%4s %-16s %-21s %-8s %-11s %12s %12s", "id", "incarnation", "address", "role",
+                  "state", "first seq", "durable");
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        buffer_printf(b, "\n%4" PRIu64 " %016" PRIx64 " %-21s %-8s %-11s %12" PRIu64 " %12" PRIu64,
+                      m->id, m->incarnation, m->address, m->role, m->state, m->first_seq,
+                      m->match_seq);
+        if (m->member_address[0]) buffer_printf(b, "  members use %s", m->member_address);
+    }
+    for (uint32_t i = 0; i < s->n_waiting; i++) {
+        const replog_waiting *w = &s->waiting[i];
+        buffer_printf(b, "\n%4" PRIu64 " %016" PRIx64 " %-21s waits with an empty directory", w->id,
+                      w->incarnation, w->address);
+    }
+}
+
+static int list(struct cli *cli) {
+    replog_cluster_status s;
+    struct buffer b = {0};
+    int status = cli_ask_cluster(cli, &s, NULL, NULL);
+    if (status) return status;
+    if (cli->json)
+        list_json(&b, &s);
+    else
+        list_text(&b, &s);
+    cli_print(&b);
+    buffer_free(&b);
+    return CLI_DONE;
+}
+
+/* ---- Changes */
+
+enum {
+    LOOK_EVERY_MS = 250,
+    APPEAR_MS = 5000 /* a directory that was just started needs some time to be known */
+};
+
+static const replog_member_status *find_member(const replog_cluster_status *s, uint64_t id,
+                                               uint64_t incarnation) {
+    const replog_member_status *found = NULL;
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        if (incarnation ? m->incarnation == incarnation : m->id == id) found = m;
+    }
+    return found;
+}
+
+/* Waits until the member is complete and has its final role. Its progress can take hours, so there
+ * is no timeout. */
+static int wait_for(struct cli *cli, const replog_change *change, uint64_t config_seq) {
+    struct progress progress;
+    uint64_t start_ms = clock_mono_ms(), start_bytes = UINT64_MAX;
+    progress_start(&progress);
+    for (;; thread_sleep_ms(LOOK_EVERY_MS)) {
+        replog_cluster_status s;
+        if (replog_get_status(cli->client, cli->timeout_ms, &s, NULL)) continue;
+        if (s.config_seq < config_seq) continue; /* of a member that does not know the change yet */
+        const replog_member_status *m = find_member(&s, change->id, change->incarnation);
+        if (!m) {
+            progress_end(&progress);
+            return cli_failed(REPLOG_ABORTED, "another command has removed the member");
+        }
+        bool is_changing = false; /* the member may vote already while another one still leaves */
+        for (uint32_t i = 0; i < s.n_members; i++)
+            if (strcmp(s.members[i].role, "leaving") == 0) is_changing = true;
+        bool has_role = strcmp(m->role, "joining") != 0;
+        if (has_role && !is_changing && !m->seeding_bytes && m->online) break;
+        if (!progress_due(&progress)) continue;
+        if (start_bytes > m->seeded_bytes) start_bytes = m->seeded_bytes;
+        uint64_t ms = clock_mono_ms() - start_ms, done = m->seeded_bytes - start_bytes;
+        uint64_t rate = ms ? done * 1000 / ms : 0, left = m->seeding_bytes - m->seeded_bytes;
+        progress_line("member %" PRIu64 " %s, %" PRIu64 " of %" PRIu64 " MiB, %" PRIu64
+                      " MiB/s, %" PRIu64 " s left",
+                      m->id, m->state, m->seeded_bytes >> 20, m->seeding_bytes >> 20, rate >> 20,
+                      rate ? left / rate : 0);
+    }
+    progress_end(&progress);
+    return CLI_DONE;
+}
+
+/* Finds the directory of a member. There are two while one replaces the other. */
+static int find_old(const replog_cluster_status *s, replog_change *change) {
+    if (change->incarnation) {
+        if (find_member(s, change->id, change->incarnation)) return CLI_DONE;
+        return cli_failed(REPLOG_NOT_FOUND, "no member has this incarnation");
+    }
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        if (s->members[i].id != change->id) continue;
+        if (change->incarnation)
+            return cli_usage("member",
+                             "member %" PRIu64 " has two directories: name one with --incarnation",
+                             change->id);
+        change->incarnation = s->members[i].incarnation;
+    }
+    return CLI_DONE; /* if there is none, the leader returns an error */
+}
+
+/* Finds the directory that is meant, so that the command can be repeated safely. */
+static int find_directory(const replog_cluster_status *s, replog_change *change) {
+    bool is_new = change->change == REPLOG_MEMBER_ADD || change->change == REPLOG_MEMBER_REPLACE;
+    if (!is_new) return find_old(s, change);
+    if (change->incarnation) return CLI_DONE;
+    for (uint32_t i = 0; i < s->n_waiting; i++) {
+        if (s->waiting[i].id != change->id) continue;
+        if (change->incarnation)
+            return cli_usage("member",
+                             "several directories wait as member %" PRIu64
+                             ": name one with --incarnation",
+                             change->id);
+        change->incarnation = s->waiting[i].incarnation;
+    }
+    /* None waits any more if the command is repeated while the member joins. */
+    for (uint32_t i = 0; i < s->n_members && !change->incarnation; i++)
+        if (s->members[i].id == change->id && strcmp(s->members[i].role, "joining") == 0)
+            change->incarnation = s->members[i].incarnation;
+    return CLI_DONE;
+}
+
+/* Returns true if the directory that the command needs is not known yet. */
+static bool is_missing(const replog_cluster_status *s, const replog_change *change) {
+    bool exists = find_member(s, change->id, 0) != NULL;
+    if (change->incarnation) return false;
+    return change->change == REPLOG_MEMBER_REPLACE ||
+           (change->change == REPLOG_MEMBER_ADD && !exists);
+}
+
+static int change_member(struct cli *cli, replog_change *change, bool wait) {
+    replog_cluster_status s;
+    replog_error err;
+    uint64_t config_seq, start_ms = clock_mono_ms();
+    int status;
+    for (;; thread_sleep_ms(LOOK_EVERY_MS)) {
+        status = cli_ask_cluster(cli, &s, NULL, NULL);
+        if (!status) status = find_directory(&s, change);
+        if (status) return status;
+        if (!is_missing(&s, change) || clock_mono_ms() - start_ms > APPEAR_MS) break;
+    }
+    replog_status outcome =
+        replog_change_member(cli->client, change, cli->timeout_ms, &config_seq, &err);
+    if (outcome) return cli_failed(outcome, err.text);
+    bool joins = change->change != REPLOG_MEMBER_REMOVE && change->change != REPLOG_MEMBER_RELEASE;
+    if (wait && !joins) cli_ignored("--wait", "it is for add, replace and promote");
+    if (wait && joins) status = wait_for(cli, change, config_seq);
+    if (status) return status;
+    printf(cli->json ? "{\"config_seq\":%" PRIu64 "}\n" : "changed at seq %" PRIu64 "\n",
+           config_seq);
+    return CLI_DONE;
+}
+
+static bool parse_action(const char *name, replog_member_change *change) {
+    static const struct {
+        const char *name;
+        replog_member_change change;
+    } actions[] = {{"add", REPLOG_MEMBER_ADD},
+                   {"replace", REPLOG_MEMBER_REPLACE},
+                   {"remove", REPLOG_MEMBER_REMOVE},
+                   {"promote", REPLOG_MEMBER_PROMOTE},
+                   {"release", REPLOG_MEMBER_RELEASE}};
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+        if (strcmp(actions[i].name, name) != 0) continue;
+        *change = actions[i].change;
+        return true;
+    }
+    return false;
+}
+
+static bool parse_incarnation(const char *text, uint64_t *incarnation) {
+    char *end;
+    *incarnation = strtoull(text, &end, 16);
+    return end == text + 16 && !*end && *incarnation;
+}
+
+int cmd_member(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"learner", no_argument, NULL, 'l'},
+                                        {"wait", no_argument, NULL, 'w'},
+                                        {"incarnation", required_argument, NULL, 'i'},
+                                        {0}};
+    replog_change change = {0};
+    bool wait = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'l') change.learner = true;
+        if (option == 'w') wait = true;
+        if (option == 'i' && !parse_incarnation(optarg, &change.incarnation))
+            return cli_usage("member", "--incarnation needs 16 hexadecimal digits");
+    }
+    if (cli->help) return CLI_DONE;
+    const char *action = optind < argc ? argv[optind++] : "";
+    bool is_list = strcmp(action, "list") == 0;
+    if (!is_list && !parse_action(action, &change.change))
+        return cli_usage("member", "expected list, add, replace, remove, promote or release");
+    if (!is_list && optind == argc) return cli_usage("member", "expected the number of a member");
+    if (!is_list && !cli_number("ID", argv[optind++], 1, UINT64_MAX, &change.id)) return CLI_USAGE;
+    if (is_list && (wait || change.learner || change.incarnation))
+        return cli_usage("member", "list takes no options of its own");
+    if (optind < argc) return cli_usage("member", "unexpected argument '%s'", argv[optind]);
+    if (change.learner && change.change != REPLOG_MEMBER_ADD)
+        return cli_usage("member", "--learner belongs to add");
+    int status = cli_connect(cli, NULL);
+    if (status) return status;
+    return is_list ? list(cli) : change_member(cli, &change, wait);
+}

@@ -1,0 +1,122 @@
+/* replog truncate: drops the head of the log, after a confirmation if much is at stake. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+
+const char help_truncate[] =
+    "usage: replog truncate --upto SEQ [--yes]\n"
+    "\n"
+    "Requests that the log is dropped up to and including SEQ. The request persists:\n"
+    "it is carried out when the stores of all members hold the log up to there.\n"
+    "\n"
+    "If standard input and standard error are a terminal, asks before it drops records\n"
+    "that a consumer has not read, or more than half of the records in the log.\n"
+    "\n"
+    "      --upto SEQ  the last record to drop\n"
+    "      --yes       does not ask\n"
+    "\n"
+    "JSON:\n"
+    "  requested                 the last record to drop\n"
+    "  first_seq                 the first record in the log now\n"
+    "  held_by[].id              a member that holds truncation back; 0 for a consumer\n"
+    "  held_by[].checkpoint_seq  the last record that it no longer needs\n"
+    "  held_by[].consumer        the name, if it is a consumer\n";
+
+/* Prints each consumer that has not read all of the records from `first_seq` to `upto`, and then
+ * sets *is_risky. */
+static replog_status warn_of_consumers(const struct cli *cli, uint64_t first_seq, uint64_t upto,
+                                       bool *is_risky, replog_error *err) {
+    replog_consumer *all;
+    size_t n;
+    replog_status status = replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, err);
+    if (status) return status == REPLOG_UNIMPLEMENTED ? REPLOG_OK : status; /* 0.1 has none */
+    for (size_t i = 0; i < n; i++) {
+        const replog_consumer *c = &all[i];
+        if (c->next_seq > upto) continue;
+        const char *effect = !c->hold || c->lost   ? "it will miss these records"
+                             : c->hold_limit_bytes ? "truncation waits for it, up to its limit"
+                                                   : "truncation waits for it";
+        fprintf(stderr, "Consumer %s has not read seq %" PRIu64 " to %" PRIu64 ": %s.\n", c->name,
+                c->next_seq > first_seq ? c->next_seq : first_seq, upto, effect);
+        *is_risky = true;
+    }
+    free(all);
+    return REPLOG_OK;
+}
+
+static bool answers_yes(void) {
+    char answer[64];
+    if (!fgets(answer, sizeof answer, stdin)) {
+        fputc('\n', stderr);
+        return false;
+    }
+    answer[strcspn(answer, "\r\n")] = '\0';
+    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
+}
+
+/* Returns CLI_DONE if the truncation is harmless or confirmed, or else the exit status after an
+ * error message. */
+static int confirm(const struct cli *cli, uint64_t upto) {
+    replog_cluster_status s;
+    replog_error err;
+    replog_status status = replog_get_status(cli->client, cli->timeout_ms, &s, &err);
+    if (status) return cli_failed(status, err.text);
+    if (upto < s.first_seq) return CLI_DONE;
+    uint64_t n_records = s.last_seq + 1 - s.first_seq;
+    uint64_t n_dropped = upto < s.last_seq ? upto + 1 - s.first_seq : n_records;
+    bool is_risky = n_dropped > n_records / 2;
+    status = warn_of_consumers(cli, s.first_seq, upto, &is_risky, &err);
+    if (status) return cli_failed(status, err.text);
+    if (!is_risky) return CLI_DONE;
+    fprintf(stderr,
+            "This drops %" PRIu64 " of the %" PRIu64 " records in the log, and cannot be undone.\n"
+            "Truncate up to seq %" PRIu64 "? [y/N] ",
+            n_dropped, n_records, upto);
+    if (answers_yes()) return CLI_DONE;
+    return cli_failed(REPLOG_CANCELLED, "nothing was truncated: answer y, or use --yes");
+}
+
+int cmd_truncate(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {
+        {"upto", required_argument, NULL, 'u'}, {"yes", no_argument, NULL, 'y'}, {0}};
+    bool asks = isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+    uint64_t upto = 0;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'y') asks = false;
+        if (option == 'u' && !cli_number("--upto", optarg, 1, UINT64_MAX, &upto)) return CLI_USAGE;
+    }
+    if (cli->help) return CLI_DONE;
+    if (optind < argc) return cli_usage("truncate", "unexpected argument '%s'", argv[optind]);
+    if (!upto) return cli_usage("truncate", "missing option: --upto SEQ");
+    int status = cli_connect(cli, NULL);
+    if (!status && asks) status = confirm(cli, upto);
+    if (status) return status;
+    replog_truncate_result r;
+    replog_error err;
+    replog_status outcome = replog_truncate(cli->client, upto, cli->timeout_ms, &r, &err);
+    if (outcome) return cli_failed(outcome, err.text);
+    struct buffer b = {0};
+    if (cli->json) {
+        buffer_printf(&b, "{\"requested\":%" PRIu64 ",\"first_seq\":%" PRIu64, r.requested,
+                      r.first_seq);
+        json_member(&b, "held_by");
+        cli_json_holders(&b, r.held_by, r.n_held_by);
+        buffer_u8(&b, '}');
+    } else {
+        buffer_printf(&b, "requested up to %" PRIu64 "; the log begins at %" PRIu64, r.requested,
+                      r.first_seq);
+        for (uint32_t i = 0; i < r.n_held_by; i++) {
+            buffer_printf(&b, "%s", i ? "," : "; held by");
+            cli_holder(&b, &r.held_by[i]);
+        }
+    }
+    cli_print(&b);
+    buffer_free(&b);
+    return CLI_DONE;
+}

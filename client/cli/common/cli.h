@@ -1,0 +1,168 @@
+/* cli.h: functions shared by the commands of `replog`. */
+#ifndef CLIENT_CLI_COMMON_CLI_H
+#define CLIENT_CLI_COMMON_CLI_H
+
+#include <getopt.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "replog/client.h"
+
+enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
+
+extern const char cli_default_endpoints[];
+
+struct cli {
+    const char *endpoints; /* -e, REPLOG_ENDPOINTS, or the default */
+    bool json;
+    uint32_t timeout_ms; /* 0: the library's default */
+    /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */
+    const char *tls_ca, *tls_cert, *tls_key, *token;
+    const char *connection_option; /* the last given one, such as "--timeout"; NULL: none */
+    bool help;                     /* --help was given */
+    replog_client *client;         /* set by cli_connect, closed by main */
+};
+
+/* Runs a command and returns the exit status. argv[0] is the command's name. */
+int cmd_append(struct cli *cli, int argc, char **argv);
+int cmd_get(struct cli *cli, int argc, char **argv);
+int cmd_scan(struct cli *cli, int argc, char **argv);
+int cmd_read(struct cli *cli, int argc, char **argv);
+int cmd_checkpoint(struct cli *cli, int argc, char **argv);
+int cmd_truncate(struct cli *cli, int argc, char **argv);
+int cmd_top(struct cli *cli, int argc, char **argv);
+int cmd_status(struct cli *cli, int argc, char **argv);
+int cmd_health(struct cli *cli, int argc, char **argv);
+int cmd_bench(struct cli *cli, int argc, char **argv);
+int cmd_init(struct cli *cli, int argc, char **argv);
+int cmd_member(struct cli *cli, int argc, char **argv);
+int cmd_moved(struct cli *cli, int argc, char **argv);
+int cmd_backup(struct cli *cli, int argc, char **argv);
+int cmd_restore(struct cli *cli, int argc, char **argv);
+int cmd_recover(struct cli *cli, int argc, char **argv);
+int cmd_verify(struct cli *cli, int argc, char **argv);
+int cmd_wal(struct cli *cli, int argc, char **argv);
+int cmd_dev(struct cli *cli, int argc, char **argv);
+int cmd_consumer(struct cli *cli, int argc, char **argv);
+int cmd_session(struct cli *cli, int argc, char **argv);
+int cmd_log_level(struct cli *cli, int argc, char **argv);
+int cmd_tls(struct cli *cli, int argc, char **argv);
+/* Runs `replog wal bench`. Prints its own help text, because it has many options. */
+int cmd_wal_bench(struct cli *cli, int argc, char **argv);
+
+extern const char help_append[], help_get[], help_scan[], help_read[], help_checkpoint[],
+    help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
+    help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
+    help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[];
+
+/* Parses options like getopt_long. `own` lists the options of the command. The options of all
+ * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
+ * -1 after the last one, '?' after an error message. Sets cli->help if the caller must print the
+ * help text. `own` has at most 16 options and a zero entry. */
+int cli_option(struct cli *cli, int argc, char **argv, const struct option *own);
+/* Returns the `releases` of a command for long_options_next. Static storage. */
+const char *const *cli_released_options(const char *command);
+/* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
+bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
+/* Parses a time in RFC 3339, or in seconds since 1970. Returns false if it has neither form. */
+bool cli_time(const char *text, uint64_t *time_us);
+/* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
+bool cli_ack(const char *text, replog_ack *ack);
+/* Sets the name of the running command, for error messages. The string is borrowed. */
+void cli_set_command(const char *command);
+/* Returns that name; "" before a command runs. */
+const char *cli_command(void);
+/* Prints an error message about the command line. `command` may be NULL for the running one.
+ * Returns CLI_USAGE. */
+int cli_usage(const char *command, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Prints the error of a failed operation, and names settings for the connection that are missing.
+ * Returns CLI_FAILED. */
+int cli_failed(replog_status status, const char *text);
+int cli_failedf(replog_status status, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Prepares the advice of cli_failed for settings that the user has left out. */
+void cli_prepare_hints(const struct cli *cli);
+/* Warns that a given option has no effect. */
+void cli_ignored(const char *option, const char *reason);
+/* Warns if an option for the connection was given. For commands that do not use these. */
+void cli_offline(const struct cli *cli);
+
+/* Sets the certificates and the token that the user has given. The strings are borrowed. */
+void cli_credentials(const struct cli *cli, replog_client_options *options);
+/* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
+ * NULL; their timeout is replaced with cli->timeout_ms. */
+int cli_connect(struct cli *cli, const replog_client_options *options);
+
+/* Asks all endpoints for the state of the cluster, at the same time, and returns the answer of the
+ * one that knows most. Calls tell (may be NULL) for each endpoint that does not answer, or
+ * contradicts that. Returns CLI_DONE, or the exit status after an error message if none answers. */
+int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
+                    void (*tell)(void *user, const char *endpoint, const char *text), void *user);
+/* Does the same, but prints nothing. cli_connect must have accepted the endpoints. */
+replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *best,
+                               replog_error *err);
+
+/* Prints the buffer and a newline. Returns false if that fails, for example because the reader of a
+ * pipe has closed it. */
+bool cli_print(struct buffer *line);
+/* Like cli_print, but prints exactly the given bytes. */
+bool cli_write(const void *data, size_t size_bytes);
+/* Flushes stdout. Returns false if any output was lost, which cli_finish_output reports later. */
+bool cli_flush(void);
+/* Flushes stdout. Returns CLI_DONE, or CLI_FAILED after an error message. */
+int cli_finish_output(void);
+/* Write a JSON array of ids, or of the members and consumers that hold truncation back. */
+void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n);
+void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n);
+/* Writes a consumer as a JSON object. */
+void cli_json_consumer(struct buffer *b, const replog_consumer *consumer);
+/* Writes the member or consumer that holds back truncation, for people. */
+void cli_holder(struct buffer *b, const replog_holder *holder);
+
+/* Writes a record in the format of `read` and `wal dump`. */
+void cli_entry(struct buffer *line, const replog_entry *e, bool json);
+
+/* Writes a key of the store as a JSON object. */
+void cli_json_pair(struct buffer *b, const replog_pair *pair);
+
+/* Returns true if the directory is on a tmpfs, where a sync does nothing. */
+bool cli_is_in_memory(const char *dir);
+
+/* Shows progress on stderr if it is a terminal, at most four times a second. */
+struct progress {
+    bool on;
+    uint64_t start_ms, next_ms;
+};
+void progress_start(struct progress *p);
+/* Returns true if the caller should print a line with progress_line now. */
+bool progress_due(struct progress *p);
+void progress_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void progress_end(const struct progress *p);
+
+/* Writes the path of replogd: next to this program, or else just its name, to be found in PATH. */
+void cli_find_replogd(char path[PATH_MAX]);
+
+/* Returns true after SIGINT, SIGTERM or SIGHUP, if cli_catch_signals was called before. */
+bool cli_interrupted(void);
+void cli_catch_signals(void);
+/* Makes cli_interrupted return false until the next signal. */
+void cli_forget_interrupt(void);
+/* Restores the default action of signals, which ends the process. */
+void cli_release_signals(void);
+
+enum { CLI_TIME_BYTES = 32 };
+/* Writes a time in microseconds since 1970 as in 2026-12-21T14:05:00.123456Z. */
+void cli_format_time(uint64_t time_us, char text[CLI_TIME_BYTES]);
+
+/* ---- replog wal */
+enum { CLI_PATH_BYTES = 4096 };
+/* Writes the path of the log in `dir` to `path`: `dir` itself, or `dir`/wal for a member. */
+void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]);
+/* Runs `replog wal salvage` and returns the exit status. */
+int cli_salvage(const struct cli *cli, const char *dir, const char *new_dir);
+
+#endif

@@ -1,0 +1,399 @@
+#include <errno.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <linux/magic.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/json.h"
+#include "base/long_options.h"
+#include "client/cli/common/cli.h"
+
+enum { MAX_OPTIONS = 32 };
+
+const char cli_default_endpoints[] = "127.0.0.1:7401";
+
+bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value) {
+    char *end = NULL;
+    errno = 0;
+    unsigned long long v = strtoull(text, &end, 10);
+    if (text[0] < '0' || text[0] > '9' || *end || errno || v < low || v > high) {
+        cli_usage(NULL, "%s needs a whole number from %" PRIu64 " to %" PRIu64 ", got '%s'", name,
+                  low, high, text);
+        return false;
+    }
+    *value = v;
+    return true;
+}
+
+/* Reports the option that getopt_long has rejected. `word` is the last word that it has passed. */
+static void reject_option(const char *word, const struct option *all) {
+    int length = (int)strcspn(word, "="), n_matches = 0;
+    for (; all->name && strncmp(word, "--", 2) == 0; all++) {
+        if (strncmp(all->name, word + 2, (size_t)length - 2) != 0) continue;
+        n_matches++;
+        if (all->val != optopt || all->has_arg != no_argument || !word[length]) continue;
+        cli_usage(NULL, "option '--%s' takes no value", all->name);
+        return;
+    }
+    if (optopt)
+        cli_usage(NULL, "unknown option '-%c'", optopt);
+    else
+        cli_usage(NULL, "%s option '%.*s'", n_matches ? "ambiguous" : "unknown", length, word);
+}
+
+/* Reports that the option `word` has no value, with its full name. */
+static void reject_missing_value(const char *word, const struct option *all) {
+    while (all->name && all->val != optopt) all++;
+    bool is_long = all->name && strncmp(word, "--", 2) == 0;
+    cli_usage(NULL, "option '%s%s' needs a value", is_long ? "--" : "", is_long ? all->name : word);
+}
+
+int cli_option(struct cli *cli, int argc, char **argv, const struct option *own) {
+    static const struct option shared[] = {{"endpoints", required_argument, NULL, 1001},
+                                           {"json", no_argument, NULL, 1002},
+                                           {"timeout", required_argument, NULL, 1003},
+                                           {"tls-ca", required_argument, NULL, 1005},
+                                           {"tls-cert", required_argument, NULL, 1006},
+                                           {"tls-key", required_argument, NULL, 1007},
+                                           {"help", no_argument, NULL, 1004},
+                                           {0}};
+    struct option all[MAX_OPTIONS] = {{0}};
+    size_t n = 0;
+    for (; own[n].name; n++) all[n] = own[n];
+    memcpy(all + n, shared, sizeof shared);
+    const char *const *releases = cli_released_options(cli_command());
+    for (;;) {
+        uint64_t ms = 0;
+        int option = long_options_next(argc, argv, ":e:h", all, releases);
+        switch (option) {
+        case 'e':
+        case 1001:
+            cli->endpoints = optarg;
+            cli->connection_option = "--endpoints";
+            break;
+        case 1002:
+            cli->json = true;
+            break;
+        case 1003:
+            if (!cli_number("--timeout", optarg, 1, UINT32_MAX, &ms)) return '?';
+            cli->timeout_ms = (uint32_t)ms;
+            cli->connection_option = "--timeout";
+            break;
+        case 1005:
+            cli->tls_ca = optarg;
+            cli->connection_option = "--tls-ca";
+            break;
+        case 1006:
+            cli->tls_cert = optarg;
+            cli->connection_option = "--tls-cert";
+            break;
+        case 1007:
+            cli->tls_key = optarg;
+            cli->connection_option = "--tls-key";
+            break;
+        case 'h':
+        case 1004:
+            cli->help = true;
+            break;
+        case ':':
+            reject_missing_value(argv[optind - 1], all);
+            return '?';
+        case '?':
+            reject_option(argv[optind - 1], all);
+            return '?';
+        default:
+            return option;
+        }
+    }
+}
+
+bool cli_ack(const char *text, replog_ack *ack) {
+    static const char *const names[] = {
+        [REPLOG_ACK_QUORUM] = "quorum", [REPLOG_ACK_LEADER] = "leader", [REPLOG_ACK_ALL] = "all"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(text, names[i]) == 0) {
+            *ack = (replog_ack)i;
+            return true;
+        }
+    }
+    cli_usage(NULL, "--ack needs leader, quorum or all, got '%s'", text);
+    return false;
+}
+
+void cli_credentials(const struct cli *cli, replog_client_options *options) {
+    cli_prepare_hints(cli);
+    options->tls_ca = cli->tls_ca;
+    options->tls_cert = cli->tls_cert;
+    options->tls_key = cli->tls_key;
+    options->token = cli->token;
+}
+
+int cli_connect(struct cli *cli, const replog_client_options *options) {
+    replog_client_options o = options ? *options : (replog_client_options){0};
+    replog_error err;
+    o.timeout_ms = cli->timeout_ms;
+    cli_credentials(cli, &o);
+    replog_status status = replog_client_open(cli->endpoints, &o, &cli->client, &err);
+    if (!status) return CLI_DONE;
+    cli_failed(status, err.text);
+    return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;
+}
+
+void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n) {
+    buffer_u8(b, '[');
+    for (uint32_t i = 0; i < n; i++) {
+        if (i) buffer_u8(b, ',');
+        json_number(b, ids[i]);
+    }
+    buffer_u8(b, ']');
+}
+
+static void text_member(struct buffer *b, const char *name, const char *text) {
+    size_t n = strlen(text);
+    json_member(b, name);
+    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
+}
+
+void cli_json_consumer(struct buffer *b, const replog_consumer *c) {
+    buffer_u8(b, '{');
+    text_member(b, "name", c->name);
+    buffer_printf(
+        b, ",\"next_seq\":%" PRIu64 ",\"hold\":%s,\"hold_limit_bytes\":%" PRIu64 ",\"lost\":%s",
+        c->next_seq, c->hold ? "true" : "false", c->hold_limit_bytes, c->lost ? "true" : "false");
+    if (c->deleted) buffer_printf(b, ",\"deleted\":true");
+    buffer_u8(b, '}');
+}
+
+void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n) {
+    buffer_u8(b, '[');
+    for (uint32_t i = 0; i < n; i++) {
+        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
+        json_member(b, "id");
+        json_number(b, holders[i].id);
+        json_member(b, "checkpoint_seq");
+        json_number(b, holders[i].checkpoint_seq);
+        if (holders[i].consumer[0]) text_member(b, "consumer", holders[i].consumer);
+        buffer_u8(b, '}');
+    }
+    buffer_u8(b, ']');
+}
+
+void cli_holder(struct buffer *b, const replog_holder *h) {
+    if (h->consumer[0])
+        buffer_printf(b, " consumer %s (processed up to %" PRIu64 ")", h->consumer,
+                      h->checkpoint_seq);
+    else
+        buffer_printf(b, " member %" PRIu64 " (checkpoint %" PRIu64 ")", h->id, h->checkpoint_seq);
+}
+
+static void number_member(struct buffer *b, const char *name, uint64_t value) {
+    json_member(b, name);
+    json_number(b, value);
+}
+
+static void entry_json(struct buffer *b, const replog_entry *e) {
+    const char *op = replog_op_name(e->op);
+    buffer_u8(b, '{');
+    number_member(b, "seq", e->seq);
+    number_member(b, "term", e->term);
+    json_member(b, "op");
+    json_quoted(b, op, strlen(op));
+    if (e->op == REPLOG_OP_PUT || e->op == REPLOG_OP_DELETE) {
+        json_bytes_member(b, "key", "key_b64", e->key, e->key_bytes);
+    }
+    if (e->op == REPLOG_OP_PUT) {
+        json_bytes_member(b, "value", "value_b64", e->value, e->value_bytes);
+    } else if (e->op == REPLOG_OP_CHECKPOINT) {
+        number_member(b, "safe_seq", e->safe_seq);
+        number_member(b, "drop_upto", e->drop_upto);
+    } else if (e->op == REPLOG_OP_CONFIG && e->members) {
+        json_member(b, "members");
+        buffer_append(b, e->members, strlen(e->members));
+    } else if (e->op == REPLOG_OP_SESSION) {
+        number_member(b, "session", e->session);
+        if (e->session_name_bytes) {
+            json_member(b, "name");
+            json_quoted(b, e->session_name, e->session_name_bytes);
+        }
+    } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
+        json_member(b, "consumer");
+        cli_json_consumer(b, e->consumer);
+    } else if (e->op == REPLOG_OP_REJECTED) {
+        number_member(b, "actual_seq", e->actual_seq);
+    }
+    number_member(b, "time_us", e->time_us);
+    json_member(b, "ends_batch");
+    buffer_printf(b, "%s", e->ends_batch ? "true" : "false");
+    buffer_u8(b, '}');
+}
+
+void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
+    if (json) {
+        entry_json(line, e);
+        return;
+    }
+    const char *op = replog_op_name(e->op);
+    json_number(line, e->seq);
+    buffer_u8(line, '\t');
+    buffer_append(line, op, strlen(op));
+    buffer_u8(line, '\t');
+    if (e->key_bytes) buffer_append(line, e->key, e->key_bytes);
+    buffer_u8(line, '\t');
+    if (e->op == REPLOG_OP_CHECKPOINT) {
+        buffer_printf(line, "safe_seq=%" PRIu64 " drop_upto=%" PRIu64, e->safe_seq, e->drop_upto);
+    } else if (e->op == REPLOG_OP_SESSION) {
+        buffer_printf(line, "session=%" PRIu64 "%s%.*s", e->session,
+                      e->session_name_bytes ? " name=" : "", (int)e->session_name_bytes,
+                      e->session_name ? e->session_name : "");
+    } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
+        buffer_printf(line, "name=%s next_seq=%" PRIu64 "%s", e->consumer->name,
+                      e->consumer->next_seq, e->consumer->deleted ? " deleted" : "");
+    } else if (e->op == REPLOG_OP_REJECTED) {
+        buffer_printf(line, "actual_seq=%" PRIu64, e->actual_seq);
+    } else if (e->op == REPLOG_OP_CONFIG && e->members) {
+        buffer_append(line, e->members, strlen(e->members));
+    } else if (e->value_bytes) {
+        buffer_append(line, e->value, e->value_bytes);
+    }
+}
+
+void cli_json_pair(struct buffer *b, const replog_pair *pair) {
+    buffer_u8(b, '{');
+    json_bytes_member(b, "key", "key_b64", pair->key, pair->key_bytes);
+    json_bytes_member(b, "value", "value_b64", pair->value, pair->value_bytes);
+    number_member(b, "seq", pair->seq);
+    buffer_u8(b, '}');
+}
+
+bool cli_is_in_memory(const char *dir) {
+    struct statfs fs;
+    return statfs(dir, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+}
+
+/* ---- Times */
+
+/* Returns the value of two digits, or -1. */
+static int two_digits(const char *text) {
+    bool are_digits = text[0] >= '0' && text[0] <= '9' && text[1] >= '0' && text[1] <= '9';
+    return are_digits ? 10 * (text[0] - '0') + text[1] - '0' : -1;
+}
+
+bool cli_time(const char *text, uint64_t *time_us) {
+    const double max_seconds = 1e11; /* the year 5138 */
+    char *end;
+    if (strspn(text, "0123456789.") == strlen(text)) {
+        double seconds = strtod(text, &end);
+        *time_us = seconds < max_seconds ? (uint64_t)(seconds * 1e6) : 0;
+        return end != text && !*end && seconds < max_seconds;
+    }
+    struct tm utc = {0};
+    const char *at = strptime(text, "%Y-%m-%d", &utc);
+    if (!at || (*at != 'T' && *at != 't' && *at != ' ')) return false;
+    at = strptime(at + 1, "%H:%M:%S", &utc);
+    if (!at) return false;
+    double fraction = 0;
+    if (*at == '.') {
+        fraction = strtod(at, &end);
+        at = end;
+    }
+    int64_t sign = *at == '-' ? -1 : 1, hours = 0, minutes = 0;
+    if (*at == '+' || *at == '-') {
+        hours = two_digits(at + 1);
+        if (hours < 0 || hours > 23 || at[3] != ':') return false;
+        minutes = two_digits(at + 4);
+        if (minutes < 0 || minutes > 59 || at[6]) return false;
+    } else if ((*at != 'Z' && *at != 'z') || at[1]) {
+        return false;
+    }
+    int64_t since = (int64_t)timegm(&utc) - sign * (hours * 3600 + minutes * 60);
+    *time_us = since < 0 ? 0 : (uint64_t)since * 1000000 + (uint64_t)(fraction * 1e6);
+    return true;
+}
+
+/* ---- Progress and signals -------------------------------------------------------------------- */
+
+void progress_start(struct progress *p) {
+    p->on = isatty(STDERR_FILENO) == 1;
+    p->start_ms = clock_mono_ms();
+    p->next_ms = p->start_ms + 250;
+}
+
+bool progress_due(struct progress *p) {
+    if (!p->on) return false;
+    uint64_t now = clock_mono_ms();
+    if (now < p->next_ms) return false;
+    p->next_ms = now + 250;
+    return true;
+}
+
+void progress_line(const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    fputs("\r\033[K", stderr);
+    vfprintf(stderr, format, args);
+    va_end(args);
+}
+
+void progress_end(const struct progress *p) {
+    if (p->on) fputs("\r\033[K", stderr);
+}
+
+static volatile sig_atomic_t interrupted;
+
+static void on_signal(int number) {
+    (void)number;
+    interrupted = 1;
+}
+
+bool cli_interrupted(void) {
+    return interrupted != 0;
+}
+
+void cli_forget_interrupt(void) {
+    interrupted = 0;
+}
+
+static void handle_signals(void (*handler)(int)) {
+    struct sigaction action = {.sa_handler = handler}, before;
+    sigemptyset(&action.sa_mask);
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+    /* Under nohup, SIGHUP stays ignored. */
+    if (sigaction(SIGHUP, NULL, &before) == 0 && before.sa_handler != SIG_IGN) {
+        sigaction(SIGHUP, &action, NULL);
+    }
+}
+
+void cli_catch_signals(void) {
+    handle_signals(on_signal);
+}
+
+void cli_release_signals(void) {
+    handle_signals(SIG_DFL);
+}
+
+void cli_format_time(uint64_t time_us, char text[CLI_TIME_BYTES]) {
+    time_t seconds = (time_t)(time_us / 1000000);
+    struct tm utc;
+    gmtime_r(&seconds, &utc);
+    size_t n = strftime(text, CLI_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
+    (void)snprintf(text + n, CLI_TIME_BYTES - n, ".%06uZ", (unsigned)(time_us % 1000000));
+}
+
+void cli_find_replogd(char path[PATH_MAX]) {
+    char self[PATH_MAX];
+    ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
+    if (n > 0) {
+        self[n] = '\0';
+        snprintf(path, PATH_MAX, "%.*s/replogd", PATH_MAX - 16, dirname(self));
+        if (access(path, X_OK) == 0) return;
+    }
+    snprintf(path, PATH_MAX, "replogd");
+}

@@ -1,0 +1,199 @@
+#include "client/cli/data/append_file.h"
+
+#include <inttypes.h>
+
+#include "base/error.h"
+
+/* ---- Batches */
+
+static replog_status send_batch(struct append_file *f, bool single, replog_error *err) {
+    bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
+    replog_batch_clear(f->batch);
+    f->in_exported_batch = false;
+    return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
+}
+
+bool append_file_can_flush(const struct append_file *f) {
+    return f->batch && replog_batch_count(f->batch) > 0 && !f->in_exported_batch;
+}
+
+replog_status append_file_flush(struct append_file *f, replog_error *err) {
+    return append_file_can_flush(f) ? send_batch(f, f->batch_records == 1, err) : REPLOG_OK;
+}
+
+/* Adds the record of the current line; a DELETE if `value` is NULL. */
+static replog_status add_record(struct append_file *f, struct slice key, const struct slice *value,
+                                replog_error *err) {
+    if (!f->batch) f->batch = replog_batch_new();
+    if (!f->batch) return error_no_memory(err, "a batch");
+    replog_status status = value ? replog_batch_put(f->batch, key.data, key.size_bytes, value->data,
+                                                    value->size_bytes, err)
+                                 : replog_batch_delete(f->batch, key.data, key.size_bytes, err);
+    if (status) return status;
+    f->batch_last_line = f->lines;
+    return replog_batch_count(f->batch) < f->batch_records ? REPLOG_OK : append_file_flush(f, err);
+}
+
+/* ---- Formats */
+
+static struct slice contents(const struct buffer *b) {
+    return (struct slice){b->data, b->size_bytes};
+}
+
+static bool begins_with(struct slice text, const char *prefix) {
+    size_t n = strlen(prefix);
+    return text.data && text.size_bytes >= n && memcmp(text.data, prefix, n) == 0;
+}
+
+/* Moves the bytes before the first separator from *text to *head, and drops the separator. Returns
+ * false and changes nothing if there is no separator. */
+static bool split(struct slice *text, char separator, struct slice *head) {
+    const uint8_t *at = text->size_bytes ? memchr(text->data, separator, text->size_bytes) : NULL;
+    if (!at) return false;
+    *head = (struct slice){text->data, (size_t)(at - text->data)};
+    *text = (struct slice){at + 1, text->size_bytes - head->size_bytes - 1};
+    return true;
+}
+
+static void warn_of_export(const struct append_file *f, struct slice text) {
+    struct slice seq, op, key;
+    if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key"))
+        f->warn("input looks like an export, but each line becomes a value without a key: "
+                "use --format json, or confirm with --format tsv");
+    else if (split(&text, '\t', &seq) && split(&text, '\t', &op) && split(&text, '\t', &key) &&
+             append_op_named(op))
+        f->warn("input looks like the output of 'replog read', whose seqs become keys: "
+                "use 'read --json' and --format json, or confirm with --format tsv");
+}
+
+static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
+    struct slice key = {0};
+    if (f->warn && f->lines == f->skip_lines + 1) warn_of_export(f, text);
+    (void)split(&text, '\t', &key);
+    return add_record(f, key, &text, err);
+}
+
+static replog_status take_json_record(struct append_file *f, replog_error *err) {
+    const struct append_line *line = &f->parsed;
+    if (f->in_exported_batch && !line->has_ends_batch)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "record lacks \"ends_batch\", but the batch before it has not ended");
+    if (line->has_ends_batch && !line->ends_batch) {
+        replog_status status = append_file_flush(f, err);
+        if (status) return status;
+        f->in_exported_batch = true;
+    }
+    struct slice value = contents(&line->value);
+    return add_record(f, contents(&line->key), line->kind == APPEND_LINE_DELETE ? NULL : &value,
+                      err);
+}
+
+static replog_status take_json(struct append_file *f, struct slice text, replog_error *err) {
+    const struct append_line *line = &f->parsed;
+    replog_status status = append_json_parse(text, &f->parsed, err);
+    if (status || line->kind == APPEND_LINE_EMPTY) return status;
+    if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
+    if (line->kind == APPEND_LINE_SCAN_END)
+        f->in_scan = false;
+    else if (line->kind != APPEND_LINE_MARKER)
+        status = take_json_record(f, err);
+    if (status || !f->in_exported_batch || !line->ends_batch) return status;
+    f->batch_last_line = f->lines;
+    return send_batch(f, false, err);
+}
+
+/* Checks the last skipped line. It may be malformed, which is a reason to skip it. */
+static replog_status check_skipped(struct append_file *f, struct slice text, replog_error *err) {
+    if (f->format != APPEND_JSON || append_json_parse(text, &f->parsed, NULL)) return REPLOG_OK;
+    f->in_scan = f->has_scan = f->parsed.kind == APPEND_LINE_SCAN_PAIR;
+    if (!f->parsed.has_ends_batch || f->parsed.ends_batch) return REPLOG_OK;
+    f->has_wrong_skip = true;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "--skip divides an atomic batch: skip up to a line with \"ends_batch\":true");
+}
+
+/* ---- Lines */
+
+/* Rejects a first line that shows an unsupported encoding, or unsupported line ends. */
+static replog_status check_encoding(struct slice text, bool has_newline, replog_error *err) {
+    const uint8_t *b = text.data;
+    bool has_alternate_zeros =
+        text.size_bytes >= 4 && !b[0] == !b[2] && !b[1] == !b[3] && !b[0] != !b[1];
+    if (begins_with(text, "\xff\xfe") || begins_with(text, "\xfe\xff") || has_alternate_zeros)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "input looks like UTF-16: convert it with 'iconv -f UTF-16 -t UTF-8', or "
+                         "keep its bytes with --format bytes");
+    if (!has_newline && text.size_bytes > 1 && memchr(b, '\r', text.size_bytes - 1))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "lines end with CR alone: convert them with tr '\\r' '\\n', or keep the "
+                         "bytes with --format bytes");
+    return REPLOG_OK;
+}
+
+static replog_status take_text(struct append_file *f, struct slice text, bool has_newline,
+                               replog_error *err) {
+    if (f->format != APPEND_BYTES) {
+        if (f->lines == 1 && check_encoding(text, has_newline, err)) return REPLOG_INVALID_ARGUMENT;
+        /* Concatenated files have byte order marks in later lines too. */
+        if (begins_with(text, "\xef\xbb\xbf"))
+            text = (struct slice){text.data + 3, text.size_bytes - 3};
+        if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
+        if (!text.size_bytes && !has_newline) return REPLOG_OK;
+    }
+    if (f->lines < f->skip_lines) return REPLOG_OK;
+    if (f->lines == f->skip_lines) return check_skipped(f, text, err);
+    return f->format == APPEND_JSON ? take_json(f, text, err) : take_tsv(f, text, err);
+}
+
+static replog_status take_line(struct append_file *f, bool has_newline, replog_error *err) {
+    replog_error cause;
+    f->lines++;
+    replog_status status = take_text(f, contents(&f->text), has_newline, &cause);
+    buffer_clear(&f->text);
+    return status ? error_set(err, status, "line %" PRIu64 ": %s", f->lines, cause.text) : status;
+}
+
+static replog_status extend_line(struct append_file *f, struct slice part, replog_error *err) {
+    if (f->text.size_bytes + part.size_bytes <= APPEND_MAX_LINE_BYTES)
+        buffer_append(&f->text, part.data, part.size_bytes);
+    else if (f->lines >= f->skip_lines)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "line %" PRIu64 ": longer than %d bytes: end each record with a newline; "
+                         "the limit of a value is %u bytes",
+                         f->lines + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
+    return f->text.failed ? error_no_memory(err, "a line") : REPLOG_OK;
+}
+
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+    for (struct slice part; split(&bytes, '\n', &part);) {
+        replog_status status = extend_line(f, part, err);
+        if (!status) status = take_line(f, true, err);
+        if (status) return status;
+    }
+    return extend_line(f, bytes, err);
+}
+
+replog_status append_file_end(struct append_file *f, replog_error *err) {
+    replog_status status = f->text.size_bytes ? take_line(f, false, err) : REPLOG_OK;
+    if (status) return status;
+    f->has_wrong_skip = f->lines < f->skip_lines;
+    if (f->has_wrong_skip)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "input has only %" PRIu64 " lines, fewer than --skip", f->lines);
+    if (f->in_exported_batch)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "export is cut off inside a batch: repeat it, or remove \"ends_batch\" "
+                         "from filtered records");
+    if (f->in_scan)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "scan is cut off before \"as_of_seq\": repeat it, or remove \"seq\" from "
+                         "filtered records");
+    return append_file_flush(f, err);
+}
+
+void append_file_free(struct append_file *f) {
+    replog_batch_free(f->batch);
+    buffer_free(&f->text);
+    buffer_free(&f->parsed.key);
+    buffer_free(&f->parsed.value);
+}

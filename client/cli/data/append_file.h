@@ -1,0 +1,45 @@
+/* append_file.h: turns the input of `replog append --file` into batches. Does no I/O.
+ * docs/use/shell.md describes the formats. Lines are numbered from 1. After an error, whose text
+ * names the line, only append_file_free may be called. */
+#ifndef CLIENT_CLI_DATA_APPEND_FILE_H
+#define CLIENT_CLI_DATA_APPEND_FILE_H
+
+#include "client/cli/data/append_json.h"
+
+/* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
+enum { APPEND_MAX_LINE_BYTES = 7 * 1024 * 1024 };
+
+enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
+
+struct append_file {
+    enum append_format format;
+    uint64_t batch_records, skip_lines;
+    void *user;
+    /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
+     * Returns false to stop, which makes the calling function return CANCELLED. */
+    bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
+    /* Receives advice if tab-separated input looks like an export. May be NULL. */
+    void (*warn)(const char *text);
+
+    /* The caller sets these fields to zero. */
+    uint64_t lines;           /* complete lines so far */
+    uint64_t batch_last_line; /* of `batch` */
+    bool in_exported_batch, in_scan;
+    bool has_scan;       /* the input has a line of a scan */
+    bool has_wrong_skip; /* skip_lines is the cause of the error */
+    replog_batch *batch;
+    struct buffer text; /* the incomplete line */
+    struct append_line parsed;
+};
+
+/* Processes the next bytes of the input, and sends all batches that they complete. */
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err);
+/* Returns true if there is a partial batch that may be sent: one that is not an exported batch. */
+bool append_file_can_flush(const struct append_file *f);
+/* Sends the partial batch if append_file_can_flush. */
+replog_status append_file_flush(struct append_file *f, replog_error *err);
+/* Processes the end of the input. INVALID_ARGUMENT: it is cut off, or shorter than skip_lines. */
+replog_status append_file_end(struct append_file *f, replog_error *err);
+void append_file_free(struct append_file *f);
+
+#endif

@@ -1,0 +1,217 @@
+/* replog consumer and replog session: named positions, and named sessions. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "base/number.h"
+#include "client/cli/common/cli.h"
+
+const char help_consumer[] =
+    "usage: replog consumer create NAME [--hold] [--hold-limit SIZE] [--from SEQ]\n"
+    "       replog consumer list\n"
+    "       replog consumer seek NAME SEQ\n"
+    "       replog consumer delete NAME\n"
+    "\n"
+    "A consumer is a named position in the log. 'replog read --consumer NAME' continues there.\n"
+    "\n"
+    "  create  begins at the first record of the log. An existing consumer is left as it is\n"
+    "  list    shows where each consumer is, and whether it is lost: records that it has not\n"
+    "          read were dropped\n"
+    "  seek    moves a consumer to SEQ, also backwards. Stop its readers before: they would\n"
+    "          move it on\n"
+    "  delete  deletes a consumer, so that it no longer holds back truncation\n"
+    "\n"
+    "      --hold             truncation waits for the consumer\n"
+    "      --hold-limit SIZE  the same, but gives it up when it holds back more than SIZE of\n"
+    "                         the log (K, M, G)\n"
+    "      --from SEQ         begins at SEQ\n"
+    "\n"
+    "JSON:\n"
+    "create, list and seek print one object for each consumer.\n"
+    "  name              the name of the consumer\n"
+    "  next_seq          the first record that it has not processed\n"
+    "  hold              true if truncation waits for it\n"
+    "  hold_limit_bytes  the limit of that hold; 0: none\n"
+    "  lost              true if records were dropped before it read them\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name     the deleted name\n"
+    "  deleted  true\n";
+
+const char help_session[] =
+    "usage: replog session list\n"
+    "       replog session delete NAME\n"
+    "\n"
+    "A client can give its session a name. The next client with that name continues it, and ends\n"
+    "the appends of the previous one.\n"
+    "\n"
+    "  list    shows each name, the number of its appends, and the seq of the last one\n"
+    "  delete  frees a name. Appends of the client that uses it fail from then on\n"
+    "\n"
+    "JSON:\n"
+    "list prints one object for each session.\n"
+    "  name, session  its name and its id\n"
+    "  last_sequence  the number of its last append\n"
+    "  last_seq       the last record of that append\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name     the deleted name\n"
+    "  deleted  true\n";
+
+static int print_deleted(const struct cli *cli, const char *name) {
+    if (!cli->json) return CLI_DONE;
+    struct buffer line = {0};
+    buffer_printf(&line, "{\"name\":");
+    json_quoted(&line, name, strlen(name));
+    buffer_printf(&line, ",\"deleted\":true}");
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
+}
+
+/* ---- Consumers */
+
+struct consumer_cmd {
+    struct cli *cli;
+    replog_consumer consumer;
+};
+
+static void print_consumer(const struct cli *cli, const replog_consumer *c) {
+    struct buffer line = {0};
+    if (cli->json) {
+        cli_json_consumer(&line, c);
+    } else {
+        buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
+        if (c->hold && !c->lost) buffer_printf(&line, "\tholds the log");
+        if (c->hold_limit_bytes && !c->lost)
+            buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
+        if (c->lost) buffer_printf(&line, "\tlost");
+    }
+    cli_print(&line);
+    buffer_free(&line);
+}
+
+static int list_consumers(struct cli *cli) {
+    replog_consumer *consumers;
+    size_t n;
+    replog_error err;
+    replog_status status =
+        replog_list_consumers(cli->client, cli->timeout_ms, &consumers, &n, &err);
+    if (status) return cli_failed(status, err.text);
+    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i]);
+    free(consumers);
+    return CLI_DONE;
+}
+
+/* Runs the command after its arguments were checked. */
+static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
+    struct cli *cli = cmd->cli;
+    replog_consumer *c = &cmd->consumer, result;
+    replog_error err;
+    replog_status status;
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    if (strcmp(verb, "list") == 0) return list_consumers(cli);
+    if (strcmp(verb, "delete") == 0) {
+        status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
+        return status ? cli_failed(status, err.text) : print_deleted(cli, c->name);
+    }
+    status = strcmp(verb, "create") == 0
+                 ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
+                 : replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
+                                          &result, &err);
+    if (status) return cli_failed(status, err.text);
+    print_consumer(cli, &result);
+    return CLI_DONE;
+}
+
+/* Returns the number of arguments that the verb needs, or -1 if it is unknown. */
+static int arguments_of(const char *verb) {
+    if (strcmp(verb, "list") == 0) return 0;
+    if (strcmp(verb, "create") == 0 || strcmp(verb, "delete") == 0) return 1;
+    return strcmp(verb, "seek") == 0 ? 2 : -1;
+}
+
+static int check_name(const char *command, const char *name, char copy[REPLOG_MAX_NAME_BYTES + 1]) {
+    if (strlen(name) > REPLOG_MAX_NAME_BYTES)
+        return cli_usage(command, "a name has at most %u bytes", REPLOG_MAX_NAME_BYTES);
+    memcpy(copy, name, strlen(name) + 1);
+    return CLI_DONE;
+}
+
+int cmd_consumer(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"hold", no_argument, NULL, 'h' + 256},
+                                        {"hold-limit", required_argument, NULL, 'l'},
+                                        {"from", required_argument, NULL, 'f'},
+                                        {0}};
+    struct consumer_cmd cmd = {.cli = cli};
+    replog_error err;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'f' && !cli_number("--from", optarg, 1, UINT64_MAX, &cmd.consumer.next_seq))
+            return CLI_USAGE;
+        if (option == 'l' && size_parse(optarg, &cmd.consumer.hold_limit_bytes, &err))
+            return cli_usage("consumer", "--hold-limit: %s", err.text);
+        if (option == 'l' || option == 'h' + 256) cmd.consumer.hold = true;
+    }
+    if (cli->help) return CLI_DONE;
+    int n = argc - optind - 1;
+    const char *verb = n >= 0 ? argv[optind] : "";
+    if (arguments_of(verb) < 0)
+        return cli_usage("consumer", "expected create, list, seek or delete, got '%s'", verb);
+    if (arguments_of(verb) != n)
+        return cli_usage("consumer", "%s needs %d arguments, got %d", verb, arguments_of(verb), n);
+    if ((cmd.consumer.hold || cmd.consumer.next_seq) && strcmp(verb, "create") != 0)
+        return cli_usage("consumer", "%s has no such option", verb);
+    if (n > 0 && check_name("consumer", argv[optind + 1], cmd.consumer.name)) return CLI_USAGE;
+    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &cmd.consumer.next_seq))
+        return CLI_USAGE;
+    return run_consumer(&cmd, verb);
+}
+
+/* ---- Sessions */
+
+static void print_session(const struct cli *cli, const replog_session *s) {
+    struct buffer line = {0};
+    if (cli->json) {
+        buffer_u8(&line, '{');
+        json_member(&line, "name");
+        json_quoted(&line, s->name, strlen(s->name));
+        buffer_printf(&line,
+                      ",\"session\":%" PRIu64 ",\"last_sequence\":%" PRIu64 ",\"last_seq\":%" PRIu64
+                      "}",
+                      s->session, s->last_sequence, s->last_seq);
+    } else {
+        buffer_printf(&line, "%s\t%" PRIu64 " appends\tlast at seq %" PRIu64, s->name,
+                      s->last_sequence, s->last_seq);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+}
+
+int cmd_session(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{0}};
+    if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    int n = argc - optind;
+    bool lists = n == 1 && strcmp(argv[optind], "list") == 0;
+    bool deletes = n == 2 && strcmp(argv[optind], "delete") == 0;
+    if (!lists && !deletes) return cli_usage("session", "expected 'list' or 'delete NAME'");
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    replog_error err;
+    if (deletes) {
+        replog_status status =
+            replog_delete_session(cli->client, argv[optind + 1], cli->timeout_ms, &err);
+        return status ? cli_failed(status, err.text) : print_deleted(cli, argv[optind + 1]);
+    }
+    replog_session *sessions;
+    size_t n_sessions;
+    replog_status status =
+        replog_list_sessions(cli->client, cli->timeout_ms, &sessions, &n_sessions, &err);
+    if (status) return cli_failed(status, err.text);
+    for (size_t i = 0; i < n_sessions; i++) print_session(cli, &sessions[i]);
+    free(sessions);
+    return CLI_DONE;
+}

@@ -1,0 +1,237 @@
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+
+const char help_read[] =
+    "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"
+    "                   [--prefix P] [--follow] [--markers] [--node]\n"
+    "\n"
+    "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
+    "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
+    "\n"
+    "      --from SEQ    first record (default: the first one in the log)\n"
+    "      --since TIME  begins with the first batch that was appended then or later; TIME\n"
+    "                    is like 2026-12-21T14:05:00Z, or in seconds since 1970\n"
+    "      --new         only records that are appended from now on; needs --follow\n"
+    "      --consumer NAME  continues where this consumer has stopped ('replog consumer'),\n"
+    "                    and moves it after the records are written\n"
+    "      --prefix P    only records whose keys begin with P\n"
+    "      --to SEQ      last record (default: the last one that is committed now)\n"
+    "      --follow      waits for new records, until --to or an interrupt\n"
+    "      --markers     prints control records too, such as COMMIT, CHECKPOINT and CONFIG\n"
+    "                    and SESSION\n"
+    "      --node        reads from the one endpoint that is given, whatever it knows to\n"
+    "                    be committed, without asking the leader\n"
+    "      --timeout MS  how long to wait for a member; --follow waits for ever\n"
+    "\n"
+    "JSON:\n"
+    "One object for each record.\n"
+    "  seq, term            its position, and the term in which it was appended\n"
+    "  op                   PUT, DELETE, or the kind of a control record\n"
+    "  time_us              its time, in microseconds since 1970\n"
+    "  ends_batch           true for the last record of an append\n"
+    "  key, value           strings. A DELETE has no value\n"
+    "  key_b64, value_b64   in Base64, instead of a key or value that is not UTF-8\n"
+    "  safe_seq, drop_upto  CHECKPOINT: the possible and the requested truncation\n"
+    "  members[].id         CONFIG: the number of a member\n"
+    "  members[].address    CONFIG: its address\n"
+    "  session, name        SESSION: its id, and its name if it has one\n"
+    "  consumer             CONSUMER: an object as in 'replog consumer --help'\n"
+    "  actual_seq           REJECTED: the seq that the failed condition found\n";
+
+const char help_get[] =
+    "usage: replog get KEY [--stale] [--raw]\n"
+    "\n"
+    "Prints the value of KEY in the store. NOT_FOUND, with exit status 1, if there is\n"
+    "none.\n"
+    "\n"
+    "      --stale  reads from the store of the member that is asked, which may lag,\n"
+    "               without asking the leader\n"
+    "      --raw    prints exactly the bytes of the value, without a newline after them\n"
+    "      --json   prints an object\n"
+    "\n"
+    "JSON:\n"
+    "  key        the key, if it is UTF-8\n"
+    "  key_b64    otherwise the key in base64\n"
+    "  value      the value, if it is UTF-8\n"
+    "  value_b64  otherwise the value in base64\n"
+    "  seq        the record that wrote the value\n";
+
+enum {
+    FOLLOW_FLUSH_MS = 1,  /* flush the output after this time without a record */
+    FOLLOW_POLL_MS = 500, /* interval at which --follow checks for an interrupt */
+    COMMIT_EVERY_MS = 1000,
+    FOLLOW_TELL_AFTER = 6 /* successive waits before the reason is reported */
+};
+
+/* Writes out the printed records. Then moves the consumer, if there is one, to the end of the last
+ * whole batch. */
+static bool flush_records(replog_reader *reader, const replog_read_options *o, uint64_t next_seq) {
+    if (!cli_flush()) return false;
+    if (o->consumer && next_seq) replog_reader_commit(reader, next_seq);
+    return true;
+}
+
+/* Fails unless the consumer has reached next_seq. replog_reader_close reports no errors. */
+static int check_moved(const struct cli *cli, const char *name, uint64_t next_seq) {
+    replog_consumer *all = NULL;
+    size_t n = 0;
+    replog_error err = {.text = "the cluster has not stored that position"};
+    replog_status status = replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, &err);
+    bool has_moved = false;
+    for (size_t i = 0; i < n; i++)
+        has_moved |= strcmp(all[i].name, name) == 0 && all[i].next_seq >= next_seq;
+    free(all);
+    if (has_moved) return CLI_DONE;
+    return cli_failedf(status ? status : REPLOG_ABORTED,
+                       "consumer %s may read records before seq %" PRIu64 " again: %s", name,
+                       next_seq, err.text);
+}
+
+static int read_records(struct cli *cli, const replog_read_options *o) {
+    replog_reader *reader;
+    replog_entry entry;
+    replog_error err;
+    replog_status status = replog_reader_open(cli->client, o, &reader, &err);
+    if (status) return cli_failed(status, err.text);
+    struct buffer line = {0};
+    struct progress progress;
+    uint64_t records = 0, next_seq = 0, flush_ms = clock_mono_ms() + COMMIT_EVERY_MS;
+    bool printed = true, unflushed = false, told = false;
+    unsigned quiet = 0; /* successive waits without a record */
+    progress_start(&progress);
+    /* the printed records already show the progress */
+    if (isatty(STDOUT_FILENO)) progress.on = false;
+    while (printed && !cli_interrupted()) {
+        uint32_t patience_ms = !o->follow ? 0 : unflushed ? FOLLOW_FLUSH_MS : FOLLOW_POLL_MS;
+        status = replog_reader_next(reader, patience_ms, &entry, &err);
+        /* With --follow, these errors do not end the read: flush the output and wait. */
+        if (o->follow && (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE)) {
+            if (unflushed) printed = flush_records(reader, o, next_seq);
+            unflushed = false;
+            if (++quiet >= FOLLOW_TELL_AFTER && status == REPLOG_UNAVAILABLE && !told) {
+                fprintf(stderr, "replog: waiting: %s\n", err.text);
+                told = true;
+            }
+            continue;
+        }
+        if (status) break;
+        buffer_clear(&line);
+        cli_entry(&line, &entry, cli->json);
+        printed = cli_print(&line);
+        unflushed = true;
+        if (entry.ends_batch) next_seq = replog_reader_position(reader).next_seq;
+        if (printed && o->consumer && clock_mono_ms() >= flush_ms) {
+            printed = flush_records(reader, o, next_seq);
+            flush_ms = clock_mono_ms() + COMMIT_EVERY_MS;
+        }
+        told = false;
+        quiet = 0;
+        records++;
+        if (progress_due(&progress)) {
+            progress_line("%" PRIu64 " records, seq %" PRIu64, records, entry.seq);
+        }
+    }
+    progress_end(&progress);
+    if (printed && o->consumer) printed = flush_records(reader, o, next_seq);
+    replog_reader_close(reader);
+    buffer_free(&line);
+    if (cli_interrupted() && status != REPLOG_NOT_FOUND && !o->follow)
+        return cli_failedf(REPLOG_CANCELLED,
+                           "interrupted after %" PRIu64 " records: the output is incomplete",
+                           records);
+    if (!printed) return CLI_DONE; /* main reports the error */
+    if (!cli_interrupted() && status != REPLOG_NOT_FOUND) return cli_failed(status, err.text);
+    return o->consumer && next_seq ? check_moved(cli, o->consumer, next_seq) : CLI_DONE;
+}
+
+int cmd_read(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"from", required_argument, NULL, 'f'},
+                                        {"to", required_argument, NULL, 't'},
+                                        {"follow", no_argument, NULL, 'F'},
+                                        {"markers", no_argument, NULL, 'm'},
+                                        {"node", no_argument, NULL, 'n'},
+                                        {"since", required_argument, NULL, 's'},
+                                        {"new", no_argument, NULL, 'N'},
+                                        {"prefix", required_argument, NULL, 'p'},
+                                        {"consumer", required_argument, NULL, 'c'},
+                                        {0}};
+    replog_read_options o = {0};
+    bool node = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'f' && !cli_number("--from", optarg, 0, UINT64_MAX, &o.from_seq)) {
+            return CLI_USAGE;
+        }
+        if (option == 't' && !cli_number("--to", optarg, 0, UINT64_MAX, &o.to_seq)) {
+            return CLI_USAGE;
+        }
+        if (option == 's' && !cli_time(optarg, &o.since_us))
+            return cli_usage("read", "--since needs a time such as 2026-12-21T14:05:00Z, not '%s'",
+                             optarg);
+        if (option == 'p') {
+            o.key_prefix = optarg;
+            o.key_prefix_bytes = strlen(optarg);
+        }
+        if (option == 'c') o.consumer = optarg;
+        if (option == 'N') o.from_end = true;
+        if (option == 'F') o.follow = true;
+        if (option == 'm') o.markers = true;
+        if (option == 'n') node = true;
+    }
+    if (cli->help) return CLI_DONE;
+    if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
+    if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) > 1)
+        return cli_usage("read", "use only one of --from, --since, --new and --consumer");
+    if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
+    if (o.from_end && !o.follow) return cli_usage("read", "--new needs --follow");
+    if (node && strchr(cli->endpoints, ',')) {
+        return cli_usage("read", "--node needs exactly one endpoint (-e HOST:PORT)");
+    }
+    if (node) o.only_endpoint = cli->endpoints;
+    int status = cli_connect(cli, NULL);
+    if (status) return status;
+    cli_catch_signals();
+    return read_records(cli, &o);
+}
+
+int cmd_get(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {
+        {"stale", no_argument, NULL, 's'}, {"raw", no_argument, NULL, 'r'}, {0}};
+    bool stale = false, raw = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 's') stale = true;
+        if (option == 'r') raw = true;
+    }
+    if (cli->help) return CLI_DONE;
+    if (raw && cli->json) return cli_usage("get", "--raw and --json exclude each other");
+    if (argc - optind != 1)
+        return cli_usage("get", "expected one KEY, got %d arguments", argc - optind);
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    const char *key = argv[optind];
+    void *value;
+    size_t value_bytes;
+    uint64_t seq;
+    replog_error err;
+    replog_status status = replog_get(cli->client, key, strlen(key), stale, cli->timeout_ms, &value,
+                                      &value_bytes, &seq, &err);
+    if (status) return cli_failed(status, err.text);
+    struct buffer line = {0};
+    if (cli->json) {
+        cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq});
+        cli_print(&line);
+    } else {
+        (void)cli_write(value, value_bytes); /* cli_finish_output reports a failure */
+        if (!raw) (void)cli_write("\n", 1);
+    }
+    buffer_free(&line);
+    free(value);
+    return CLI_DONE;
+}

@@ -1,0 +1,322 @@
+#include "client/cli/dev/load.h"
+
+#include <inttypes.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/thread.h"
+#include "client/cli/common/cli.h"
+
+enum { MAX_ERRORS_IN_A_ROW = 1000, LOOK_MS = 20, WAIT_MS = 100 };
+
+struct run;
+struct slot { /* one append in flight */
+    struct run *run;
+    struct slot *next; /* next free slot; only used by an open load (load.h) */
+    replog_batch *batch;
+    uint64_t due_ns, number;
+};
+
+struct run {
+    const struct bench_load *load;
+    struct bench_figures *figures;
+    char *value;
+    replog_batch *plain; /* shared by all slots if there are no keys; never changed */
+    struct slot *slots;
+    uint64_t begin_ns, from_ns, end_ns; /* appends are measured from from_ns to end_ns */
+    uint64_t first_key;                 /* seed of the keys */
+    _Atomic uint64_t n_sent;            /* only for an open load */
+    atomic_bool ending;
+    _Atomic uint64_t records, errors; /* current totals */
+    struct mutex mu;                  /* guards the fields below, and first_error */
+    struct cond room;
+    struct slot *free;
+    _Atomic uint64_t errors_in_a_row;
+};
+
+/* ---- Appends */
+
+enum { KEY_BYTES = 40 };
+
+/* Writes the key of record i of an append. Returns its size. */
+static size_t write_key(const struct run *r, uint64_t number, uint64_t i, char key[KEY_BYTES]) {
+    uint64_t state = r->first_key + number * r->load->batch + i;
+    return (size_t)snprintf(key, KEY_BYTES, "bench-%016" PRIx64, rng_next(&state));
+}
+
+static bool fill(const struct run *r, replog_batch *batch, uint64_t number, replog_error *err) {
+    const struct bench_load *load = r->load;
+    replog_batch_clear(batch);
+    for (uint64_t i = 0; i < load->batch; i++) {
+        char key[KEY_BYTES];
+        size_t key_bytes = load->keyed ? write_key(r, number, i, key) : 0;
+        if (replog_batch_put(batch, key, key_bytes, r->value, load->size_bytes, err)) return false;
+    }
+    return true;
+}
+
+static void note_error(struct run *r, const replog_error *err) {
+    atomic_fetch_add(&r->errors, 1);
+    mutex_lock(&r->mu);
+    if (!r->figures->first_error.status) r->figures->first_error = *err;
+    mutex_unlock(&r->mu);
+    if (atomic_fetch_add(&r->errors_in_a_row, 1) + 1 >= MAX_ERRORS_IN_A_ROW)
+        atomic_store(&r->ending, true);
+}
+
+static void give_back(struct run *r, struct slot *slot) {
+    mutex_lock(&r->mu);
+    slot->next = r->free;
+    r->free = slot;
+    cond_signal(&r->room);
+    mutex_unlock(&r->mu);
+}
+
+static void start(struct slot *slot, uint64_t due_ns);
+
+/* Returns true if the append belongs to the measured period. With a closed load, it must be
+ * completed in that period; with an open load, it must be due in it. */
+static bool counts(const struct run *r, const struct slot *slot, uint64_t now_ns) {
+    uint64_t at = r->load->rate ? slot->due_ns : now_ns;
+    return at >= r->from_ns && at < r->end_ns;
+}
+
+static void on_answer(void *user, replog_status status, const replog_append_result *result,
+                      const replog_error *error) {
+    struct slot *slot = user;
+    struct run *r = slot->run;
+    (void)result;
+    uint64_t now_ns = clock_mono_ns();
+    bool counted = counts(r, slot, now_ns);
+    if (status) {
+        note_error(r, error);
+    } else {
+        atomic_store_explicit(&r->errors_in_a_row, 0, memory_order_relaxed);
+        if (counted) atomic_fetch_add_explicit(&r->records, r->load->batch, memory_order_relaxed);
+    }
+    /* An open load (at a fixed rate) also counts failed appends, because a user would have waited
+     * for them, too. */
+    if (counted && (!status || r->load->rate))
+        histogram_add(&r->figures->latency, now_ns - slot->due_ns);
+    if (r->load->rate)
+        give_back(r, slot);
+    else if (!atomic_load(&r->ending))
+        start(slot, now_ns);
+}
+
+static void start(struct slot *slot, uint64_t due_ns) {
+    struct run *r = slot->run;
+    replog_error err;
+    slot->due_ns = due_ns;
+    slot->number += r->load->inflight;
+    bool ok = !r->load->keyed || fill(r, slot->batch, slot->number, &err);
+    char key[KEY_BYTES];
+    replog_condition is_absent = {.key = key};
+    replog_append_options options = r->load->append;
+    if (r->load->if_absent) {
+        is_absent.key_bytes = write_key(r, slot->number, 0, key);
+        options.conditions = &is_absent;
+        options.n_conditions = 1;
+    }
+    if (ok && !replog_append_async(r->load->client, slot->batch, &options, on_answer, slot, &err))
+        return;
+    note_error(r, &err);
+    if (r->load->rate) give_back(r, slot);
+}
+
+/* ---- The thread of an open load */
+
+static struct slot *take_slot(struct run *r) {
+    mutex_lock(&r->mu);
+    while (!r->free && !atomic_load(&r->ending) && clock_mono_ns() < r->end_ns) {
+        cond_wait_until(&r->room, &r->mu, clock_mono_ms() + WAIT_MS);
+    }
+    struct slot *slot = r->free;
+    if (slot) r->free = slot->next;
+    mutex_unlock(&r->mu);
+    return slot;
+}
+
+static void sleep_until(uint64_t at_ns) {
+    struct timespec t = {.tv_sec = (time_t)(at_ns / 1000000000u),
+                         .tv_nsec = (long)(at_ns % 1000000000u)};
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &t, NULL)) continue;
+}
+
+static uint64_t due_at(const struct run *r, uint64_t n) {
+    return r->begin_ns + (uint64_t)((double)n * 1e9 / (double)r->load->rate);
+}
+
+/* Returns the number of appends that were due before `at_ns`. */
+static uint64_t n_due(const struct run *r, uint64_t at_ns) {
+    if (at_ns <= r->begin_ns) return 0;
+    uint64_t n = (uint64_t)((double)(at_ns - r->begin_ns) * (double)r->load->rate / 1e9);
+    while (n && due_at(r, n - 1) >= at_ns) n--;
+    while (due_at(r, n) < at_ns) n++;
+    return n;
+}
+
+static void *pace(void *arg) {
+    struct run *r = arg;
+    (void)prctl(PR_SET_TIMERSLACK, 1000ul, 0ul, 0ul, 0ul);
+    for (;;) {
+        uint64_t due_ns = due_at(r, atomic_load(&r->n_sent));
+        if (atomic_load(&r->ending) || due_ns >= r->end_ns) break;
+        if (clock_mono_ns() < due_ns) sleep_until(due_ns);
+        struct slot *slot = take_slot(r);
+        if (!slot) break;
+        start(slot, due_ns);
+        atomic_fetch_add(&r->n_sent, 1);
+    }
+    return NULL;
+}
+
+/* Adds the appends that were due before `end_ns` and never sent to the histogram, with the time
+ * from when they were due until `end_ns`. Processes whole buckets at a time, because there may be
+ * billions of appends. */
+static void count_unsent(struct run *r, uint64_t end_ns) {
+    uint64_t n = n_due(r, r->from_ns), end = n_due(r, end_ns);
+    if (n < r->n_sent) n = r->n_sent;
+    while (n < end) {
+        uint64_t waited_ns = end_ns - due_at(r, n);
+        unsigned bucket = histogram_bucket(waited_ns);
+        uint64_t below_ns = bucket ? histogram_bucket_max(bucket - 1) : 0;
+        uint64_t next = n_due(r, end_ns - below_ns); /* the first append of the next lower bucket */
+        if (next > end) next = end;
+        histogram_add_many(&r->figures->latency, waited_ns, next - n);
+        r->figures->late += next - n;
+        n = next;
+    }
+}
+
+/* ---- Running */
+
+static void discard(struct run *r) {
+    for (uint64_t i = 0; r->slots && i < r->load->inflight; i++) {
+        if (r->slots[i].batch != r->plain) replog_batch_free(r->slots[i].batch);
+    }
+    replog_batch_free(r->plain);
+    free(r->slots);
+    free(r->value);
+    cond_destroy(&r->room);
+    mutex_destroy(&r->mu);
+}
+
+static bool prepare(struct run *r, replog_error *err) {
+    const struct bench_load *load = r->load;
+    mutex_init(&r->mu);
+    cond_init(&r->room);
+    error_no_memory(err, "the load");
+    r->value = malloc(load->size_bytes + 1);
+    r->slots = calloc(load->inflight, sizeof *r->slots);
+    r->plain = replog_batch_new();
+    if (!r->value || !r->slots || !r->plain) return false;
+    uint64_t state = 1;
+    for (uint64_t i = 0; i < load->size_bytes; i++)
+        r->value[i] = (char)('a' + rng_next(&state) % 26);
+    for (uint64_t i = 0; i < load->inflight; i++) {
+        struct slot *slot = &r->slots[i];
+        *slot = (struct slot){.run = r, .next = r->free, .batch = r->plain, .number = i};
+        r->free = slot;
+        if (!load->keyed) continue;
+        slot->batch = replog_batch_new();
+        if (!slot->batch) return false;
+    }
+    return fill(r, r->plain, 0, err);
+}
+
+/* The state at the last progress line, for the rate since then. */
+struct shown {
+    struct progress progress;
+    uint64_t at_ns, records;
+};
+
+static void show(struct run *r, struct shown *last) {
+    uint64_t now_ns = clock_mono_ns(), records = atomic_load(&r->records);
+    uint64_t errors = atomic_load(&r->errors), sent = atomic_load(&r->n_sent), due = sent;
+    if (!progress_due(&last->progress)) return;
+    if (r->load->rate) due = n_due(r, now_ns < r->end_ns ? now_ns : r->end_ns);
+    char behind[48] = "";
+    if (due > sent) snprintf(behind, sizeof behind, "  %" PRIu64 " due and unsent", due - sent);
+    if (now_ns < r->from_ns) {
+        progress_line("warming up  %" PRIu64 " errors%s", errors, behind);
+        last->at_ns = now_ns;
+        return;
+    }
+    double s = (double)(now_ns - r->from_ns) / 1e9, since_s = (double)(now_ns - last->at_ns) / 1e9;
+    progress_line("%4.1f s  %.0f records/s, now %.0f  %" PRIu64 " errors%s", s, (double)records / s,
+                  (double)(records - last->records) / since_s, errors, behind);
+    last->at_ns = now_ns;
+    last->records = records;
+}
+
+/* Waits for the end of the load. Returns the time of the end, which is end_ns or earlier. */
+static uint64_t wait_for_end(struct run *r) {
+    struct shown shown = {.at_ns = r->begin_ns};
+    progress_start(&shown.progress);
+    while (clock_mono_ns() < r->end_ns && !atomic_load(&r->ending) && !cli_interrupted()) {
+        struct timespec t = {.tv_nsec = LOOK_MS * 1000000L};
+        nanosleep(&t, NULL);
+        show(r, &shown);
+    }
+    uint64_t now_ns = clock_mono_ns(), until_ns = now_ns < r->end_ns ? now_ns : r->end_ns;
+    struct bench_figures *f = r->figures;
+    f->counted_ns = until_ns > r->from_ns ? until_ns - r->from_ns : 0;
+    if (until_ns < r->end_ns)
+        f->ended_early = cli_interrupted() ? "interrupted" : "1,000 appends in a row failed";
+    progress_end(&shown.progress);
+    return until_ns;
+}
+
+uint64_t bench_append_bytes(const struct bench_load *load) {
+    return load->batch * (load->size_bytes + 128);
+}
+
+/* Waits until all appends are completed. The loop terminates, because each append has a
+ * deadline. */
+static void drain(const struct run *r) {
+    bool told = false;
+    while (replog_flush(r->load->client, WAIT_MS, NULL)) {
+        if (told || !cli_interrupted()) continue;
+        told = true;
+        cli_release_signals();
+        fprintf(stderr, "replog: waiting for the appends in flight; again to quit at once\n");
+    }
+}
+
+replog_status bench_run(const struct bench_load *load, struct bench_figures *figures,
+                        replog_error *err) {
+    struct run r = {.load = load, .figures = figures};
+    struct thread pacer;
+    memset(figures, 0, sizeof *figures);
+    if (!prepare(&r, err)) {
+        discard(&r);
+        return err->status;
+    }
+    r.begin_ns = clock_mono_ns();
+    uint64_t seed = r.begin_ns;
+    r.first_key = rng_next(&seed);
+    r.from_ns = r.begin_ns + load->warmup_ms * 1000000u;
+    r.end_ns = r.from_ns + load->count_ms * 1000000u;
+    if (load->rate && thread_start(&pacer, "load", pace, &r, err)) {
+        discard(&r);
+        return err->status;
+    }
+    for (uint64_t i = 0; !load->rate && i < load->inflight; i++)
+        start(&r.slots[i], clock_mono_ns());
+    uint64_t until_ns = wait_for_end(&r);
+    if (!load->rate || until_ns < r.end_ns) atomic_store(&r.ending, true);
+    if (load->rate) thread_join(pacer);
+    atomic_store(&r.ending, true);
+    drain(&r);
+    if (load->rate) count_unsent(&r, until_ns);
+    figures->records = r.records;
+    figures->errors = r.errors;
+    discard(&r);
+    return REPLOG_OK;
+}

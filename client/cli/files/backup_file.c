@@ -1,0 +1,74 @@
+#include "client/cli/files/backup_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/error.h"
+
+static void print_json(const struct backup_summary *s, uint64_t size_bytes, bool verified) {
+    uint64_t first_us = 0, first = backup_first_target(s, &first_us);
+    printf("{\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64 ",\"store_seq\":%" PRIu64
+           ",\"last_time_us\":%" PRIu64 ",\"size_bytes\":%" PRIu64,
+           s->base.seq + 1, s->last.seq, s->store.seq, s->last_us, size_bytes);
+    if (verified)
+        printf(",\"first_target_seq\":%" PRIu64 ",\"first_target_time_us\":%" PRIu64
+               ",\"complete\":%s",
+               first == UINT64_MAX ? 0 : first, first_us, s->has_end ? "true" : "false");
+    printf("}\n");
+}
+
+void cli_print_backup(const struct cli *cli, const struct backup_summary *s, uint64_t size_bytes) {
+    char time[CLI_TIME_BYTES];
+    cli_format_time(s->last_us, time);
+    if (cli->json)
+        print_json(s, size_bytes, false);
+    else
+        printf("backed up seq %" PRIu64 " to %" PRIu64 ", up to %s, in %" PRIu64 " MiB\n",
+               s->base.seq + 1, s->last.seq, time, (size_bytes >> 20) + 1);
+}
+
+static void print_range(const struct backup_summary *s) {
+    char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
+    uint64_t first_us, first = backup_first_target(s, &first_us);
+    if (first == UINT64_MAX) {
+        printf("nothing can be restored: the backup ends before its store is complete\n");
+        return;
+    }
+    cli_format_time(first_us, from);
+    cli_format_time(s->last_us, to);
+    printf("can be restored to seq %" PRIu64 " to %" PRIu64 ", that is %s to %s\n", first,
+           s->last.seq, from, to);
+}
+
+int cli_verify_backup(const struct cli *cli, const char *path) {
+    cli_offline(cli);
+    bool is_pipe = strcmp(path, "-") == 0;
+    int fd = is_pipe ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
+    replog_error err;
+    if (fd < 0) return cli_failed(error_errno(&err, errno, "cannot open %s", path), err.text);
+    struct backup_reader *reader = backup_reader_new(backup_read_fd, &fd);
+    if (!reader) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    struct backup_item item;
+    replog_status status;
+    do status = backup_next(reader, &item, &err);
+    while (status == REPLOG_OK);
+    const struct backup_summary *s = backup_reader_summary(reader);
+    if (cli->json)
+        print_json(s, backup_reader_offset(reader), true);
+    else if (status != REPLOG_INVALID_ARGUMENT)
+        print_range(s);
+    int result = CLI_DONE;
+    if (status != REPLOG_NOT_FOUND)
+        result = cli_failed(status, err.text);
+    else if (!s->has_end && flock(fd, LOCK_SH | LOCK_NB) == 0)
+        result = cli_failed(REPLOG_ABORTED, "the backup was cut off");
+    else if (!s->has_end && !cli->json)
+        printf("it is still being written\n");
+    backup_reader_free(reader);
+    if (!is_pipe) (void)close(fd);
+    return result;
+}

@@ -1,0 +1,57 @@
+/* replog recover: makes a new cluster from one surviving directory. */
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "base/owner.h"
+#include "client/cli/common/cli.h"
+#include "wal/offline/adopt.h"
+
+const char help_recover[] =
+    "usage: replog recover DIR\n"
+    "\n"
+    "Makes the directory of a stopped member, or a copy of it, the only member of a new\n"
+    "cluster. Use it only if most members are lost for good. All records in its log are\n"
+    "kept. What the lost members acknowledged after the last one is missing. Sessions end.\n"
+    "Start replogd with DIR, and add members with empty directories.\n"
+    "\n"
+    "JSON:\n"
+    "  member               the number of the member\n"
+    "  cluster              the id of the new cluster, in hexadecimal\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  last_term            the term of the last record\n"
+    "  last_time_us         the time of the last record, in microseconds since 1970\n";
+
+static void print_result(const char *dir, const struct wal_adoption *a, uint64_t cluster_id) {
+    char time[CLI_TIME_BYTES];
+    cli_format_time(a->last_us, time);
+    printf("%s is now member %" PRIu64 ", the only one of the new cluster %016" PRIx64 ".\n"
+           "It has the records from seq %" PRIu64 " to %" PRIu64 ". The last ones are of %s.\n"
+           "Missing: records that the lost members acknowledged later, if there were any.\n"
+           "Perhaps too many: the last records may never have been acknowledged.\n"
+           "Next: start replogd with this directory, and add members with empty directories.\n",
+           dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time);
+}
+
+int cmd_recover(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{0}};
+    if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    cli_offline(cli);
+    if (argc - optind != 1) return cli_usage("recover", "expected one directory");
+    char path[CLI_PATH_BYTES];
+    struct wal_adoption a;
+    replog_error err;
+    cli_log_dir(argv[optind], path);
+    uint64_t cluster_id = random_u64() | 1; /* not 0 */
+    replog_status status = owner_become(argv[optind], &err);
+    if (status == REPLOG_OK) status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
+    if (status) return cli_failed(status, err.text);
+    if (cli->json)
+        printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"first_seq\":%" PRIu64
+               ",\"last_seq\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64
+               "}\n",
+               a.member_id, cluster_id, a.first_seq, a.last.seq, a.last.term, a.last_us);
+    else
+        print_result(argv[optind], &a, cluster_id);
+    return CLI_DONE;
+}

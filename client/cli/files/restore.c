@@ -1,0 +1,69 @@
+/* replog restore: makes the directory of a new cluster from a backup. replogd does the work,
+ * because only it contains the store (server/restore.c). */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/cli/common/cli.h"
+
+const char help_restore[] =
+    "usage: replog restore FILE --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
+    "\n"
+    "Makes a new cluster of one member from a backup. Start it with 'replogd --id N --dir DIR\n"
+    "--cluster N=HOST:PORT', and add members with empty directories. Sessions end.\n"
+    "\n"
+    "      --dir DIR       must be empty or missing\n"
+    "      --id N          of the member\n"
+    "      --to-seq SEQ    includes SEQ, or ends before the batch that contains it as an inner\n"
+    "                      record. Default: the end of the backup\n"
+    "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in seconds\n"
+    "                      since 1970\n"
+    "\n"
+    "FILE may be '-', standard input.\n"
+    "\n"
+    "JSON:\n"
+    "  member        the number of the member\n"
+    "  cluster       the id of the new cluster, in hexadecimal\n"
+    "  last_seq      the last restored record\n"
+    "  last_time_us  the time of the last record, in microseconds since 1970\n";
+
+int cmd_restore(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"dir", required_argument, NULL, 'd'},
+                                        {"id", required_argument, NULL, 'i'},
+                                        {"to-seq", required_argument, NULL, 's'},
+                                        {"to-time", required_argument, NULL, 't'},
+                                        {0}};
+    uint64_t id = 0, to_seq = UINT64_MAX, to_us = UINT64_MAX;
+    char *dir = NULL;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'd') dir = optarg;
+        if (option == 'i' && !cli_number("--id", optarg, 1, UINT64_MAX, &id)) return CLI_USAGE;
+        if (option == 's' && !cli_number("--to-seq", optarg, 1, UINT64_MAX - 1, &to_seq))
+            return CLI_USAGE;
+        if (option == 't' && !cli_time(optarg, &to_us))
+            return cli_usage("restore", "--to-time needs a time such as 2026-12-21T14:05:00Z");
+        if (option == 't' && to_us > clock_wall_us())
+            return cli_usage("restore", "--to-time lies in the future");
+    }
+    if (cli->help) return CLI_DONE;
+    cli_offline(cli);
+    if (argc - optind != 1) return cli_usage("restore", "expected one FILE");
+    if (!dir || !id)
+        return cli_usage("restore", "missing option: %s", dir ? "--id N" : "--dir DIR");
+    char replogd[PATH_MAX], numbers[3][24];
+    cli_find_replogd(replogd);
+    snprintf(numbers[0], sizeof numbers[0], "%" PRIu64, id);
+    snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, to_seq);
+    snprintf(numbers[2], sizeof numbers[2], "%" PRIu64, to_us);
+    char *args[] = {replogd,    "restore",  argv[optind], dir,
+                    numbers[0], numbers[1], numbers[2],   cli->json ? "json" : "text",
+                    NULL};
+    (void)execvp(replogd, args);
+    cli_failedf(REPLOG_UNAVAILABLE, "cannot run %s: %s", replogd, strerror(errno));
+    return CLI_FAILED;
+}

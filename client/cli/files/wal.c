@@ -1,0 +1,338 @@
+/* replog wal: verifies or prints a log directory. The other actions are in wal_salvage.c and
+ * wal_bench.c. */
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+#include "record/control_record.h"
+#include "wal/salvage_reader.h"
+#include "wal/wal.h"
+
+const char help_wal[] =
+    "usage: replog wal verify DIR [--at SEQ]\n"
+    "       replog wal dump DIR [--from SEQ] [--follow]\n"
+    "       replog wal salvage DIR NEW_DIR\n"
+    "       replog wal bench [OPTION...]\n"
+    "\n"
+    "verify and dump neither change nor lock the log, so other processes may use it. DIR\n"
+    "is the directory of a log, or that of a member, which holds the log in DIR/wal.\n"
+    "\n"
+    "verify reads every byte and checks all hashes. It prints the chain value: if two\n"
+    "logs have the same one at the same seq, all their bytes up to there are equal.\n"
+    "      --at SEQ    prints the chain value at SEQ instead of the one at the end\n"
+    "dump prints every record like 'replog read --markers', also those that may not be\n"
+    "committed.\n"
+    "      --from SEQ  first record\n"
+    "      --follow    waits for new records at the end of the log, until interrupted\n"
+    "If the log is damaged, verify and dump end with DATA_LOSS and exit status 1; dump\n"
+    "first prints the records before the damage.\n"
+    "\n"
+    "salvage copies every batch that is still whole from a damaged log to a new log in\n"
+    "NEW_DIR, which must be empty or missing. All records keep their seqs. It lists the\n"
+    "seqs that are lost. The exit status is 0 if the new log is complete, even if records\n"
+    "are lost. After an error, NEW_DIR contains no log.\n"
+    "\n"
+    "bench measures appends to a new log; 'replog wal bench --help' has its options.\n"
+    "\n"
+    "JSON:\n"
+    "verify prints one object.\n"
+    "  ok, error            true and empty, or false and a description of the damage\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  last_term            the term of the last record\n"
+    "  last_time_us         the time of the last record, in microseconds since 1970\n"
+    "  blocks, bytes        the amount that was checked\n"
+    "  chain                the hash of the log, in hexadecimal\n"
+    "  torn_bytes           bytes of an incomplete write after the end\n"
+    "\n"
+    "salvage prints one object.\n"
+    "  first_seq, last_seq  the first and the last record\n"
+    "  records              the number of copied records\n"
+    "  lost                 an array of ranges of seqs, each as [FROM,TO]\n"
+    "\n"
+    "dump prints one object for each record, as in 'replog read --help'.\n";
+
+void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]) {
+    snprintf(path, CLI_PATH_BYTES, "%s/wal/MANIFEST", dir);
+    bool member = access(path, F_OK) == 0;
+    snprintf(path, CLI_PATH_BYTES, "%s%s", dir, member ? "/wal" : "");
+}
+
+static replog_status open_log(const char *dir, struct wal **wal, replog_error *err) {
+    char path[CLI_PATH_BYTES];
+    cli_log_dir(dir, path);
+    struct wal_options options = {.disk = disk_posix(), .dir = path, .read_only = true};
+    return wal_open(&options, wal, err);
+}
+
+/* Prints an error. If the log is damaged, the message also names the command that can help. */
+static int failed(replog_status status, const char *text) {
+    if (status != REPLOG_DATA_LOSS) return cli_failed(status, text);
+    replog_error err;
+    error_set(&err, status, "%s; 'replog wal salvage' copies all records that are whole", text);
+    return cli_failed(status, err.text);
+}
+
+/* ---- verify ---------------------------------------------------------------------------------- */
+
+struct verdict {
+    uint64_t first_seq, last_seq, last_term, last_us, blocks, bytes, chain, torn_bytes;
+    struct progress progress;
+};
+
+static replog_status read_all(struct wal *wal, struct verdict *v, replog_error *err) {
+    struct wal_reader *reader;
+    struct block_header header;
+    const uint8_t *bytes;
+    replog_status status = wal_reader_open(wal, v->first_seq, &reader, err);
+    if (status) return status;
+    for (;;) {
+        status = wal_reader_next(reader, v->last_seq, &header, &bytes, err);
+        if (status) break;
+        v->blocks++;
+        v->last_us = header.timestamp_us;
+        v->bytes += header.length;
+        if (progress_due(&v->progress)) {
+            progress_line("seq %" PRIu64 " of %" PRIu64, block_last_seq(&header), v->last_seq);
+        }
+    }
+    wal_reader_close(reader);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status verify(struct wal *wal, uint64_t at, struct verdict *v, replog_error *err) {
+    struct wal_pos tail = wal_tail(wal), pos;
+    v->first_seq = wal_first_seq(wal);
+    v->last_seq = tail.seq;
+    v->last_term = tail.term;
+    v->chain = tail.chain;
+    v->torn_bytes = wal_torn_bytes(wal);
+    replog_status status = read_all(wal, v, err);
+    if (status || !at) return status;
+    status = wal_pos_at(wal, at, &pos, err);
+    if (!status) v->chain = pos.chain;
+    return status;
+}
+
+static void print_verdict(const struct verdict *v, bool ok, const char *error, bool json) {
+    struct buffer b = {0};
+    if (json) {
+        buffer_printf(&b,
+                      "{\"ok\":%s,\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64
+                      ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64 ",\"blocks\":%" PRIu64
+                      ",\"bytes\":%" PRIu64 ",\"chain\":\"%016" PRIx64 "\",\"torn_bytes\":%" PRIu64
+                      ",\"error\":",
+                      ok ? "true" : "false", v->first_seq, v->last_seq, v->last_term, v->last_us,
+                      v->blocks, v->bytes, v->chain, v->torn_bytes);
+        json_quoted(&b, error, json_is_utf8(error, strlen(error)) ? strlen(error) : 0);
+        buffer_u8(&b, '}');
+    } else if (!v->last_seq && !ok) {
+        buffer_printf(&b, "DAMAGED");
+    } else {
+        buffer_printf(&b,
+                      "%s: seq %" PRIu64 " to %" PRIu64 ", last term %" PRIu64 ", %" PRIu64
+                      " blocks, %" PRIu64 " bytes, chain %016" PRIx64 ", %" PRIu64
+                      " torn bytes after the end",
+                      ok ? "sound" : "DAMAGED", v->first_seq, v->last_seq, v->last_term, v->blocks,
+                      v->bytes, v->chain, v->torn_bytes);
+    }
+    cli_print(&b);
+    buffer_free(&b);
+}
+
+static int wal_verify(struct cli *cli, const char *dir, uint64_t at) {
+    struct wal *wal = NULL;
+    struct verdict v = {0};
+    replog_error err = {0};
+    progress_start(&v.progress);
+    replog_status status = open_log(dir, &wal, &err);
+    if (!status) status = verify(wal, at, &v, &err);
+    progress_end(&v.progress);
+    if (!status || status == REPLOG_DATA_LOSS) print_verdict(&v, !status, err.text, cli->json);
+    wal_close(wal);
+    return status ? failed(status, err.text) : CLI_DONE;
+}
+
+/* ---- dump ------------------------------------------------------------------------------------ */
+
+static replog_status config_text(struct slice value, struct buffer *b, replog_error *err) {
+    struct config config;
+    replog_status status = config_decode(value, &config, err);
+    if (status) return status;
+    buffer_u8(b, '[');
+    for (uint32_t i = 0; i < config.n_members; i++) {
+        const char *address = config.members[i].address;
+        size_t n = strlen(address);
+        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
+        json_member(b, "id");
+        json_number(b, config.members[i].id);
+        json_member(b, "address");
+        json_quoted(b, address, json_is_utf8(address, n) ? n : 0);
+        buffer_u8(b, '}');
+    }
+    buffer_append(b, "]", 2);
+    return REPLOG_OK;
+}
+
+/* Converts a stored record to the entry that a reader would return. `members` holds the text of a
+ * CONFIG record. */
+static replog_status to_entry(const replog_record *record, struct buffer *members, replog_entry *e,
+                              replog_error *err) {
+    struct slice value = {record->value, record->value_bytes};
+    replog_status status = REPLOG_OK;
+    *e = (replog_entry){.seq = record->seq, .term = record->term, .op = record->op};
+    e->key = record->key;
+    e->key_bytes = record->key_bytes;
+    if (e->op == REPLOG_OP_PUT) {
+        e->value = record->value;
+        e->value_bytes = record->value_bytes;
+    } else if (e->op == REPLOG_OP_SESSION) {
+        e->session = record->seq;
+    } else if (e->op == REPLOG_OP_CHECKPOINT && value.size_bytes) {
+        struct checkpoint_record marker;
+        status = checkpoint_decode(value, &marker, err);
+        if (!status) {
+            e->safe_seq = marker.safe_seq;
+            e->drop_upto = marker.drop_upto;
+        }
+    } else if (e->op == REPLOG_OP_CONFIG) {
+        buffer_clear(members);
+        status = config_text(value, members, err);
+        if (!status && !members->failed) e->members = (const char *)members->data;
+    }
+    return status;
+}
+
+struct dump {
+    struct cli *cli;
+    uint64_t from;
+    struct buffer line, members;
+    bool stdout_gone;
+};
+
+static replog_status dump_block(struct dump *d, const struct block_header *header,
+                                const uint8_t *bytes, replog_error *err) {
+    struct block_walk at = {0};
+    replog_record record;
+    while (!d->stdout_gone && block_next(bytes, header, &at, &record)) {
+        replog_entry e;
+        if (record.seq < d->from) continue;
+        replog_status status = to_entry(&record, &d->members, &e, err);
+        if (status) return status;
+        e.time_us = header->timestamp_us;
+        e.ends_batch = record.seq == block_last_seq(header);
+        buffer_clear(&d->line);
+        cli_entry(&d->line, &e, d->cli->json);
+        d->stdout_gone = !cli_print(&d->line);
+    }
+    return REPLOG_OK;
+}
+
+/* Prints a log that is too damaged to be opened: from seq d->from on, up to the first lost
+ * record. */
+static void dump_damaged(struct dump *d, const char *dir) {
+    char path[CLI_PATH_BYTES];
+    struct salvage_reader *reader = NULL;
+    struct block_header header;
+    const uint8_t *bytes;
+    cli_log_dir(dir, path);
+    if (salvage_reader_open(disk_posix(), path, &reader, NULL)) return;
+    uint64_t next = salvage_reader_base(reader).seq + 1;
+    while (!d->stdout_gone && !salvage_reader_next(reader, &header, &bytes, NULL)) {
+        bool has_lost = header.first_seq > next && header.first_seq > d->from;
+        if (has_lost || dump_block(d, &header, bytes, NULL)) break;
+        next = block_last_seq(&header) + 1;
+    }
+    salvage_reader_close(reader);
+}
+
+enum { FOLLOW_MS = 100 };
+
+/* Waits for FOLLOW_MS, and then updates the log with new records. Returns false if stdout was
+ * closed. */
+static bool wait_for_records(struct wal *wal, replog_status *status, replog_error *err) {
+    struct pollfd out = {.fd = STDOUT_FILENO};
+    if (!cli_flush() || poll(&out, 1, FOLLOW_MS) > 0) return false;
+    *status = wal_refresh(wal, err);
+    return true;
+}
+
+/* Continues at the first seq after the log was truncated under the reader. */
+static replog_status skip_truncated(struct wal *wal, uint64_t next_seq, struct wal_reader **reader,
+                                    replog_error *err) {
+    uint64_t first_seq = wal_first_seq(wal);
+    wal_reader_close(*reader);
+    *reader = NULL;
+    if (next_seq < first_seq)
+        fprintf(stderr,
+                "replog: seq %" PRIu64 " to %" PRIu64 " were truncated before they were printed\n",
+                next_seq, first_seq - 1);
+    return wal_reader_open(wal, next_seq < first_seq ? first_seq : next_seq, reader, err);
+}
+
+static int wal_dump(struct cli *cli, const char *dir, uint64_t from, bool follow) {
+    struct wal *wal = NULL;
+    struct wal_reader *reader = NULL;
+    struct block_header header;
+    const uint8_t *bytes;
+    replog_error err = {0};
+    struct dump d = {.cli = cli, .from = from};
+    replog_status status = open_log(dir, &wal, &err);
+    if (status == REPLOG_DATA_LOSS) dump_damaged(&d, dir);
+    uint64_t next = from;
+    if (!status && !next) next = wal_first_seq(wal);
+    if (!status) status = wal_reader_open(wal, next, &reader, &err);
+    while (!status && !d.stdout_gone) {
+        status = wal_reader_next(reader, UINT64_MAX, &header, &bytes, &err);
+        if (!status) next = block_last_seq(&header) + 1;
+        if (!status)
+            status = dump_block(&d, &header, bytes, &err);
+        else if (status == REPLOG_ABORTED && follow)
+            status = skip_truncated(wal, next, &reader, &err);
+        else if (status != REPLOG_NOT_FOUND || !follow || !wait_for_records(wal, &status, &err))
+            break;
+    }
+    wal_reader_close(reader);
+    wal_close(wal);
+    buffer_free(&d.line);
+    buffer_free(&d.members);
+    /* NOT_FOUND without a text is the end of the log; with one, the directory does not exist. */
+    if (status == REPLOG_NOT_FOUND && !err.text[0]) status = REPLOG_OK;
+    return status ? failed(status, err.text) : CLI_DONE;
+}
+
+int cmd_wal(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"at", required_argument, NULL, 'a'},
+                                        {"from", required_argument, NULL, 'f'},
+                                        {"follow", no_argument, NULL, 'F'},
+                                        {0}};
+    uint64_t at = 0, from = 0;
+    bool follow = false;
+    if (argc > 1 && strcmp(argv[1], "bench") == 0) return cmd_wal_bench(cli, argc - 1, argv + 1);
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'F') follow = true;
+        if (option == 'a' && !cli_number("--at", optarg, 1, UINT64_MAX, &at)) return CLI_USAGE;
+        if (option == 'f' && !cli_number("--from", optarg, 1, UINT64_MAX, &from)) return CLI_USAGE;
+    }
+    if (cli->help) return CLI_DONE;
+    cli_offline(cli);
+    bool salvages = argc - optind > 0 && strcmp(argv[optind], "salvage") == 0;
+    if (salvages && argc - optind != 3) return cli_usage("wal", "expected 'salvage DIR NEW_DIR'");
+    if (salvages && (at || from || follow))
+        return cli_usage("wal", "salvage takes no options of its own");
+    if (salvages) return cli_salvage(cli, argv[optind + 1], argv[optind + 2]);
+    if (argc - optind != 2) return cli_usage("wal", "expected 'verify DIR' or 'dump DIR'");
+    const char *action = argv[optind], *dir = argv[optind + 1];
+    if (strcmp(action, "verify") == 0) {
+        if (from || follow) return cli_usage("wal", "--from and --follow are for dump");
+        return wal_verify(cli, dir, at);
+    }
+    if (strcmp(action, "dump") == 0) {
+        return at ? cli_usage("wal", "--at is for verify") : wal_dump(cli, dir, from, follow);
+    }
+    return cli_usage("wal", "unknown action '%s': expected verify, dump or salvage", action);
+}

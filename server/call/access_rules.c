@@ -1,0 +1,182 @@
+#include "server/call/access_rules.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/error.h"
+#include "server/config/ini_file.h"
+
+/* Limits of requests that write nothing. A compressed message of 4 KiB can otherwise become 4 MiB,
+ * which takes as much time as hundreds of calls. A scan names up to three keys. */
+enum { PUBLIC_BYTES = 4 << 10, QUESTION_BYTES = 256 << 10 };
+
+/* ---- The file */
+
+static int hex_digit(char c) {
+    static const char digits[] = "0123456789abcdef";
+    const char *at = c ? strchr(digits, c | 0x20) : NULL; /* also upper case */
+    return at ? (int)(at - digits) : -1;
+}
+
+static bool parse_hash(const char *text, uint8_t hash[ACCESS_HASH_BYTES]) {
+    for (size_t i = 0; i < ACCESS_HASH_BYTES; i++, text += 2) {
+        int high = hex_digit(text[0]), low = high < 0 ? -1 : hex_digit(text[1]);
+        if (low < 0) return false;
+        hash[i] = (uint8_t)(high << 4 | low);
+    }
+    return *text == '\0';
+}
+
+static replog_status parse_role(struct access_rule *rule, const char *value, replog_error *err) {
+    size_t role_bytes = strcspn(value, " \t");
+    const char *rest = value + role_bytes + strspn(value + role_bytes, " \t");
+    if (!role_parse(value, role_bytes, &rule->role) || rule->role == ROLE_MEMBER)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%.*s\" must be one of none, read, append and admin", (int)role_bytes,
+                         value);
+    if (!rule->is_token && *rest)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" after the role of a certificate",
+                         rest);
+    if (rule->is_token && !parse_hash(rest, rule->hash))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "token \"%s\" needs ROLE and the SHA-256 of the token, 64 hexadecimal "
+                         "digits",
+                         rule->name);
+    return REPLOG_OK;
+}
+
+static replog_status take_entry(void *user, const char *section, const char *name,
+                                const char *value, replog_error *err) {
+    struct access_rules *rules = user;
+    struct access_rule rule = {.is_token = strcmp(section, "tokens") == 0};
+    if (!rule.is_token && strcmp(section, "certificates") != 0)
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "\"%s\" is in section [%s]; only [certificates] and [tokens] are supported", name,
+            section);
+    size_t name_bytes = strlen(name);
+    if (name_bytes == 0 || name_bytes >= sizeof rule.name)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "a name must have 1 to %zu characters",
+                         sizeof rule.name - 1);
+    memcpy(rule.name, name, name_bytes + 1);
+    for (size_t i = 0; i < rules->n; i++)
+        if (rules->rules[i].is_token == rule.is_token && !strcmp(rules->rules[i].name, name))
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "\"%s\" has two rules, or this line begins with a space", name);
+    if (rules->n == ACCESS_MAX_RULES)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "more than %d rules: put the roles into the certificates instead",
+                         ACCESS_MAX_RULES);
+    replog_status status = parse_role(&rule, value, err);
+    if (status == REPLOG_OK) rules->rules[rules->n++] = rule;
+    return status;
+}
+
+replog_status access_rules_read(const char *path, struct access_rules *rules, replog_error *err) {
+    static const struct ini_format format = {
+        .kind = "access file", .long_line = "use a shorter name", .take = take_entry};
+    rules->n = 0;
+    return ini_file_read(path, &format, rules, err);
+}
+
+/* ---- The caller */
+
+/* Returns the highest role among the organizational units of a certificate. */
+static enum role role_of_units(const char *units) {
+    enum role highest = ROLE_NONE, role;
+    for (size_t n; *units; units += n + (units[n] != '\0')) {
+        n = strcspn(units, "\n");
+        if (role_parse(units, n, &role) && role > highest) highest = role;
+    }
+    return highest;
+}
+
+static void identify_certificate(const struct access_rules *rules,
+                                 const struct rpc_identity *identity,
+                                 struct access_caller *caller) {
+    (void)snprintf(caller->name, sizeof caller->name, "%s", identity->name);
+    caller->role = role_of_units(identity->units);
+    for (size_t i = 0; i < rules->n; i++) {
+        const struct access_rule *rule = &rules->rules[i];
+        if (!rule->is_token && strcmp(rule->name, identity->name) == 0) caller->role = rule->role;
+    }
+}
+
+static replog_status identify_token(const struct access_rules *rules, const char *authorization,
+                                    struct access_caller *caller, replog_error *err) {
+    static const char scheme[] = "Bearer ";
+    uint8_t hash[EVP_MAX_MD_SIZE];
+    if (strncasecmp(authorization, scheme, sizeof scheme - 1) != 0)
+        return error_set(err, REPLOG_UNAUTHENTICATED,
+                         "the header authorization is not of the form \"Bearer TOKEN\"");
+    const char *token = authorization + sizeof scheme - 1;
+    if (!EVP_Digest(token, strlen(token), hash, NULL, EVP_sha256(), NULL))
+        return error_no_memory(err, "the hash of a token");
+    for (size_t i = 0; i < rules->n; i++) {
+        const struct access_rule *rule = &rules->rules[i];
+        if (!rule->is_token || CRYPTO_memcmp(rule->hash, hash, sizeof rule->hash) != 0) continue;
+        (void)snprintf(caller->name, sizeof caller->name, "token:%s", rule->name);
+        caller->role = rule->role;
+        caller->is_anonymous = false;
+        return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_UNAUTHENTICATED,
+                     "the token is unknown: add its SHA-256 to the access file of this member");
+}
+
+replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
+                              struct access_caller *caller, replog_error *err) {
+    *caller = (struct access_caller){.is_anonymous = true, .name = "anonymous"};
+    if (r->authorization) return identify_token(rules, r->authorization, caller, err);
+    if (r->identity) {
+        caller->is_anonymous = false;
+        identify_certificate(rules, r->identity, caller);
+        return REPLOG_OK;
+    }
+    if (!r->trusts_anonymous)
+        return error_set(err, REPLOG_UNAUTHENTICATED,
+                         "this member needs a client certificate or a token");
+    caller->role = ROLE_MEMBER;
+    return REPLOG_OK;
+}
+
+/* ---- The decision */
+
+static void deny(struct rpc_permission *permission, const char *what,
+                 const struct access_caller *caller) {
+    permission->status = REPLOG_PERMISSION_DENIED;
+    (void)snprintf(permission->text, sizeof permission->text, "%.60s; \"%.100s\" has %s", what,
+                   caller->name, caller->role == ROLE_NONE ? "no role" : role_name(caller->role));
+}
+
+void access_decide(const struct access_rules *rules, const struct access_request *r,
+                   struct rpc_permission *permission) {
+    const struct method_role *method = role_of_method(r->path);
+    struct access_caller caller;
+    replog_error err;
+    char what[64];
+    permission->is_public = method && method->role == ROLE_NONE;
+    if (method && method->role <= ROLE_READ)
+        permission->max_message_bytes = permission->is_public ? PUBLIC_BYTES : QUESTION_BYTES;
+    if (permission->is_public) return;
+    replog_status status = access_identify(rules, r, &caller, &err);
+    if (status != REPLOG_OK) {
+        permission->status = status;
+        (void)snprintf(permission->text, sizeof permission->text, "%.190s", err.text);
+        return;
+    }
+    permission->is_privileged = caller.role >= ROLE_ADMIN && !caller.is_anonymous;
+    if (!method) {
+        permission->status = REPLOG_UNIMPLEMENTED;
+        (void)snprintf(permission->text, sizeof permission->text, "no method %.180s", r->path);
+    } else if (caller.role < method->role) {
+        (void)snprintf(what, sizeof what, "%s needs the role %s", strrchr(method->path, '/') + 1,
+                       role_name(method->role));
+        deny(permission, what, &caller);
+    } else if ((r->forwarded_by || r->forwarded_caller) && caller.role != ROLE_MEMBER) {
+        deny(permission, "forwarded calls need the role member", &caller);
+    }
+}

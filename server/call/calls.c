@@ -1,0 +1,90 @@
+#include "server/call/calls.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "server/call/forward.h"
+#include "wire/append.h"
+
+enum { DEADLINE_MARGIN_MS = 30 };
+
+/* Returns 0 for a call without a deadline. */
+static uint64_t replica_deadline_ms(const struct rpc_call *call) {
+    uint64_t at = rpc_call_deadline_ms(call), now = clock_mono_ms();
+    if (at == UINT64_MAX) return 0;
+    if (at <= now) return now;
+    return at - now > 2 * (uint64_t)DEADLINE_MARGIN_MS ? at - DEADLINE_MARGIN_MS
+                                                       : now + (at - now) / 2;
+}
+
+replog_status server_ask(struct server *s, struct replica_request *request,
+                         const struct core_event *question, const struct rpc_call *call,
+                         replog_error *err) {
+    return replica_ask(s->replica, request, question, replica_deadline_ms(call), err);
+}
+
+void server_answer(struct rpc_call *call, struct buffer *reply) {
+    if (reply->failed) {
+        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    } else {
+        (void)rpc_send(call, &(struct rpc_piece){reply->data, reply->size_bytes, NULL}, 1);
+        rpc_finish(call, REPLOG_OK, NULL);
+    }
+    buffer_free(reply);
+}
+
+/* ---- Errors */
+
+bool server_leader_text(struct server *s, uint64_t leader, char text[SERVER_LEADER_BYTES]) {
+    char address[CONFIG_MAX_ADDRESS + 1];
+    if (!leader || !replica_client_address(s->replica, leader, address, sizeof address))
+        return false;
+    (void)snprintf(text, SERVER_LEADER_BYTES, "%" PRIu64 " %s", leader, address);
+    return true;
+}
+
+void server_fail(struct rpc_call *call, const struct failure *why, bool writes) {
+    static const char *const names[] = {[REPLOG_OUTCOME_UNKNOWN] = "unknown",
+                                        [REPLOG_OUTCOME_NOT_APPLIED] = "not-applied",
+                                        [REPLOG_OUTCOME_APPLIED] = "applied"};
+    struct rpc_trailer trailers[RPC_MAX_TRAILERS];
+    size_t n = 0;
+    if (why->leader) trailers[n++] = (struct rpc_trailer){"replog-leader", why->leader};
+    if (why->actual_seq) trailers[n++] = (struct rpc_trailer){"replog-actual-seq", why->actual_seq};
+    if (writes) trailers[n++] = (struct rpc_trailer){"replog-outcome", names[why->outcome]};
+    if (writes && why->outcome != REPLOG_OUTCOME_NOT_APPLIED)
+        trailers[n++] = (struct rpc_trailer){"grpc-retry-pushback-ms", "-1"};
+    rpc_finish_with(call, why->status, why->text, trailers, n);
+}
+
+void server_refuse(struct server *s, struct rpc_call *call, replog_status status, const char *text,
+                   uint64_t leader) {
+    server_refuse_write(s, call, status, text, leader, REPLOG_OUTCOME_UNKNOWN);
+}
+
+void server_refuse_write(struct server *s, struct rpc_call *call, replog_status status,
+                         const char *text, uint64_t leader, replog_outcome outcome) {
+    char leader_text[SERVER_LEADER_BYTES];
+    struct failure why = {.status = status, .text = text, .outcome = outcome};
+    if (forward_again(s, call, &why)) return;
+    if (server_leader_text(s, leader, leader_text)) why.leader = leader_text;
+    server_fail(call, &why, forward_needs_leader(call));
+}
+
+void server_refuse_request(struct rpc_call *call, const char *text) {
+    const struct failure why = {
+        .status = REPLOG_INVALID_ARGUMENT, .text = text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    server_fail(call, &why, forward_needs_leader(call));
+}
+
+void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected) {
+    char text[APPEND_REJECTION_BYTES], seq[24];
+    (void)snprintf(seq, sizeof seq, "%" PRIu64, rejected->actual_seq);
+    append_describe_rejection(rejected->condition, rejected->actual_seq, text);
+    const struct failure why = {.status = REPLOG_ABORTED,
+                                .text = text,
+                                .outcome = REPLOG_OUTCOME_NOT_APPLIED,
+                                .actual_seq = seq};
+    server_fail(call, &why, true);
+}

@@ -1,0 +1,47 @@
+/* calls.h: helpers for the handlers of client calls: send a request to the replica, reply, and
+ * fail. */
+#ifndef SERVER_CALL_CALLS_H
+#define SERVER_CALL_CALLS_H
+
+#include "server/server.h"
+
+/* Queues a request to the replica for a client's call. Its deadline is slightly earlier than that
+ * of the call, so that the result still reaches the client. See replica_ask. */
+replog_status server_ask(struct server *s, struct replica_request *request,
+                         const struct core_event *question, const struct rpc_call *call,
+                         replog_error *err);
+/* Sends the reply of a unary call, ends the call and frees the buffer. */
+void server_answer(struct rpc_call *call, struct buffer *reply);
+
+/* ---- Errors */
+
+/* Why a call fails. `leader` ("ID HOST:PORT") and `actual_seq` are entries of the trailers, or
+ * NULL. */
+struct failure {
+    replog_status status;
+    const char *text;
+    replog_outcome outcome;
+    const char *leader, *actual_seq;
+};
+/* Ends a call with an error. If it writes, adds the outcome. Unless nothing was changed, the
+ * trailers also prevent gRPC libraries from repeating the call on their own. */
+void server_fail(struct rpc_call *call, const struct failure *why, bool writes);
+
+enum { SERVER_LEADER_BYTES = CONFIG_MAX_ADDRESS + 32 };
+/* Writes "ID HOST:PORT" for a member. Returns false if the address is unknown. */
+bool server_leader_text(struct server *s, uint64_t leader, char text[SERVER_LEADER_BYTES]);
+
+/* Handles a request that failed on this member. Ends the call, with `leader` (0: unknown) in the
+ * trailers. But if the call needs the leader, and the leader can still process it, forwards it
+ * instead (forward.h). So pass the outcome that the replica has reported. */
+void server_refuse_write(struct server *s, struct rpc_call *call, replog_status status,
+                         const char *text, uint64_t leader, replog_outcome outcome);
+/* Does the same for a call that only reads, or whose outcome is unknown. */
+void server_refuse(struct server *s, struct rpc_call *call, replog_status status, const char *text,
+                   uint64_t leader);
+/* Ends a call whose request is invalid. */
+void server_refuse_request(struct rpc_call *call, const char *text);
+/* Ends an append whose condition did not hold. */
+void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected);
+
+#endif

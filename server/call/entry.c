@@ -1,0 +1,189 @@
+/* entry.c: the first handler of each call of a client. Checks the cluster and the log for which
+ * the call is meant, and decides whether this member processes it. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/error.h"
+#include "server/call/access.h"
+#include "server/call/calls.h"
+#include "server/call/forward_impl.h"
+#include "wire/request.h"
+
+const struct failure forward_reserved_field = {.status = REPLOG_INVALID_ARGUMENT,
+                                               .text = REQUEST_RESERVED_TEXT,
+                                               .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+
+replog_status forwards_start(struct server *s, replog_error *err) {
+    s->forwards = calloc(1, sizeof *s->forwards);
+    if (!s->forwards) return error_no_memory(err, "the forwarded calls");
+    mutex_init(&s->forwards->lock);
+    return REPLOG_OK;
+}
+
+void forwards_free(struct server *s) {
+    if (!s->forwards) return;
+    mutex_destroy(&s->forwards->lock);
+    free(s->forwards);
+    s->forwards = NULL;
+}
+
+/* ---- The first callback of a call */
+
+/* Returns false, after ending the call, if it is meant for another cluster. */
+static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
+    const char *wanted = rpc_call_metadata(call, "replog-cluster");
+    if (!wanted) return true;
+    uint64_t own = wal_identity(replica_log(e->s->replica)).cluster_id;
+    char *end, text[160];
+    uint64_t id = strtoull(wanted, &end, 16);
+    bool is_id = strspn(wanted, "0123456789abcdefABCDEF") == strlen(wanted) && *wanted;
+    if (is_id && id == own && own != 0) return true;
+    if (!is_id)
+        (void)snprintf(text, sizeof text, "replog-cluster is not a cluster id in hexadecimal");
+    else if (own == 0)
+        (void)snprintf(text, sizeof text,
+                       "the call is for cluster %016" PRIx64 ", and this member belongs to none",
+                       id);
+    else
+        (void)snprintf(text, sizeof text,
+                       "the call is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64,
+                       id, own);
+    const struct failure why = {.status =
+                                    is_id ? REPLOG_FAILED_PRECONDITION : REPLOG_INVALID_ARGUMENT,
+                                .text = text,
+                                .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    server_fail(call, &why, e->needs_leader);
+    return false;
+}
+
+static bool may_forward(const struct entry *e, const struct rpc_call *call) {
+    const char *choice = rpc_call_metadata(call, "replog-forward");
+    return e->needs_leader && !rpc_call_metadata(call, "replog-forwarded") &&
+           !(choice && strcmp(choice, "no") == 0);
+}
+
+/* Reserves memory for a copy of the request. */
+static bool take_bytes(struct forwards *f, size_t size_bytes) {
+    if (atomic_fetch_add(&f->stored_bytes, size_bytes) + size_bytes <= FORWARD_MAX_BYTES)
+        return true;
+    (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
+    return false;
+}
+
+/* Creates the passage of a call. Stores the request if it may have to be forwarded: always, except
+ * for a stream that this member can process. */
+static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
+                                   const uint8_t *bytes, size_t size_bytes, bool is_here) {
+    struct forwards *f = e->s->forwards;
+    bool stores = may_forward(e, call) && !(is_here && e->is_stream) && take_bytes(f, size_bytes);
+    struct passage *p = malloc(sizeof *p + (stores ? size_bytes : 0));
+    if (!p) {
+        if (stores) (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
+        return NULL;
+    }
+    memset(p, 0, offsetof(struct passage, text));
+    p->entry = e;
+    p->call = call;
+    p->may_forward = stores;
+    p->text[0] = '\0';
+    p->size_bytes = stores ? size_bytes : 0;
+    if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
+    return p;
+}
+
+static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    const struct entry *e = rpc_call_user(call);
+    bool is_here = atomic_load(&e->s->forwards->is_here);
+    rpc_call_set_user(call, e->s);
+    if (!is_for_this_cluster(e, call)) return;
+    /* The decoder of appends finds the field itself, which saves the leader a second pass. */
+    if (!(e->is_append && is_here) && request_has_reserved((struct slice){bytes, size_bytes})) {
+        server_fail(call, &forward_reserved_field, true);
+        return;
+    }
+    if (e->is_administrative) access_log_call(e->s, call, e->path);
+    struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
+    if (!p) {
+        const struct failure why = {REPLOG_RESOURCE_EXHAUSTED, "out of memory",
+                                    REPLOG_OUTCOME_NOT_APPLIED, NULL, NULL};
+        server_fail(call, &why, e->needs_leader);
+        return;
+    }
+    rpc_call_attach(call, p);
+    if (is_here || !p->may_forward)
+        e->handlers.message(call, bytes, size_bytes);
+    else
+        forward_begin(p);
+}
+
+/* ---- Handlers */
+
+static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct passage *p = rpc_call_attached(call);
+    if (!p)
+        begin(call, bytes, size_bytes);
+    else if (p->is_relayed)
+        relay_request(p, bytes, size_bytes);
+    else
+        p->entry->handlers.message(call, bytes, size_bytes);
+}
+
+static void on_end(struct rpc_call *call) {
+    struct passage *p = rpc_call_attached(call);
+    if (!p) { /* a stream without requests */
+        const struct entry *e = rpc_call_user(call);
+        if (e->is_stream) rpc_finish(call, REPLOG_OK, NULL);
+    } else if (p->is_relayed) {
+        relay_end(p);
+    } else if (p->entry->handlers.end) {
+        p->entry->handlers.end(call);
+    }
+}
+
+static void on_writable(struct rpc_call *call) {
+    struct passage *p = rpc_call_attached(call);
+    if (p && p->is_relayed)
+        relay_writable(p);
+    else if (p && p->entry->handlers.writable)
+        p->entry->handlers.writable(call);
+}
+
+static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
+    struct passage *p = rpc_call_attached(call);
+    if (!p) return;
+    (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, p->size_bytes);
+    if (p->may_forward && !forward_closed(p, status)) return;
+    if (p->entry->handlers.closed) p->entry->handlers.closed(call, status, text);
+}
+
+/* ---- Registration */
+
+void forward_methods(struct server *s, const char *service, struct rpc_method *methods, size_t n,
+                     bool (*needs_leader)(const char *name)) {
+    static const struct rpc_handlers handlers = {
+        .message = on_message, .end = on_end, .writable = on_writable, .closed = on_closed};
+    struct forwards *f = s->forwards;
+    for (size_t i = 0; i < n; i++) {
+        CHECK(f->n_entries < FORWARD_MAX_METHODS);
+        struct entry *e = &f->entries[f->n_entries++];
+        *e = (struct entry){.s = s,
+                            .handlers = methods[i].handlers,
+                            .is_stream = methods[i].client_stream,
+                            .needs_leader = needs_leader(methods[i].name)};
+        (void)snprintf(e->path, sizeof e->path, "/%s/%s", service, methods[i].name);
+        e->is_append = strncmp(methods[i].name, "Append", 6) == 0;
+        e->opens_session = strcmp(methods[i].name, "OpenSession") == 0;
+        e->is_administrative = access_is_administrative(e->path);
+        e->names_caller = e->is_administrative || strcmp(methods[i].name, "CommitPosition") == 0;
+        methods[i].handlers = handlers;
+        methods[i].user = e;
+    }
+}
+
+bool forward_needs_leader(const struct rpc_call *call) {
+    const struct passage *p = rpc_call_attached(call);
+    return p && p->entry->needs_leader;
+}

@@ -1,0 +1,392 @@
+/* forward.c: sends calls to the leader, and decides whether a failed one is tried again. */
+#include "server/call/forward.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "server/call/access.h"
+#include "server/call/calls.h"
+#include "server/call/forward_impl.h"
+#include "wire/append.h"
+
+enum {
+    WAIT_MS = 10000, /* limit of the wait for a leader */
+    RETRY_MS = 20,   /* delay after a refusal */
+    GRACE_MS = 1000, /* a leader that was replaced has to reply within this time */
+    MARGIN_MS = 30   /* a waiting call is answered this long before its deadline */
+};
+
+/* ---- The leader */
+
+static struct target find_target(struct server *s) {
+    struct replica_view view;
+    replica_view(s->replica, &view);
+    struct target t = {.id = view.leader,
+                       .incarnation = view.leader_incarnation,
+                       .cluster_id = view.cluster_id,
+                       .level = view.leader_level};
+    if (view.role == RAFT_LEADER) {
+        t.kind = view.ready ? TARGET_HERE : TARGET_NONE;
+    } else if (replica_not_serving(&view)) {
+        bool is_refused = view.refused[0] || view.bootstrap != WAL_BOOTSTRAPPED;
+        t.kind = is_refused ? TARGET_NEVER : TARGET_NONE;
+    } else {
+        t.channel = replica_forward_channel(s->replica, t.incarnation);
+        t.kind = t.channel ? TARGET_OTHER : TARGET_NONE;
+    }
+    return t;
+}
+
+/* ---- The list of passages. Locked, like all functions whose names say so. */
+
+static void add_locked(struct passage *p) {
+    struct forwards *f = p->entry->s->forwards;
+    p->next = f->passages;
+    p->at = &f->passages;
+    if (p->next) p->next->at = &p->next;
+    f->passages = p;
+    f->n_passages++;
+    f->n_streams += p->entry->is_stream;
+}
+
+static void remove_locked(struct passage *p, enum phase phase) {
+    struct forwards *f = p->entry->s->forwards;
+    p->phase = phase;
+    if (!p->at) return;
+    *p->at = p->next;
+    if (p->next) p->next->at = p->at;
+    p->at = NULL;
+    f->n_passages--;
+    f->n_streams -= p->entry->is_stream;
+    relay_free_locked(p);
+}
+
+/* ---- Answers */
+
+/* Writes the leader's address as in the trailers. Returns NULL if it is unknown. */
+static const char *leader_text(const struct passage *p, char text[SERVER_LEADER_BYTES]) {
+    struct server *s = p->entry->s;
+    return server_leader_text(s, s->forwards->target.id, text) ? text : NULL;
+}
+
+/* Corrects a failure if an earlier attempt may have been applied. Most statuses would suggest that
+ * nothing was changed: after FAILED_PRECONDITION for an evicted session, a client may append again
+ * in a new one. */
+static void correct(const struct passage *p, struct failure *why) {
+    if (why->status == REPLOG_ABORTED) return; /* a rejection is in the log, and final */
+    if (!p->may_be_logged || why->outcome == REPLOG_OUTCOME_APPLIED) return;
+    if (why->status != REPLOG_DEADLINE_EXCEEDED) why->status = REPLOG_UNAVAILABLE;
+    why->outcome = REPLOG_OUTCOME_UNKNOWN;
+}
+
+void forward_fail_locked(struct passage *p, const struct failure *why) {
+    struct failure last = *why;
+    char leader[SERVER_LEADER_BYTES];
+    if (!last.leader) last.leader = leader_text(p, leader);
+    correct(p, &last);
+    server_fail(p->call, &last, true);
+    if (p->out) rpc_cancel(p->out);
+    remove_locked(p, PHASE_OVER);
+}
+
+/* Returns the time until which a call waits for a leader. */
+static uint64_t give_up_ms(const struct rpc_call *call, uint64_t now_ms) {
+    uint64_t deadline_ms = rpc_call_deadline_ms(call);
+    if (deadline_ms > now_ms + WAIT_MS + MARGIN_MS) return now_ms + WAIT_MS;
+    return deadline_ms > now_ms + MARGIN_MS ? deadline_ms - MARGIN_MS : now_ms;
+}
+
+static void give_up_locked(struct passage *p) {
+    char text[300];
+    (void)snprintf(text, sizeof text, "no leader has accepted the call in time: %s",
+                   p->text[0] ? p->text : "none is known");
+    forward_fail_locked(p, &(struct failure){.status = REPLOG_UNAVAILABLE,
+                                             .text = text,
+                                             .outcome = REPLOG_OUTCOME_NOT_APPLIED});
+}
+
+/* ---- Attempts */
+
+/* Returns true if another attempt cannot apply the call twice, although the first one may have been
+ * applied. An unused session does no harm. */
+static bool is_repeatable(const struct passage *p) {
+    if (p->entry->opens_session) return p->size_bytes == 0; /* it has no name */
+    return p->entry->is_append && append_is_repeatable(p->message, p->size_bytes);
+}
+
+/* Returns true, and lets the call wait, if a failed attempt is followed by another one. */
+static bool wait_again_locked(struct passage *p, replog_status status, replog_outcome outcome,
+                              const char *text) {
+    const struct forwards *f = p->entry->s->forwards;
+    uint64_t now_ms = clock_mono_ms();
+    bool is_stopping = replica_is_draining(p->entry->s->replica) && f->target.kind != TARGET_OTHER;
+    if (status != REPLOG_UNAVAILABLE || outcome == REPLOG_OUTCOME_APPLIED || p->is_closed ||
+        f->target.kind == TARGET_NEVER || is_stopping || now_ms >= p->give_up_ms ||
+        (!p->at && f->n_passages >= FORWARD_MAX_CALLS))
+        return false;
+    if (outcome == REPLOG_OUTCOME_UNKNOWN) {
+        if (!is_repeatable(p)) return false;
+        p->may_be_logged = true;
+    }
+    (void)snprintf(p->text, sizeof p->text, "%s", text);
+    p->retry_ms = now_ms + RETRY_MS;
+    p->phase = PHASE_WAITS;
+    if (!p->at) add_locked(p);
+    return true;
+}
+
+static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_bytes) {
+    struct passage *p = rpc_call_user(out);
+    struct forwards *f = p->entry->s->forwards;
+    mutex_lock(&f->lock);
+    if (p->phase == PHASE_SENT && p->entry->is_stream)
+        relay_reply_locked(p, bytes, size_bytes);
+    else if (p->phase == PHASE_SENT)
+        (void)rpc_send(p->call, &(struct rpc_piece){bytes, size_bytes, NULL}, 1);
+    mutex_unlock(&f->lock);
+}
+
+static replog_outcome outcome_of(const struct passage *p, const struct rpc_call *out) {
+    const char *name = rpc_call_metadata(out, "replog-outcome");
+    if (name && strcmp(name, "applied") == 0) return REPLOG_OUTCOME_APPLIED;
+    bool has_reply_to_all = p->is_relayed && p->relay.n_replied == p->relay.n_sent;
+    if ((name && strcmp(name, "not-applied") == 0) || rpc_call_is_unprocessed(out) ||
+        (!name && has_reply_to_all))
+        return REPLOG_OUTCOME_NOT_APPLIED;
+    return REPLOG_OUTCOME_UNKNOWN;
+}
+
+/* Handles the answer of the leader, or the end of the connection. */
+static void answered_locked(struct passage *p, const struct rpc_call *out, replog_status status,
+                            const char *text) {
+    char leader[SERVER_LEADER_BYTES];
+    if (status == REPLOG_OK) {
+        const struct rpc_trailer trailer = {"replog-leader", leader_text(p, leader)};
+        rpc_finish_with(p->call, REPLOG_OK, NULL, &trailer, trailer.value ? 1 : 0);
+        remove_locked(p, PHASE_OVER);
+        return;
+    }
+    if (status == REPLOG_UNIMPLEMENTED) {
+        static const struct failure too_old = {
+            .status = REPLOG_UNIMPLEMENTED,
+            .text = "the leader runs a version without this method: " FORWARD_UPGRADE,
+            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        forward_fail_locked(p, &too_old);
+        return;
+    }
+    char lost[300];
+    bool is_lost = !rpc_call_metadata(out, "replog-outcome") &&
+                   (status == REPLOG_UNAVAILABLE || status == REPLOG_CANCELLED);
+    if (is_lost)
+        (void)snprintf(lost, sizeof lost, "the leader has not answered the forwarded call: %s",
+                       status == REPLOG_CANCELLED ? "it is not the leader any more" : text);
+    const struct failure why = {.status = is_lost ? REPLOG_UNAVAILABLE : status,
+                                .text = is_lost ? lost : text,
+                                .outcome = outcome_of(p, out),
+                                .leader = rpc_call_metadata(out, "replog-leader"),
+                                .actual_seq = rpc_call_metadata(out, "replog-actual-seq")};
+    if (p->is_relayed || !wait_again_locked(p, why.status, why.outcome, why.text))
+        forward_fail_locked(p, &why);
+}
+
+static void on_answer(struct rpc_call *out, replog_status status, const char *text) {
+    struct passage *p = rpc_call_user(out);
+    struct forwards *f = p->entry->s->forwards;
+    struct rpc_call *call = p->call;
+    mutex_lock(&f->lock);
+    p->out = NULL;
+    if (p->phase == PHASE_SENT) answered_locked(p, out, status, text);
+    mutex_unlock(&f->lock);
+    rpc_call_unref(out);
+    rpc_call_unref(call); /* may free `p` */
+}
+
+/* Returns false if the leader would misread the request. The call then fails, or goes on waiting
+ * for a newer leader. */
+static bool may_send_locked(struct passage *p, uint64_t now_ms) {
+    struct failure why;
+    p->level = p->entry->s->forwards->target.level;
+    if (!forward_is_misread_locked(p, (struct slice){p->message, p->size_bytes}, &why)) return true;
+    if (why.status == REPLOG_UNAVAILABLE)
+        p->retry_ms = now_ms + RETRY_MS;
+    else
+        forward_fail_locked(p, &why);
+    return false;
+}
+
+static void send_locked(struct passage *p, uint64_t now_ms) {
+    static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_answer};
+    struct server *s = p->entry->s;
+    const struct target *to = &s->forwards->target;
+    if (!may_send_locked(p, now_ms)) return;
+    struct access_caller caller;
+    char self[24];
+    (void)snprintf(self, sizeof self, "%" PRIu64, s->options.id);
+    struct rpc_header headers[3] = {{"replog-forwarded", self}};
+    size_t n_headers = 1;
+    if (p->entry->names_caller) {
+        access_find_caller(s, p->call, &caller);
+        headers[n_headers++] = (struct rpc_header){"replog-caller", caller.name};
+        headers[n_headers++] = (struct rpc_header){"replog-role", role_name(caller.role)};
+    }
+    uint64_t deadline_ms = rpc_call_deadline_ms(p->call), left_ms = 0;
+    if (deadline_ms != UINT64_MAX) left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
+    if (left_ms > UINT32_MAX) left_ms = UINT32_MAX;
+    /* Under the lock: the call may end at once, and on_answer needs p->out. */
+    p->out = rpc_start_with(to->channel, p->entry->path, (uint32_t)left_ms, &handlers, p, headers,
+                            n_headers);
+    if (!p->out) {
+        p->retry_ms = now_ms + RETRY_MS;
+        return;
+    }
+    (void)rpc_call_ref(p->call);
+    p->phase = PHASE_SENT;
+    p->sent_to = to->incarnation;
+    p->replaced_at_ms = 0;
+    p->relay.n_sent = 1;
+    (void)rpc_send(p->out, &(struct rpc_piece){p->message, p->size_bytes, NULL}, 1);
+    if (!p->entry->is_stream) rpc_end(p->out);
+}
+
+void forward_begin(struct passage *p) {
+    struct forwards *f = p->entry->s->forwards;
+    uint64_t now_ms = clock_mono_ms();
+    if (p->entry->is_stream) rpc_pause(p->call); /* until the first request has a reply */
+    mutex_lock(&f->lock);
+    p->phase = PHASE_WAITS;
+    p->give_up_ms = give_up_ms(p->call, now_ms);
+    bool has_room = f->n_passages < FORWARD_MAX_CALLS &&
+                    (!p->entry->is_stream || f->n_streams < FORWARD_MAX_STREAMS);
+    if (!has_room) {
+        static const struct failure full = {
+            .status = REPLOG_RESOURCE_EXHAUSTED,
+            .text = "this member forwards too many calls: retry later, or call the leader",
+            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        forward_fail_locked(p, &full);
+    } else {
+        add_locked(p);
+        if (f->target.kind == TARGET_OTHER) send_locked(p, now_ms);
+    }
+    mutex_unlock(&f->lock);
+}
+
+/* ---- Calls that the handlers of this member have */
+
+bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
+    struct passage *p = rpc_call_attached(call);
+    if (!p || !p->may_forward) return false;
+    struct forwards *f = s->forwards;
+    if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
+        mutex_lock(&f->lock);
+        correct(p, why);
+        mutex_unlock(&f->lock);
+        return false;
+    }
+    bool is_stopping = replica_is_draining(s->replica);
+    struct target latest = {0};
+    if (is_stopping) latest = find_target(s); /* the successor has just been elected */
+    mutex_lock(&f->lock);
+    if (is_stopping) f->target = latest;
+    if (!p->give_up_ms) p->give_up_ms = give_up_ms(call, clock_mono_ms());
+    bool again = wait_again_locked(p, why->status, why->outcome, why->text);
+    if (!again) correct(p, why);
+    mutex_unlock(&f->lock);
+    return again;
+}
+
+/* Passes a call that has waited to the handlers of this member. Not locked. */
+static void process_here(struct passage *p) {
+    const struct entry *e = p->entry;
+    struct forwards *f = e->s->forwards;
+    struct rpc_call *call = p->call;
+    e->handlers.message(call, p->message, p->size_bytes);
+    mutex_lock(&f->lock);
+    p->is_starting = false;
+    bool is_closed = p->is_closed;
+    mutex_unlock(&f->lock);
+    if (is_closed && e->handlers.closed) e->handlers.closed(call, p->closed_with, "");
+    if (!is_closed && e->is_stream) rpc_resume(call);
+    rpc_call_unref(call);
+}
+
+bool forward_closed(struct passage *p, replog_status status) {
+    struct forwards *f = p->entry->s->forwards;
+    mutex_lock(&f->lock);
+    p->is_closed = true;
+    p->closed_with = status;
+    bool is_here = p->phase == PHASE_HERE && !p->is_starting;
+    if (p->out) rpc_cancel(p->out);
+    if (p->phase != PHASE_HERE) remove_locked(p, PHASE_OVER);
+    mutex_unlock(&f->lock);
+    return is_here;
+}
+
+/* ---- Time */
+
+/* Handles a call whose leader was replaced, or is not known any more. That leader may be
+ * unreachable, and would not reply. */
+static void check_sent_locked(struct passage *p, uint64_t now_ms) {
+    const struct target *target = &p->entry->s->forwards->target;
+    uint64_t grace_ms = target->incarnation ? GRACE_MS : WAIT_MS;
+    if (target->incarnation == p->sent_to) {
+        p->replaced_at_ms = 0;
+        p->level = target->level; /* it may rise while a stream is open */
+    } else if (p->replaced_at_ms == 0) {
+        p->replaced_at_ms = now_ms;
+    } else if (now_ms - p->replaced_at_ms >= grace_ms && p->out) {
+        rpc_cancel(p->out);
+    }
+}
+
+/* Returns true if the handlers of this member have to process a waiting call now. */
+static bool check_waiting_locked(struct passage *p, uint64_t now_ms) {
+    const struct server *s = p->entry->s;
+    enum target_kind target = s->forwards->target.kind;
+    bool is_stopping = replica_is_draining(s->replica) && target != TARGET_OTHER;
+    if (now_ms >= p->give_up_ms || is_stopping)
+        give_up_locked(p);
+    else if (now_ms < p->retry_ms)
+        return false;
+    else if (target == TARGET_OTHER)
+        send_locked(p, now_ms);
+    return p->phase == PHASE_WAITS && (target == TARGET_HERE || target == TARGET_NEVER);
+}
+
+void forward_tick(struct server *s) {
+    struct forwards *f = s->forwards;
+    struct target target = find_target(s);
+    uint64_t now_ms = clock_mono_ms();
+    struct passage *here = NULL;
+    mutex_lock(&f->lock);
+    f->target = target;
+    atomic_store(&f->is_here, target.kind == TARGET_HERE || target.kind == TARGET_NEVER);
+    for (struct passage *p = f->passages, *next; p; p = next) {
+        next = p->next;
+        if (p->phase == PHASE_SENT) {
+            check_sent_locked(p, now_ms);
+        } else if (check_waiting_locked(p, now_ms)) {
+            remove_locked(p, PHASE_HERE);
+            (void)rpc_call_ref(p->call);
+            p->is_starting = true;
+            p->next = here;
+            here = p;
+        }
+    }
+    mutex_unlock(&f->lock);
+    for (struct passage *next; here; here = next) {
+        next = here->next;
+        process_here(here);
+    }
+}
+
+void forward_drain(struct server *s) {
+    struct forwards *f = s->forwards;
+    mutex_lock(&f->lock);
+    for (struct passage *p = f->passages, *next; p; p = next) {
+        next = p->next;
+        if (p->phase == PHASE_SENT && (p->is_relayed || p->entry->is_stream)) relay_drain_locked(p);
+    }
+    mutex_unlock(&f->lock);
+}

@@ -1,0 +1,39 @@
+/* forward.h: passes the calls of clients to the right member. All methods of the Log and Admin
+ * services begin here (entry.c). A call that needs the leader is processed by the handlers of this
+ * member if it leads, and otherwise forwarded to the leader (forward.c). While there is no leader,
+ * the call waits.
+ *
+ * A call is sent once. It is sent again only if the first leader has certainly not applied it, or
+ * if repeating it cannot apply it twice. No member forwards a call that was forwarded to it.
+ *
+ * Functions are thread-safe unless their comment excludes it. */
+#ifndef SERVER_CALL_FORWARD_H
+#define SERVER_CALL_FORWARD_H
+
+#include "server/call/calls.h"
+
+struct forwards;
+
+/* Creates s->forwards, before forward_methods. Not thread-safe, like the next two functions. */
+replog_status forwards_start(struct server *s, replog_error *err);
+/* Frees s->forwards. No call may be open. */
+void forwards_free(struct server *s);
+/* Puts this module in front of the n methods of a service, "replog.v1.Log" for example.
+ * needs_leader returns true for those that only the leader can process. */
+void forward_methods(struct server *s, const char *service, struct rpc_method *methods, size_t n,
+                     bool (*needs_leader)(const char *name));
+
+/* Returns true if another attempt follows, here or on the leader. The caller must not answer the
+ * call then. Otherwise corrects the failure if an earlier attempt may have been applied. */
+bool forward_again(struct server *s, struct rpc_call *call, struct failure *why);
+/* Returns true if only the leader can process the call. Such calls write, and their failures have
+ * an outcome. */
+bool forward_needs_leader(const struct rpc_call *call);
+
+/* Looks for the leader, and sends the calls that wait for it. Called in a turn of the replica's
+ * loop, about every 15 ms. */
+void forward_tick(struct server *s);
+/* Ends the forwarded streams, each after the replies to the requests that were sent. */
+void forward_drain(struct server *s);
+
+#endif

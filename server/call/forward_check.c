@@ -1,0 +1,50 @@
+/* forward_check.c: finds requests that an older leader would misread. Protobuf skips unknown
+ * fields, so a leader of version 0.1 would append without the conditions, and report success.
+ *
+ * A new field in a request that needs the leader also needs a check in this file. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "replog.fields.h"
+#include "server/call/forward_impl.h"
+#include "record/levels.h"
+#include "wire/request.h"
+
+/* Returns the feature of LEVEL_NAMES that the request uses, or NULL. */
+static const char *feature_of(const struct entry *e, struct slice request) {
+    struct pb_field f;
+    if (e->is_append && request_find(request, PB_APPEND_REQUEST_CONDITIONS, &f))
+        return "conditions";
+    if (e->opens_session && request_find(request, PB_OPEN_SESSION_REQUEST_NAME, &f) &&
+        f.bytes.size_bytes > 0)
+        return "sessions with a name";
+    return NULL;
+}
+
+/* Checks the cluster id of an append, with the same result as a leader that knows the field. */
+static bool is_for_another_cluster(struct passage *p, struct slice request, struct failure *why) {
+    struct pb_field f;
+    uint64_t id = 0, own = p->entry->s->forwards->target.cluster_id;
+    if (!p->entry->is_append || !request_find(request, PB_APPEND_REQUEST_CLUSTER_ID, &f) ||
+        !pb_get_u64(&f, &id) || id == 0 || id == own)
+        return false;
+    (void)snprintf(p->text, sizeof p->text,
+                   "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64
+                   ": open a new session. Unacknowledged appends may be in the other cluster's log",
+                   id, own);
+    *why = (struct failure){
+        .status = REPLOG_FAILED_PRECONDITION, .text = p->text, .outcome = REPLOG_OUTCOME_UNKNOWN};
+    return true;
+}
+
+bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why) {
+    if (p->level >= LEVEL_NAMES) return false;
+    if (is_for_another_cluster(p, request, why)) return true;
+    const char *feature = feature_of(p->entry, request);
+    if (!feature) return false;
+    (void)snprintf(p->text, sizeof p->text, "not every member supports %s yet: " FORWARD_UPGRADE,
+                   feature);
+    *why = (struct failure){
+        .status = REPLOG_UNAVAILABLE, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    return true;
+}

@@ -1,0 +1,134 @@
+/* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c and relay.c.
+ *
+ * Each call of a client has a `struct passage`, which is freed with the call. forwards.lock guards
+ * the passages that may be forwarded. The lock is also held around calls of rpc.h, but never while
+ * a handler of this member runs. */
+#ifndef SERVER_CALL_FORWARD_IMPL_H
+#define SERVER_CALL_FORWARD_IMPL_H
+
+#include "server/call/forward.h"
+
+enum {
+    FORWARD_MAX_METHODS = 32,
+    FORWARD_MAX_CALLS = 4096, /* limit of calls that wait or were sent to the leader */
+    FORWARD_MAX_STREAMS = 256 /* of these */
+};
+#define FORWARD_MAX_BYTES                                                                          \
+    (UINT64_C(32) << 20) /* limit of stored requests, and of those that were
+                                                  relayed in streams and have no reply */
+
+#define FORWARD_UPGRADE "finish the upgrade of all members, then retry"
+
+/* One method, and its handlers on this member. */
+struct entry {
+    struct server *s;
+    struct rpc_handlers handlers;
+    char path[64]; /* "/replog.v1.Log/Append" */
+    bool is_stream, needs_leader, is_administrative;
+    bool is_append, opens_session;
+    bool names_caller; /* forwarded calls contain the name and the role of the caller */
+};
+
+enum phase {
+    PHASE_HERE,  /* the handlers of this member have the call */
+    PHASE_WAITS, /* for a leader */
+    PHASE_SENT,  /* the leader has it */
+    PHASE_OVER   /* it was answered, or the client has gone */
+};
+
+/* Limits the requests of a relayed stream that have no reply. They form two successive bursts.
+ * While both are full, the client's call is paused. */
+struct relay {
+    uint64_t n_sent, n_replied;
+    uint64_t n_first; /* the number of the last request of the first burst */
+    uint64_t first_bytes, second_bytes;
+    bool is_full;
+    bool replies_wait; /* the client does not read, and the leader's call is paused */
+    /* Unless its status is OK, the stream ends with this after the last reply. */
+    struct failure ending;
+};
+
+/* The way of one call. */
+struct passage {
+    const struct entry *entry;
+    struct rpc_call *call; /* of the client; frees this object with itself */
+    bool may_forward;      /* the client permits it, and the request is stored */
+    bool is_relayed;       /* a stream whose first request has a reply from the leader */
+    enum phase phase;
+    bool may_be_logged; /* the outcome of an earlier attempt is unknown */
+    bool is_starting;   /* a thread of the loop is calling the handlers of this member */
+    bool is_closed;     /* the client's call has ended, with `closed_with` */
+    replog_status closed_with;
+    struct passage *next, **at; /* in forwards.passages, while it waits or was sent */
+    uint64_t give_up_ms, retry_ms;
+    struct rpc_call *out;    /* to the leader */
+    uint64_t sent_to;        /* the incarnation of that leader */
+    uint32_t level;          /* target.level of that leader */
+    uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
+    struct relay relay;
+    char text[200]; /* of the last refusal */
+    size_t size_bytes;
+    uint8_t message[]; /* the first request */
+};
+
+enum target_kind {
+    TARGET_NONE,  /* no leader is known, or this member leads and is not ready */
+    TARGET_HERE,  /* this member leads */
+    TARGET_OTHER, /* `channel` leads to the leader */
+    TARGET_NEVER  /* this member has no cluster, or its cluster refuses it */
+};
+struct target {
+    enum target_kind kind;
+    uint64_t id, incarnation, cluster_id;
+    uint32_t level; /* the leader understands requests up to this feature level */
+    struct rpc_channel *channel;
+};
+
+struct forwards {
+    struct entry entries[FORWARD_MAX_METHODS];
+    size_t n_entries;
+    atomic_bool is_here; /* the handlers of this member process new calls: `target` is HERE or
+                            NEVER */
+    _Atomic uint64_t stored_bytes;
+    struct mutex lock; /* guards all fields below */
+    struct target target;
+    struct passage *passages;
+    unsigned n_passages, n_streams;
+};
+
+/* ---- entry.c */
+
+extern const struct failure forward_reserved_field; /* see wire/request.h */
+
+/* ---- forward.c */
+
+/* Forwards a call, or lets it wait for a leader. */
+void forward_begin(struct passage *p);
+/* Handles the end of the client's call. Returns true if the handlers of this member have the call,
+ * whose `closed` must then be called. */
+bool forward_closed(struct passage *p, replog_status status);
+/* Ends the client's call with an error, and a call to the leader. Locked. */
+void forward_fail_locked(struct passage *p, const struct failure *why);
+
+/* ---- forward_check.c */
+
+/* Returns true if a leader with p->level would ignore a field that matters. Sets *why, whose text
+ * is p->text. Its status is UNAVAILABLE if the request can succeed after an upgrade. Locked. */
+bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why);
+
+/* ---- relay.c: streams, after the first reply of the leader */
+
+/* Sends another request to the leader. */
+void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+/* Handles the end of the requests. */
+void relay_end(struct passage *p);
+/* Continues with the replies, which the client reads again. */
+void relay_writable(struct passage *p);
+/* Passes a reply on to the client. Locked. */
+void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+/* Ends the stream after the replies to all requests that were sent. Locked. */
+void relay_drain_locked(struct passage *p);
+/* Returns the stream's share of the limits. Locked. */
+void relay_free_locked(struct passage *p);
+
+#endif

@@ -1,0 +1,41 @@
+#include "server/call/limits.h"
+
+#include <string.h>
+#include <sys/resource.h>
+
+#include "rpc/admission.h"
+
+/* Files of the log and the store, and connections to other members and of the HTTP port. */
+enum { OTHER_FILES = 1024 };
+
+struct rpc_client_limits limits_of_clients(const struct options *o) {
+    return (struct rpc_client_limits){.max_connections = (uint32_t)o->max_connections,
+                                      .max_calls = (uint32_t)o->max_calls,
+                                      .max_message_bytes = (uint32_t)o->max_message_bytes,
+                                      .max_metadata_bytes = (uint32_t)o->max_metadata_bytes};
+}
+
+bool limits_is_privileged(const struct rpc_call *call, const char *path) {
+    static const char *const services[] = {"/replog.v1.Peer/", "/replog.v1.Admin/"};
+    static const char *const methods[] = {"/replog.v1.Log/Status", "/replog.v1.Log/Checkpoint",
+                                          "/replog.v1.Log/Truncate"};
+    for (size_t i = 0; i < sizeof services / sizeof services[0]; i++)
+        if (strncmp(path, services[i], strlen(services[i])) == 0) return true;
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
+        if (strcmp(path, methods[i]) == 0) return true;
+    /* Calls of other services are never forwarded. Callers without credentials may use some. */
+    return strncmp(path, "/replog.v1.Log/", strlen("/replog.v1.Log/")) == 0 &&
+           rpc_call_metadata(call, "replog-forwarded") != NULL;
+}
+
+void limits_raise_files(struct server *s) {
+    struct rlimit files;
+    rlim_t needed = (rlim_t)s->options.max_connections + ADMISSION_MAX_NEW +
+                    ADMISSION_MAX_PRIVILEGED + OTHER_FILES;
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= needed) return;
+    files.rlim_cur = needed < files.rlim_max ? needed : files.rlim_max;
+    (void)setrlimit(RLIMIT_NOFILE, &files);
+    if (files.rlim_cur < needed)
+        log_event(&s->log, LOG_WARN, "file_limit_low", log_u64("limit", files.rlim_cur),
+                  log_u64("needed", needed));
+}

@@ -1,0 +1,121 @@
+/* relay.c: the streams that are forwarded to the leader. Requests and replies are passed on as they
+ * arrive. If the client or the leader does not read, the other side is paused. */
+#include "server/call/forward_impl.h"
+#include "wire/request.h"
+
+enum { BURST_BYTES = 512 << 10, BURST_REQUESTS = 1024 };
+
+/* Ends the stream if it is ending, and all requests have their replies. */
+static void end_if_answered_locked(struct passage *p) {
+    const struct relay *r = &p->relay;
+    if (r->ending.status && r->n_replied == r->n_sent) forward_fail_locked(p, &r->ending);
+}
+
+/* ---- Requests */
+
+static bool is_burst_full(const struct relay *r) {
+    return r->second_bytes >= BURST_BYTES || r->n_sent - r->n_first >= BURST_REQUESTS;
+}
+
+/* Begins a new burst if the second one is full and the first one is answered. Returns false if the
+ * stream must wait for replies. */
+static bool next_burst_locked(struct passage *p) {
+    struct relay *r = &p->relay;
+    if (!is_burst_full(r)) return true;
+    if (r->n_replied < r->n_first) return false;
+    (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, r->first_bytes);
+    r->first_bytes = r->second_bytes;
+    r->second_bytes = 0;
+    r->n_first = r->n_sent;
+    return true;
+}
+
+static void send_request_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+    struct forwards *f = p->entry->s->forwards;
+    struct relay *r = &p->relay;
+    r->n_sent++;
+    r->second_bytes += size_bytes;
+    (void)atomic_fetch_add(&f->stored_bytes, size_bytes);
+    /* The queue is not larger than two bursts, so its own limit does not matter. */
+    (void)rpc_send(p->out, &(struct rpc_piece){bytes, size_bytes, NULL}, 1);
+    if (next_burst_locked(p)) return;
+    r->is_full = true;
+    rpc_pause(p->call);
+}
+
+void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+    struct forwards *f = p->entry->s->forwards;
+    struct slice request = {bytes, size_bytes};
+    bool has_reserved = request_has_reserved(request);
+    mutex_lock(&f->lock);
+    if (p->phase != PHASE_SENT || !p->out || p->relay.ending.status) {
+        /* the stream has ended, or will */
+    } else if (has_reserved) {
+        p->relay.ending = forward_reserved_field;
+        end_if_answered_locked(p);
+    } else if (forward_is_misread_locked(p, request, &p->relay.ending)) {
+        end_if_answered_locked(p);
+    } else if (atomic_load(&f->stored_bytes) + size_bytes > FORWARD_MAX_BYTES) {
+        bool is_first = p->relay.n_replied == p->relay.n_sent;
+        forward_fail_locked(
+            p, &(struct failure){
+                   .status = is_first ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_UNAVAILABLE,
+                   .text = "this member forwards too many bytes: retry later, or call "
+                           "the leader",
+                   .outcome = is_first ? REPLOG_OUTCOME_NOT_APPLIED : REPLOG_OUTCOME_UNKNOWN});
+    } else {
+        send_request_locked(p, bytes, size_bytes);
+    }
+    mutex_unlock(&f->lock);
+}
+
+void relay_end(struct passage *p) {
+    struct forwards *f = p->entry->s->forwards;
+    mutex_lock(&f->lock);
+    if (p->phase == PHASE_SENT && p->out) rpc_end(p->out);
+    mutex_unlock(&f->lock);
+}
+
+/* ---- Replies */
+
+void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+    struct relay *r = &p->relay;
+    r->n_replied++;
+    if (rpc_send(p->call, &(struct rpc_piece){bytes, size_bytes, NULL}, 1) ==
+            REPLOG_RESOURCE_EXHAUSTED &&
+        !r->replies_wait) {
+        r->replies_wait = true;
+        rpc_pause(p->out);
+    }
+    bool is_resumed = !p->is_relayed || (r->is_full && next_burst_locked(p));
+    if (is_resumed) {
+        p->is_relayed = true;
+        r->is_full = false;
+        rpc_resume(p->call);
+    }
+    end_if_answered_locked(p);
+}
+
+void relay_writable(struct passage *p) {
+    struct forwards *f = p->entry->s->forwards;
+    mutex_lock(&f->lock);
+    if (p->relay.replies_wait && p->out) rpc_resume(p->out);
+    p->relay.replies_wait = false;
+    mutex_unlock(&f->lock);
+}
+
+/* ---- Ends */
+
+void relay_drain_locked(struct passage *p) {
+    static const struct failure stopping = {.status = REPLOG_UNAVAILABLE,
+                                            .text = "this member is stopping; try another one",
+                                            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    if (!p->relay.ending.status) p->relay.ending = stopping;
+    end_if_answered_locked(p);
+}
+
+void relay_free_locked(struct passage *p) {
+    struct relay *r = &p->relay;
+    (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, r->first_bytes + r->second_bytes);
+    r->first_bytes = r->second_bytes = 0;
+}

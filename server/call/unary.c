@@ -1,0 +1,52 @@
+#include "server/call/unary.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void unary_free(struct unary *u) {
+    rpc_call_unref(u->call);
+    free(u);
+}
+
+struct unary *unary_new(struct rpc_call *call, struct slice key,
+                        void (*done)(struct replica_request *request,
+                                     const struct replica_reply *reply)) {
+    struct server *s = rpc_call_user(call);
+    struct unary *u = calloc(1, sizeof *u + key.size_bytes);
+    if (!u) {
+        server_refuse_write(s, call, REPLOG_RESOURCE_EXHAUSTED, "out of memory", 0,
+                            REPLOG_OUTCOME_NOT_APPLIED);
+        return NULL;
+    }
+    uint8_t *copy = (uint8_t *)(u + 1);
+    if (key.size_bytes > 0) memcpy(copy, key.data, key.size_bytes);
+    u->key = (struct slice){copy, key.size_bytes};
+    u->request.done = done;
+    u->s = s;
+    u->call = rpc_call_ref(call);
+    return u;
+}
+
+void unary_ask(struct unary *u, const struct core_event *question) {
+    replog_error err;
+    replog_status status = server_ask(u->s, &u->request, question, u->call, &err);
+    if (status != REPLOG_OK) unary_refuse(u, status, err.text);
+}
+
+void unary_answer(struct unary *u, struct buffer *out) {
+    server_answer(u->call, out);
+    unary_free(u);
+}
+
+void unary_refuse(struct unary *u, replog_status status, const char *text) {
+    server_refuse_write(u->s, u->call, status, text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    unary_free(u);
+}
+
+bool unary_is_refused(struct unary *u, const struct replica_reply *reply) {
+    if (reply->status == REPLOG_OK) return false;
+    server_refuse_write(u->s, u->call, reply->status, reply->error.text, reply->error.leader,
+                        reply->error.outcome);
+    unary_free(u);
+    return true;
+}

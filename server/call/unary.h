@@ -1,0 +1,31 @@
+/* unary.h: a unary call that waits for the replica or for a read worker. */
+#ifndef SERVER_CALL_UNARY_H
+#define SERVER_CALL_UNARY_H
+
+#include "server/call/calls.h"
+
+struct unary {
+    struct replica_request request; /* must be the first field */
+    struct task task;
+    struct server *s;
+    struct rpc_call *call;
+    struct slice
+        key; /* a copy of the key or the name in the request, which is part of this object */
+    struct consumer_record consumer; /* for requests that change a consumer */
+};
+
+/* Creates the object, with a copy of `key`. `done` gets the reply of the replica. If out of memory,
+ * ends the call and returns NULL. */
+struct unary *unary_new(struct rpc_call *call, struct slice key,
+                        void (*done)(struct replica_request *request,
+                                     const struct replica_reply *reply));
+/* Sends a request to the replica. If that fails, ends the call and frees `u`. */
+void unary_ask(struct unary *u, const struct core_event *question);
+/* Sends the reply, ends the call and frees `u`. */
+void unary_answer(struct unary *u, struct buffer *out);
+/* Ends the call with an error, and frees `u`. */
+void unary_refuse(struct unary *u, replog_status status, const char *text);
+/* Returns true if the replica rejected the request. In that case, ends the call and frees `u`. */
+bool unary_is_refused(struct unary *u, const struct replica_reply *reply);
+
+#endif

@@ -1,0 +1,669 @@
+#include "server/config/options.h"
+
+#include <getopt.h>
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/address.h"
+#include "base/check.h"
+#include "base/error.h"
+#include "base/long_options.h"
+#include "base/number.h"
+#include "server/config/ini_file.h"
+#include "record/levels.h"
+
+enum kind {
+    KIND_NUMBER,
+    KIND_SIZE,
+    KIND_FLAG,
+    KIND_SWITCH,
+    KIND_TEXT,
+    KIND_SYNC,
+    KIND_LEVEL,
+    KIND_FORMAT,
+    KIND_RETAIN,
+    KIND_CLUSTER,
+    KIND_JOIN
+};
+
+/* One option. `offset` is its place in struct options. */
+struct spec {
+    const char *name; /* spelled with '_' */
+    enum kind kind;
+    size_t offset, size_bytes; /* size_bytes: capacity of a string */
+    uint64_t low, high;
+    const char *argument;
+    const char *value; /* the default; NULL: zero, or computed by check_together */
+    const char *help;
+};
+
+#define AT(field)   offsetof(struct options, field)
+#define TEXT(field) AT(field), sizeof(((struct options *)0)->field)
+#define KIB         UINT64_C(1024)
+#define MIB         (KIB * KIB)
+#define GIB         (KIB * MIB)
+#define HOUR_MS     UINT64_C(3600000)
+
+static const struct spec specs[] = {
+    {"id", KIND_NUMBER, AT(id), 0, 1, UINT64_MAX, "N", NULL, "number of this member"},
+    {"listen", KIND_TEXT, TEXT(listen), 0, 0, "HOST:PORT", NULL,
+     "address for clients and other members; default: this member's address in --cluster"},
+    {"advertise", KIND_TEXT, TEXT(advertise), 0, 0, "HOST:PORT", NULL,
+     "address at which clients reach this member, if the members use another one"},
+    {"cluster", KIND_CLUSTER, 0, 0, 0, 0, "1=HOST:PORT,...", NULL,
+     "number and address of every member, including this one. 'replog init' unites them;\n"
+     "                              later, these are only addresses to try"},
+    {"join", KIND_JOIN, 0, 0, 0, 0, "HOST:PORT,...", NULL,
+     "instead of --cluster: members of a cluster that takes this one in with\n"
+     "                              'replog member add' or 'replace'. Needs --listen"},
+    {"dir", KIND_TEXT, TEXT(dir), 0, 0, "DIR", NULL,
+     "data directory; created if it does not exist"},
+    {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
+     "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
+    {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
+     "when an append counts as durable"},
+    {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,
+     "permit addresses that other machines can reach, without encryption"},
+    {"segment_bytes", KIND_SIZE, AT(segment_bytes), 0, 64 * KIB, GIB, "SIZE", "64M",
+     "size at which a new log file is started"},
+    {"pool_segments", KIND_NUMBER, AT(pool_segments), 0, 1, 64, "N", "4",
+     "log files kept for reuse; half of them are prepared in advance"},
+    {"tls_cert", KIND_TEXT, TEXT(tls_cert), 0, 0, "FILE", NULL,
+     "certificate of this member (PEM); needs --tls-key and --tls-ca"},
+    {"tls_key", KIND_TEXT, TEXT(tls_key), 0, 0, "FILE", NULL, "private key of the certificate"},
+    {"tls_ca", KIND_TEXT, TEXT(tls_ca), 0, 0, "FILE", NULL,
+     "certificates of the authorities that sign those of members and clients"},
+    {"access", KIND_TEXT, TEXT(access), 0, 0, "FILE", NULL,
+     "roles of certificate names and tokens; read again when the file changes.\n"
+     "                              Default: clients have the roles in their certificates"},
+    {"checkpoint_bytes", KIND_SIZE, AT(checkpoint_bytes), 0, 64 * KIB, 1024 * GIB, "SIZE", "64M",
+     "flush the store after this amount of log"},
+    {"checkpoint_ms", KIND_NUMBER, AT(checkpoint_ms), 0, 100, 24 * HOUR_MS, "MS", "60000",
+     "flush the store at least this often, if records were applied"},
+    {"retain_bytes", KIND_SIZE, AT(retain_bytes), 0, 0, UINT64_MAX, "SIZE", "0",
+     "drop old records beyond this size of the log; 0: only on request"},
+    {"retain_ms", KIND_NUMBER, AT(retain_ms), 0, 0, UINT64_MAX / 1000, "MS", "0",
+     "drop records that are older than this; 0: only on request"},
+    {"retain_beyond", KIND_RETAIN, AT(retain_beyond), 0, 0, 0, "either|both", NULL,
+     "the limits that a record must exceed if both are set; default: either, but\n"
+     "                              both in a directory of version 0.1 or 0.2"},
+    {"absent_limit", KIND_SIZE, AT(absent_limit), 0, 0, UINT64_MAX, "SIZE", "0",
+     "release an absent member that holds back more log than this; 0: never"},
+    {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
+     "use no features above this level, so that the previous version can be\n"
+     "                              installed again; default: all that every member supports"},
+    {"heartbeat_ms", KIND_NUMBER, AT(heartbeat_ms), 0, 10, 10000, "MS", "100",
+     "interval between messages of an idle leader"},
+    {"election_ms", KIND_NUMBER, AT(election_ms), 0, 50, 60000, "MS", "500",
+     "a follower campaigns after one to two times this without a leader"},
+    {"stall_ms", KIND_NUMBER, AT(stall_ms), 0, 100, 60000, "MS", "2000",
+     "a leader whose disk needs longer for a write hands over to a member with a faster one"},
+    {"peer_window_bytes", KIND_SIZE, AT(peer_window_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
+     "unacknowledged log in flight to each follower"},
+    {"tail_bytes", KIND_SIZE, AT(tail_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
+     "recent log kept in memory for followers"},
+    {"pending_bytes", KIND_SIZE, AT(pending_bytes), 0, 4 * MIB, 256 * MIB, "SIZE", "16M",
+     "limit for appends that are not committed yet"},
+    {"reserve_bytes", KIND_SIZE, AT(reserve_bytes), 0, 0, 1024 * GIB, "SIZE", NULL,
+     "free disk space below which appends are refused; default: two store write\n"
+     "                              buffers and two log files"},
+    {"store_write_buffer_bytes", KIND_SIZE, AT(store_write_buffer_bytes), 0, MIB, GIB, "SIZE",
+     "16M", "write buffer of the store; there are two at most"},
+    {"store_block_cache_bytes", KIND_SIZE, AT(store_block_cache_bytes), 0, MIB, 64 * GIB, "SIZE",
+     "16M", "cache for reads of the store"},
+    {"max_connections", KIND_NUMBER, AT(max_connections), 0, 8, 65536, "N", "256",
+     "connections of clients; beyond it, the longest idle one is closed for a new one"},
+    {"max_calls", KIND_NUMBER, AT(max_calls), 0, 16, 65536, "N", "1024",
+     "concurrent calls of one connection; clients wait before they open more"},
+    {"max_readers", KIND_NUMBER, AT(max_readers), 0, 1, 4096, "N", "256",
+     "concurrent reads of the log, such as 'replog read'"},
+    {"max_message_bytes", KIND_SIZE, AT(max_message_bytes), 0, 64 * KIB, 4160 * KIB, "SIZE",
+     "4160K", "size of one message of a client"},
+    {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
+     "size of the metadata of one call"},
+    {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
+     "check the log files for damage in the background"},
+    {"scrub_start_ms", KIND_NUMBER, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "MS", "60000",
+     "time from the start to the first check; later ones follow every six hours"},
+    {"log_level", KIND_LEVEL, AT(log_level), 0, 0, 0, "debug|info|warn|error", "info",
+     "least severity of the messages on stderr"},
+    {"log_format", KIND_FORMAT, AT(log_format), 0, 0, 0, "text|json", "text",
+     "format of the messages on stderr"},
+};
+/* The options that options_update can change. The owner applies them (server/reload.c). */
+static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkpoint_ms",
+                                   "retain_bytes",  "retain_ms",         "absent_limit",
+                                   "stall_ms",      "tail_bytes",        "pending_bytes",
+                                   "reserve_bytes", "max_connections",   "max_calls",
+                                   "max_readers",   "max_message_bytes", "max_metadata_bytes",
+                                   "log_level",     "retain_beyond"};
+/* The options that each release has added. They decide what an abbreviation means. A new option
+ * needs no entry until it is released. */
+static const char *const releases[] = {
+    /* 0.1 */
+    "id listen cluster dir http sync insecure segment-bytes pool-segments checkpoint-bytes "
+    "checkpoint-ms retain-bytes retain-ms heartbeat-ms election-ms stall-ms peer-window-bytes "
+    "tail-bytes pending-bytes reserve-bytes store-write-buffer-bytes store-block-cache-bytes "
+    "max-connections scrub scrub-start-ms log-level config help version",
+    /* 0.3 */
+    "advertise join tls-cert tls-key tls-ca access absent-limit feature-level max-calls "
+    "max-readers max-message-bytes max-metadata-bytes log-format",
+    NULL};
+enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
+
+bool options_split_address(const char *address, char *host, uint16_t *port) {
+    struct address a;
+    if (!address_parse(address, &a) || a.port == 0 || a.host_bytes >= OPTIONS_ADDRESS_BYTES) {
+        return false;
+    }
+    memcpy(host, a.host, a.host_bytes);
+    host[a.host_bytes] = '\0';
+    *port = a.port;
+    return true;
+}
+
+bool options_is_loopback(const char *address) {
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    if (!options_split_address(address, host, &port)) return false;
+    if (strcmp(host, "localhost") == 0 || strcmp(host, "::1") == 0) return true;
+    return strncmp(host, "127.", 4) == 0 && strspn(host, "0123456789.") == strlen(host);
+}
+
+static replog_status add_member(struct config *cluster, const char *item, size_t item_bytes,
+                                replog_error *err) {
+    char text[OPTIONS_ADDRESS_BYTES + 24];
+    if (item_bytes >= sizeof text) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "a member in --cluster is too long");
+    }
+    memcpy(text, item, item_bytes);
+    text[item_bytes] = '\0';
+    uint64_t id;
+    const char *rest;
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    if (!number_parse(text, &id, &rest) || id == 0 || *rest != '=' ||
+        strlen(rest + 1) > CONFIG_MAX_ADDRESS || !options_split_address(rest + 1, host, &port)) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%s\" in --cluster is not of the form ID=HOST:PORT", text);
+    }
+    if (cluster->n_members == CONFIG_MAX_ADMITTED) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "--cluster has more than %d members",
+                         CONFIG_MAX_ADMITTED);
+    }
+    uint32_t at = cluster->n_members;
+    while (at > 0 && cluster->members[at - 1].id >= id) at--;
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        if (cluster->members[i].id == id || !strcmp(cluster->members[i].address, rest + 1)) {
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "--cluster names a member or an address twice: \"%s\"", text);
+        }
+    }
+    memmove(&cluster->members[at + 1], &cluster->members[at],
+            (cluster->n_members - at) * sizeof cluster->members[0]);
+    cluster->members[at] = (struct config_member){.id = id, .role = MEMBER_VOTER};
+    memcpy(cluster->members[at].address, rest + 1, strlen(rest + 1) + 1);
+    cluster->n_members++;
+    return REPLOG_OK;
+}
+
+replog_status options_parse_join(const char *text, struct config *join, replog_error *err) {
+    for (const char *at = text;; at++) {
+        size_t length = strcspn(at, ",");
+        char address[OPTIONS_ADDRESS_BYTES], host[OPTIONS_ADDRESS_BYTES];
+        uint16_t port;
+        bool fits = length < sizeof address && join->n_members < CONFIG_MAX_ADMITTED;
+        if (fits) {
+            memcpy(address, at, length);
+            address[length] = '\0';
+        }
+        if (!fits || !options_split_address(address, host, &port))
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "--join needs 1 to %d addresses of the form HOST:PORT, not \"%s\"",
+                             CONFIG_MAX_ADMITTED, text);
+        memcpy(join->members[join->n_members++].address, address, length + 1);
+        at += length;
+        if (*at == '\0') return REPLOG_OK;
+    }
+}
+
+replog_status options_parse_cluster(const char *text, struct config *cluster, replog_error *err) {
+    struct config result = *cluster;
+    const char *at = text;
+    for (;;) {
+        size_t item_bytes = strcspn(at, ",");
+        replog_status st = add_member(&result, at, item_bytes, err);
+        if (st != REPLOG_OK) return st;
+        at += item_bytes;
+        if (*at == '\0') break;
+        at++;
+        at += strspn(at, " \t");
+        if (*at == '\0') break; /* accepts a trailing comma, for lists over several lines */
+    }
+    *cluster = result;
+    return REPLOG_OK;
+}
+
+static bool parse_word(const char *text, const char *const *words, int *index) {
+    for (int i = 0; words[i]; i++) {
+        if (strcmp(text, words[i]) == 0) {
+            *index = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+static replog_status set_integer(const struct spec *spec, struct options *o, const char *value,
+                                 replog_error *err) {
+    uint64_t v = 0;
+    if (spec->kind == KIND_SIZE) {
+        replog_error why;
+        if (size_parse(value, &v, &why) != REPLOG_OK) {
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: %s", spec->name, why.text);
+        }
+    } else {
+        const char *rest;
+        if (!number_parse(value, &v, &rest) || *rest) {
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not a number", spec->name,
+                             value);
+        }
+    }
+    if (v < spec->low || v > spec->high) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "%s: %s is not between %" PRIu64 " and %" PRIu64, spec->name, value,
+                         spec->low, spec->high);
+    }
+    memcpy((char *)o + spec->offset, &v, sizeof v);
+    return REPLOG_OK;
+}
+
+static replog_status set_word(const struct spec *spec, struct options *o, const char *value,
+                              replog_error *err) {
+    static const char *const syncs[] = {"sync", "batch", "none", NULL};
+    static const char *const formats[] = {"text", "json", NULL};
+    static const char *const limits[] = {"either", "both", NULL};
+    static const char *const switches[] = {"off", "on", "false", "true", "no",
+                                           "yes", "0",  "1",     NULL};
+    int index;
+    if (spec->kind == KIND_SYNC && parse_word(value, syncs, &index)) {
+        o->sync = (replog_sync_mode)index;
+        return REPLOG_OK;
+    }
+    if (spec->kind == KIND_LEVEL && log_parse_level(value, &o->log_level)) return REPLOG_OK;
+    if (spec->kind == KIND_FORMAT && parse_word(value, formats, &index)) {
+        o->log_format = (enum log_format)index;
+        return REPLOG_OK;
+    }
+    if (spec->kind == KIND_RETAIN && parse_word(value, limits, &index)) {
+        o->retain_beyond = index ? RETAIN_BEYOND_BOTH : RETAIN_BEYOND_EITHER;
+        return REPLOG_OK;
+    }
+    bool is_switch = spec->kind == KIND_FLAG || spec->kind == KIND_SWITCH;
+    if (is_switch && parse_word(value, switches, &index)) {
+        bool on = (index & 1) != 0;
+        memcpy((char *)o + spec->offset, &on, sizeof on);
+        return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" must be one of %s", spec->name,
+                     value, spec->argument ? spec->argument : "on|off");
+}
+
+/* Sets one option, from the file, the command line or the defaults. */
+static replog_status set_option(const struct spec *spec, struct options *o, const char *value,
+                                replog_error *err) {
+    if (spec->kind == KIND_NUMBER || spec->kind == KIND_SIZE) {
+        return set_integer(spec, o, value, err);
+    }
+    if (spec->kind == KIND_CLUSTER) return options_parse_cluster(value, &o->cluster, err);
+    if (spec->kind == KIND_JOIN) {
+        o->join.n_members = 0; /* the command line replaces the value from the file */
+        return options_parse_join(value, &o->join, err);
+    }
+    if (spec->kind != KIND_TEXT) return set_word(spec, o, value, err);
+    size_t n = strlen(value);
+    if (n == 0 || n >= spec->size_bytes) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: must have 1 to %zu characters",
+                         spec->name, spec->size_bytes - 1);
+    }
+    memcpy((char *)o + spec->offset, value, n + 1);
+    return REPLOG_OK;
+}
+
+/* Returns the reserve of disk space for two write buffers of the store and two log files. */
+static uint64_t default_reserve(const struct options *o) {
+    return 2 * o->store_write_buffer_bytes + 2 * o->segment_bytes;
+}
+
+static void set_defaults(struct options *o) {
+    *o = (struct options){0};
+    for (size_t i = 0; i < N_SPECS; i++)
+        if (specs[i].value) CHECK(set_option(&specs[i], o, specs[i].value, NULL) == REPLOG_OK);
+}
+
+static const struct spec *find_spec(const char *name) {
+    for (size_t i = 0; i < N_SPECS; i++) {
+        const char *a = specs[i].name, *b = name;
+        while (*a && (*a == *b || (*a == '_' && *b == '-'))) a++, b++;
+        if (*a == '\0' && *b == '\0') return &specs[i];
+    }
+    return NULL;
+}
+
+/* ---- The file */
+
+struct file_state {
+    struct options *options;
+    bool seen[N_SPECS];
+    int last; /* index of the last key: a list of members may continue on the next line */
+};
+
+static replog_status take_entry(void *user, const char *section, const char *name,
+                                const char *value, replog_error *err) {
+    struct file_state *f = user;
+    if (strcmp(section, "replogd") != 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%s\" is in section [%s]; only [replogd] is supported", name, section);
+    const struct spec *spec = find_spec(name);
+    if (!spec) return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"", name);
+    int index = (int)(spec - specs);
+    bool continues = spec->kind == KIND_CLUSTER && f->last == index;
+    if (f->seen[index] && !continues)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is given twice", spec->name);
+    f->seen[index] = true;
+    f->last = index;
+    return set_option(spec, f->options, value, err);
+}
+
+replog_status options_read_file(const char *path, struct options *options, replog_error *err) {
+    static const struct ini_format format = {.kind = "configuration file",
+                                             .long_line =
+                                                 "continue a long cluster on indented lines",
+                                             .take = take_entry};
+    struct file_state f = {.options = options, .last = -1};
+    return ini_file_read(path, &format, &f, err);
+}
+
+/* ---- Changes while the process runs */
+
+static bool is_live(const struct spec *spec) {
+    for (size_t i = 0; i < sizeof live / sizeof live[0]; i++)
+        if (strcmp(live[i], spec->name) == 0) return true;
+    return false;
+}
+
+static bool have_same_members(const struct config *a, const struct config *b) {
+    if (a->n_members != b->n_members) return false;
+    for (uint32_t i = 0; i < a->n_members; i++)
+        if (a->members[i].id != b->members[i].id ||
+            strcmp(a->members[i].address, b->members[i].address) != 0)
+            return false;
+    return true;
+}
+
+/* Returns the size of an option's value; 0 for a string. */
+static size_t value_bytes(const struct spec *spec) {
+    switch (spec->kind) {
+    case KIND_FLAG:
+    case KIND_SWITCH:
+        return sizeof(bool);
+    case KIND_SYNC:
+        return sizeof(replog_sync_mode);
+    case KIND_LEVEL:
+        return sizeof(enum log_level);
+    case KIND_FORMAT:
+        return sizeof(enum log_format);
+    case KIND_RETAIN:
+        return sizeof(enum retain_beyond);
+    case KIND_NUMBER:
+    case KIND_SIZE:
+        return sizeof(uint64_t);
+    default:
+        return 0;
+    }
+}
+
+static bool is_same(const struct spec *spec, const struct options *a, const struct options *b) {
+    if (spec->kind == KIND_CLUSTER) return have_same_members(&a->cluster, &b->cluster);
+    if (spec->kind == KIND_JOIN) return have_same_members(&a->join, &b->join);
+    const char *in_a = (const char *)a + spec->offset, *in_b = (const char *)b + spec->offset;
+    if (spec->kind == KIND_TEXT) return strcmp(in_a, in_b) == 0;
+    return memcmp(in_a, in_b, value_bytes(spec)) == 0;
+}
+
+static void add_name(char *names, const char *name) {
+    size_t n = strlen(names);
+    (void)snprintf(names + n, OPTIONS_NAMES_BYTES - n, "%s%s", n ? ", " : "", name);
+}
+
+void options_update(struct options *options, const struct options *fresh, char *changed,
+                    char *waiting) {
+    struct options next = *fresh;
+    /* The default depends on options that do not change now. */
+    if (next.reserve_bytes == default_reserve(fresh)) next.reserve_bytes = default_reserve(options);
+    *changed = *waiting = '\0';
+    for (size_t i = 0; i < N_SPECS; i++) {
+        const struct spec *spec = &specs[i];
+        if (is_same(spec, options, &next)) continue;
+        add_name(is_live(spec) ? changed : waiting, spec->name);
+        if (is_live(spec))
+            memcpy((char *)options + spec->offset, (const char *)&next + spec->offset,
+                   value_bytes(spec));
+    }
+}
+
+/* ---- The command line */
+
+static void print_option(FILE *out, const struct spec *spec) {
+    char flag[80];
+    size_t n = 0;
+    for (const char *c = spec->name; *c; c++) flag[n++] = *c == '_' ? '-' : *c;
+    flag[n] = '\0';
+    (void)fprintf(out, "%s --%s%s%s\n                              %s", is_live(spec) ? "*" : " ",
+                  flag, spec->argument ? " " : "", spec->argument ? spec->argument : "",
+                  spec->help);
+    if (spec->value && strcmp(spec->value, "0") != 0)
+        (void)fprintf(out, "; default %s", spec->value);
+    (void)fprintf(out, "\n");
+}
+
+void options_usage(FILE *out) {
+    (void)fprintf(out, "Usage: replogd --id N --cluster 1=HOST:PORT,2=HOST:PORT,... --dir DIR\n"
+                       "       replogd --id N --listen HOST:PORT --join HOST:PORT,... --dir DIR\n"
+                       "One member of a replog cluster.\n\n");
+    for (size_t i = 0; i < N_SPECS; i++) print_option(out, &specs[i]);
+    (void)fprintf(out, "  --config FILE\n"
+                       "                              read options from a file: name = value, with "
+                       "'_' in names,\n"
+                       "                              in section [replogd]; the command line takes "
+                       "precedence\n"
+                       "  --help                      print this text\n"
+                       "  --version                   print the version\n"
+                       "\n"
+                       "After SIGHUP, the process reads the file of --config again, and changes\n"
+                       "the options with a *. All others need a restart.\n"
+                       "Sizes may end in K, M or G.\n"
+                       "\n"
+                       "Environment:\n"
+                       "  NOTIFY_SOCKET  set by systemd; receives the state of the process\n"
+                       "\n"
+                       "Files:\n"
+                       "  /etc/replog/replogd.conf  settings of replogd.service\n"
+                       "  /var/lib/replog           its data directory\n"
+                       "  /etc/replog/NAME.conf     settings of replogd@NAME.service\n"
+                       "  /var/lib/replog-NAME      its data directory\n"
+                       "\n"
+                       "Exit status:\n"
+                       "  0  stopped by a signal\n"
+                       "  1  failed\n"
+                       "  2  wrong usage. With Type=notify of systemd, also a directory that\n"
+                       "     does not match the settings\n");
+}
+
+static replog_status check_address(const char *name, const char *address, bool is_open,
+                                   replog_error *err) {
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    if (!options_split_address(address, host, &port)) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not of the form HOST:PORT",
+                         name, address);
+    }
+    if (!is_open && !options_is_loopback(address)) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "%s %s can be reached from other machines: add --tls-cert, --tls-key and "
+                         "--tls-ca ('replog tls init' creates the files), or --insecure in a "
+                         "network that you trust",
+                         name, address);
+    }
+    return REPLOG_OK;
+}
+
+/* Checks an address that this member gives to others. */
+static replog_status check_given(const char *name, const char *address, replog_error *err) {
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    if (!options_split_address(address, host, &port) || strpbrk(address, " \t,"))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not of the form HOST:PORT",
+                         name, address);
+    if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "%s: other machines cannot connect to %s: name an address of this one%s",
+                         name, address,
+                         strcmp(name, "--listen") ? "" : ", or add --cluster ID=HOST:PORT");
+    return REPLOG_OK;
+}
+
+static replog_status check_tls(const struct options *o, replog_error *err) {
+    if (o->access[0] && !o->tls_cert[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--access needs --tls-cert, --tls-key and --tls-ca: without TLS, all "
+                         "callers have all roles");
+    if (!o->tls_cert[0] == !o->tls_key[0] && !o->tls_key[0] == !o->tls_ca[0]) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "TLS needs three options: %s is missing",
+                     !o->tls_cert[0]  ? "--tls-cert"
+                     : !o->tls_key[0] ? "--tls-key"
+                                      : "--tls-ca");
+}
+
+static replog_status check_together(struct options *o, replog_error *err) {
+    if (o->id == 0) return error_set(err, REPLOG_INVALID_ARGUMENT, "missing option: --id N");
+    if (o->cluster.n_members == 0 && o->join.n_members == 0) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "missing option: --cluster 1=HOST:PORT,..., or --join HOST:PORT,...");
+    }
+    if (o->dir[0] == '\0')
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "missing option: --dir DIR");
+    const struct config_member *self = config_find(&o->cluster, o->id);
+    if (!self && o->cluster.n_members > 0) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--cluster does not contain member %" PRIu64 ", the value of --id", o->id);
+    }
+    if (!self && o->listen[0] == '\0')
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "--join needs --listen HOST:PORT");
+    if (o->listen[0] == '\0') memcpy(o->listen, self->address, sizeof o->listen);
+    bool is_open = o->insecure || o->tls_cert[0]; /* other machines may reach this member */
+    replog_status st = check_address("--listen", o->listen, is_open, err);
+    if (st == REPLOG_OK && !self) st = check_given("--listen", o->listen, err);
+    if (st == REPLOG_OK && o->advertise[0]) st = check_given("--advertise", o->advertise, err);
+    if (st == REPLOG_OK && o->http[0]) st = check_address("--http", o->http, is_open, err);
+    if (st == REPLOG_OK) st = check_tls(o, err);
+    if (st != REPLOG_OK) return st;
+    if (o->election_ms < 2 * o->heartbeat_ms) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "election_ms (%" PRIu64 ") must be at least twice heartbeat_ms (%" PRIu64
+                         ")",
+                         o->election_ms, o->heartbeat_ms);
+    }
+    if (o->feature_level > level_newest())
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "feature_level is %" PRIu64 ", but this version supports levels up to "
+                         "%" PRIu32,
+                         o->feature_level, level_newest());
+    if (o->reserve_bytes == 0) o->reserve_bytes = default_reserve(o);
+    return REPLOG_OK;
+}
+
+/* Makes the getopt table from `specs`. `names` holds the names with '-'. */
+static void make_table(struct option *table, char (*names)[40]) {
+    for (size_t i = 0; i < N_SPECS; i++) {
+        size_t n = 0;
+        for (const char *c = specs[i].name; *c; c++) names[i][n++] = *c == '_' ? '-' : *c;
+        names[i][n] = '\0';
+        table[i] = (struct option){
+            names[i], specs[i].kind == KIND_FLAG ? no_argument : required_argument, NULL, (int)i};
+    }
+    table[N_SPECS] = (struct option){"config", required_argument, NULL, OPT_CONFIG};
+    table[N_SPECS + 1] = (struct option){"help", no_argument, NULL, OPT_HELP};
+    table[N_SPECS + 2] = (struct option){"version", no_argument, NULL, OPT_VERSION};
+    table[N_SPECS + 3] = (struct option){NULL, 0, NULL, 0};
+}
+
+static const char *name_of(int flag, const struct option *table) {
+    return flag == OPT_CONFIG ? "config" : table[flag].name;
+}
+
+/* Processes one option. The first pass only reads the configuration file, the second pass processes
+ * all other options. */
+static replog_status take_flag(int flag, const char *value, bool first_pass, bool *cluster_seen,
+                               struct options *o, replog_error *err) {
+    if (flag == OPT_CONFIG) return first_pass ? options_read_file(value, o, err) : REPLOG_OK;
+    if (first_pass) return REPLOG_OK;
+    const struct spec *spec = &specs[flag];
+    if (spec->kind == KIND_FLAG) return set_word(spec, o, "on", err);
+    if (spec->kind == KIND_CLUSTER) {
+        if (*cluster_seen) {
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "--cluster is given twice");
+        }
+        *cluster_seen = true;
+        o->cluster.n_members = 0; /* replaces the value from the file */
+    }
+    replog_error why;
+    replog_status st = set_option(spec, o, value, &why);
+    return st == REPLOG_OK ? st : error_set(err, st, "on the command line: %s", why.text);
+}
+
+enum options_outcome options_parse(int argc, char **argv, struct options *options,
+                                   replog_error *err) {
+    struct option table[N_SPECS + 4];
+    char names[N_SPECS][40];
+    make_table(table, names);
+    set_defaults(options);
+    bool cluster_seen = false;
+    const char *file = NULL;
+    for (int pass = 0; pass < 2; pass++) {
+        optind = 0; /* makes glibc start again */
+        opterr = 0;
+        int flag;
+        /* '+': parsing ends at the first argument that is not an option */
+        while ((flag = long_options_next(argc, argv, "+:", table, releases)) != -1) {
+            if (flag == OPT_HELP) {
+                options_usage(stdout);
+                return OPTIONS_ASKED;
+            }
+            if (flag == OPT_VERSION) {
+                (void)printf("replogd %s\n", REPLOG_VERSION);
+                return OPTIONS_ASKED;
+            }
+            if (flag == '?' || flag == ':') {
+                (void)error_set(err, REPLOG_INVALID_ARGUMENT,
+                                flag == ':' ? "--%s needs a value" : "unknown option %s",
+                                flag == ':' ? name_of(optopt, table) : argv[optind - 1]);
+                return OPTIONS_REFUSED;
+            }
+            if (flag == OPT_CONFIG) file = optarg;
+            if (take_flag(flag, optarg, pass == 0, &cluster_seen, options, err) != REPLOG_OK) {
+                return OPTIONS_REFUSED;
+            }
+        }
+        if (optind < argc) {
+            (void)error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is not an option", argv[optind]);
+            return OPTIONS_REFUSED;
+        }
+    }
+    replog_error why;
+    if (check_together(options, &why) == REPLOG_OK) return OPTIONS_RUN;
+    (void)error_set(err, why.status, "%s%s%s", file ? file : "", file ? ": " : "", why.text);
+    return OPTIONS_REFUSED;
+}

@@ -1,0 +1,239 @@
+/* Renders /metrics in the text format of Prometheus. */
+#include <inttypes.h>
+
+#include "server/http/http.h"
+#include "server/methods/services.h"
+
+static void head(struct buffer *out, const char *name, const char *type, const char *help) {
+    buffer_printf(out, "# HELP replog_%s %s\n# TYPE replog_%s %s\n", name, help, name, type);
+}
+
+static void gauge(struct buffer *out, const char *name, const char *help, uint64_t value) {
+    head(out, name, "gauge", help);
+    buffer_printf(out, "replog_%s %" PRIu64 "\n", name, value);
+}
+
+static void counter(struct buffer *out, const char *name, const char *help, uint64_t value) {
+    head(out, name, "counter", help);
+    buffer_printf(out, "replog_%s %" PRIu64 "\n", name, value);
+}
+
+static void histogram(struct buffer *out, const char *name, const char *help,
+                      const struct stats_histogram *h) {
+    head(out, name, "histogram", help);
+    uint64_t n = 0;
+    for (unsigned i = 0; i < STATS_BUCKETS - 1; i++) {
+        n += stats_get(&h->buckets[i]);
+        buffer_printf(out, "replog_%s_bucket{le=\"%g\"} %" PRIu64 "\n", name,
+                      (double)stats_bound_us(i) / 1e6, n);
+    }
+    n += stats_get(&h->buckets[STATS_BUCKETS - 1]);
+    buffer_printf(out, "replog_%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, n);
+    buffer_printf(out, "replog_%s_sum %.9f\n", name, (double)stats_get(&h->sum_ns) / 1e9);
+    buffer_printf(out, "replog_%s_count %" PRIu64 "\n", name, n);
+}
+
+static void put_identity(struct buffer *out, const struct replica_view *v) {
+    head(out, "build_info", "gauge", "Always 1, with the version of replogd.");
+    buffer_printf(out, "replog_build_info{version=\"%s\"} 1\n", REPLOG_VERSION);
+    head(out, "member_info", "gauge", "Always 1, with the id of this member.");
+    buffer_printf(out, "replog_member_info{member=\"%" PRIu64 "\"} 1\n", v->self);
+}
+
+static void put_node(struct buffer *out, const struct replica_view *v) {
+    gauge(out, "term", "Current term.", v->term);
+    gauge(out, "leader", "Id of the leader; 0 if none is known.", v->leader);
+    head(out, "role", "gauge", "1 for the current role of this member.");
+    for (enum raft_role role = RAFT_FOLLOWER; role <= RAFT_LEADER; role++) {
+        buffer_printf(out, "replog_role{role=\"%s\"} %d\n", raft_role_name(role), v->role == role);
+    }
+    gauge(out, "serving", "1 while clients can be served.", replica_not_serving(v) == NULL);
+    gauge(out, "first_seq", "First seq in the log.", v->first_seq);
+    gauge(out, "last_seq", "Last seq in the log.", v->last_seq);
+    gauge(out, "durable_seq", "Last seq that is durable on this member.", v->durable_seq);
+    gauge(out, "commit_seq", "Last seq that this member knows to be committed.", v->commit_seq);
+    gauge(out, "applied_seq", "Last seq that is applied to the store.", v->applied_seq);
+    gauge(out, "checkpoint_seq", "Last seq that the store holds durably.", v->checkpoint_seq);
+    gauge(out, "safe_seq", "Last seq that every member's store holds durably.", v->safe_seq);
+    gauge(out, "drop_upto", "Last seq that may be dropped, as requested.", v->drop_upto);
+    gauge(out, "pending_bytes", "Bytes appended and not yet committed.", v->pending_bytes);
+    gauge(out, "tail_bytes", "Bytes of recent log kept in memory for followers.", v->tail_bytes);
+    gauge(out, "sessions", "Client sessions.", v->sessions);
+    gauge(out, "feature_level", "Feature level of the cluster.",
+          v->config.level ? v->config.level : 1);
+    gauge(out, "space_low", "1 while this member lacks disk space.", v->space_low);
+    counter(out, "appends_total", "Blocks appended by this member as leader.", v->appends);
+    counter(out, "appended_bytes_total", "Bytes of log appended.", v->bytes_appended);
+    counter(out, "elections_total", "Elections in which this member was a candidate.",
+            v->elections);
+}
+
+/* Returns true if peer i represents its id. While a member is replaced, two directories have the
+ * same id, but a series must be unique. The one with the most recent message is chosen. */
+static bool represents_id(const struct replica_view *v, unsigned i) {
+    const struct replica_member *p = &v->peers[i];
+    for (unsigned k = 0; k < v->n_peers; k++) {
+        const struct replica_member *other = &v->peers[k];
+        bool is_better =
+            other->silence_ms == p->silence_ms ? k < i : other->silence_ms < p->silence_ms;
+        if (other->id == p->id && is_better) return false;
+    }
+    return true;
+}
+
+/* Only for a leader: followers do not exchange messages with each other. */
+static void put_peers(struct buffer *out, const struct replica_view *v) {
+    static const struct {
+        const char *name, *help;
+    } families[] = {
+        {"peer_match_seq", "On the leader: last seq that is durable on the member."},
+        {"peer_checkpoint_seq", "On the leader: last seq that the member's store holds durably."},
+        {"peer_lag_bytes", "On the leader: bytes of log that the member lacks."},
+        {"peer_silence_seconds", "On the leader: time since the last message of the member."},
+        {"peer_online", "On the leader: 1 if the member has sent a message recently."},
+    };
+    for (unsigned f = 0; f < 5; f++) {
+        head(out, families[f].name, "gauge", families[f].help);
+        for (unsigned i = 0; i < v->n_peers; i++) {
+            const struct replica_member *p = &v->peers[i];
+            if (p->id == v->self || !represents_id(v, i)) continue;
+            double silence_s = p->silence_ms == UINT64_MAX ? -1.0 : (double)p->silence_ms / 1000.0;
+            const double values[] = {(double)p->match_seq, (double)p->checkpoint_seq,
+                                     (double)p->lag_bytes, silence_s, p->online ? 1.0 : 0.0};
+            buffer_printf(out, "replog_%s{peer=\"%" PRIu64 "\"} %.15g\n", families[f].name, p->id,
+                          values[f]);
+        }
+    }
+}
+
+/* Appends one series for each id, with the lowest checkpoint of its directories. */
+static void put_holding_members(struct buffer *out, const struct replica_view *v) {
+    for (unsigned i = 0; i < v->n_held_by; i++) {
+        struct replica_holder holder = v->held_by[i];
+        bool is_first = true;
+        for (unsigned k = 0; k < v->n_held_by; k++) {
+            if (v->held_by[k].id != holder.id) continue;
+            if (k < i) is_first = false;
+            if (v->held_by[k].checkpoint_seq < holder.checkpoint_seq) holder = v->held_by[k];
+        }
+        if (is_first)
+            buffer_printf(out, "replog_truncation_held_by{peer=\"%" PRIu64 "\"} %" PRIu64 "\n",
+                          holder.id, holder.checkpoint_seq);
+    }
+}
+
+static void put_holders(struct buffer *out, struct server *s, const struct replica_view *v) {
+    head(out, "truncation_held_by", "gauge",
+         "Checkpoint of each member, and position of each consumer, that holds back truncation.");
+    if (v->role == RAFT_LEADER) put_holding_members(out, v);
+    struct replica_holding holding[REPLICA_MAX_HOLDING];
+    unsigned n_holding = v->n_holding ? replica_holding(s->replica, holding) : 0;
+    for (unsigned i = 0; i < n_holding; i++)
+        buffer_printf(out, "replog_truncation_held_by{consumer=\"%s\"} %" PRIu64 "\n",
+                      holding[i].consumer, holding[i].next_seq - 1);
+}
+
+static void put_log(struct buffer *out, struct server *s) {
+    const struct replica_stats *t = replica_stats(s->replica);
+    const struct wal *log = replica_log(s->replica);
+    histogram(out, "sync_seconds", "Duration of an fdatasync of the log.", &t->sync);
+    histogram(out, "append_seconds", "Duration of a successful append on the leader.", &t->append);
+    counter(out, "groups_total",
+            "Writes to the log; each gathers the blocks that wait (group commit).",
+            stats_get(&t->groups));
+    counter(out, "group_writes_total",
+            "Requests of the run loop that these writes combine, each with one or more blocks.",
+            stats_get(&t->group_writes));
+    counter(out, "group_bytes_total", "Bytes in these writes.", stats_get(&t->group_bytes));
+    gauge(out, "log_bytes", "Size of the log's files.", wal_size_bytes(log));
+    gauge(out, "log_segments", "Files of the log.", wal_n_segments(log));
+    counter(out, "scrubbed_bytes_total", "Bytes of log checked in the background.",
+            stats_get(&t->scrubbed_bytes));
+    counter(out, "scrub_errors_total", "Damage found by the background check.",
+            stats_get(&t->scrub_errors));
+    gauge(out, "damaged", "1 if damage was found in the log.", replica_is_damaged(s->replica));
+}
+
+static void put_disk(struct buffer *out, const struct replica_stats *t) {
+    uint64_t total_bytes = atomic_load(&t->disk_total_bytes);
+    if (total_bytes == 0) return;
+    gauge(out, "disk_size_bytes", "Size of the file system of the log.", total_bytes);
+    gauge(out, "disk_free_bytes", "Available space on that file system.",
+          stats_get(&t->disk_free_bytes));
+    gauge(out, "disk_reserve_bytes", "With less available space, this member lacks disk space.",
+          stats_get(&t->disk_reserve_bytes));
+}
+
+static void put_ended_calls(void *out, const char *path, replog_status status, uint64_t n) {
+    if (n == 0 && status != REPLOG_OK) return; /* most combinations never occur */
+    buffer_printf(out, "replog_rpc_handled_total{method=\"%s\",status=\"%s\"} %" PRIu64 "\n",
+                  path ? path + 1 : "other", replog_status_name(status), n);
+}
+
+static void put_traffic(struct buffer *out, struct server *s) {
+    const struct replica_stats *t = replica_stats(s->replica);
+    const struct server_stats *own = &s->stats;
+    struct rpc_stats r = {0};
+    rpc_server_stats(s->rpc, &r);
+    counter(out, "requests_total", "Requests accepted.",
+            stats_get(&t->requests) + stats_get(&own->requests));
+    counter(out, "requests_refused_total", "Requests refused because a queue was full.",
+            stats_get(&t->requests_refused) + stats_get(&own->requests_refused));
+    gauge(out, "event_queue_bytes", "Bytes of events that wait for the run loop.",
+          replica_inbox_bytes(s->replica));
+    gauge(out, "log_queue_bytes", "Bytes of blocks that wait for the log's writer.",
+          replica_write_queue_bytes(s->replica));
+    gauge(out, "append_inflight_bytes", "Bytes of appends without an answer.",
+          appends_inflight_bytes(s));
+    gauge(out, "reads_open", "Open Read streams.", stats_get(&own->reads_open));
+    gauge(out, "scans_open", "Open Scan streams.", stats_get(&own->scans_open));
+    counter(out, "read_bytes_total", "Bytes sent on Read streams.", stats_get(&own->read_bytes));
+    counter(out, "feeds_total", "Reads from log files for followers that lag.",
+            stats_get(&t->feeds));
+    counter(out, "feed_bytes_total", "Bytes read for them.", stats_get(&t->feed_bytes));
+    counter(out, "store_read_bytes_total",
+            "Bytes of log that were read back from files to apply them to the store.",
+            stats_get(&t->store_read_bytes));
+    counter(out, "peer_messages_in_total", "Messages from other members.",
+            stats_get(&t->peer_messages_in));
+    counter(out, "peer_messages_out_total", "Messages to other members.",
+            stats_get(&t->peer_messages_out));
+    counter(out, "peer_connects_total", "Streams to other members that were opened.",
+            stats_get(&t->peer_reconnects));
+    gauge(out, "rpc_connections", "Open connections.", r.connections);
+    gauge(out, "rpc_privileged_connections", "Open connections of members and administrators.",
+          r.privileged);
+    counter(out, "rpc_connections_refused_total",
+            "Connections closed at once, for lack of memory or during a shutdown.",
+            r.connections_refused);
+    counter(out, "rpc_connections_replaced_total",
+            "Idle connections closed to make room for others.", r.connections_replaced);
+    gauge(out, "rpc_calls_open", "Open calls.", r.calls_open);
+    counter(out, "rpc_calls_total", "Calls started.", r.calls_total);
+    counter(out, "rpc_received_bytes_total", "Bytes received.", r.bytes_in);
+    counter(out, "rpc_sent_bytes_total", "Bytes sent.", r.bytes_out);
+    gauge(out, "rpc_buffered_bytes", "Bytes received and not yet delivered.", r.buffered_bytes);
+    counter(out, "rpc_protocol_errors_total", "Connections closed because of protocol errors.",
+            r.protocol_errors);
+}
+
+void metrics_render(struct server *s, struct buffer *out) {
+    struct replica_view view;
+    replica_view(s->replica, &view);
+    put_identity(out, &view);
+    put_node(out, &view);
+    if (view.role == RAFT_LEADER) put_peers(out, &view);
+    put_holders(out, s, &view);
+    put_disk(out, replica_stats(s->replica));
+    put_log(out, s);
+    put_traffic(out, s);
+    head(out, "rpc_handled_total", "counter", "Calls that have ended, by method and status.");
+    rpc_server_list_ended(s->rpc, put_ended_calls, out);
+    uint64_t expires_s = stats_get(&replica_stats(s->replica)->certificate_expires_s);
+    if (expires_s)
+        gauge(out, "certificate_expiry_timestamp_seconds",
+              "Time at which the certificate of this member expires.", expires_s);
+    gauge(out, "store_memory_bytes", "Limit of the store's caches and write buffers.",
+          replica_store_memory_bytes(s->replica));
+    metrics_render_process(s, out);
+}

@@ -1,0 +1,522 @@
+/* Append and AppendStream. Each request is decoded from the received bytes into a block and passed
+ * to the replica at once. The replies of a stream have the order of its requests. */
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "server/call/calls.h"
+#include "server/methods/services.h"
+#include "wire/append.h"
+
+enum {
+    STREAM_MAX_INFLIGHT = 4096,
+    MAX_STREAMS = 1024,
+    MAX_SPARE = 256, /* limit of `spare`: completed appends that a stream keeps for reuse */
+    SPARE_BLOCK_BYTES = 4096
+};
+
+/* Reasons to pause a stream; one is enough. GATE: a gate has too many bytes. COUNT: this stream has
+ * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. */
+enum pause { PAUSE_GATE = 1, PAUSE_COUNT = 2, PAUSE_REPLIES = 4 };
+
+struct append_stream {
+    enum user_kind kind; /* must be the first field; USER_OF_CALL */
+    struct server *s;
+    struct rpc_call *call;
+    struct append_stream *next; /* in appends.streams; guarded by appends.lock */
+    struct gate *gate;          /* the gate that pauses the stream, or NULL; guarded by
+                                   appends.lock */
+    bool is_cut;                /* see struct core_append */
+    struct mutex lock;          /* guards all fields below */
+    unsigned refs;              /* one for the call, and one for each request in flight */
+    struct append *head, **tail;
+    struct append *spare; /* completed appends, for reuse */
+    unsigned n_spare;
+    struct buffer reply; /* the buffer in which replies are encoded */
+    unsigned n_inflight, paused;
+    bool ended;   /* the client has closed its side */
+    bool refused; /* a request was rejected: later ones are ignored */
+    bool over;    /* the call has ended: replies are dropped */
+};
+
+/* One request, from its message to its reply. */
+struct append {
+    struct replica_request request; /* must be the first field */
+    struct server *s;
+    struct append_stream *stream; /* NULL for a unary Append */
+    struct rpc_call *call;        /* only for a unary Append */
+    struct append *next;          /* the next one in the stream's queue, or in its list `spare` */
+    struct blob *block;           /* its records; a small one is kept for reuse */
+    uint64_t bytes;
+    struct gate *gate; /* counts the bytes */
+    /* Its conditions, followed by their keys; NULL: none */
+    struct core_condition *conditions;
+    bool done;
+    replog_status status;
+    char *text;
+    uint64_t leader;
+    replog_outcome outcome;
+    struct append_reply reply;
+};
+
+/* Limits the total size of appends in flight. */
+struct gate {
+    _Atomic uint64_t limit_bytes;
+    _Atomic uint64_t inflight_bytes;
+    atomic_uint n_streams; /* number of streams that the gate pauses */
+};
+
+struct appends {
+    /* Appends with ACK level ALL wait while any member is unreachable. They have their own gate, so
+     * that they do not delay other appends. */
+    struct gate gate, gate_all;
+    struct mutex lock; /* taken before the lock of a stream */
+    struct append_stream *streams;
+    unsigned n_streams;
+};
+
+replog_status appends_start(struct server *s, replog_error *err) {
+    s->appends = calloc(1, sizeof *s->appends);
+    if (!s->appends) return error_no_memory(err, "the appends");
+    appends_set_limit(s);
+    mutex_init(&s->appends->lock);
+    return REPLOG_OK;
+}
+
+void appends_set_limit(struct server *s) {
+    /* the sum is below the replica's limit, so that streams are paused before appends are
+     * rejected */
+    atomic_store(&s->appends->gate.limit_bytes, s->options.pending_bytes / 2);
+    atomic_store(&s->appends->gate_all.limit_bytes, s->options.pending_bytes / 4);
+}
+
+uint64_t appends_inflight_bytes(struct server *s) {
+    return atomic_load(&s->appends->gate.inflight_bytes) +
+           atomic_load(&s->appends->gate_all.inflight_bytes);
+}
+
+/* ---- Replies */
+
+static void append_free(struct append *a) {
+    if (a->call) rpc_call_unref(a->call);
+    free(a->conditions);
+    blob_unref(a->block);
+    free(a->text);
+    free(a);
+}
+
+static replog_status send_reply(struct rpc_call *call, const struct append *a, struct buffer *out) {
+    buffer_clear(out);
+    append_encode_reply(out, &a->reply);
+    if (!out->failed)
+        return rpc_send(call, &(struct rpc_piece){out->data, out->size_bytes, NULL}, 1);
+    rpc_cancel(call);
+    return REPLOG_CANCELLED;
+}
+
+static void keep_outcome(struct append *a, const struct replica_reply *r) {
+    a->status = r->status;
+    if (r->status != REPLOG_OK) {
+        a->leader = r->error.leader;
+        a->outcome = r->error.outcome;
+        a->text = strdup(r->error.text);
+        return;
+    }
+    replog_append_result *result = &a->reply.result;
+    a->reply.sequence = r->append.number;
+    a->reply.failed_condition = r->append.rejected.condition;
+    a->reply.actual_seq = r->append.rejected.actual_seq;
+    result->first_seq = r->append.first_seq;
+    result->last_seq = r->append.last_seq;
+    result->term = r->append.term;
+    result->n_durable_on = r->append.n_durable_on;
+    memcpy(result->durable_on, r->append.durable_on,
+           r->append.n_durable_on * sizeof r->append.durable_on[0]);
+}
+
+/* ---- The limit of all appends in flight */
+
+/* Adds the append to the count of its gate. Must precede the call of the replica, which may
+ * complete the append at once. */
+static void gate_enter(struct append *a, enum ack_level ack) {
+    a->gate = ack == ACK_ALL ? &a->s->appends->gate_all : &a->s->appends->gate;
+    (void)atomic_fetch_add(&a->gate->inflight_bytes, a->bytes);
+}
+
+static void clear_pause(struct append_stream *st, unsigned why) {
+    if (st->paused == 0) return;
+    st->paused &= ~why;
+    if (st->paused == 0) rpc_resume(st->call);
+}
+
+static void set_pause(struct append_stream *st, unsigned why) {
+    if (st->paused == 0) rpc_pause(st->call);
+    st->paused |= why;
+}
+
+static void ungate_locked(struct append_stream *st) {
+    if (!st->gate) return;
+    (void)atomic_fetch_sub(&st->gate->n_streams, 1);
+    st->gate = NULL;
+    mutex_lock(&st->lock);
+    clear_pause(st, PAUSE_GATE);
+    mutex_unlock(&st->lock);
+}
+
+static void gate_leave(struct append *a) {
+    struct appends *all = a->s->appends;
+    struct gate *gate = a->gate;
+    uint64_t left = atomic_fetch_sub(&gate->inflight_bytes, a->bytes) - a->bytes;
+    if (left > gate->limit_bytes / 2 || atomic_load(&gate->n_streams) == 0) return;
+    mutex_lock(&all->lock);
+    for (struct append_stream *st = all->streams; st; st = st->next)
+        if (st->gate == gate) ungate_locked(st);
+    mutex_unlock(&all->lock);
+}
+
+/* Pauses the stream if the gate of its last append has too many bytes. */
+static void gate_hold(struct append_stream *st, struct gate *gate) {
+    struct appends *all = st->s->appends;
+    if (atomic_load(&gate->inflight_bytes) <= gate->limit_bytes) return;
+    mutex_lock(&all->lock);
+    if (!st->gate) {
+        st->gate = gate;
+        (void)atomic_fetch_add(&gate->n_streams, 1);
+        mutex_lock(&st->lock);
+        set_pause(st, PAUSE_GATE);
+        mutex_unlock(&st->lock);
+        /* checks again after raising n_streams, because the last append may have completed before
+         * that */
+        if (atomic_load(&gate->inflight_bytes) <= gate->limit_bytes / 2) ungate_locked(st);
+    }
+    mutex_unlock(&all->lock);
+}
+
+/* ---- Append */
+
+static void unary_done(struct replica_request *request, const struct replica_reply *r) {
+    struct append *a = (struct append *)(void *)request;
+    gate_leave(a);
+    if (r->status == REPLOG_OK && r->append.rejected.condition) {
+        server_refuse_condition(a->call, &r->append.rejected);
+    } else if (r->status == REPLOG_OK) {
+        keep_outcome(a, r);
+        struct buffer bytes = {0};
+        (void)send_reply(a->call, a, &bytes);
+        buffer_free(&bytes);
+        rpc_finish(a->call, REPLOG_OK, NULL);
+    } else {
+        server_refuse_write(a->s, a->call, r->status, r->error.text, r->error.leader,
+                            r->error.outcome);
+    }
+    append_free(a);
+}
+
+/* Copies the conditions of a request: the read workers use them after this callback. */
+static bool keep_conditions(struct append *a, const uint8_t *bytes, size_t size_bytes, uint32_t n) {
+    struct append_condition conditions[REPLOG_MAX_CONDITIONS];
+    size_t total_bytes = n * sizeof *a->conditions;
+    append_decode_conditions(bytes, size_bytes, conditions);
+    for (uint32_t i = 0; i < n; i++) total_bytes += conditions[i].key.size_bytes;
+    a->conditions = malloc(total_bytes);
+    if (!a->conditions) return false;
+    uint8_t *key = (uint8_t *)&a->conditions[n];
+    for (uint32_t i = 0; i < n; i++) {
+        struct slice from = conditions[i].key;
+        a->conditions[i] =
+            (struct core_condition){.key = {key, from.size_bytes}, .seq = conditions[i].seq};
+        if (from.size_bytes) memcpy(key, from.data, from.size_bytes);
+        key += from.size_bytes;
+    }
+    a->bytes += total_bytes;
+    return true;
+}
+
+/* Passes a request to the replica. If it succeeds, `a` may be freed at any time. Sets *gate to the
+ * one that counts the append. */
+static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_bytes,
+                         struct rpc_call *call, struct gate **gate, replog_error *err) {
+    struct append_request q;
+    struct append_block block;
+    replog_status st = append_decode_request(bytes, size_bytes, a->block, &q, &block, err);
+    a->block = block.blob;
+    if (st != REPLOG_OK) return st;
+    a->bytes = block.blob->size_bytes;
+    if (q.n_conditions > 0 && !keep_conditions(a, bytes, size_bytes, q.n_conditions)) {
+        (void)error_no_memory(err, "conditions");
+        return REPLOG_RESOURCE_EXHAUSTED;
+    }
+    struct core_event ev = {.type = CORE_EV_APPEND,
+                            .append = {.block = block.blob,
+                                       .n_records = block.n_records,
+                                       .flags = block.flags,
+                                       .ack = (enum ack_level)q.ack,
+                                       .cluster_id = q.cluster_id,
+                                       .session = q.session,
+                                       .number = q.sequence,
+                                       .acked_below = q.acked_below,
+                                       .conditions = a->conditions,
+                                       .n_conditions = q.n_conditions,
+                                       .is_cut = a->stream ? &a->stream->is_cut : NULL}};
+    gate_enter(a, ev.append.ack);
+    *gate = a->gate;
+    st = server_ask(a->s, &a->request, &ev, call, err);
+    if (st != REPLOG_OK) gate_leave(a);
+    return st;
+}
+
+static void append_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct server *s = rpc_call_user(call);
+    replog_error err;
+    replog_status st;
+    struct gate *gate = NULL;
+    struct append *a = calloc(1, sizeof *a);
+    if (a) {
+        a->request.done = unary_done;
+        a->s = s;
+        a->call = rpc_call_ref(call);
+        st = ask(a, bytes, size_bytes, call, &gate, &err);
+    } else {
+        st = error_no_memory(&err, "a block");
+    }
+    if (st == REPLOG_OK) return; /* `a` may be freed already */
+    server_refuse_write(s, call, st, err.text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    if (a) append_free(a);
+}
+
+const struct rpc_handlers append_handlers = {.message = append_message};
+
+/* ---- AppendStream */
+
+static void stream_release(struct append_stream *st, unsigned n) {
+    mutex_lock(&st->lock);
+    st->refs -= n;
+    bool last = st->refs == 0;
+    mutex_unlock(&st->lock);
+    if (!last) return;
+    mutex_destroy(&st->lock);
+    rpc_call_unref(st->call);
+    buffer_free(&st->reply);
+    for (struct append *a = st->spare, *next; a; a = next) {
+        next = a->next;
+        append_free(a);
+    }
+    free(st);
+}
+
+static void answer(struct append_stream *st, const struct append *a) {
+    if (st->over) return;
+    if (a->status != REPLOG_OK) {
+        st->over = true;
+        server_refuse_write(st->s, st->call, a->status, a->text ? a->text : "out of memory",
+                            a->leader, a->outcome);
+    } else if (send_reply(st->call, a, &st->reply) == REPLOG_RESOURCE_EXHAUSTED) {
+        set_pause(st, PAUSE_REPLIES);
+    }
+}
+
+/* ---- Reuse of memory: taking it from a list under the stream's lock is cheaper than malloc on one
+ * thread and free on another. */
+
+static struct append *take_spare(struct append_stream *st) {
+    struct append *a = st->spare;
+    if (!a) return calloc(1, sizeof *a);
+    struct blob *block = a->block;
+    st->spare = a->next;
+    st->n_spare--;
+    memset(a, 0, sizeof *a);
+    a->block = block;
+    return a;
+}
+
+static void put_spare(struct append_stream *st, struct append *a) {
+    if (st->n_spare == MAX_SPARE || a->text || a->conditions || a->bytes > SPARE_BLOCK_BYTES) {
+        append_free(a);
+        return;
+    }
+    a->next = st->spare;
+    st->spare = a;
+    st->n_spare++;
+}
+
+/* Sends the completed replies at the front of the queue. */
+static void stream_flush(struct append_stream *st) {
+    unsigned released = 0;
+    mutex_lock(&st->lock);
+    while (st->head && st->head->done) {
+        struct append *a = st->head;
+        st->head = a->next;
+        if (!st->head) st->tail = &st->head;
+        st->n_inflight--;
+        answer(st, a);
+        put_spare(st, a);
+        released++;
+    }
+    if (st->n_inflight <= STREAM_MAX_INFLIGHT / 2) clear_pause(st, PAUSE_COUNT);
+    if (st->ended && !st->head && !st->over) {
+        st->over = true;
+        rpc_finish(st->call, REPLOG_OK, NULL);
+    }
+    mutex_unlock(&st->lock);
+    if (released > 0) stream_release(st, released);
+}
+
+static void stream_done(struct replica_request *request, const struct replica_reply *r) {
+    struct append *a = (struct append *)(void *)request;
+    struct append_stream *st = a->stream;
+    gate_leave(a);
+    keep_outcome(a, r);
+    mutex_lock(&st->lock);
+    a->done = true;
+    bool first = st->head == a;
+    if (first) st->refs++; /* another thread may complete and free `a` at any time */
+    mutex_unlock(&st->lock);
+    if (!first) return;
+    stream_flush(st);
+    stream_release(st, 1);
+}
+
+/* Fails a request that the replica has not received. The error is sent after the replies to all
+ * earlier requests. */
+static void stream_fail(struct append_stream *st, struct append *a, replog_status status,
+                        const char *text) {
+    mutex_lock(&st->lock);
+    a->status = status;
+    a->text = strdup(text);
+    a->outcome = REPLOG_OUTCOME_NOT_APPLIED;
+    a->done = true;
+    st->refused = true;
+    mutex_unlock(&st->lock);
+    stream_flush(st);
+}
+
+/* Adds an append to the queue of the stream. Returns NULL if the stream accepts no further
+ * requests. The append holds a reference to the stream. */
+static struct append *stream_enqueue(struct append_stream *st) {
+    mutex_lock(&st->lock);
+    struct append *a = st->over || st->refused ? NULL : take_spare(st);
+    bool short_of_memory = !a && !st->over && !st->refused;
+    if (a) {
+        a->request.done = stream_done;
+        a->s = st->s;
+        a->stream = st;
+        *st->tail = a;
+        st->tail = &a->next;
+        st->n_inflight++;
+        st->refs++;
+        if (st->n_inflight >= STREAM_MAX_INFLIGHT) set_pause(st, PAUSE_COUNT);
+    }
+    mutex_unlock(&st->lock);
+    if (short_of_memory) rpc_cancel(st->call);
+    return a;
+}
+
+static struct append_stream *stream_new(struct server *s, struct rpc_call *call) {
+    struct append_stream *st = calloc(1, sizeof *st);
+    if (!st) return NULL;
+    st->kind = USER_OF_CALL;
+    st->s = s;
+    st->refs = 1;
+    st->tail = &st->head;
+    mutex_init(&st->lock);
+    struct appends *all = s->appends;
+    mutex_lock(&all->lock);
+    bool fits = all->n_streams < MAX_STREAMS;
+    if (fits) {
+        st->call = rpc_call_ref(call);
+        st->next = all->streams;
+        all->streams = st;
+        all->n_streams++;
+    }
+    mutex_unlock(&all->lock);
+    if (!fits) {
+        mutex_destroy(&st->lock);
+        free(st);
+        return NULL;
+    }
+    rpc_call_set_user(call, st);
+    return st;
+}
+
+/* Returns the stream of a call, or NULL before its first message. */
+static struct append_stream *stream_of(struct rpc_call *call) {
+    enum user_kind *user = rpc_call_user(call);
+    return *user == USER_OF_CALL ? (struct append_stream *)(void *)user : NULL;
+}
+
+static void stream_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct append_stream *st = stream_of(call);
+    if (!st) st = stream_new(rpc_call_user(call), call);
+    if (!st) {
+        server_refuse_write(rpc_call_user(call), call, REPLOG_RESOURCE_EXHAUSTED,
+                            "more than 1024 append streams are open, or memory is short", 0,
+                            REPLOG_OUTCOME_NOT_APPLIED);
+        return;
+    }
+    struct append *a = stream_enqueue(st);
+    if (!a) return;
+    replog_error err;
+    struct gate *gate = NULL;
+    replog_status status = ask(a, bytes, size_bytes, call, &gate, &err);
+    if (status != REPLOG_OK) {
+        stream_fail(st, a, status, err.text);
+        return;
+    }
+    gate_hold(st, gate);
+}
+
+static void stream_end(struct rpc_call *call) {
+    struct append_stream *st = stream_of(call);
+    if (!st) {
+        rpc_finish(call, REPLOG_OK, NULL);
+        return;
+    }
+    mutex_lock(&st->lock);
+    st->ended = true;
+    mutex_unlock(&st->lock);
+    stream_flush(st);
+}
+
+static void stream_writable(struct rpc_call *call) {
+    struct append_stream *st = stream_of(call);
+    if (!st) return;
+    mutex_lock(&st->lock);
+    clear_pause(st, PAUSE_REPLIES);
+    mutex_unlock(&st->lock);
+}
+
+static void stream_closed(struct rpc_call *call, replog_status status, const char *text) {
+    (void)status;
+    (void)text;
+    struct append_stream *st = stream_of(call);
+    if (!st) return;
+    struct appends *all = st->s->appends;
+    mutex_lock(&all->lock);
+    ungate_locked(st);
+    for (struct append_stream **at = &all->streams; *at; at = &(*at)->next) {
+        if (*at != st) continue;
+        *at = st->next;
+        all->n_streams--;
+        break;
+    }
+    mutex_unlock(&all->lock);
+    mutex_lock(&st->lock);
+    st->over = true;
+    mutex_unlock(&st->lock);
+    stream_release(st, 1);
+}
+
+const struct rpc_handlers append_stream_handlers = {.message = stream_message,
+                                                    .end = stream_end,
+                                                    .writable = stream_writable,
+                                                    .closed = stream_closed};
+
+void appends_drain(struct server *s) {
+    struct appends *all = s->appends;
+    mutex_lock(&all->lock);
+    for (struct append_stream *st = all->streams, *next; st; st = next) {
+        next = st->next;
+        struct append *a = stream_enqueue(st);
+        if (a) stream_fail(st, a, REPLOG_UNAVAILABLE, "this member is stopping; try another one");
+    }
+    mutex_unlock(&all->lock);
+}

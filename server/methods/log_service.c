@@ -1,0 +1,198 @@
+/* The methods OpenSession, Get, Checkpoint and Truncate, and those of the Admin service. Each sends
+ * one request to the replica. Get then also reads the store. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "server/methods/services.h"
+#include "server/call/unary.h"
+#include "wire/admin.h"
+#include "wire/consumer.h"
+#include "wire/unary.h"
+
+/* ---- OpenSession */
+
+static void open_session_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    open_session_encode_reply(
+        &out, &(struct open_session_reply){
+                  .session = reply->open_session.session,
+                  .last_sequence = reply->open_session.last_number,
+                  .last_seq = reply->open_session.last_seq,
+                  .cluster_id = wal_identity(replica_log(u->s->replica)).cluster_id});
+    unary_answer(u, &out);
+}
+
+static void open_session_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct slice name;
+    if (!open_session_decode_request(bytes, size_bytes, &name)) {
+        server_refuse_request(call, NAME_RULES);
+        return;
+    }
+    struct unary *u = unary_new(call, name, open_session_done);
+    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_OPEN_SESSION, .open_session = u->key});
+}
+
+const struct rpc_handlers open_session_handlers = {.message = open_session_message};
+
+/* ---- Get */
+
+static void get_run(struct task *task) {
+    struct unary *u = (struct unary *)(void *)((char *)task - offsetof(struct unary, task));
+    struct buffer value = {0}, out = {0};
+    uint64_t seq = 0;
+    replog_error err;
+    replog_status st = replica_get(u->s->replica, u->key, &value, &seq, &err);
+    if (st != REPLOG_OK) {
+        unary_refuse(u, st, st == REPLOG_NOT_FOUND ? "the key is not in the store" : err.text);
+    } else {
+        get_encode_reply(&out, &(struct get_reply){u->key, {value.data, value.size_bytes}, seq});
+        if (value.failed) out.failed = true;
+        unary_answer(u, &out);
+    }
+    buffer_free(&value);
+}
+
+static void get_from_store(struct unary *u) {
+    u->task.run = get_run;
+    if (read_workers_offer(replica_read_workers(u->s->replica), &u->task)) return;
+    unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
+                 "too many reads are waiting on this member; try again later");
+}
+
+static void get_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (!unary_is_refused(u, reply)) get_from_store(u);
+}
+
+static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct get_request get;
+    bool valid = get_decode_request(bytes, size_bytes, &get);
+    if (!valid || get.key.size_bytes == 0 || get.key.size_bytes > REPLOG_MAX_KEY_BYTES) {
+        char text[120];
+        (void)snprintf(text, sizeof text,
+                       "a get needs a key of 1 to %u bytes; entries with an empty key are not kept",
+                       REPLOG_MAX_KEY_BYTES);
+        server_refuse_request(call, text);
+        return;
+    }
+    struct unary *u = unary_new(call, get.key, get_done);
+    if (!u) return;
+    if (get.stale) {
+        get_from_store(u);
+    } else {
+        unary_ask(
+            u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
+    }
+}
+
+const struct rpc_handlers get_handlers = {.message = get_message};
+
+/* ---- Checkpoint */
+
+static void checkpoint_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    checkpoint_encode_reply(
+        &out, &(struct checkpoint_reply){reply->checkpoint.seq, reply->checkpoint.safe_seq});
+    unary_answer(u, &out);
+}
+
+static void checkpoint_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    (void)bytes;
+    (void)size_bytes;
+    struct unary *u = unary_new(call, (struct slice){0}, checkpoint_done);
+    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_CHECKPOINT});
+}
+
+const struct rpc_handlers checkpoint_handlers = {.message = checkpoint_message};
+
+/* ---- Truncate */
+
+/* Adds the consumers for which the truncation waits, as far as there is room. */
+static void add_consumers(replog_truncate_result *result, const struct consumer_table *table) {
+    const struct consumer *consumer;
+    for (size_t i = 0; (consumer = consumer_table_at(table, i)) && result->n_held_by < HOLDERS_MAX;
+         i++) {
+        if (!consumer_holds_below(consumer, result->requested)) continue;
+        replog_holder *holder = &result->held_by[result->n_held_by++];
+        holder->checkpoint_seq = consumer->next_seq - 1;
+        memcpy(holder->consumer, consumer->name, sizeof holder->consumer);
+    }
+}
+
+static void truncate_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    replog_truncate_result result = {.requested = reply->truncate.requested,
+                                     .first_seq = reply->truncate.first_seq};
+    for (; result.n_held_by < reply->truncate.n_held_by; result.n_held_by++) {
+        const struct replica_holder *h = &reply->truncate.held_by[result.n_held_by];
+        result.held_by[result.n_held_by].id = h->id;
+        result.held_by[result.n_held_by].checkpoint_seq = h->checkpoint_seq;
+    }
+    add_consumers(&result, reply->truncate.consumers);
+    truncate_encode_reply(&out, &result);
+    unary_answer(u, &out);
+}
+
+static void truncate_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    uint64_t upto;
+    if (!truncate_decode_request(bytes, size_bytes, &upto) || upto == 0) {
+        server_refuse_request(call, "a truncation needs `upto`, a seq from 1 on");
+        return;
+    }
+    struct unary *u = unary_new(call, (struct slice){0}, truncate_done);
+    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = upto});
+}
+
+const struct rpc_handlers truncate_handlers = {.message = truncate_message};
+
+/* ---- Admin */
+
+static void init_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    init_encode_reply(&out, reply->init.cluster_id);
+    unary_answer(u, &out);
+}
+
+static void init_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    (void)bytes;
+    (void)size_bytes;
+    struct unary *u = unary_new(call, (struct slice){0}, init_done);
+    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_INIT});
+}
+
+const struct rpc_handlers init_cluster_handlers = {.message = init_message};
+
+static void change_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    change_encode_reply(&out, reply->change_member.config_seq);
+    unary_answer(u, &out);
+}
+
+static void change_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    replog_change change;
+    if (!change_decode_request(bytes, size_bytes, &change) || !change.change || !change.id) {
+        server_refuse_request(call, "a change needs `change` and `id`");
+        return;
+    }
+    struct core_event ev = {.type = CORE_EV_CHANGE_MEMBER,
+                            .change_member = {.change = (enum member_change)change.change,
+                                              .id = change.id,
+                                              .incarnation = change.incarnation,
+                                              .config_seq = change.config_seq,
+                                              .is_learner = change.learner}};
+    struct unary *u = unary_new(call, (struct slice){0}, change_done);
+    if (u) unary_ask(u, &ev);
+}
+
+const struct rpc_handlers change_member_handlers = {.message = change_message};

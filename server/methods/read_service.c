@@ -1,0 +1,600 @@
+/* The method Read, which returns committed records in the order of the log. Each stream is a task
+ * of the read workers. It runs while there is something to send. Otherwise it is parked until more
+ * records are committed, the client has received the sent records, or the call ends. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "server/call/calls.h"
+#include "server/methods/services.h"
+#include "wire/read.h"
+
+enum {
+    CHUNK_BYTES = 256 << 10,
+    CHUNKS_A_RUN = 4,
+    /* Limit of the blocks for one chunk. A filter may match nothing, and other tasks wait for the
+     * worker meanwhile. */
+    SEARCHED_BYTES = 1 << 20,
+    LARGE_BYTES = 1 << 20,        /* a reply with large records; see send_chunk */
+    QUEUED_BYTES_MAX = 256 << 20, /* limit of the replies that wait for all clients together */
+    CHECK_QUEUES_MS = 100,
+    ENDED_AT_ONCE = 64,
+    QUIET_MS = 2000 /* a waiting client then gets an empty reply; checked about once a second */
+};
+
+enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
+enum run_result { RUN_PARK, RUN_AGAIN };
+
+struct read {
+    enum user_kind kind; /* must be the first field; USER_OF_CALL */
+    struct task task;
+    struct server *s;
+    struct rpc_call *call;
+    struct read *next; /* in reads.all, under its lock */
+    struct read_request ask;
+    struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
+    char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
+
+    struct mutex lock; /* guards the fields up to `index_text` */
+    enum run_state state;
+    unsigned refs; /* one for the call, and one while a read index is requested */
+    bool blocked;  /* the send queue is full: waits for `writable` */
+    bool closed, indexed;
+    replog_status index_status; /* not OK: the request for a read index failed */
+    uint64_t index_leader;
+    char index_text[240];
+    struct consumer position; /* of the consumer; name empty: there is none */
+
+    /* from here on: only used by the worker that runs the task */
+    struct wal_reader *reader;
+    bool needs_index; /* constant */
+    bool started, over;
+    bool has_told_cluster; /* the first reply has the cluster's id */
+    uint64_t next_seq;     /* the next record to send */
+    uint64_t to_seq;       /* the last one; UINT64_MAX: no end */
+    uint64_t sent_seq;     /* next_seq in the last message to the client; 0: it knows no position */
+    _Atomic uint64_t sent_ms; /* time of the last message; read by all threads */
+    uint64_t moved_ms;        /* time at which the last block was read */
+    struct buffer chunk;
+};
+
+/* A request for a read index; freed when it is answered. */
+struct index_request {
+    struct replica_request request; /* must be the first field */
+    struct read *read;
+};
+
+struct reads {
+    struct mutex lock; /* taken before the lock of a read */
+    struct read *all;
+    unsigned n;
+    atomic_uint max;             /* the option max_readers */
+    _Atomic uint64_t checked_ms; /* time of the last look at the send queues */
+};
+
+replog_status reads_start(struct server *s, replog_error *err) {
+    s->reads = calloc(1, sizeof *s->reads);
+    if (!s->reads) return error_no_memory(err, "the reads");
+    mutex_init(&s->reads->lock);
+    reads_set_limit(s);
+    return REPLOG_OK;
+}
+
+void reads_set_limit(struct server *s) {
+    atomic_store(&s->reads->max, (unsigned)s->options.max_readers);
+}
+
+/* ---- Waking and parking */
+
+static void wake_locked(struct read *r) {
+    if (r->state == PARKED) {
+        r->state = QUEUED;
+        read_workers_push(replica_read_workers(r->s->replica), &r->task);
+    } else if (r->state == RUNNING) {
+        r->state = RUNNING_AGAIN;
+    }
+}
+
+static void wake(struct read *r) {
+    mutex_lock(&r->lock);
+    wake_locked(r);
+    mutex_unlock(&r->lock);
+}
+
+static void wake_all(struct server *s) {
+    struct reads *all = s->reads;
+    mutex_lock(&all->lock);
+    for (struct read *r = all->all; r; r = r->next) {
+        mutex_lock(&r->lock);
+        if (!r->blocked) wake_locked(r);
+        mutex_unlock(&r->lock);
+    }
+    mutex_unlock(&all->lock);
+}
+
+void reads_wake(struct server *s) {
+    if (stats_get(&s->stats.reads_open) > 0) wake_all(s);
+}
+
+/* If the replies that wait for all clients need too much memory, ends the call whose client has
+ * read nothing for the longest time. Returns false if they do not. */
+static bool end_slowest(struct server *s) {
+    struct reads *all = s->reads;
+    uint64_t oldest_ms = UINT64_MAX, total_bytes = 0;
+    struct rpc_call *slowest = NULL;
+    mutex_lock(&all->lock);
+    for (const struct read *r = all->all; r; r = r->next) {
+        size_t queued_bytes = rpc_queued_bytes(r->call);
+        total_bytes += queued_bytes;
+        if (queued_bytes == 0 || r->sent_ms >= oldest_ms) continue;
+        oldest_ms = r->sent_ms;
+        slowest = r->call;
+    }
+    if (total_bytes <= QUEUED_BYTES_MAX) slowest = NULL;
+    if (slowest) (void)rpc_call_ref(slowest);
+    mutex_unlock(&all->lock);
+    if (!slowest) return false;
+    log_limit(&s->log, "reader_memory", QUEUED_BYTES_MAX, rpc_call_peer(slowest));
+    rpc_abort(
+        slowest, REPLOG_UNAVAILABLE,
+        "the client reads too slowly, and others need the memory; continue at another member");
+    rpc_call_unref(slowest);
+    return true;
+}
+
+/* A client that reads slowly, or not at all, can keep several MiB busy. */
+static void limit_queues(struct server *s) {
+    uint64_t now_ms = clock_mono_ms();
+    if (now_ms - atomic_load(&s->reads->checked_ms) < CHECK_QUEUES_MS) return;
+    atomic_store(&s->reads->checked_ms, now_ms);
+    for (int i = 0; i < ENDED_AT_ONCE && end_slowest(s); i++) continue;
+}
+
+void reads_idle(struct server *s) {
+    struct reads *all = s->reads;
+    if (stats_get(&s->stats.reads_open) == 0) return;
+    mutex_lock(&all->lock);
+    for (struct read *r = all->all; r; r = r->next) wake(r);
+    mutex_unlock(&all->lock);
+    limit_queues(s);
+}
+
+void reads_drain(struct server *s) {
+    reads_idle(s);
+}
+
+static void read_release(struct read *r) {
+    mutex_lock(&r->lock);
+    bool last = --r->refs == 0;
+    mutex_unlock(&r->lock);
+    if (!last) return;
+    rpc_call_unref(r->call);
+    buffer_free(&r->chunk);
+    buffer_free(&r->key_prefix);
+    mutex_destroy(&r->lock);
+    free(r);
+}
+
+static void leave(struct read *r) {
+    struct reads *all = r->s->reads;
+    mutex_lock(&all->lock);
+    for (struct read **at = &all->all; *at; at = &(*at)->next) {
+        if (*at != r) continue;
+        *at = r->next;
+        all->n--;
+        break;
+    }
+    mutex_unlock(&all->lock);
+    atomic_fetch_sub(&r->s->stats.reads_open, 1);
+    wal_reader_close(r->reader);
+    r->reader = NULL;
+}
+
+/* ---- One run */
+
+static enum run_result finish(struct read *r, replog_status status, const char *text) {
+    r->over = true;
+    wal_reader_close(r->reader);
+    r->reader = NULL;
+    server_refuse(r->s, r->call, status, text, 0);
+    return RUN_PARK; /* parked until the call ends */
+}
+
+static enum run_result out_of_range(struct read *r, const char *what, uint64_t asked,
+                                    const char *bound, uint64_t seq) {
+    char text[200];
+    (void)snprintf(text, sizeof text, "%s %" PRIu64 " lies %s %" PRIu64, what, asked, bound, seq);
+    return finish(r, REPLOG_OUT_OF_RANGE, text);
+}
+
+/* Returns the seq at which the read begins. The log's timestamps never decrease, so that all blocks
+ * before it are older than since_us. */
+static uint64_t find_begin(const struct read *r, uint64_t first_seq, uint64_t index) {
+    const struct wal *wal = replica_log(r->s->replica);
+    if (r->consumer[0]) return wal_skip_control(wal, r->position.next_seq);
+    if (r->ask.from_seq)
+        return r->ask.markers ? r->ask.from_seq : wal_skip_control(wal, r->ask.from_seq);
+    if (r->ask.from_end) return index + 1;
+    if (!r->ask.since_us) return first_seq;
+    struct wal_retention older = {.before_us = r->ask.since_us};
+    uint64_t older_seq = wal_retention_seq(replica_log(r->s->replica), &older);
+    return older_seq >= first_seq ? older_seq + 1 : first_seq;
+}
+
+/* Returns true if the read first asks the leader for the commit seq. Otherwise, a member that lags
+ * could reject a position that exists. */
+static bool needs_index(const struct server *s, const struct read_request *ask) {
+    if (ask->local) return false;
+    return !ask->follow || ask->from_end || ask->consumer.size_bytes > 0 ||
+           ask->from_seq > replica_readable_seq(s->replica) + 1;
+}
+
+/* Checks the consumer at which the read begins. Returns false if the stream was ended. */
+static bool check_consumer(struct read *r) {
+    char text[300];
+    if (!r->consumer[0]) return true;
+    if (!r->position.name[0]) {
+        (void)snprintf(text, sizeof text, "there is no consumer %s: create it first", r->consumer);
+        (void)finish(r, REPLOG_NOT_FOUND, text);
+        return false;
+    }
+    if (!consumer_is_lost(r->s, &r->position)) return true;
+    (void)snprintf(text, sizeof text,
+                   "consumer %s is lost: it needs seq %" PRIu64
+                   ", and records from there on were given up or dropped. Get the state from "
+                   "somewhere else, then move the consumer with seek",
+                   r->consumer, r->position.next_seq);
+    (void)finish(r, REPLOG_OUT_OF_RANGE, text);
+    return false;
+}
+
+/* Checks the requested range against the log. Returns false if the stream was ended. */
+static bool start(struct read *r, uint64_t readable) {
+    uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
+    uint64_t index = r->needs_index ? r->to_seq : readable;
+    r->started = true;
+    r->next_seq = find_begin(r, first_seq, index);
+    r->sent_seq = r->ask.from_seq ? r->next_seq : 0;
+    if (!check_consumer(r)) return false;
+    r->to_seq = r->ask.to_seq ? r->ask.to_seq : UINT64_MAX;
+    if (r->next_seq < first_seq) {
+        (void)out_of_range(r, "from_seq", r->next_seq, "below the first seq of the log,",
+                           first_seq);
+        return false;
+    }
+    if (r->next_seq > index + 1 && !(r->ask.follow && r->ask.local)) {
+        (void)out_of_range(r, "from_seq", r->next_seq, "above what is committed, up to", index);
+        return false;
+    }
+    if (r->ask.follow) return true;
+    if (r->ask.to_seq > index) {
+        (void)out_of_range(r, "to_seq", r->ask.to_seq, "above what is committed, up to", index);
+        return false;
+    }
+    if (!r->ask.to_seq) r->to_seq = index;
+    return true;
+}
+
+static replog_status open_reader(struct read *r, replog_error *err) {
+    if (r->reader) return REPLOG_OK;
+    return wal_reader_open(replica_log(r->s->replica), r->next_seq, &r->reader, err);
+}
+
+/* Adds whole blocks to r->chunk, or skips some that have nothing for the client. Returns NOT_FOUND
+ * at the end of the readable log. */
+static replog_status gather(struct read *r, uint64_t readable, size_t *records, replog_error *err) {
+    replog_status st = open_reader(r, err);
+    size_t searched_bytes = 0;
+    while (st == REPLOG_OK && r->next_seq <= r->to_seq && r->chunk.size_bytes < CHUNK_BYTES &&
+           searched_bytes < SEARCHED_BYTES) {
+        struct block_header header;
+        const uint8_t *block;
+        st = wal_reader_next(r->reader, readable, &header, &block, err);
+        if (st != REPLOG_OK) break;
+        searched_bytes += header.length;
+        bool is_older = header.timestamp_us < r->ask.since_us;
+        if (is_older) {
+            r->next_seq = block_last_seq(&header) + 1;
+            continue;
+        }
+        r->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
+        *records += read_encode_block(&r->chunk, block, &header, &r->ask, r->next_seq, r->to_seq);
+        uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
+        r->next_seq = (last_seq < r->to_seq ? last_seq : r->to_seq) + 1;
+        r->moved_ms = clock_mono_ms();
+        if (*records > 0 && r->chunk.size_bytes >= CHUNK_BYTES) break;
+    }
+    return st;
+}
+
+/* Sends the chunk with the position of the reader. Returns false if the send queue is full or the
+ * call has ended. */
+static bool send_chunk(struct read *r, uint64_t readable) {
+    uint64_t cluster_id = 0;
+    if (!r->has_told_cluster) cluster_id = wal_identity(replica_log(r->s->replica)).cluster_id;
+    r->has_told_cluster = true;
+    read_encode_position(&r->chunk, readable, r->next_seq, cluster_id);
+    if (r->chunk.failed) {
+        (void)finish(r, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+        return false;
+    }
+    mutex_lock(&r->lock);
+    r->blocked = true; /* set before rpc_send, because read_writable may run before that returns */
+    mutex_unlock(&r->lock);
+    size_t bytes = r->chunk.size_bytes;
+    replog_status st = rpc_send(r->call, &(struct rpc_piece){r->chunk.data, bytes, NULL}, 1);
+    stats_add(&r->s->stats.read_bytes, bytes);
+    buffer_clear(&r->chunk);
+    if (r->chunk.capacity > 4 * (size_t)CHUNK_BYTES)
+        buffer_free(&r->chunk); /* large chunks are rare */
+    r->sent_seq = r->next_seq;
+    r->sent_ms = clock_mono_ms();
+    if (st == REPLOG_RESOURCE_EXHAUSTED) limit_queues(r->s);
+    if (st != REPLOG_OK && bytes > LARGE_BYTES) { /* the reader has a buffer of that size, too */
+        wal_reader_close(r->reader);
+        r->reader = NULL;
+    }
+    if (st != REPLOG_OK) return false;
+    mutex_lock(&r->lock);
+    r->blocked = false;
+    mutex_unlock(&r->lock);
+    return true;
+}
+
+static enum run_result failed(struct read *r, replog_status st, const replog_error *err) {
+    if (st == REPLOG_ABORTED) { /* the log was trimmed or truncated: open a new reader */
+        wal_reader_close(r->reader);
+        r->reader = NULL;
+        return RUN_AGAIN;
+    }
+    uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
+    if (st == REPLOG_OUT_OF_RANGE && r->next_seq < first_seq) {
+        return out_of_range(r, "seq", r->next_seq, "below the first seq of the log,", first_seq);
+    }
+    if (st == REPLOG_DATA_LOSS) {
+        replica_report_damage(r->s->replica, err->text);
+    }
+    return finish(r, st, err->text);
+}
+
+/* Sends an empty reply to a client that has received nothing for some time. */
+static void keep_open(struct read *r) {
+    if (clock_mono_ms() - r->sent_ms >= QUIET_MS)
+        (void)send_chunk(r, replica_readable_seq(r->s->replica));
+}
+
+static enum run_result wait_for_more(struct read *r) {
+    if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) { /* release the segment and the memory */
+        wal_reader_close(r->reader);
+        r->reader = NULL;
+        buffer_free(&r->chunk);
+    }
+    return RUN_PARK;
+}
+
+/* Called at the end of this member's log. If this member is cut off from the cluster, ends the
+ * stream so that the client continues at another member. A `local` read is not ended. */
+static enum run_result caught_up(struct read *r) {
+    if (r->ask.local || !replica_is_cut_off(r->s->replica)) {
+        keep_open(r);
+        return wait_for_more(r);
+    }
+    return finish(
+        r, REPLOG_UNAVAILABLE,
+        "this member knows no leader, or its cluster is not bootstrapped yet; continue at "
+        "another member");
+}
+
+static enum run_result send_more(struct read *r) {
+    for (unsigned chunks = 0; chunks < CHUNKS_A_RUN; chunks++) {
+        uint64_t readable = replica_readable_seq(r->s->replica);
+        replog_status st = REPLOG_NOT_FOUND;
+        replog_error err = {.text = ""};
+        size_t records = 0;
+        if (r->next_seq <= r->to_seq && r->next_seq <= readable) {
+            st = gather(r, readable, &records, &err);
+        }
+        bool at_end = st == REPLOG_NOT_FOUND || r->next_seq > r->to_seq;
+        /* If the chunk has no records for the client, it is sent only at the end of the log. Its
+         * next_seq lets a client whose stream breaks continue after the skipped control records. */
+        bool is_due = records > 0 || (at_end && r->sent_seq != r->next_seq);
+        if (is_due && !send_chunk(r, readable)) return RUN_PARK;
+        if (r->next_seq > r->to_seq) return finish(r, REPLOG_OK, NULL);
+        if (st == REPLOG_NOT_FOUND) return caught_up(r);
+        if (st != REPLOG_OK) return failed(r, st, &err);
+        if (records == 0) break; /* the filter matches little: lets other tasks run */
+    }
+    return RUN_AGAIN;
+}
+
+static enum run_result run_once(struct read *r, bool blocked, bool indexed) {
+    if (r->over) return RUN_PARK;
+    if (replica_is_draining(r->s->replica)) {
+        return finish(r, REPLOG_UNAVAILABLE, "this member is stopping; continue at another one");
+    }
+    if (!indexed) return RUN_PARK;
+    if (r->index_status != REPLOG_OK) {
+        r->over = true;
+        server_refuse(r->s, r->call, r->index_status, r->index_text, r->index_leader);
+        return RUN_PARK;
+    }
+    if (blocked) return wait_for_more(r);
+    if (!r->started && !start(r, replica_readable_seq(r->s->replica))) return RUN_PARK;
+    return send_more(r);
+}
+
+static void read_run(struct task *task) {
+    struct read *r = (struct read *)(void *)((char *)task - offsetof(struct read, task));
+    mutex_lock(&r->lock);
+    r->state = RUNNING;
+    bool closed = r->closed, blocked = r->blocked, indexed = r->indexed;
+    mutex_unlock(&r->lock);
+    if (closed) {
+        leave(r);
+        read_release(r);
+        return;
+    }
+    enum run_result result = run_once(r, blocked, indexed);
+    mutex_lock(&r->lock);
+    bool again = result == RUN_AGAIN || r->state == RUNNING_AGAIN;
+    r->state = again ? QUEUED : PARKED;
+    if (again) read_workers_push(replica_read_workers(r->s->replica), &r->task);
+    mutex_unlock(&r->lock);
+}
+
+/* ---- The call */
+
+static void index_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct index_request *q = (struct index_request *)(void *)request;
+    struct read *r = q->read;
+    free(q);
+    mutex_lock(&r->lock);
+    r->indexed = true;
+    r->index_status = reply->status;
+    if (reply->status == REPLOG_OK) {
+        /* The read index, until start() replaces it with the end of the range. The position of a
+         * consumer is that of commit_seq, and may lie above the index. */
+        r->to_seq = r->consumer[0] ? reply->read_index.commit_seq : reply->read_index.seq;
+        const struct consumer *consumer =
+            consumer_table_find(reply->read_index.consumers, r->consumer);
+        if (consumer) r->position = *consumer;
+    } else {
+        r->index_leader = reply->error.leader;
+        (void)snprintf(r->index_text, sizeof r->index_text, "%s", reply->error.text);
+    }
+    if (!r->closed) wake_locked(r);
+    mutex_unlock(&r->lock);
+    read_release(r);
+}
+
+static void ask_index(struct read *r) {
+    replog_error err;
+    struct index_request *q = malloc(sizeof *q);
+    if (!q) {
+        rpc_finish(r->call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+        return;
+    }
+    q->request.done = index_done;
+    q->read = r;
+    r->refs++; /* needs no lock: no other thread can access the read yet */
+    struct core_event ev = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = r->consumer[0]};
+    replog_status st = server_ask(r->s, &q->request, &ev, r->call, &err);
+    if (st == REPLOG_OK) return;
+    free(q);
+    server_refuse(r->s, r->call, st, err.text, 0);
+    read_release(r);
+}
+
+static struct read *read_new(struct server *s, struct rpc_call *call,
+                             const struct read_request *ask) {
+    struct read *r = calloc(1, sizeof *r);
+    if (!r) return NULL;
+    r->kind = USER_OF_CALL;
+    r->task.run = read_run;
+    r->s = s;
+    r->ask = *ask;
+    r->refs = 1;
+    r->moved_ms = clock_mono_ms();
+    r->sent_ms = r->moved_ms;
+    r->needs_index = needs_index(s, ask);
+    r->indexed = !r->needs_index;
+    buffer_append(&r->key_prefix, ask->key_prefix.data, ask->key_prefix.size_bytes);
+    r->ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
+    if (ask->consumer.size_bytes) /* at most REPLOG_MAX_NAME_BYTES */
+        memcpy(r->consumer, ask->consumer.data, ask->consumer.size_bytes);
+    mutex_init(&r->lock);
+    struct reads *all = s->reads;
+    mutex_lock(&all->lock);
+    bool fits = all->n < atomic_load(&all->max) && !r->key_prefix.failed;
+    if (fits) {
+        r->call = rpc_call_ref(call);
+        r->next = all->all;
+        all->all = r;
+        all->n++;
+    }
+    mutex_unlock(&all->lock);
+    if (!fits) {
+        mutex_destroy(&r->lock);
+        buffer_free(&r->key_prefix);
+        free(r);
+        return NULL;
+    }
+    stats_add(&s->stats.reads_open, 1);
+    rpc_call_set_user(call, r);
+    return r;
+}
+
+/* Rejects a read for which read_new had no room. */
+static void refuse_read(struct server *s, struct rpc_call *call) {
+    unsigned max = atomic_load(&s->reads->max);
+    char text[120] = "out of memory";
+    stats_add(&s->stats.requests_refused, 1);
+    if (stats_get(&s->stats.reads_open) >= max) {
+        (void)snprintf(text, sizeof text,
+                       "too many readers: limit %u (max_readers); try another member", max);
+        log_limit(&s->log, "max_readers", max, rpc_call_peer(call));
+    }
+    rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, text);
+}
+
+static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct server *s = rpc_call_user(call);
+    struct read_request ask;
+    replog_error err;
+    replog_status st = read_decode_request(bytes, size_bytes, &ask, &err);
+    if (st != REPLOG_OK) {
+        rpc_finish(call, st, err.text);
+        return;
+    }
+    uint64_t cluster_id = wal_identity(replica_log(s->replica)).cluster_id;
+    if (ask.cluster_id && cluster_id && ask.cluster_id != cluster_id) {
+        char text[160];
+        (void)snprintf(text, sizeof text,
+                       "from_seq is a position in cluster %016" PRIx64
+                       ", and this is cluster %016" PRIx64,
+                       ask.cluster_id, cluster_id);
+        rpc_finish(call, REPLOG_FAILED_PRECONDITION, text);
+        return;
+    }
+    struct read *r = read_new(s, call, &ask);
+    if (!r) {
+        refuse_read(s, call);
+        return;
+    }
+    stats_add(&s->stats.requests, 1);
+    if (r->indexed) {
+        wake(r);
+    } else {
+        ask_index(r);
+    }
+}
+
+/* Returns the read of a call, or NULL before the request message has arrived. */
+static struct read *read_of(struct rpc_call *call) {
+    enum user_kind *user = rpc_call_user(call);
+    return *user == USER_OF_CALL ? (struct read *)(void *)user : NULL;
+}
+
+static void read_writable(struct rpc_call *call) {
+    struct read *r = read_of(call);
+    if (!r) return;
+    mutex_lock(&r->lock);
+    r->blocked = false;
+    wake_locked(r);
+    mutex_unlock(&r->lock);
+}
+
+static void read_closed(struct rpc_call *call, replog_status status, const char *text) {
+    (void)status;
+    (void)text;
+    struct read *r = read_of(call);
+    if (!r) return;
+    mutex_lock(&r->lock);
+    r->closed = true;
+    wake_locked(r); /* the last run frees the read */
+    mutex_unlock(&r->lock);
+}
+
+const struct rpc_handlers read_handlers = {
+    .message = read_message, .writable = read_writable, .closed = read_closed};

@@ -1,0 +1,297 @@
+/* The method Scan, which every member provides. It returns a range of the store as of one seq.
+ *
+ * First the member holds its log, and then it takes the snapshot. In the opposite order, a
+ * truncation in between could drop records that a Read after the scan needs. */
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "replica/peer/transfer.h"
+#include "server/call/calls.h"
+#include "server/methods/services.h"
+#include "wire/scan.h"
+
+enum {
+    MAX_SCANS = 64, /* HOLDS_MAX must be higher */
+    REPLY_BYTES = 256 << 10,
+    STALL_MS = 60000, /* limit of the time for which a client reads nothing */
+    /* The rate at which a client must read. Otherwise, a client with the role read could hold back
+     * truncation for weeks. */
+    LEAST_BYTES_A_MS = 64
+};
+
+struct scan;
+struct question {
+    struct replica_request request; /* must be the first field */
+    struct scan *scan;
+};
+
+struct scan {
+    struct server *s;
+    uint64_t hold_id;
+    bool is_stale;
+    struct question hold, index;
+    struct buffer from, to; /* the range of keys; `to` empty: no end */
+
+    /* guarded by scans.lock */
+    struct scan *next;
+    struct rpc_call *call; /* of the transfer; NULL: the scan has left */
+    unsigned refs;         /* one for the transfer, and one while a question has no answer */
+    bool is_ready;         /* the snapshot can be taken, or `err` is set */
+    replog_error err;
+
+    _Atomic uint64_t sent_ms; /* time of the last reply; 0: the next one is being prepared */
+    /* Time for which the client may still delay replies. Each reply adds to it. */
+    _Atomic int64_t patience_ms;
+
+    /* only used by the transfer */
+    struct store *store;
+    struct store_scan *entries; /* NULL: there is no snapshot yet */
+    uint64_t as_of_seq;
+};
+
+struct scans {
+    struct mutex lock;
+    struct scan *all;
+};
+
+replog_status scans_start(struct server *s, replog_error *err) {
+    s->scans = calloc(1, sizeof *s->scans);
+    if (!s->scans) return error_no_memory(err, "the scans");
+    mutex_init(&s->scans->lock);
+    return REPLOG_OK;
+}
+
+static void unref(struct scan *scan) {
+    struct scans *all = scan->s->scans;
+    mutex_lock(&all->lock);
+    bool is_last = --scan->refs == 0;
+    mutex_unlock(&all->lock);
+    if (!is_last) return;
+    buffer_free(&scan->from);
+    buffer_free(&scan->to);
+    free(scan);
+}
+
+/* Ends the hold, which keeps the log a little longer for a Read that follows. Does nothing if the
+ * scan has left before. */
+static void leave_locked(struct scan *scan) {
+    struct scan **at = &scan->s->scans->all;
+    while (*at && *at != scan) at = &(*at)->next;
+    if (!*at) return;
+    *at = scan->next;
+    scan->call = NULL;
+    replica_end_hold(scan->s->replica, scan->hold_id, true);
+    atomic_fetch_sub(&scan->s->stats.scans_open, 1);
+}
+
+static bool is_too_slow(const struct scan *scan, uint64_t waited_ms) {
+    return waited_ms >= STALL_MS || (int64_t)waited_ms >= atomic_load(&scan->patience_ms);
+}
+
+void scans_idle(struct server *s) {
+    uint64_t now_ms = clock_mono_ms();
+    mutex_lock(&s->scans->lock);
+    for (struct scan *scan = s->scans->all, *next; scan; scan = next) {
+        uint64_t sent_ms = atomic_load(&scan->sent_ms);
+        next = scan->next;
+        if (!sent_ms || !is_too_slow(scan, now_ms - sent_ms)) continue;
+        error_set(&scan->err, REPLOG_ABORTED,
+                  "the client has read nothing for %d s, or less than %d KB/s, and an open scan "
+                  "holds disk space: start it again, and read faster",
+                  STALL_MS / 1000, LEAST_BYTES_A_MS);
+        transfer_writable(scan->call); /* the next run frees the snapshot */
+        leave_locked(scan);
+    }
+    mutex_unlock(&s->scans->lock);
+}
+
+/* ---- The position in the log */
+
+/* Lets the transfer go on, or fail. Releases the reference of a question. */
+static void settle(struct scan *scan, replog_status status, const char *text) {
+    struct scans *all = scan->s->scans;
+    mutex_lock(&all->lock);
+    scan->is_ready = true;
+    if (status != REPLOG_OK) error_set(&scan->err, status, "%s", text);
+    if (scan->call) transfer_writable(scan->call);
+    mutex_unlock(&all->lock);
+    unref(scan);
+}
+
+static void ask(struct scan *scan, struct question *question, const struct core_event *event,
+                void (*done)(struct replica_request *, const struct replica_reply *)) {
+    replog_error err;
+    *question = (struct question){.request.done = done, .scan = scan};
+    replog_status status = replica_ask(scan->s->replica, &question->request, event, 0, &err);
+    if (status != REPLOG_OK) settle(scan, status, err.text);
+}
+
+static void indexed(struct replica_request *request, const struct replica_reply *reply) {
+    struct scan *scan = ((struct question *)(void *)request)->scan;
+    settle(scan, reply->status, replica_reply_error(reply));
+}
+
+/* Continues after the hold: the store must have everything that was acknowledged before. */
+static void held(struct replica_request *request, const struct replica_reply *reply) {
+    struct scan *scan = ((struct question *)(void *)request)->scan;
+    if (reply->status != REPLOG_OK || scan->is_stale)
+        settle(scan, reply->status, replica_reply_error(reply));
+    else
+        ask(scan, &scan->index,
+            &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true},
+            indexed);
+}
+
+/* ---- The transfer */
+
+static struct slice slice_of(const struct buffer *b) {
+    return (struct slice){b->data, b->size_bytes};
+}
+
+static replog_status take_snapshot(struct scan *scan, replog_error *err) {
+    struct replica *r = scan->s->replica;
+    const struct store_range range = {slice_of(&scan->from), slice_of(&scan->to)};
+    scan->store = replica_store(r);
+    if (!scan->store)
+        return error_set(err, REPLOG_UNAVAILABLE,
+                         "the store of this member is being filled: ask another member");
+    replog_status status =
+        scan->store->ops->scan_open(scan->store, &range, &scan->entries, &scan->as_of_seq, err);
+    if (status == REPLOG_OK) replica_move_hold(r, scan->hold_id, scan->as_of_seq + 1);
+    return status;
+}
+
+static void free_snapshot(struct scan *scan) {
+    if (scan->entries) scan->store->ops->scan_close(scan->entries);
+    scan->entries = NULL;
+}
+
+/* Fills one reply. Returns NOT_FOUND if it is the last one. */
+static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_error *err) {
+    size_t limit = scan->s->scan_reply_bytes ? scan->s->scan_reply_bytes : REPLY_BYTES;
+    replog_status status = REPLOG_OK;
+    while (status == REPLOG_OK && reply->size_bytes < limit) {
+        struct store_op entry;
+        status = scan->store->ops->scan_next(scan->entries, &entry, err);
+        if (status == REPLOG_OK)
+            scan_encode_pair(reply, &(struct get_reply){entry.key, entry.value, entry.seq});
+    }
+    scan_encode_end(reply, scan->as_of_seq);
+    return status;
+}
+
+static enum transfer_state next(void *user, struct buffer *message, replog_error *err) {
+    struct scan *scan = user;
+    struct replica *r = scan->s->replica;
+    uint64_t sent_ms = atomic_exchange(&scan->sent_ms, 0);
+    if (sent_ms) atomic_fetch_sub(&scan->patience_ms, (int64_t)(clock_mono_ms() - sent_ms));
+    mutex_lock(&scan->s->scans->lock);
+    bool is_ready = scan->is_ready;
+    *err = scan->err;
+    mutex_unlock(&scan->s->scans->lock);
+    if (!is_ready) return TRANSFER_PARKS;
+    replog_status status = err->status;
+    if (status == REPLOG_OK && replica_is_draining(r))
+        status = error_set(err, REPLOG_UNAVAILABLE,
+                           "this member is stopping: start the scan again at another one");
+    if (status == REPLOG_OK && !scan->entries) status = take_snapshot(scan, err);
+    if (status == REPLOG_OK) status = add_pairs(scan, message, err);
+    atomic_fetch_add(&scan->patience_ms, (int64_t)(message->size_bytes / LEAST_BYTES_A_MS));
+    atomic_store(&scan->sent_ms, clock_mono_ms());
+    if (status == REPLOG_OK) return TRANSFER_MORE;
+    free_snapshot(scan);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    return status == REPLOG_NOT_FOUND ? TRANSFER_LAST : TRANSFER_FAILED;
+}
+
+static void close_scan(void *user, bool is_whole) {
+    struct scan *scan = user;
+    (void)is_whole;
+    free_snapshot(scan);
+    mutex_lock(&scan->s->scans->lock);
+    leave_locked(scan);
+    mutex_unlock(&scan->s->scans->lock);
+    unref(scan);
+}
+
+/* ---- The call */
+
+/* Appends the first key after all those that begin with `prefix`, or nothing if none exists. */
+static void put_end_of_prefix(struct buffer *end, struct slice prefix) {
+    while (prefix.size_bytes && prefix.data[prefix.size_bytes - 1] == 0xff) prefix.size_bytes--;
+    if (!prefix.size_bytes) return;
+    buffer_append(end, prefix.data, prefix.size_bytes - 1);
+    buffer_u8(end, (uint8_t)(prefix.data[prefix.size_bytes - 1] + 1));
+}
+
+/* Sets the range to the keys that have the prefix and lie between from_key and to_key. */
+static void set_range(struct scan *scan, const struct scan_request *q) {
+    struct slice from = slice_compare(q->prefix, q->from_key) > 0 ? q->prefix : q->from_key;
+    buffer_append(&scan->from, from.data, from.size_bytes);
+    put_end_of_prefix(&scan->to, q->prefix);
+    bool is_to_lower = !scan->to.size_bytes || slice_compare(q->to_key, slice_of(&scan->to)) < 0;
+    if (!q->to_key.size_bytes || !is_to_lower) return;
+    buffer_clear(&scan->to);
+    buffer_append(&scan->to, q->to_key.data, q->to_key.size_bytes);
+}
+
+/* Returns NULL if out of memory, or if too many scans are open. */
+static struct scan *scan_new(struct server *s, struct rpc_call *call,
+                             const struct scan_request *request) {
+    struct scan *scan = calloc(1, sizeof *scan);
+    if (!scan) return NULL;
+    *scan = (struct scan){.s = s,
+                          .hold_id = random_u64() | 1,
+                          .is_stale = request->stale,
+                          .call = call,
+                          .refs = 2,
+                          .patience_ms = STALL_MS};
+    set_range(scan, request);
+    mutex_lock(&s->scans->lock);
+    bool fits =
+        !scan->from.failed && !scan->to.failed && stats_get(&s->stats.scans_open) < MAX_SCANS;
+    if (fits) {
+        scan->next = s->scans->all;
+        s->scans->all = scan;
+        stats_add(&s->stats.scans_open, 1);
+    }
+    mutex_unlock(&s->scans->lock);
+    if (fits) return scan;
+    buffer_free(&scan->from);
+    buffer_free(&scan->to);
+    free(scan);
+    return NULL;
+}
+
+static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    static const struct transfer_source source = {.next = next, .close = close_scan};
+    struct server *s = rpc_call_user(call);
+    struct scan_request request;
+    replog_error err;
+    rpc_call_set_user(call, NULL);
+    if (scan_decode_request(bytes, size_bytes, &request, &err) != REPLOG_OK) {
+        rpc_finish(call, err.status, err.text);
+        return;
+    }
+    struct scan *scan = scan_new(s, call, &request);
+    if (scan && !transfer_start(s->replica, call, &source, scan)) {
+        scan->refs = 1; /* there is no question either */
+        close_scan(scan, false);
+        scan = NULL;
+    }
+    if (!scan) {
+        stats_add(&s->stats.requests_refused, 1);
+        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED,
+                   "64 scans are open on this member, which is the limit, or memory is short: try "
+                   "again later, or another member");
+        return;
+    }
+    ask(scan, &scan->hold,
+        &(struct core_event){.type = CORE_EV_HOLD,
+                             .hold = {.id = scan->hold_id, .is_after_store = true}},
+        held);
+}
+
+const struct rpc_handlers scan_handlers = {
+    .message = scan_message, .writable = transfer_writable, .closed = transfer_closed};

@@ -1,0 +1,72 @@
+/* services.h: the gRPC services for clients. Handlers run on rpc's threads and never block: appends
+ * are queued to the replica, and work that reads from the disk is queued to its read workers. */
+#ifndef SERVER_METHODS_SERVICES_H
+#define SERVER_METHODS_SERVICES_H
+
+#include "server/server.h"
+
+/* Fills in the methods of the Log service. Must follow forwards_start (forward.h). */
+void services_methods(struct server *s, struct rpc_method methods[SERVER_LOG_METHODS]);
+/* Does the same for the Admin service. */
+void services_admin_methods(struct server *s, struct rpc_method methods[SERVER_ADMIN_METHODS]);
+/* Frees the objects of the functions ..._start below, for tests. No call may be open. */
+void services_free(struct server *s);
+
+/* ---- log_service.c, append.c */
+
+replog_status appends_start(struct server *s, replog_error *err);
+/* Derives the limits of appends in flight from the options, also while appends run. */
+void appends_set_limit(struct server *s);
+/* Ends every append stream once its requests in flight are answered. */
+void appends_drain(struct server *s);
+uint64_t appends_inflight_bytes(struct server *s);
+extern const struct rpc_handlers append_handlers, append_stream_handlers;
+extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint_handlers,
+    truncate_handlers, init_cluster_handlers, change_member_handlers;
+
+/* ---- consumer_service.c */
+
+extern const struct rpc_handlers create_consumer_handlers, commit_position_handlers,
+    delete_consumer_handlers, list_consumers_handlers, close_session_handlers,
+    list_sessions_handlers;
+/* Returns true if records that the consumer has not processed were dropped or given up. */
+bool consumer_is_lost(struct server *s, const struct consumer *consumer);
+
+/* ---- read_service.c */
+
+replog_status reads_start(struct server *s, replog_error *err);
+/* Applies the option max_readers. Open reads beyond it continue. */
+void reads_set_limit(struct server *s);
+/* Wakes streams that wait for new records, or for a change of the leader. Called within a turn of
+ * the replica's loop. */
+void reads_wake(struct server *s);
+/* Closes files that waiting streams hold open, and ends these streams if this member is cut off.
+ * Called about once a second. */
+void reads_idle(struct server *s);
+void reads_drain(struct server *s);
+extern const struct rpc_handlers read_handlers;
+
+/* ---- scan_service.c */
+
+replog_status scans_start(struct server *s, replog_error *err);
+/* Ends scans whose clients have stopped reading. Called about once a second. */
+void scans_idle(struct server *s);
+extern const struct rpc_handlers scan_handlers;
+
+/* ---- backup_service.c */
+
+extern const struct rpc_handlers backup_handlers;
+
+/* ---- log_level_service.c */
+
+extern const struct rpc_handlers log_level_handlers;
+
+/* ---- verify_service.c */
+
+extern const struct rpc_handlers verify_handlers;
+
+/* ---- status_service.c */
+
+extern const struct rpc_handlers status_handlers;
+
+#endif

@@ -1,0 +1,39 @@
+/* The method Status, which every member provides. */
+#include "server/call/access.h"
+#include "server/call/calls.h"
+#include "server/methods/services.h"
+#include "server/status/status.h"
+
+enum { MAX_STATUS_CALLS = 64 };
+
+static void answer(struct server *s, void *user, const struct status_reply *reply,
+                   const struct survey *survey) {
+    struct rpc_call *call = user;
+    struct buffer out = {0};
+    (void)survey;
+    status_encode_reply(&out, reply);
+    server_answer(call, &out);
+    rpc_call_unref(call);
+    (void)atomic_fetch_sub(&s->status_calls, 1);
+}
+
+/* Returns the limit of open calls for a caller. Others cannot keep out administrators. */
+static unsigned limit_for(struct server *s, const struct rpc_call *call) {
+    struct access_caller caller;
+    access_find_caller(s, call, &caller);
+    return caller.role >= ROLE_ADMIN ? 2 * MAX_STATUS_CALLS : MAX_STATUS_CALLS;
+}
+
+static void status_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    (void)bytes;
+    (void)size_bytes;
+    struct server *s = rpc_call_user(call);
+    if (atomic_fetch_add(&s->status_calls, 1) < limit_for(s, call)) {
+        if (status_gather(s, STATUS_CHAINS, answer, rpc_call_ref(call))) return;
+        rpc_call_unref(call);
+    }
+    (void)atomic_fetch_sub(&s->status_calls, 1);
+    rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "too many status calls are open; try again");
+}
+
+const struct rpc_handlers status_handlers = {.message = status_message};

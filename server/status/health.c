@@ -1,0 +1,333 @@
+#include "server/status/health.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "replica/peer/inspect.h"
+
+enum {
+    EXPIRY_WARNING_S = 14 * 24 * 3600,
+    SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
+};
+
+/* Findings about a member, the worst first. */
+enum finding {
+    DIVERGED,
+    FULL,
+    DAMAGED,
+    STALLED,
+    AWAY,
+    REMOVED,
+    CUT_OFF,
+    EXPIRED,
+    LOW,
+    STARTING,
+    SEEDING,
+    LAGGING,
+    EXPIRES,
+    N_FINDINGS
+};
+
+static const struct {
+    const char *name, *state, *level;
+    const char *of_one, *of_many, *advice;
+} texts[N_FINDINGS] = {
+    [DIVERGED] = {"diverged", "diverged", "critical", "has committed records that the leader lacks",
+                  "have committed records that the leader lacks",
+                  "Stop the writers, and save both histories. Then keep these records with 'replog "
+                  "recover', or give them up with 'replog member replace'. Follow \"The logs "
+                  "have diverged\" in recovery.md."},
+    [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
+              "Free disk space, or shorten the log with 'replog truncate'."},
+    [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",
+                 "Check the disk. If the automatic repair fails, use 'replog member replace'."},
+    [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
+                 "have stalled disks",
+                 "A write takes longer than stall_ms. Check the disk and the log of the kernel."},
+    [AWAY] = {"away", "member_away", "warning", "is away", "are away",
+              "Check the process and the network. If a disk is lost, use 'replog member replace'."},
+    [REMOVED] =
+        {"removed", "member_away", "warning", "was removed", "were removed",
+         "Stop removed members. This list is out of date: request the status from the leader."},
+    [CUT_OFF] = {"cut_off", "member_away", "warning", "is cut off from the leader",
+                 "are cut off from the leader",
+                 "Check the network and the certificates between the members, and their logs."},
+    [EXPIRED] = {"expired", "certificate", "critical", "has an expired certificate",
+                 "have expired certificates",
+                 "New connections fail. Renew certificates with 'replog tls init'."},
+    [LOW] = {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
+             "Free disk space, or shorten the log with 'replog truncate'."},
+    [STARTING] = {"starting", "seeding", "info", "is waiting for its first data",
+                  "are waiting for their first data",
+                  "If this lasts, check the network between the leader and the new member."},
+    [SEEDING] = {"seeding", "seeding", "info", "is being seeded", "are being seeded",
+                 "A member counts once its copy is complete. Keep the others running until then."},
+    [LAGGING] = {"lagging", "lagging", "info", "is catching up", "are catching up",
+                 "If the lag does not shrink, check the disk and the network."},
+    [EXPIRES] = {"expires", "certificate", "warning", "has a certificate that expires soon",
+                 "have certificates that expire soon",
+                 "Renew certificates with 'replog tls init'."},
+};
+
+/* Sets of members: bit i stands for config->members[i]. */
+struct sets {
+    uint32_t with[N_FINDINGS];
+    uint32_t all, detached, following, available;
+};
+
+bool health_expires_soon(uint64_t expires_s, uint64_t now_s) {
+    return expires_s && expires_s <= now_s + EXPIRY_WARNING_S;
+}
+
+/* ---- Counting */
+
+static bool follows(const struct member_report *r, const struct member_report *leader) {
+    const struct member_view *view = survey_view(leader, r->id, r->incarnation);
+    return leader && view && !view->is_offline && r->term == leader->term &&
+           r->leader == leader->id && strcmp(r->state, "refused") != 0;
+}
+
+/* Returns true if the leader is in contact with a member, and has much to send to it. Older leaders
+ * report neither the incarnation nor a loss of contact. */
+static bool has_backlog(const struct member_view *view) {
+    return view && view->incarnation && !view->is_offline &&
+           view->lag_bytes >= INSPECT_BACKLOG_BYTES;
+}
+
+/* Returns the finding for a member that reports, but is not in contact with the leader. */
+static enum finding why_detached(const struct survey *s, const struct member_report *r,
+                                 bool is_new) {
+    const struct member_report *leader = survey_leader(s);
+    const struct member_view *view = survey_view(leader, r->id, r->incarnation);
+    if (s->awaits_config) return STARTING;
+    if (leader && !view && leader->config_seq > s->config_seq) return REMOVED;
+    if (!leader || !strcmp(r->state, "refused")) return CUT_OFF;
+    bool may_be_receiving = view && r->term == leader->term &&
+                            view->lag_bytes >= INSPECT_BACKLOG_BYTES && view->silence_ms &&
+                            view->silence_ms < SLOW_MESSAGE_MS;
+    if (may_be_receiving && (is_new || r->is_lagging)) return is_new ? SEEDING : LAGGING;
+    bool has_just_begun = r->leader == leader->id && !(view && view->match_seq);
+    return is_new && (!r->durable_seq || has_just_begun) ? STARTING : CUT_OFF;
+}
+
+/* Two histories may have equal terms, so the members themselves may not have noticed it yet. */
+static bool has_diverged(const struct member_report *r, const struct member_report *leader) {
+    return !strcmp(r->state, "diverged") ||
+           (leader && r->chain_seq && r->chain_seq == leader->chain_seq &&
+            r->chain != leader->chain);
+}
+
+static void examine(const struct survey *s, unsigned index, struct sets *sets) {
+    const struct member_report *r = s->reports[index];
+    const struct config_member *m = &s->config->members[index];
+    uint32_t bit = 1u << index, *with = sets->with;
+    sets->all |= bit;
+    const struct member_report *leader = survey_leader(s);
+    bool is_new = m->needed_seq || m->role == MEMBER_JOINING;
+    if (!r && has_backlog(survey_view(leader, m->id, m->incarnation))) {
+        with[is_new ? SEEDING : LAGGING] |= bit;
+        return;
+    }
+    if (!r) {
+        with[AWAY] |= bit;
+        return;
+    }
+    uint64_t expires_s = r->figures.certificate_expires_s, now_s = s->time_ms / 1000;
+    if (has_diverged(r, leader)) with[DIVERGED] |= bit;
+    if (!follows(r, leader) || with[DIVERGED] & bit) {
+        sets->detached |= bit;
+        with[why_detached(s, r, is_new)] |= bit;
+    }
+    if (!strcmp(r->figures.disk, "full") || !strcmp(r->problem, INSPECT_DISK_FULL))
+        with[FULL] |= bit;
+    if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
+    if (!strcmp(r->problem, INSPECT_DISK_STALLED)) with[STALLED] |= bit;
+    if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
+    if (r->is_seeding || is_new) with[SEEDING] |= bit;
+    if (r->is_lagging) with[LAGGING] |= bit;
+    if (health_expires_soon(expires_s, now_s)) with[expires_s <= now_s ? EXPIRED : EXPIRES] |= bit;
+}
+
+/* Returns N_FINDINGS if there is no finding. */
+static enum finding worst_of(const struct sets *sets) {
+    enum finding worst = DIVERGED;
+    while (worst < N_FINDINGS && !sets->with[worst]) worst++;
+    return worst;
+}
+
+const char *health_finding(const struct survey *survey, unsigned index) {
+    struct sets sets = {0};
+    if (survey->has_cluster) examine(survey, index, &sets);
+    enum finding worst = worst_of(&sets);
+    return worst < N_FINDINGS ? texts[worst].name : "";
+}
+
+/* Returns the members that have the id of one in `set`. A replacement shares its id. */
+static uint32_t with_same_id(const struct config *config, uint32_t set) {
+    uint32_t same = set;
+    for (unsigned i = 1; i < config->n_members; i++) {
+        uint32_t pair = 3u << (i - 1);
+        if (config->members[i].id == config->members[i - 1].id && (set & pair)) same |= pair;
+    }
+    return same;
+}
+
+/* Lists the distinct ids of a set, and returns their number. */
+static unsigned list_ids(const struct config *config, uint32_t set,
+                         uint64_t ids[CONFIG_MAX_MEMBERS]) {
+    unsigned n = 0;
+    for (unsigned i = 0; i < config->n_members; i++)
+        if ((set >> i & 1) && (n == 0 || ids[n - 1] != config->members[i].id))
+            ids[n++] = config->members[i].id;
+    return n;
+}
+
+static struct sets examine_all(const struct survey *s) {
+    struct sets sets = {0};
+    uint32_t *with = sets.with;
+    for (unsigned i = 0; i < s->config->n_members; i++) examine(s, i, &sets);
+    sets.following = sets.all & ~with[AWAY] & ~sets.detached;
+    sets.available = sets.following & ~(with[FULL] | with[DAMAGED] | with[STALLED] | with[SEEDING] |
+                                        with[LAGGING] | with[EXPIRED]);
+    /* A lost directory needs no attention while its replacement is being seeded. */
+    with[AWAY] &= ~with_same_id(s->config, with[SEEDING]);
+    return sets;
+}
+
+/* Returns the number of voters in `set` beyond a majority; negative if they are no majority. */
+static int surplus(const struct config *config, uint32_t set, enum member_role also_votes) {
+    int voters = 0, present = 0;
+    for (unsigned i = 0; i < config->n_members; i++) {
+        enum member_role role = config->members[i].role;
+        if (role != MEMBER_VOTER && role != also_votes) continue;
+        voters++;
+        if (set >> i & 1) present++;
+    }
+    return present - (voters / 2 + 1);
+}
+
+/* A joint configuration needs a majority of the old voters, and one of the new voters. */
+static int joint_surplus(const struct config *config, uint32_t set) {
+    int before = surplus(config, set, MEMBER_OUTGOING);
+    int after = surplus(config, set, MEMBER_INCOMING);
+    return before < after ? before : after;
+}
+
+/* ---- Wording */
+
+__attribute__((format(printf, 2, 3))) static void add(replog_cluster_health *h, const char *format,
+                                                      ...) {
+    size_t used = strlen(h->sentence);
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(h->sentence + used, sizeof h->sentence - used, format, args);
+    va_end(args);
+}
+
+static void set_state(replog_cluster_health *h, const char *state, const char *level,
+                      const char *advice) {
+    (void)snprintf(h->state, sizeof h->state, "%s", state);
+    (void)snprintf(h->level, sizeof h->level, "%s", level);
+    (void)snprintf(h->advice, sizeof h->advice, "%s", advice);
+}
+
+/* Adds a text such as "Members 2 and 3 are away". */
+static void add_finding(replog_cluster_health *h, const struct survey *s, const struct sets *sets,
+                        enum finding finding) {
+    uint64_t ids[CONFIG_MAX_MEMBERS];
+    unsigned n = list_ids(s->config, sets->with[finding], ids);
+    if (n == 0) return;
+    add(h, "%s%s", h->sentence[0] ? ", member" : "Member", n > 1 ? "s" : "");
+    for (unsigned i = 0; i < n; i++)
+        add(h, "%s %" PRIu64, i == 0 ? "" : i + 1 < n ? "," : " and", ids[i]);
+    add(h, " %s", n > 1 ? texts[finding].of_many : texts[finding].of_one);
+}
+
+static void add_progress(replog_cluster_health *h, const struct survey *s, uint32_t seeding) {
+    double done = 0, total = 0;
+    for (unsigned i = 0; i < s->config->n_members; i++) {
+        const struct config_member *m = &s->config->members[i];
+        uint64_t done_bytes, total_bytes;
+        if (!(seeding >> i & 1)) continue;
+        survey_seeding(m, s->reports[i], survey_view(survey_leader(s), m->id, m->incarnation),
+                       &done_bytes, &total_bytes);
+        done += (double)done_bytes;
+        total += (double)total_bytes;
+    }
+    if (done > 0 && done < total) add(h, " (%u%%)", (unsigned)(100 * done / total));
+}
+
+static void judge_without_leader(const struct survey *s, const struct sets *sets,
+                                 replog_cluster_health *h) {
+    uint64_t ids[CONFIG_MAX_MEMBERS];
+    uint32_t running = sets->following | sets->detached;
+    set_state(h, "no_leader", "critical",
+              joint_surplus(s->config, running) < 0
+                  ? "Appends need a majority. Start the absent members, or repair the network."
+                  : "An election takes seconds. If this lasts, check the network and the logs.");
+    add(h, "No leader%s", survey_leader(s) ? " with a majority" : "");
+    if (sets->with[DIVERGED])
+        (void)snprintf(h->advice, sizeof h->advice, "%s", texts[DIVERGED].advice);
+    add_finding(h, s, sets, DIVERGED);
+    add_finding(h, s, sets, AWAY);
+    add_finding(h, s, sets, FULL);
+    add(h, ": %u of ", list_ids(s->config, running, ids));
+    add(h, "%u reachable", list_ids(s->config, sets->all, ids));
+}
+
+static void judge_with_leader(const struct survey *s, const struct sets *sets,
+                              const struct member_report *leader, replog_cluster_health *h) {
+    uint64_t ids[CONFIG_MAX_MEMBERS];
+    /* Otherwise the next election may take place among other voters than those counted here. */
+    bool is_settled = leader->config_seq == s->config_seq && leader->commit_seq >= s->config_seq;
+    int spare = joint_surplus(s->config, sets->available);
+    h->can_lose = is_settled && spare > 0 ? (uint32_t)spare : 0;
+    h->available = list_ids(s->config, sets->available, ids);
+    enum finding worst = worst_of(sets);
+    if (worst < N_FINDINGS) {
+        set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
+        if (worst == AWAY && spare >= 0)
+            (void)snprintf(h->advice, sizeof h->advice, "A majority still works. %s",
+                           texts[AWAY].advice);
+        add_finding(h, s, sets, worst);
+        if (worst == SEEDING) add_progress(h, s, sets->with[SEEDING]);
+        if (worst < AWAY) add_finding(h, s, sets, AWAY);
+    } else if (!is_settled) {
+        set_state(h, "lagging", "info", "Keep all members running until the change is complete.");
+        add(h, "The members are changing");
+    } else {
+        set_state(h, "healthy", "ok", "");
+        add(h, "Healthy");
+    }
+    unsigned n = list_ids(s->config, sets->all, ids);
+    add(h, ": %u of %u member%s, can lose %u", h->available, n, n == 1 ? "" : "s", h->can_lose);
+}
+
+void health_judge(const struct survey *survey, replog_cluster_health *health) {
+    const struct member_report *leader = survey_leader(survey);
+    struct sets sets = examine_all(survey);
+    *health = (replog_cluster_health){0};
+    if (!survey->has_cluster) {
+        set_state(health, "no_cluster", "warning",
+                  "Create a new cluster with 'replog init', or join one with 'replog member'.");
+        add(health, "No cluster yet: this member waits with an empty directory");
+    } else if (survey->awaits_config) {
+        set_state(health, "seeding", "info", "Request the status from another member.");
+        add(health, "This member is being seeded, and has no list of the members yet");
+    } else if (!leader || joint_surplus(survey->config, sets.following) < 0) {
+        judge_without_leader(survey, &sets, health);
+    } else {
+        judge_with_leader(survey, &sets, leader, health);
+    }
+}
+
+void health_name_holder(replog_cluster_health *h, const replog_holder *holder) {
+    if (strcmp(h->state, texts[FULL].state) != 0 && strcmp(h->state, texts[LOW].state) != 0) return;
+    char id[24];
+    (void)snprintf(id, sizeof id, "%" PRIu64, holder->id);
+    (void)snprintf(h->advice, sizeof h->advice,
+                   "Free disk space. The log cannot shrink while %s %s holds back truncation.",
+                   holder->id ? "member" : "consumer", holder->id ? id : holder->consumer);
+}

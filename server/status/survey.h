@@ -1,0 +1,27 @@
+/* survey.h: the reports that the members have sent in one round. All functions are pure. */
+#ifndef SERVER_STATUS_SURVEY_H
+#define SERVER_STATUS_SURVEY_H
+
+#include "record/config.h"
+#include "wire/status.h"
+
+struct survey {
+    uint64_t time_ms; /* start of the round, since 1970 */
+    bool has_cluster; /* this and the next two: according to the requesting member */
+    const struct config *config;
+    uint64_t config_seq;
+    bool awaits_config; /* the requesting member has joined, but `config` is still its setting */
+    const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
+};
+
+/* Returns the report of the leader with the highest term, or NULL. It may have been deposed. */
+const struct member_report *survey_leader(const struct survey *survey);
+/* Returns the leader's view of a member, or NULL. `leader` may be NULL. Incarnation 0 means any. */
+const struct member_view *survey_view(const struct member_report *leader, uint64_t id,
+                                      uint64_t incarnation);
+/* Computes the progress of a member that is being seeded: *done_bytes < *total_bytes. Both are 0
+ * for other members. `report` and `view` may be NULL. */
+void survey_seeding(const struct config_member *member, const struct member_report *report,
+                    const struct member_view *view, uint64_t *done_bytes, uint64_t *total_bytes);
+
+#endif

@@ -1,0 +1,1 @@
+replog_module(core replog_raft replog_state)

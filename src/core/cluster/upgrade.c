@@ -1,0 +1,175 @@
+/* Raises the feature level of the cluster (record/levels.h), one step at a time:
+ *
+ *   1. The leader sees that all members of the CONFIG are connected, have that CONFIG, and support
+ *      the next level. Its hello then asks for that level (level_needed).
+ *   2. Each member stores the level in its manifest, and reports that (level_stored). From now on,
+ *      an older version refuses to start with the directory.
+ *   3. The leader appends a CONFIG with the new level. It is in force once that is committed.
+ *
+ * Without step 2, a member could be downgraded at the moment of step 3. It could not read the log,
+ * and after the loss of another member, the cluster would have no majority.
+ *
+ * A new cluster begins with the highest level of all its members. They store it before they create
+ * the cluster. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/logger.h"
+#include "core/core_impl.h"
+#include "record/levels.h"
+
+static uint32_t level_of(const struct config *config) {
+    return config->level ? config->level : 1;
+}
+
+bool upgrade_has_level(const struct core *c, uint32_t level) {
+    return level_of(&members_committed(c)->config) >= level;
+}
+
+/* The hello alone is not sufficient: until a level is stored, the leader may be replaced with an
+ * older program at any moment. */
+uint32_t upgrade_leader_level(const struct core *c) {
+    const struct core_peer *p = c->leader ? core_find_peer((struct core *)c, c->leader) : NULL;
+    uint32_t level = p ? p->link.hello.level : 0;
+    return level < c->upgrade.stored ? level : c->upgrade.stored;
+}
+
+uint32_t upgrade_needed(const struct core *c) {
+    uint32_t level = c->members.current.config.level;
+    return c->upgrade.wanted > level ? c->upgrade.wanted : level;
+}
+
+bool upgrade_is_too_old(const struct core *c, const struct peer_hello *h, char *text, size_t size) {
+    uint32_t level = level_of(&c->members.current.config);
+    if (level == 1 || h->level >= level) return false;
+    snprintf(text, size,
+             "member %" PRIu64 " supports feature level %" PRIu32 ", and the cluster uses level "
+             "%" PRIu32 ": install replog %s or later there, and remove the option feature_level",
+             h->from, h->level, level, level_info(level)->since);
+    return true;
+}
+
+/* ---- This directory */
+
+void upgrade_load(struct core *c) {
+    c->upgrade.stored = wal_level(c->wal);
+}
+
+void upgrade_save(struct core *c, uint32_t level, struct core_effects *fx) {
+    struct upgrade *u = &c->upgrade;
+    if (level <= u->stored || level <= u->saving || level > c->options.max_level) return;
+    u->saving = level;
+    fx_add(fx, CORE_FX_SAVE_LEVEL)->save_level = level;
+}
+
+void upgrade_saved(struct core *c, uint32_t level, struct core_effects *fx) {
+    struct upgrade *u = &c->upgrade;
+    if (level == u->saving) u->saving = 0;
+    if (level > u->stored) u->stored = level;
+    peers_greet_all(c, fx);
+}
+
+/* ---- A new cluster */
+
+/* Returns the highest level that the member's directory permits; 0: unknown. */
+static uint32_t stored_level(const struct core *c, uint64_t incarnation) {
+    if (incarnation == c->bootstrap.incarnation) return c->upgrade.stored;
+    const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
+    return p ? p->link.hello.level_stored : 0;
+}
+
+void upgrade_save_common(struct core *c, const struct config *members, struct core_effects *fx) {
+    uint32_t level = c->options.max_level;
+    for (uint32_t i = 0; i < members->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, members->members[i].incarnation);
+        if (p && p->link.hello.level < level) level = p->link.hello.level;
+    }
+    if (level > 1) upgrade_save(c, level, fx);
+}
+
+uint32_t upgrade_first_level(const struct core *c, const struct config *members) {
+    uint32_t level = c->options.max_level;
+    for (uint32_t i = 0; i < members->n_members; i++) {
+        uint32_t stored = stored_level(c, members->members[i].incarnation);
+        if (stored < level) level = stored;
+    }
+    return level > members->level ? level : members->level;
+}
+
+/* ---- The leader */
+
+const struct core_peer *upgrade_find_old(struct core *c) {
+    const struct config *config = &c->members.current.config;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
+        bool is_connected = p && (p->link.greeted || core_peer_online(c, p));
+        if (is_connected && p->link.hello.level < LEVEL_MEMBERS) return p;
+    }
+    return NULL;
+}
+
+/* Returns true if all members support the level, according to the hellos of their present
+ * connections. Sets *is_stored if their directories permit it, too. */
+static bool is_supported(struct core *c, const struct config *config, uint32_t level,
+                         bool *is_stored) {
+    *is_stored = c->upgrade.stored >= level;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        uint64_t incarnation = config->members[i].incarnation;
+        const struct core_peer *p = core_find_peer(c, incarnation);
+        if (incarnation == c->bootstrap.incarnation) continue;
+        if (!p || !p->link.greeted || !core_peer_online(c, p) || p->link.hello.level < level ||
+            raft_match(c->raft, incarnation) < c->members.current.seq)
+            return false;
+        if (p->link.hello.level_stored < level) *is_stored = false;
+    }
+    return level <= c->options.max_level;
+}
+
+bool upgrade_raise(struct core *c, struct config *next) {
+    struct upgrade *u = &c->upgrade;
+    uint32_t level = level_of(next) + 1;
+    bool is_stored;
+    /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
+     * stores are equal. */
+    if (c->members.current.seq <= u->old_seq && u->old_seq &&
+        is_supported(c, next, LEVEL_MEMBERS, &is_stored))
+        return true;
+    u->wanted = is_supported(c, next, level, &is_stored) ? level : 0;
+    if (!u->wanted || !is_stored) return false;
+    next->level = level;
+    log_event(c->options.log, LOG_INFO, "feature_level_raised", log_u64("feature_level", level));
+    return true;
+}
+
+#ifdef REPLOG_TEST_LEVEL
+enum { TEST_EVERY_MS = 200 };
+
+/* Writes a record of the new type now and then, while others are written. */
+static void write_test_record(struct core *c, struct core_effects *fx) {
+    struct upgrade *u = &c->upgrade;
+    uint8_t value[8];
+    if (!core_can_serve(c) || !upgrade_has_level(c, LEVEL_TEST) || c->space.is_low ||
+        c->now_ms - u->test_ms < TEST_EVERY_MS || tail_end(&c->log.tail).seq == u->test_seq)
+        return;
+    put_u64(value, c->now_ms);
+    u->test_ms = c->now_ms;
+    u->test_seq =
+        local_log_append_control(c, (replog_op)LEVEL_TEST_OP, (struct slice){value, 8}, fx);
+}
+#endif
+
+void upgrade_tick(struct core *c, struct core_effects *fx) {
+    struct upgrade *u = &c->upgrade;
+    const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
+    if (!core_is_leader(c)) u->wanted = 0;
+    if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
+    if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
+    upgrade_save(c, u->wanted, fx);
+    if (u->sent != upgrade_needed(c)) {
+        u->sent = upgrade_needed(c);
+        peers_greet_all(c, fx);
+    }
+#ifdef REPLOG_TEST_LEVEL
+    write_test_record(c, fx);
+#endif
+}

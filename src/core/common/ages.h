@@ -1,0 +1,47 @@
+/* ages.h: how old the records of the log are, for the retention by time.
+ *
+ * The timestamps in the log come from wall clocks, which can jump. If truncation used them, a jump
+ * by a month would drop the records of the last minute. Instead, a member notes from time to time
+ * how far its log reaches, and counts the time that passes on its monotonic clock. The leader sends
+ * its notes to the others, which may lead next. A file keeps them while the process is down; that
+ * time does not count. So a record is never dropped early.
+ *
+ * Not thread-safe. */
+#ifndef CORE_COMMON_AGES_H
+#define CORE_COMMON_AGES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/bytes.h"
+
+enum { AGES_MAX_POINTS = 64 };
+
+/* Times are those of the process's monotonic clock, and negative before it began. */
+struct ages {
+    uint64_t n_changes; /* of the points */
+    unsigned n;
+    struct {
+        uint64_t seq;
+        int64_t since_ms;      /* all records up to seq were in the log at that time */
+    } points[AGES_MAX_POINTS]; /* ascending in both */
+};
+
+/* Notes that all records up to seq are at least age_ms old. */
+void ages_learn(struct ages *a, uint64_t seq, uint64_t age_ms, uint64_t now_ms);
+/* Removes the notes that cover records after last_seq. Earlier records may then count as
+ * younger. */
+void ages_limit(struct ages *a, uint64_t last_seq);
+/* Notes that the log reaches up to seq now. Does so only about 32 times in horizon_ms, the longest
+ * age that matters. Forgets higher ages. */
+void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_ms);
+/* Returns the last seq whose record is certainly at least age_ms old; 0: none. */
+uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms);
+
+/* Appends the content of a file to `out`. */
+void ages_encode(const struct ages *a, uint64_t now_ms, struct buffer *out);
+/* Adds the ages in a file. Returns false if the file is damaged, and leaves *a unchanged. */
+bool ages_decode(struct ages *a, struct slice bytes, uint64_t now_ms);
+
+#endif

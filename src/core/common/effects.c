@@ -1,0 +1,93 @@
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+#include "core/core_impl.h"
+
+struct core_effect *fx_add(struct core_effects *fx, enum core_effect_type type) {
+    CHECK_MEMORY(ARRAY_GROW(fx->items, fx->n, fx->capacity));
+    struct core_effect *e = &fx->items[fx->n++];
+    e->type = type;
+    return e;
+}
+
+void core_effects_clear(struct core_effects *fx) {
+    fx->n = 0;
+}
+
+unsigned core_effect_pass(const struct core_effect *fx) {
+    if (fx->type == CORE_FX_REPLY) return 1;
+    if (fx->type != CORE_FX_SEND || fx->send.msg.blocks.size_bytes > 0) return 0;
+    return fx->send.msg.kind == PEER_HELLO ? 0 : 2; /* a hello must precede all other messages */
+}
+
+void core_effects_free(struct core_effects *fx) {
+    free(fx->items);
+    *fx = (struct core_effects){0};
+}
+
+void fx_fatal(struct core *c, struct core_effects *fx, const char *format, ...) {
+    struct core_effect *e = fx_add(fx, CORE_FX_FATAL);
+    va_list ap;
+    va_start(ap, format);
+    vsnprintf(e->fatal.text, sizeof e->fatal.text, format, ap);
+    va_end(ap);
+    c->fatal = true;
+}
+
+static void fail(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+                 replog_outcome outcome, const char *format, va_list ap) {
+    if (token == 0) return;
+    struct replica_reply *reply = fx_reply(fx, token);
+    reply->status = status;
+    reply->error.leader = members_number(c, c->leader);
+    reply->error.outcome = outcome;
+    vsnprintf(reply->error.text, sizeof reply->error.text, format, ap);
+}
+
+void fx_fail(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+             const char *format, ...) {
+    va_list ap;
+    va_start(ap, format);
+    fail(c, fx, token, status, REPLOG_OUTCOME_UNKNOWN, format, ap);
+    va_end(ap);
+}
+
+void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+               const char *format, ...) {
+    va_list ap;
+    va_start(ap, format);
+    fail(c, fx, token, status, REPLOG_OUTCOME_NOT_APPLIED, format, ap);
+    va_end(ap);
+}
+
+struct replica_reply *fx_reply(struct core_effects *fx, uint64_t token) {
+    struct replica_reply *reply = &fx_add(fx, CORE_FX_REPLY)->reply;
+    reply->token = token;
+    reply->status = REPLOG_OK;
+    return reply;
+}
+
+void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struct peer_msg *msg) {
+    if (!p->link.up) {
+        blob_unref(msg->blocks.blob);
+        return;
+    }
+    msg->incarnation = c->bootstrap.incarnation;
+    msg->checkpoint_seq = c->checkpoints.durable_seq;
+    msg->applied_seq = c->replay.applied_seq;
+    msg->hold_seq = holds_lowest(c);
+    msg->space_low = c->space.is_low;
+    if (core_is_leader(c)) {
+        uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;
+        msg->safe_seq = safe_seq < limit ? safe_seq : limit;
+        msg->drop_upto = consumer_table_dropped_seq(c->log.consumers);
+        msg->flush_seq = c->checkpoints.flush_target;
+    }
+    times_send(c, p, msg);
+    struct core_effect *e = fx_add(fx, CORE_FX_SEND);
+    e->send.peer = p->incarnation;
+    e->send.msg = *msg;
+}

@@ -1,0 +1,462 @@
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "core/core_impl.h"
+
+struct core_peer *core_find_peer(struct core *c, uint64_t incarnation) {
+    for (unsigned i = 0; i < c->n_peers; i++)
+        if (c->peers[i].incarnation == incarnation) return &c->peers[i];
+    return NULL;
+}
+
+bool core_is_leader(const struct core *c) {
+    return c->raft && c->role == RAFT_LEADER;
+}
+
+bool core_can_serve(const struct core *c) {
+    return core_is_leader(c) && raft_ready(c->raft) && !c->seeding.is_needed;
+}
+
+bool core_is_waiting(const struct core_peer *p) {
+    return p->link.greeted && p->link.up && p->link.hello.bootstrap == WAL_EMPTY;
+}
+
+uint64_t core_silence_ms(const struct core *c, const struct core_peer *p) {
+    return p->report.heard_ms ? c->now_ms - p->report.heard_ms : UINT64_MAX;
+}
+
+bool core_peer_online(const struct core *c, const struct core_peer *p) {
+    return p->link.up && core_silence_ms(c, p) < 2ull * c->options.election_ms + 200;
+}
+
+void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
+    const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
+    if (leader)
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
+                  "not the leader; the leader is member %" PRIu64 " at %s", leader->id,
+                  leader->client_address[0] ? leader->client_address : leader->address);
+    else if (c->contacts.refused[0])
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s", c->contacts.refused);
+    else if (c->bootstrap.state != WAL_BOOTSTRAPPED)
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, CORE_NO_CLUSTER);
+    else
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "no leader is known%s; retry",
+                  presence_explain_no_leader(c));
+}
+
+/* ---- Opening */
+
+static uint64_t or_default(uint64_t value, uint64_t otherwise) {
+    return value ? value : otherwise;
+}
+
+static void set_defaults(struct core_options *o) {
+    o->heartbeat_ms = (uint32_t)or_default(o->heartbeat_ms, 100);
+    o->election_ms = (uint32_t)or_default(o->election_ms, 500);
+    o->stall_ms = (uint32_t)or_default(o->stall_ms, 2000);
+    o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
+    o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
+    o->apply_given_bytes = or_default(o->apply_given_bytes, 8u << 20);
+    o->pending_bytes = or_default(o->pending_bytes, 16u << 20);
+    o->store_lag_bytes = or_default(o->store_lag_bytes, 256u << 20);
+    o->checkpoint_bytes = or_default(o->checkpoint_bytes, 64u << 20);
+    o->checkpoint_ms = or_default(o->checkpoint_ms, 60000);
+}
+
+void core_set_limits(struct core_options *options, const struct core_limits *limits) {
+    options->stall_ms = limits->stall_ms;
+    options->checkpoint_ms = limits->checkpoint_ms;
+    options->tail_bytes = limits->tail_bytes;
+    options->pending_bytes = limits->pending_bytes;
+    options->checkpoint_bytes = limits->checkpoint_bytes;
+    options->retain_bytes = limits->retain_bytes;
+    options->retain_ms = limits->retain_ms;
+    options->retention_needs_both = limits->retention_needs_both;
+    options->absent_limit_bytes = limits->absent_limit_bytes;
+}
+
+static replog_status load(struct core *c, const struct applier *applier, replog_error *err) {
+    bootstrap_load(c);
+    peers_load(c);
+    upgrade_load(c);
+    times_load(c);
+    replog_status status = local_log_load(c, applier, err);
+    if (status != REPLOG_OK) return status;
+    replay_load(c, apply_seq(applier));
+    checkpoint_load(c);
+    status = seeding_load(c, err);
+    if (status != REPLOG_OK) return status;
+    return c->bootstrap.state == WAL_BOOTSTRAPPED ? consensus_start(c, err) : REPLOG_OK;
+}
+
+replog_status core_open(const struct core_options *options, struct wal *wal,
+                        const struct applier *applier, uint64_t now_ms, struct core **core,
+                        replog_error *err) {
+    struct core *c = calloc(1, sizeof *c);
+    if (!c) return error_no_memory(err, "the node");
+    c->options = *options;
+    set_defaults(&c->options);
+    c->wal = wal;
+    c->now_ms = now_ms;
+    c->rng = options->seed;
+    c->process = rng_next(&c->rng);
+    replog_status status = load(c, applier, err);
+    if (status == REPLOG_OK)
+        *core = c;
+    else
+        core_close(c);
+    return status;
+}
+
+void core_close(struct core *c) {
+    if (!c) return;
+    consensus_free(c);
+    local_log_free(c);
+    admission_free(c);
+    conditions_free(c);
+    consumers_free(c);
+    reads_free(c);
+    free(c);
+}
+
+/* ---- Events */
+
+static void tick(struct core *c, struct core_effects *fx) {
+    peers_tick(c, fx);
+    bootstrap_tick(c, fx);
+    times_tick(c);
+    consensus_tick(c, fx);
+    local_log_tick(c, fx);
+    space_tick(c, fx);
+    admission_tick(c, fx);
+    conditions_tick(c, fx);
+    consumers_tick(c, fx);
+    reads_tick(c, fx);
+    holds_tick(c);
+    checkpoint_tick(c, fx);
+    upgrade_tick(c, fx); /* precedes ADMIT, which changes_tick sends */
+    changes_tick(c, fx);
+    seeding_tick(c, fx);
+    presence_tick(c);
+}
+
+static void disconnect(struct core *c, struct core_peer *p, const char *text,
+                       struct core_effects *fx) {
+    peers_down(c, p, text);
+    replication_reset(p);
+    consensus_step(
+        c, (struct raft_event){.type = RAFT_EV_DISCONNECTED, .disconnected.peer = p->incarnation},
+        fx);
+}
+
+static void on_peer_up(struct core *c, uint64_t peer, struct core_effects *fx) {
+    struct core_peer *p = core_find_peer(c, peer);
+    if (!p) return;
+    if (p->link.up) disconnect(c, p, NULL, fx);
+    peers_up(c, p, fx);
+}
+
+static void on_peer_down(struct core *c, uint64_t peer, const char *text, struct core_effects *fx) {
+    struct core_peer *p = core_find_peer(c, peer);
+    if (p) disconnect(c, p, text, fx);
+}
+
+static void on_persisted(struct core *c, uint64_t seq, uint64_t epoch, struct core_effects *fx) {
+    if (!c->raft) return;
+    consensus_step(c, (struct raft_event){.type = RAFT_EV_PERSISTED, .persisted = {seq, epoch}},
+                   fx);
+    local_log_persisted(c);
+    c->publish = true;
+    admission_settle(c, fx);
+}
+
+static void on_trimmed(struct core *c, struct wal_pos base, struct core_effects *fx) {
+    local_log_trimmed(c, base);
+    checkpoint_trimmed(c);
+    c->publish = true;
+    checkpoint_advance(c, fx);
+}
+
+static void on_applied(struct core *c, uint64_t seq, uint64_t bytes, struct core_effects *fx) {
+    replay_applied(c, seq);
+    checkpoint_applied(c, bytes);
+    c->publish = true;
+    reads_settle(c, fx);
+    conditions_applied(c, fx);
+    checkpoint_advance(c, fx);
+}
+
+static void on_flushed(struct core *c, uint64_t seq, struct core_effects *fx) {
+    checkpoint_flushed(c, seq);
+    c->publish = true;
+    checkpoint_advance(c, fx);
+}
+
+void core_step(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (c->fatal) return;
+    if (event->now_ms > c->now_ms) c->now_ms = event->now_ms;
+    if (event->wall_us) c->wall_us = event->wall_us;
+    switch (event->type) {
+    case CORE_EV_TICK:
+        tick(c, fx);
+        break;
+    case CORE_EV_PEER_UP:
+        on_peer_up(c, event->peer_up.peer, fx);
+        break;
+    case CORE_EV_PEER_DOWN:
+        on_peer_down(c, event->peer_down.peer, event->peer_down.reason, fx);
+        break;
+    case CORE_EV_PEER_MESSAGE:
+        inbound_message(c, event, fx);
+        break;
+    case CORE_EV_INTRODUCED:
+        peers_introduced(c, event->introduced.hello, event->introduced.address, fx);
+        break;
+    case CORE_EV_TAIL_TRUNCATED:
+        local_log_synced(c, event->tail_truncated.keep_seq, event->tail_truncated.epoch);
+        on_persisted(c, event->tail_truncated.keep_seq, event->tail_truncated.epoch, fx);
+        break;
+    case CORE_EV_PERSISTED:
+        on_persisted(c, event->persisted.seq, event->persisted.epoch, fx);
+        break;
+    case CORE_EV_SYNCED:
+        local_log_synced(c, event->synced.seq, event->synced.epoch);
+        break;
+    case CORE_EV_VOTE_SAVED:
+        consensus_step(c,
+                       (struct raft_event){
+                           .type = RAFT_EV_VOTE_SAVED,
+                           .vote_saved = {event->vote_saved.term, event->vote_saved.voted_for}},
+                       fx);
+        break;
+    case CORE_EV_LEVEL_SAVED:
+        upgrade_saved(c, event->level_saved, fx);
+        break;
+    case CORE_EV_BOOTSTRAP_SAVED:
+        bootstrap_saved(c, event->bootstrap_saved.state, fx);
+        break;
+    case CORE_EV_HEAD_TRIMMED:
+        on_trimmed(c, event->head_trimmed.base, fx);
+        break;
+    case CORE_EV_SPACE:
+        space_changed(c, event, fx);
+        break;
+    case CORE_EV_APPLIED:
+        on_applied(c, event->applied.seq, event->applied.bytes, fx);
+        break;
+    case CORE_EV_FLUSHED:
+        on_flushed(c, event->flushed.seq, fx);
+        break;
+    case CORE_EV_SEEDED:
+        seeding_done(c, event, fx);
+        break;
+    case CORE_EV_LOOKED_UP:
+        conditions_looked_up(c, event, fx);
+        break;
+    case CORE_EV_FED:
+        replication_fed(c, event, fx);
+        break;
+    case CORE_EV_APPEND:
+        admission_append(c, event, fx);
+        break;
+    case CORE_EV_OPEN_SESSION:
+        admission_open_session(c, event, fx);
+        break;
+    case CORE_EV_CLOSE_SESSION:
+        admission_close_session(c, event, fx);
+        break;
+    case CORE_EV_CONSUMER:
+        consumers_request(c, event, fx);
+        break;
+    case CORE_EV_READ_INDEX:
+        reads_request(c, event, fx);
+        break;
+    case CORE_EV_CHECKPOINT:
+    case CORE_EV_TRUNCATE:
+    case CORE_EV_MARK:
+        checkpoint_request(c, event, fx);
+        break;
+    case CORE_EV_INIT:
+        bootstrap_init(c, event, fx);
+        break;
+    case CORE_EV_CHANGE_MEMBER:
+        changes_request(c, event, fx);
+        break;
+    case CORE_EV_HOLD:
+        holds_request(c, event, fx);
+        break;
+    case CORE_EV_MOVE_HOLD:
+        holds_move(c, event);
+        break;
+    case CORE_EV_TRANSFER:
+        leadership_request(c, event->transfer.id, fx);
+        break;
+    case CORE_EV_LIMITS:
+        core_set_limits(&c->options, &event->limits);
+        set_defaults(&c->options);
+        break;
+    }
+}
+
+void core_pump(struct core *c, struct core_effects *fx) {
+    if (c->fatal) return;
+    if (c->raft) {
+        replication_pump(c, fx); /* first, so that all disks write at the same time */
+        local_log_write(c, fx);
+        uint64_t commit = raft_commit(c->raft), durable = raft_persisted(c->raft);
+        uint64_t safe_seq = commit < durable ? commit : durable;
+        replay_pump(c, safe_seq, fx);
+        conditions_index(c);
+        local_log_evict(c, safe_seq);
+    }
+    if (c->publish) {
+        fx_add(fx, CORE_FX_PUBLISH);
+        c->publish = false;
+    }
+}
+
+bool core_wants_pump(const struct core *c) {
+    return replication_holds_back(c);
+}
+
+/* ---- Snapshot */
+
+static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
+    const struct peer_report *report = &p->report;
+    v->online = core_peer_online(c, p);
+    v->checkpoint_seq = report->checkpoint_seq;
+    v->applied_seq = report->applied_seq;
+    v->silence_ms = core_silence_ms(c, p);
+    if (!core_is_leader(c)) return;
+    v->match_seq = raft_match(c->raft, p->incarnation);
+    v->lag_bytes = local_log_bytes_above(c, v->match_seq);
+}
+
+static void view_peers(const struct core *c, struct replica_view *out) {
+    out->n_peers = out->config.n_members;
+    for (unsigned i = 0; i < out->n_peers; i++) {
+        struct replica_member *v = &out->peers[i];
+        const struct config_member *m = &out->config.members[i];
+        v->id = m->id;
+        v->incarnation = m->incarnation;
+        if (v->incarnation == c->bootstrap.incarnation) {
+            v->online = true;
+            v->match_seq = out->durable_seq;
+            v->checkpoint_seq = out->checkpoint_seq;
+            v->applied_seq = out->applied_seq;
+            continue;
+        }
+        for (unsigned k = 0; k < c->n_peers; k++) {
+            if (c->peers[k].incarnation != v->incarnation) continue;
+            view_peer(c, &c->peers[k], v);
+        }
+    }
+}
+
+unsigned core_waiting(const struct core *c, struct replica_waiting out[REPLICA_MAX_WAITING]) {
+    unsigned n = 0;
+    for (unsigned i = 0; i < c->n_peers && n < REPLICA_MAX_WAITING; i++) {
+        const struct core_peer *p = &c->peers[i];
+        if (!core_is_waiting(p)) continue;
+        struct replica_waiting *w = &out[n++];
+        *w = (struct replica_waiting){.id = p->id, .incarnation = p->incarnation};
+        snprintf(w->address, sizeof w->address, "%s", p->address);
+    }
+    return n;
+}
+
+unsigned core_holding(const struct core *c, struct replica_holding out[REPLICA_MAX_HOLDING]) {
+    const struct consumer_table *table = c->log.consumers;
+    unsigned n = 0;
+    for (size_t i = 0; i < consumer_table_count(table) && n < REPLICA_MAX_HOLDING; i++) {
+        const struct consumer *consumer = consumer_table_at(table, i);
+        if (!consumer_holds_below(consumer, c->log.committed.drop_upto)) continue;
+        out[n].next_seq = consumer->next_seq;
+        memcpy(out[n++].consumer, consumer->name, sizeof consumer->name);
+    }
+    return n;
+}
+
+void core_client_addresses(const struct core *c,
+                           struct replica_client_address out[CORE_MAX_PEERS]) {
+    memset(out, 0, CORE_MAX_PEERS * sizeof *out);
+    for (unsigned i = 0; i < c->n_peers; i++) {
+        const struct core_peer *p = &c->peers[i];
+        if (p->link.hello.process == 0) continue; /* no hello arrived yet */
+        out[i].incarnation = p->incarnation;
+        snprintf(out[i].address, sizeof out[i].address, "%s", p->client_address);
+    }
+}
+
+static unsigned count_holding(const struct core *c, uint64_t upto) {
+    unsigned n = 0;
+    for (size_t i = 0; i < consumer_table_count(c->log.consumers); i++)
+        n += consumer_holds_below(consumer_table_at(c->log.consumers, i), upto);
+    return n;
+}
+
+/* Clears the view, and copies the members. Most of a struct config is room for further members, and
+ * stays as it is: the view is made after each commit. */
+static void begin_view(const struct config *config, struct replica_view *out) {
+    size_t at = offsetof(struct replica_view, config), end = at + sizeof *config;
+    size_t after_members = offsetof(struct config, is_adoption);
+    memset(out, 0, at);
+    memset((char *)out + end, 0, sizeof *out - end);
+    memcpy((char *)&out->config + after_members, (const char *)config + after_members,
+           sizeof *config - after_members);
+    memcpy(&out->config, config,
+           offsetof(struct config, members) + config->n_members * sizeof config->members[0]);
+}
+
+void core_view(const struct core *c, struct replica_view *out) {
+    const struct bootstrap *b = &c->bootstrap;
+    const struct local_log *l = &c->log;
+    begin_view(b->state == WAL_BOOTSTRAPPED ? &c->members.current.config : &b->map, out);
+    out->self = c->options.self;
+    out->leader = members_number(c, c->leader);
+    out->leader_incarnation = c->leader;
+    if (c->role != RAFT_LEADER) out->leader_level = upgrade_leader_level(c);
+    out->cluster_id = b->cluster_id;
+    out->role = c->role;
+    out->bootstrap = b->state;
+    out->config_seq = c->members.current.seq;
+    out->first_seq = l->base.seq + 1;
+    out->last_seq = tail_end(&l->tail).seq;
+    out->commit_seq = out->durable_seq = l->base.seq;
+    if (c->raft) {
+        out->term = raft_term(c->raft);
+        out->ready = raft_ready(c->raft);
+        out->is_current = out->ready || raft_is_current(c->raft);
+        out->commit_seq = raft_commit(c->raft);
+        out->durable_seq = raft_persisted(c->raft);
+    }
+    out->applied_seq = c->replay.applied_seq;
+    out->checkpoint_seq = c->checkpoints.durable_seq;
+    out->safe_seq = l->committed.safe_seq;
+    out->drop_upto = l->committed.drop_upto;
+    view_peers(c, out);
+    if (out->drop_upto > out->safe_seq)
+        checkpoint_fill_holders((struct core *)c, out->drop_upto, out->held_by, &out->n_held_by);
+    if (consumer_table_limit(l->consumers) < out->drop_upto)
+        out->n_holding = count_holding(c, out->drop_upto);
+    out->pending_bytes = l->pending_bytes;
+    out->tail_bytes = l->tail.size_bytes;
+    out->sessions = session_table_count(l->sessions);
+    out->appends = l->appends;
+    out->bytes_appended = l->appended_bytes;
+    out->elections = c->consensus.elections;
+    out->is_stalled = l->write_since_ms && c->now_ms >= l->write_since_ms + c->options.stall_ms;
+    out->space_low = c->space.is_low;
+    out->blocks_appends = core_is_leader(c) && c->space.blocks_appends;
+    snprintf(out->full, sizeof out->full, "%s", c->space.full);
+    out->cut_off = reads_cut_off(c);
+    out->is_seeding = c->seeding.is_needed;
+    out->n_address_changes = c->contacts.n_address_changes;
+    for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
+    snprintf(out->refused, sizeof out->refused, "%s", c->contacts.refused);
+    out->leader_refuses = c->contacts.refused[0] && c->contacts.refused_by == c->leader;
+    out->has_diverged = copies_has_diverged(c);
+}

@@ -1,0 +1,194 @@
+/* Processes messages of other members. Each message is checked completely before it has any
+ * effect. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/logger.h"
+#include "core/core_impl.h"
+
+enum { MAX_MESSAGE_BLOCKS = 16384 };
+
+/* ---- Blocks */
+
+static void incoming_free(struct incoming *in) {
+    free(in->entries);
+    free(in->members);
+    free(in->headers);
+    free(in->offsets);
+}
+
+static bool incoming_reserve(struct incoming *in, size_t capacity) {
+    struct raft_entry *entries = realloc(in->entries, capacity * sizeof *entries);
+    if (entries) in->entries = entries;
+    struct block_header *headers = realloc(in->headers, capacity * sizeof *headers);
+    if (headers) in->headers = headers;
+    size_t *offsets = realloc(in->offsets, capacity * sizeof *offsets);
+    if (offsets) in->offsets = offsets;
+    return entries && headers && offsets;
+}
+
+/* Checks that a block is valid, and that it continues the previous block or the message's
+ * position. */
+static bool check_block(struct incoming *in, const uint8_t *data, size_t left, uint64_t last_seq,
+                        struct violation *violation) {
+    struct block_header *h = &in->headers[in->n];
+    replog_error err;
+    if (block_check(data, left, h, &err) != REPLOG_OK) {
+        snprintf(violation->text, sizeof violation->text, "sent an invalid block: %.150s",
+                 err.text);
+        return false;
+    }
+    bool chained = in->n == 0 || h->prev_chain == in->headers[in->n - 1].hash;
+    if (h->first_seq == last_seq + 1 && chained) return true;
+    snprintf(violation->text, sizeof violation->text,
+             "sent a block at seq %" PRIu64 " that does not continue %sseq %" PRIu64, h->first_seq,
+             chained ? "" : "the chain of ", last_seq);
+    return false;
+}
+
+/* Splits the bytes of a message into blocks. Returns false if a block violates the protocol. Also
+ * returns false if out of memory; the text of *violation is then empty. */
+static bool incoming_parse(struct incoming *in, const struct blob_slice *blocks,
+                           const struct raft_msg *msg, struct violation *violation) {
+    const uint8_t *data = blocks->blob->data + blocks->offset;
+    size_t left = blocks->size_bytes, capacity = 0;
+    uint64_t last_seq = msg->seq;
+    in->blob = blocks->blob;
+    while (left > 0) {
+        if (in->n == capacity) {
+            capacity = capacity ? 2 * capacity : 64;
+            if (capacity > MAX_MESSAGE_BLOCKS) {
+                snprintf(violation->text, sizeof violation->text,
+                         "sent more than %d blocks in one message", MAX_MESSAGE_BLOCKS);
+                return false;
+            }
+            if (!incoming_reserve(in, capacity)) return false;
+        }
+        if (!check_block(in, data, left, last_seq, violation)) return false;
+        const struct block_header *h = &in->headers[in->n];
+        last_seq = block_last_seq(h);
+        in->entries[in->n] =
+            (struct raft_entry){.first_seq = h->first_seq, .last_seq = last_seq, .term = h->term};
+        in->offsets[in->n] = (size_t)(data - blocks->blob->data);
+        in->n++;
+        data += h->length;
+        left -= h->length;
+    }
+    return true;
+}
+
+/* Adds the members to entries that contain a CONFIG, which must be valid. Returns false if out of
+ * memory. */
+static bool incoming_find_members(struct incoming *in) {
+    size_t n = 0;
+    for (size_t i = 0; i < in->n; i++) n += (in->headers[i].flags & BLOCK_CONTROL) != 0;
+    if (n == 0) return true;
+    in->members = calloc(n, sizeof *in->members);
+    if (!in->members) return false;
+    n = 0;
+    for (size_t i = 0; i < in->n; i++) {
+        struct config config;
+        if (!config_find_in_block(in->blob->data + in->offsets[i], &in->headers[i], &config))
+            continue;
+        members_to_raft(&config, &in->members[n]);
+        in->entries[i].members = &in->members[n++];
+    }
+    return true;
+}
+
+/* ---- Messages */
+
+static void refuse(struct core *c, const struct core_peer *p, const struct violation *violation,
+                   struct core_effects *fx) {
+    char text[240];
+    snprintf(text, sizeof text, "member %" PRIu64 " %s", p->id, violation->text);
+    log_problem(c->options.log, LOG_ERROR, "peer_message_rejected",
+                log_object(log_u64("peer", p->id)), log_text("error", violation->text));
+    if (violation->is_conflict) copies_diverge(c, p->id, text);
+    peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
+}
+
+/* Passes a message to the raft core. Returns false if it violates the protocol. If out of memory,
+ * drops the message, as if the network had lost it. */
+static bool take_raft_message(struct core *c, const struct core_peer *p, const struct peer_msg *msg,
+                              struct violation *violation, struct core_effects *fx) {
+    struct incoming in = {0};
+    struct raft_msg raft = msg->raft;
+    raft.from = p->incarnation;
+    raft.to = c->bootstrap.incarnation;
+    bool parsed = !msg->blocks.blob || incoming_parse(&in, &msg->blocks, &raft, violation);
+    bool valid = parsed ? validate_blocks(c, &raft, &in, violation) : !violation->text[0];
+    if (parsed && valid && incoming_find_members(&in)) {
+        raft.entries = in.entries;
+        raft.n_entries = in.n;
+        consensus_message(c, &raft, &in, fx);
+    }
+    incoming_free(&in);
+    return valid;
+}
+
+/* Returns true for an append of the leader whose position is in this log. Otherwise its checkpoint
+ * may be that of another history, and must not trim this one. */
+static bool is_from_leader(const struct core *c, const struct core_peer *p,
+                           const struct peer_msg *msg) {
+    const struct raft_msg *m = &msg->raft;
+    return msg->kind == PEER_RAFT && m->type == RAFT_APPEND && c->leader == p->incarnation &&
+           m->term == raft_term(c->raft) &&
+           (m->seq <= c->log.base.seq || raft_term_at(c->raft, m->seq) == m->seq_term);
+}
+
+static void take_message(struct core *c, struct core_peer *p, const struct peer_msg *msg,
+                         struct core_effects *fx) {
+    struct violation violation = {.text = ""};
+    struct peer_report *report = &p->report;
+    if (!validate_message(c, p, msg, &violation)) {
+        refuse(c, p, &violation, fx);
+        return;
+    }
+    report->heard_ms = c->now_ms;
+    times_received(c, p, msg);
+    report->space_low = msg->space_low;
+    if (msg->kind == PEER_RAFT && !take_raft_message(c, p, msg, &violation, fx)) {
+        refuse(c, p, &violation, fx);
+        return;
+    }
+    if (msg->hold_seq != report->hold_seq) {
+        report->hold_seq = msg->hold_seq;
+        checkpoint_advance(c, fx);
+    }
+    if (msg->checkpoint_seq > report->checkpoint_seq || msg->applied_seq > report->applied_seq) {
+        report->checkpoint_seq = msg->checkpoint_seq;
+        report->applied_seq = msg->applied_seq;
+        checkpoint_advance(c, fx);
+    }
+    if (msg->kind == PEER_READ_ASK) reads_asked(c, p, msg->context, fx);
+    if (copies_has_diverged(c)) return; /* the seqs of others mean other records here */
+    if (msg->kind == PEER_READ_ANSWER) reads_answered(c, p, msg, fx);
+    if (is_from_leader(c, p, msg)) checkpoint_from_leader(c, msg, fx);
+}
+
+/* Returns true if the sender belongs to this cluster, even if this member does not know it yet. */
+static bool is_of_cluster(const struct core *c, const struct core_peer *p) {
+    const struct peer_hello *h = &p->link.hello;
+    return h->bootstrap == WAL_BOOTSTRAPPED && h->cluster_id == c->bootstrap.cluster_id;
+}
+
+void inbound_message(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct peer_msg *msg = event->peer_message.msg;
+    if (msg->kind == PEER_HELLO) {
+        struct core_peer *p =
+            peers_hello(c, &msg->hello, event->peer_message.stream, event->peer_message.peer, fx);
+        if (p) p->report.heard_ms = c->now_ms;
+        if (p) times_received(c, p, msg);
+        if (p) bootstrap_advance(c, fx);
+        return;
+    }
+    struct core_peer *p =
+        event->peer_message.peer ? core_find_peer(c, event->peer_message.peer) : NULL;
+    if (!p) return;
+    if (p->link.in_stream != event->peer_message.stream) return;
+    if (msg->kind == PEER_ADMIT) bootstrap_join(c, p, msg, fx);
+    if (c->raft && is_of_cluster(c, p)) take_message(c, p, msg, fx);
+    if (core_is_leader(c)) admission_settle(c, fx);
+}

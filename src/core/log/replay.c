@@ -1,0 +1,66 @@
+/* Passes committed blocks to the store. The store applies them in steps: every STEP_MS, every
+ * STEP_BYTES, or at once if a read waits. Steps are combined because each one costs about as much
+ * as an append, and no acknowledgement waits for them. */
+#include "core/core_impl.h"
+
+enum { STEP_BYTES = 1 << 20, STEP_MS = 15, RUN_BYTES = 1 << 20 /* limit of one APPLY */ };
+
+void replay_load(struct core *c, uint64_t applied_seq) {
+    c->replay.applied_seq = c->replay.ordered_seq = applied_seq;
+}
+
+void replay_committed(struct core *c, uint64_t bytes) {
+    c->replay.waiting_bytes += bytes;
+}
+
+void replay_applied(struct core *c, uint64_t seq) {
+    c->replay.applied_seq = seq;
+    window_acked(&c->replay.given, seq);
+}
+
+static bool is_due(const struct core *c) {
+    const struct replay *r = &c->replay;
+    return c->now_ms - r->ordered_ms >= STEP_MS || c->reads.n > 0 || r->waiting_bytes >= STEP_BYTES;
+}
+
+/* Returns the last seq that the store may apply: it must be committed and durable on this member.
+ * Otherwise the store could be ahead of the log after a power failure, and would be unusable. With
+ * --sync none, PERSISTED does not mean durable, so this function checks synced_seq. */
+static uint64_t applicable_seq(struct core *c, uint64_t safe_seq, struct core_effects *fx) {
+    uint64_t synced_seq = c->log.synced_seq;
+    if (c->options.acks_are_durable || safe_seq <= synced_seq) return safe_seq;
+    if (c->reads.n > 0) local_log_request_sync(c, safe_seq, fx);
+    return synced_seq;
+}
+
+static void order_step(struct core_effects *fx, uint64_t seq, struct blob_slice blocks) {
+    struct core_effect *e = fx_add(fx, CORE_FX_APPLY);
+    e->apply.seq = seq;
+    e->apply.blocks = blocks;
+}
+
+/* Adds APPLY effects up to upto_seq. Includes blocks that are in memory, up to apply_given_bytes
+ * that are not applied yet. The store reads the other blocks from the log. */
+static void order(struct core *c, uint64_t upto_seq, struct core_effects *fx) {
+    struct replay *r = &c->replay;
+    uint64_t next_seq = r->ordered_seq + 1, last_seq = r->ordered_seq;
+    struct blob_slice run;
+    while (window_open(&r->given, c->options.apply_given_bytes) &&
+           tail_run(&c->log.tail, next_seq, upto_seq, RUN_BYTES, &run, &last_seq)) {
+        order_step(fx, last_seq, run);
+        window_add(&r->given, last_seq, run.size_bytes);
+        next_seq = last_seq + 1;
+    }
+    if (last_seq < upto_seq) order_step(fx, upto_seq, (struct blob_slice){0});
+    r->ordered_seq = upto_seq;
+    r->ordered_ms = c->now_ms;
+    /* A member that catches up knows that blocks are committed before they are durable here. */
+    bool is_ahead = upto_seq < raft_commit(c->raft);
+    r->waiting_bytes = is_ahead ? tail_bytes_above(&c->log.tail, upto_seq) : 0;
+}
+
+void replay_pump(struct core *c, uint64_t safe_seq, struct core_effects *fx) {
+    if (c->seeding.is_needed) return;
+    uint64_t upto_seq = applicable_seq(c, safe_seq, fx);
+    if (upto_seq > c->replay.ordered_seq && is_due(c)) order(c, upto_seq, fx);
+}

@@ -1,0 +1,490 @@
+/* Decides whether a leader accepts an append (the leader is ready, the disk has space, and the
+ * number is the next one of the session). Acknowledges each append at its own ack level. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/logger.h"
+#include "core/core_impl.h"
+#include "core/requests/retries.h"
+
+enum {
+    MAX_PENDING = 65536,
+    UNWRITTEN_TIMES = 4, /* limit of the log that is not written yet, in pending_bytes */
+    PACE_MAX_MS = 200
+};
+
+/* ---- Queues */
+
+static struct pending *pending_at(const struct pending_queue *q, size_t i) {
+    return &q->ring[(q->head + i) & (q->capacity - 1)];
+}
+
+static bool pending_insert(struct pending_queue *q, const struct pending *p) {
+    if (q->n == q->capacity) {
+        size_t capacity = q->capacity ? 2 * q->capacity : 256;
+        struct pending *ring = malloc(capacity * sizeof *ring);
+        if (!ring) return false;
+        for (size_t i = 0; i < q->n; i++) ring[i] = *pending_at(q, i);
+        free(q->ring);
+        q->ring = ring;
+        q->head = 0;
+        q->capacity = capacity;
+    }
+    size_t i = q->n++;
+    for (; i > 0 && pending_at(q, i - 1)->last_seq > p->last_seq; i--)
+        *pending_at(q, i) = *pending_at(q, i - 1);
+    *pending_at(q, i) = *p;
+    return true;
+}
+
+static size_t n_pending(const struct core *c) {
+    const struct pending_queue *waiting = c->admission.waiting;
+    return waiting[0].n + waiting[1].n + waiting[2].n;
+}
+
+void admission_free(struct core *c) {
+    for (int i = 0; i < 3; i++) free(c->admission.waiting[i].ring);
+}
+
+/* ---- Replies */
+
+static void answer_session(struct core *c, const struct pending *p, struct core_effects *fx) {
+    struct session_info info = {0};
+    if (!session_find(c->log.sessions, p->first_seq, &info) && p->kind == PENDING_OPEN_NAME) {
+        fx_fail(c, fx, p->token, REPLOG_FAILED_PRECONDITION,
+                "session %" PRIu64 " was opened, and has ended already: another process has opened "
+                "its name, or the name was deleted",
+                p->first_seq);
+        return;
+    }
+    struct replica_reply *reply = fx_reply(fx, p->token);
+    reply->open_session.session = p->first_seq;
+    reply->open_session.last_number = info.last_number;
+    reply->open_session.last_seq = info.last_seq;
+}
+
+static void answer(struct core *c, const struct pending *p, struct core_effects *fx) {
+    if (p->token == 0) return;
+    if (p->kind != PENDING_APPEND) {
+        answer_session(c, p, fx);
+        return;
+    }
+    struct replica_reply *reply = fx_reply(fx, p->token);
+    reply->append.first_seq = p->first_seq;
+    reply->append.last_seq = p->last_seq;
+    reply->append.term = p->term;
+    reply->append.number = p->number;
+    reply->append.rejected = p->rejected;
+    reply->append.n_durable_on = 0;
+    if (!c->options.acks_are_durable) return;
+    const struct config *config = &c->members.current.config;
+    uint64_t last_id = 0; /* while a member is being replaced, two directories have its number */
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        if (m->id == last_id || raft_match(c->raft, m->incarnation) < p->last_seq) continue;
+        reply->append.durable_on[reply->append.n_durable_on++] = last_id = m->id;
+    }
+}
+
+/* Returns true if appends with level ALL wait for this member. A learner that is being filled would
+ * delay them for hours. */
+static bool belongs_to_all(const struct config_member *m) {
+    return members_counts(m) && m->role != MEMBER_OUTGOING;
+}
+
+static uint64_t all_match(const struct core *c) {
+    uint64_t least = raft_commit(c->raft);
+    const struct config *config = &c->members.current.config;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        uint64_t match = raft_match(c->raft, config->members[i].incarnation);
+        if (match < least && belongs_to_all(&config->members[i])) least = match;
+    }
+    return least;
+}
+
+void admission_settle(struct core *c, struct core_effects *fx) {
+    if (!core_is_leader(c)) return;
+    uint64_t reached[3];
+    reached[ACK_QUORUM] = raft_commit(c->raft);
+    reached[ACK_LEADER] = raft_persisted(c->raft);
+    reached[ACK_ALL] = all_match(c);
+    for (int level = 0; level < 3; level++) {
+        struct pending_queue *q = &c->admission.waiting[level];
+        while (q->n > 0 && pending_at(q, 0)->last_seq <= reached[level] &&
+               pending_at(q, 0)->not_before_ms <= c->now_ms) {
+            answer(c, pending_at(q, 0), fx);
+            q->head = (q->head + 1) & (q->capacity - 1);
+            q->n--;
+        }
+    }
+}
+
+static void expired(struct core *c, int level, struct pending *p, struct core_effects *fx) {
+    uint64_t token = p->token;
+    p->token = 0;
+    if (level != ACK_ALL || p->last_seq > raft_commit(c->raft)) {
+        fx_fail(c, fx, token, REPLOG_DEADLINE_EXCEEDED,
+                "seq %" PRIu64
+                " was not acknowledged in time%s; the outcome is unknown: repeat it only "
+                "with the same session and sequence",
+                p->last_seq, c->space.full);
+        return;
+    }
+    uint32_t missing = 0;
+    char names[128];
+    const struct config *config = &c->members.current.config;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        bool has_it = raft_match(c->raft, m->incarnation) >= p->last_seq;
+        if (belongs_to_all(m) && !has_it) missing |= 1u << i;
+    }
+    members_list(c, missing, names, sizeof names);
+    fx_fail(c, fx, token, REPLOG_DEADLINE_EXCEEDED,
+            "committed at seq %" PRIu64 ", not on member %s%s", p->last_seq, names, c->space.full);
+    fx->items[fx->n - 1].reply.error.outcome = REPLOG_OUTCOME_APPLIED;
+}
+
+static void expire(struct core *c, struct core_effects *fx) {
+    for (int level = 0; level < 3; level++) {
+        struct pending_queue *q = &c->admission.waiting[level];
+        for (size_t i = 0; i < q->n; i++) {
+            struct pending *p = pending_at(q, i);
+            if (p->token && p->deadline_ms && p->deadline_ms <= c->now_ms) expired(c, level, p, fx);
+        }
+    }
+}
+
+static void set_pace(struct core *c) {
+    struct admission *a = &c->admission;
+    uint64_t limit = c->options.store_lag_bytes;
+    uint64_t lag = core_is_leader(c) ? local_log_bytes_above(c, c->replay.applied_seq) : 0;
+    uint64_t over = lag > limit ? lag - limit : 0, before_ms = a->pace_ms;
+    a->pace_ms = over >= limit ? PACE_MAX_MS : over * PACE_MAX_MS / limit;
+    if (before_ms > 0 || a->pace_ms == 0) return;
+    log_problem(c->options.log, LOG_INFO, "store_lagging", log_u64("lag_bytes", lag),
+                log_u64("max_delay_ms", PACE_MAX_MS));
+}
+
+/* Returns the time at which an append may be acknowledged. The delay is pace_ms, but at most half
+ * of the time until the deadline. */
+static uint64_t not_before_ms(const struct core *c, uint64_t deadline_ms) {
+    uint64_t pace_ms = c->admission.pace_ms;
+    if (deadline_ms) {
+        uint64_t left_ms = deadline_ms > c->now_ms ? deadline_ms - c->now_ms : 0;
+        if (pace_ms > left_ms / 2) pace_ms = left_ms / 2;
+    }
+    return c->now_ms + pace_ms;
+}
+
+/* Limits the log that is not written yet, because it stays in memory. */
+static void check_disk(struct core *c) {
+    uint64_t limit_bytes = UNWRITTEN_TIMES * c->options.pending_bytes;
+    c->admission.is_disk_behind =
+        core_is_leader(c) && local_log_bytes_above(c, raft_persisted(c->raft)) > limit_bytes;
+}
+
+void admission_tick(struct core *c, struct core_effects *fx) {
+    set_pace(c);
+    check_disk(c);
+    admission_settle(c, fx);
+    expire(c, fx);
+}
+
+void admission_fail_all(struct core *c, struct core_effects *fx) {
+    for (int level = 0; level < 3; level++) {
+        struct pending_queue *q = &c->admission.waiting[level];
+        for (size_t i = 0; i < q->n; i++)
+            fx_fail(c, fx, pending_at(q, i)->token, REPLOG_UNAVAILABLE,
+                    "this member is no longer the leader; the outcome of seq %" PRIu64
+                    " is unknown: repeat it only with the same session and sequence",
+                    pending_at(q, i)->last_seq);
+        q->n = 0;
+    }
+}
+
+/* ---- Admission */
+
+bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx) {
+    if (!core_is_leader(c)) {
+        core_not_leader(c, fx, token);
+        return false;
+    }
+    if (!core_can_serve(c) || raft_transferring(c->raft)) {
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s",
+                  raft_transferring(c->raft)
+                      ? "leadership is being transferred; retry"
+                      : "the leader has just been elected and is not ready; retry");
+        if (raft_transferring(c->raft))
+            fx->items[fx->n - 1].reply.error.leader = members_number(c, raft_transferring(c->raft));
+        return false;
+    }
+    return true;
+}
+
+/* Must be called after the check of the session. A retry is already in the log and needs no space.
+ * If it were rejected, the session would still accept the client's next number. The client,
+ * however, assumes that no later append is accepted after a rejection. */
+bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes,
+                         struct core_effects *fx) {
+    if (c->space.successor) {
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
+                  "the leader's disk is nearly full, and member %" PRIu64 " takes over: retry",
+                  c->space.successor);
+        return false;
+    }
+    if (c->space.blocks_appends) {
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "appends are refused%s: free some space or truncate the log; reads still work",
+                  c->space.full);
+        return false;
+    }
+    if (c->admission.is_disk_behind) {
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "the leader's disk is too slow for these appends: retry later");
+        return false;
+    }
+    if (n_pending(c) >= MAX_PENDING ||
+        c->log.pending_bytes + size_bytes > c->options.pending_bytes) {
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%" PRIu64 " bytes of appends wait for their commit (limit %" PRIu64
+                  "): retry later",
+                  c->log.pending_bytes, c->options.pending_bytes);
+        return false;
+    }
+    return true;
+}
+
+void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
+                      struct core_effects *fx) {
+    switch (why->verdict) {
+    case SESSION_UNKNOWN:
+        fx_fail(
+            c, fx, token, REPLOG_FAILED_PRECONDITION,
+            "session %" PRIu64 " is unknown: it was evicted, or is of another cluster, or its name "
+            "was taken over or deleted. Open a new one, but not with a name that another process "
+            "owns now. Unacknowledged appends may be in the log",
+            why->session);
+        break;
+    case SESSION_FENCED:
+        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                  "session %" PRIu64 " has ended: it was closed, or another process has opened its "
+                  "name and continues its appends",
+                  why->session);
+        break;
+    case SESSION_GAP:
+        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                  "sequence %" PRIu64 " does not follow: session %" PRIu64 " expects %" PRIu64,
+                  why->number, why->session, why->expected);
+        break;
+    case SESSION_GONE:
+        fx_fail(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                "sequence %" PRIu64 " of session %" PRIu64 " is in the log already; its result was "
+                "dropped when the client acknowledged it",
+                why->number, why->session);
+        break;
+    case SESSION_TAKEN:
+        fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
+                  "sequence %" PRIu64 " of session %" PRIu64 " was used for another append. Each "
+                  "process needs its own session, and may use a sequence again only for the same "
+                  "records: open a new session",
+                  why->number, why->session);
+        break;
+    case SESSION_ABOVE:
+        if (why->number <= raft_commit(c->raft) + 1)
+            fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
+                      why->number);
+        else
+            fx_refuse(c, fx, token, REPLOG_OUT_OF_RANGE,
+                      "seq %" PRIu64 " lies above what is committed, up to %" PRIu64, why->number,
+                      raft_commit(c->raft));
+        break;
+    default:
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "session %" PRIu64
+                  " has %u unacknowledged results, which is the limit: raise acked_below",
+                  why->session, (unsigned)SESSION_WINDOW);
+    }
+}
+
+static bool wait_for(struct core *c, enum ack_level ack, const struct pending *p,
+                     struct core_effects *fx) {
+    /* That nothing was appended is final as soon as it is committed. */
+    if (p->rejected.condition) ack = ACK_QUORUM;
+    /* has_space does not limit retries, so this is a second limit */
+    if (n_pending(c) < (size_t)2 * MAX_PENDING && pending_insert(&c->admission.waiting[ack], p))
+        return true;
+    fx_fail(c, fx, p->token, REPLOG_UNAVAILABLE,
+            "too many appends are waiting; the outcome is unknown: repeat it only with the same "
+            "session and sequence");
+    return false;
+}
+
+/* A cluster that was restored or recovered gives the numbers of lost sessions to new ones. */
+static bool is_for_another(struct core *c, const struct core_event *event,
+                           struct core_effects *fx) {
+    uint64_t cluster_id = event->append.cluster_id, own_id = c->bootstrap.cluster_id;
+    if (cluster_id == 0 || cluster_id == own_id) return false;
+    fx_fail(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+            "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64
+            ": open a new session. Unacknowledged appends may be in the other cluster's log",
+            cluster_id, own_id);
+    return true;
+}
+
+/* Appends the batch, or a REJECTED record if a condition does not hold. Sets p->last_seq to 0 if
+ * out of memory. */
+static void append(struct core *c, const struct core_append *a, struct pending *p,
+                   struct core_effects *fx) {
+    p->term = raft_term(c->raft);
+    p->first_seq = tail_end(&c->log.tail).seq + 1;
+    if (a->n_conditions == 0 || conditions_hold(c, a, &p->rejected)) {
+        p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, a->session, a->number,
+                                       a->acked_below, fx);
+        return;
+    }
+    if (a->session && upgrade_has_level(c, LEVEL_PROOFS)) p->rejected.content = retries_content(a);
+    p->last_seq = local_log_append_rejected(c, a, &p->rejected, fx);
+}
+
+/* Answers an append whose number is in the log with the result of the first one, if both have the
+ * same content. */
+static void repeat(struct core *c, const struct core_event *event,
+                   const struct session_answer *before, struct pending *p,
+                   struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    (void)session_was_rejected(c->log.sessions, a->session, a->number, &p->rejected);
+    replog_status status = retries_compare(&c->log.tail, c->wal, a, before, &p->rejected);
+    if (status && a->is_cut) *a->is_cut = true;
+    if (status == REPLOG_ALREADY_EXISTS) {
+        struct refusal why = {.verdict = SESSION_TAKEN, .session = a->session, .number = a->number};
+        reads_refuse(c, event, &why, fx);
+        return;
+    }
+    if (status) {
+        fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE,
+                "seq %" PRIu64 " has this sequence, and cannot be read for a comparison: retry",
+                before->first_seq);
+        return;
+    }
+    p->first_seq = before->first_seq;
+    p->last_seq = before->last_seq;
+    p->term = before->term;
+    if (wait_for(c, a->ack, p, fx)) admission_settle(c, fx);
+}
+
+/* Decides about an append by the number in its session, and by the space that is left. */
+static void decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    struct pending p = {
+        .token = event->token, .number = a->number, .deadline_ms = event->deadline_ms};
+    if (a->is_cut && *a->is_cut) {
+        fx_refuse(c, fx, event->token, REPLOG_ABORTED,
+                  "an earlier append of the stream has failed");
+        return;
+    }
+    if (a->session) {
+        struct session_answer before;
+        struct refusal why = {.session = a->session, .number = a->number};
+        why.verdict = session_check(c->log.sessions, a->session, a->number, a->acked_below, &before,
+                                    &why.expected);
+        if (why.verdict == SESSION_REPEAT) {
+            repeat(c, event, &before, &p, fx);
+            return;
+        }
+        if (why.verdict != SESSION_ADMIT) {
+            reads_refuse(c, event, &why, fx);
+            return;
+        }
+    }
+    if (!admission_has_space(c, event->token, a->block->size_bytes, fx)) return;
+    c->admission.busy_ms = c->now_ms;
+    append(c, a, &p, fx);
+    if (p.last_seq == 0) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
+        return;
+    }
+    p.not_before_ms = not_before_ms(c, event->deadline_ms);
+    wait_for(c, a->ack, &p, fx);
+}
+
+void admission_append(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (!admission_leads(c, event->token, fx) || is_for_another(c, event, fx) ||
+        conditions_delay(c, event, fx))
+        return;
+    decide(c, event, fx);
+}
+
+void admission_resume(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (admission_leads(c, event->token, fx)) decide(c, event, fx);
+}
+
+/* ---- Sessions */
+
+/* Appends a SESSION record, and answers once it is committed. */
+static void change_session(struct core *c, const struct core_event *event,
+                           const struct session_record *record, struct core_effects *fx) {
+    struct buffer value = {0};
+    struct pending p = {.token = event->token,
+                        .term = raft_term(c->raft),
+                        .deadline_ms = event->deadline_ms,
+                        .kind = record->change == SESSION_CLOSES ? PENDING_CLOSE
+                                : record->name.size_bytes > 0    ? PENDING_OPEN_NAME
+                                                                 : PENDING_OPEN};
+    session_record_encode(record, &value);
+    struct slice bytes = {value.data, value.size_bytes};
+    if (!value.failed) p.last_seq = local_log_append_control(c, REPLOG_OP_SESSION, bytes, fx);
+    buffer_free(&value);
+    p.first_seq = p.last_seq;
+    if (p.last_seq == 0) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a session");
+        return;
+    }
+    wait_for(c, ACK_QUORUM, &p, fx);
+}
+
+void admission_open_session(struct core *c, const struct core_event *event,
+                            struct core_effects *fx) {
+    struct session_record record = {.change = SESSION_OPENS, .name = event->open_session};
+    struct session_info present;
+    if (!admission_leads(c, event->token, fx) ||
+        !admission_has_space(c, event->token, BLOCK_HEADER_BYTES, fx))
+        return;
+    if (record.name.size_bytes > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
+                  "sessions with a name");
+        return;
+    }
+    if (record.name.size_bytes > 0 && session_count_names(c->log.sessions) >= REPLOG_MAX_NAMES &&
+        !session_find_name(c->log.sessions, record.name, &present)) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "there are %u sessions with a name, which is the limit: delete some",
+                  REPLOG_MAX_NAMES);
+        return;
+    }
+    change_session(c, event, &record, fx);
+}
+
+void admission_close_session(struct core *c, const struct core_event *event,
+                             struct core_effects *fx) {
+    struct session_info present;
+    uint64_t session = event->close_session.session;
+    if (!admission_leads(c, event->token, fx)) return;
+    if (!upgrade_has_level(c, LEVEL_NAMES)) {
+        /* clients close the highest id to find out whether they may send conditions */
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
+                  session == UINT64_MAX ? "conditions" : "closing a session");
+        return;
+    }
+    bool is_there = session
+                        ? session_find(c->log.sessions, session, &present)
+                        : session_find_name(c->log.sessions, event->close_session.name, &present);
+    if (!is_there) {
+        fx_refuse(c, fx, event->token, REPLOG_NOT_FOUND,
+                  "there is no session with this name or id");
+        return;
+    }
+    change_session(c, event,
+                   &(struct session_record){.change = SESSION_CLOSES, .session = present.session},
+                   fx);
+}

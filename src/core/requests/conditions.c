@@ -1,0 +1,337 @@
+/* Appends with conditions, such as "this key was last written at seq 7".
+ *
+ * The state of a key at the end of the log is known from two places: an index of the newest
+ * records, and the store for all older ones. Reading the store takes time, so the read workers do
+ * it. Meanwhile the append is delayed, and so are later appends of its session, whose numbers must
+ * enter the log in order. Appends of others go on.
+ *
+ * 1. The leader notes up to where the store is applied, and asks for the keys (LOOKUP).
+ * 2. With the answer (LOOKED_UP), it asks the index for all records since that position, and
+ *    decides. The next record of the log is the append, or REJECTED.
+ *
+ * The index begins with the first such append, and ends some time after the last one. Without them,
+ * appends cost nothing more. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "core/core_impl.h"
+
+enum {
+    MAX_DELAYED = 4096,
+    RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for so long */
+    INDEX_RUN_BYTES = 1 << 20,
+    /* Sizes of the index. They follow from the size of the log in memory, so that tests with a
+     * small one also reach the limits of the index. */
+    BYTES_PER_RECORD = 128,
+    MIN_TABLE_RECORDS = 16,
+    MAX_TABLE_RECORDS = 1 << 16
+};
+
+enum delayed_state {
+    DELAYED_WAITS, /* until the store has applied the records before the index */
+    DELAYED_LOOKS, /* the read workers use its conditions, so it must not be answered yet */
+    DELAYED_READY
+};
+
+struct delayed {
+    struct delayed *next;
+    struct core_event event; /* the append, with a reference to its block */
+    enum delayed_state state;
+    uint64_t looked_seq; /* the store had applied the records up to here before it was read */
+    bool is_behind;      /* an earlier append of its session is delayed, too */
+    bool is_over;        /* this member has stepped down since */
+};
+
+/* ---- The list */
+
+static struct delayed *next_of_session(struct delayed *d, uint64_t session) {
+    while (d && (session == 0 || d->event.append.session != session)) d = d->next;
+    return d;
+}
+
+/* Returns the memory that an append uses while it is delayed. */
+static uint64_t size_of(const struct core_append *a) {
+    uint64_t size_bytes = a->block->size_bytes;
+    for (uint32_t i = 0; i < a->n_conditions; i++) size_bytes += a->conditions[i].key.size_bytes;
+    return size_bytes;
+}
+
+static void unlink_delayed(struct core *c, struct delayed *d) {
+    struct conditions *k = &c->conditions;
+    struct delayed **at = &k->first;
+    while (*at != d) at = &(*at)->next;
+    *at = d->next;
+    if (k->last == &d->next) k->last = at;
+    k->n--;
+    k->size_bytes -= size_of(&d->event.append);
+    k->n_waiting -= d->state == DELAYED_WAITS;
+}
+
+static void free_delayed(struct delayed *d) {
+    blob_unref(d->event.append.block);
+    free(d);
+}
+
+void conditions_free(struct core *c) {
+    for (struct delayed *d = c->conditions.first, *next; d; d = next) {
+        next = d->next;
+        free_delayed(d);
+    }
+    recent_keys_free(c->conditions.recent);
+}
+
+/* ---- The index */
+
+static void drop_index(struct core *c) {
+    recent_keys_free(c->conditions.recent);
+    c->conditions.recent = NULL;
+}
+
+/* Begins an index of the records after begin_seq. Out of memory, there is none. */
+static void begin_index(struct core *c, uint64_t begin_seq) {
+    uint64_t n = c->options.tail_bytes / BYTES_PER_RECORD;
+    if (n < MIN_TABLE_RECORDS) n = MIN_TABLE_RECORDS;
+    if (n > MAX_TABLE_RECORDS) n = MAX_TABLE_RECORDS;
+    drop_index(c);
+    c->conditions.recent = recent_keys_new(begin_seq, (size_t)n, rng_next(&c->rng));
+}
+
+/* Adds the records of a run of blocks. Returns false if the index cannot take them. */
+static bool index_run(struct recent_keys *recent, const struct blob_slice *run) {
+    struct block_header h;
+    for (size_t at = 0; at < run->size_bytes; at += h.length) {
+        const uint8_t *bytes = run->blob->data + run->offset + at;
+        struct block_walk walk = {0};
+        replog_record record;
+        CHECK(block_peek(bytes, run->size_bytes - at, &h, NULL) == REPLOG_OK);
+        while ((h.flags & BLOCK_KEYED) && block_next(bytes, &h, &walk, &record))
+            if (!recent_keys_add(recent, &record)) return false;
+    }
+    return true;
+}
+
+/* Returns the lowest seq up to which some lookup has read the store. */
+static uint64_t needed_seq(const struct core *c) {
+    uint64_t seq = c->replay.applied_seq;
+    for (const struct delayed *d = c->conditions.first; d; d = d->next) {
+        bool has_looked = d->state != DELAYED_WAITS && d->event.append.n_conditions > 0;
+        if (has_looked && d->looked_seq < seq) seq = d->looked_seq;
+    }
+    return seq;
+}
+
+void conditions_index(struct core *c) {
+    struct recent_keys *recent = c->conditions.recent;
+    struct blob_slice run;
+    uint64_t last_seq;
+    bool ok = true;
+    if (!recent || recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq) return;
+    while (ok && tail_run(&c->log.tail, recent_keys_end_seq(recent) + 1, UINT64_MAX,
+                          INDEX_RUN_BYTES, &run, &last_seq)) {
+        ok = index_run(recent, &run);
+        blob_unref(run.blob);
+        recent_keys_cover(recent, last_seq);
+    }
+    if (ok && recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq)
+        recent_keys_release(recent, needed_seq(c));
+    else
+        /* There were too many records. Lookups begin again when the store has caught up. */
+        begin_index(c, tail_end(&c->log.tail).seq);
+}
+
+/* Returns true if the index exists, and the store has applied all records before it. A new index
+ * begins at the state of the store: the log in memory may have more records than it can take. */
+static bool has_index(struct core *c) {
+    struct conditions *k = &c->conditions;
+    uint64_t applied_seq = c->replay.applied_seq, base_seq = c->log.tail.base.seq;
+    if (!k->recent) begin_index(c, applied_seq > base_seq ? applied_seq : base_seq);
+    return k->recent && applied_seq >= recent_keys_begin_seq(k->recent);
+}
+
+/* ---- Lookups */
+
+static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
+    const struct core_append *a = &d->event.append;
+    bool was_waiting = d->state == DELAYED_WAITS;
+    c->conditions.used_ms = c->now_ms;
+    d->state = has_index(c) ? DELAYED_LOOKS : DELAYED_WAITS;
+    if (d->state == DELAYED_WAITS) {
+        c->conditions.n_waiting += !was_waiting;
+        return;
+    }
+    c->conditions.n_waiting -= was_waiting;
+    d->looked_seq = c->replay.applied_seq;
+    struct core_effect *e = fx_add(fx, CORE_FX_LOOKUP);
+    e->lookup.token = d->event.token;
+    e->lookup.conditions = a->conditions;
+    e->lookup.n = a->n_conditions;
+}
+
+void conditions_applied(struct core *c, struct core_effects *fx) {
+    if (c->conditions.n_waiting == 0) return;
+    for (struct delayed *d = c->conditions.first; d; d = d->next)
+        if (d->state == DELAYED_WAITS) look(c, d, fx);
+}
+
+/* Returns true for an append that is in the log already: it needs no lookup, only its answer. */
+static bool is_repeated(const struct core *c, const struct core_append *a) {
+    struct session_answer answer;
+    uint64_t expected;
+    return a->session && session_check(c->log.sessions, a->session, a->number, a->acked_below,
+                                       &answer, &expected) == SESSION_REPEAT;
+}
+
+bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct conditions *k = &c->conditions;
+    const struct core_append *a = &event->append;
+    bool is_behind = k->first && next_of_session(k->first, a->session);
+    if ((a->n_conditions == 0 && !is_behind) || is_repeated(c, a)) return false;
+    if (a->n_conditions > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "conditions");
+        return true;
+    }
+    uint64_t size_bytes = size_of(a);
+    bool has_room =
+        k->n < MAX_DELAYED && (k->n == 0 || k->size_bytes + size_bytes <= c->options.pending_bytes);
+    struct delayed *d = has_room ? malloc(sizeof *d) : NULL;
+    if (!d) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%u appends with %" PRIu64 " bytes wait for a check of their conditions: retry "
+                  "later",
+                  k->n, k->size_bytes);
+        return true;
+    }
+    *d = (struct delayed){.event = *event, .state = DELAYED_READY, .is_behind = is_behind};
+    blob_ref(a->block);
+    if (!k->first) k->last = &k->first;
+    *k->last = d;
+    k->last = &d->next;
+    k->n++;
+    k->size_bytes += size_bytes;
+    if (a->n_conditions > 0) look(c, d, fx);
+    return true;
+}
+
+/* ---- Decisions */
+
+/* Returns true if the index reaches back to the position at which the store was read. */
+static bool is_covered(const struct core *c, const struct delayed *d) {
+    const struct recent_keys *recent = c->conditions.recent;
+    return d->event.append.n_conditions == 0 ||
+           (recent && recent_keys_begin_seq(recent) <= d->looked_seq);
+}
+
+static uint64_t actual_seq(const struct core *c, const struct core_condition *condition) {
+    uint64_t seq = condition->found_seq;
+    if (condition->key.size_bytes == 0) return c->log.last_data_seq;
+    (void)recent_keys_find(c->conditions.recent, condition->key, &seq);
+    return seq;
+}
+
+bool conditions_hold(struct core *c, const struct core_append *a,
+                     struct rejected_record *rejected) {
+    for (uint32_t i = 0; i < a->n_conditions; i++) {
+        uint64_t seq = actual_seq(c, &a->conditions[i]);
+        if (seq == a->conditions[i].seq) continue;
+        *rejected = (struct rejected_record){.condition = i + 1, .actual_seq = seq};
+        return false;
+    }
+    return true;
+}
+
+static bool is_late(const struct core *c, const struct delayed *d) {
+    return d->event.deadline_ms && d->event.deadline_ms <= c->now_ms;
+}
+
+/* Removes an append from the list, and returns the next one of its session, or NULL. */
+static struct delayed *take(struct core *c, struct delayed *d) {
+    struct delayed *next = next_of_session(d->next, d->event.append.session);
+    if (next && !d->is_behind) next->is_behind = false;
+    unlink_delayed(c, d);
+    return next;
+}
+
+/* Answers an append that was taken from the list without being appended. */
+static void refuse(struct core *c, struct delayed *d, struct core_effects *fx) {
+    if (d->is_over)
+        core_not_leader(c, fx, d->event.token);
+    else
+        fx_refuse(c, fx, d->event.token, REPLOG_DEADLINE_EXCEEDED,
+                  "the conditions were not checked in time");
+    free_delayed(d);
+}
+
+/* Passes an append on, and later ones of its session, as far as they are ready. */
+static void advance(struct core *c, struct delayed *d, struct core_effects *fx) {
+    while (d && !d->is_behind && d->state == DELAYED_READY) {
+        bool is_refused = d->is_over || is_late(c, d);
+        conditions_index(c);
+        if (!is_refused && !is_covered(c, d)) {
+            look(c, d, fx);
+            return;
+        }
+        struct delayed *next = take(c, d);
+        if (is_refused) {
+            refuse(c, d, fx);
+        } else {
+            admission_resume(c, &d->event, fx);
+            free_delayed(d);
+        }
+        d = next;
+    }
+}
+
+void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct delayed *d = c->conditions.first;
+    while (d && (d->state != DELAYED_LOOKS || d->event.token != event->token)) d = d->next;
+    if (!d) return;
+    d->state = DELAYED_READY;
+    if (event->looked_up.status == REPLOG_OK || d->is_over) {
+        advance(c, d, fx);
+        return;
+    }
+    struct delayed *next = take(c, d);
+    fx_refuse(c, fx, d->event.token, event->looked_up.status,
+              "the leader could not read its store to check the conditions");
+    free_delayed(d);
+    advance(c, next, fx);
+}
+
+/* ---- Time, and the end of a leadership */
+
+/* Ends delayed appends that are over or late, unless a read worker uses them. */
+static void refuse_idle(struct core *c, struct core_effects *fx) {
+    for (struct delayed *d = c->conditions.first, *next; d; d = next) {
+        next = d->next;
+        if (d->state == DELAYED_LOOKS || !(d->is_over || is_late(c, d))) continue;
+        (void)take(c, d);
+        refuse(c, d, fx);
+    }
+}
+
+/* Passes on appends that were behind one that has ended. */
+static void advance_all(struct core *c, struct core_effects *fx) {
+    struct delayed *d = c->conditions.first;
+    while (d) {
+        bool is_ready = d->state == DELAYED_READY && !d->is_behind;
+        if (is_ready) advance(c, d, fx);
+        d = is_ready ? c->conditions.first : d->next;
+    }
+}
+
+void conditions_tick(struct core *c, struct core_effects *fx) {
+    struct conditions *k = &c->conditions;
+    if (k->recent && !k->first && c->now_ms - k->used_ms >= RECENT_IDLE_MS) drop_index(c);
+    if (!k->first) return;
+    refuse_idle(c, fx);
+    conditions_applied(c, fx);
+    advance_all(c, fx);
+}
+
+void conditions_leader_lost(struct core *c, struct core_effects *fx) {
+    drop_index(c); /* its last records may be truncated */
+    for (struct delayed *d = c->conditions.first; d; d = d->next) d->is_over = true;
+    refuse_idle(c, fx);
+}

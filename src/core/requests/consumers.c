@@ -1,0 +1,216 @@
+/* Changes of the consumers. The leader appends a CONSUMER record for each, and every member applies
+ * it to its table when it is committed (consumer_table.h). The answer is the state after that.
+ *
+ * The leader also writes records of its own, for consumers that hold back a requested truncation:
+ *
+ * - One that has nothing left to read but control records is moved over them. Its own requests for
+ *   that change nothing: each move writes a control record, and there would be no end.
+ * - One that holds back more than its limit is given up. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/check.h"
+#include "base/logger.h"
+#include "core/core_impl.h"
+
+enum { MAX_WAITS = 1024, LOOK_EVERY_MS = 50 };
+
+/* Appends a record. Returns its seq, 0 if out of memory. */
+static uint64_t append(struct core *c, const struct consumer_record *record,
+                       struct core_effects *fx) {
+    struct buffer value = {0};
+    consumer_record_encode(record, &value);
+    struct slice bytes = {value.data, value.size_bytes};
+    uint64_t seq = value.failed ? 0 : local_log_append_control(c, REPLOG_OP_CONSUMER, bytes, fx);
+    buffer_free(&value);
+    return seq;
+}
+
+/* ---- Requests */
+
+static void answer(struct core *c, uint64_t token, enum consumer_verdict verdict,
+                   const struct consumer *consumer, struct core_effects *fx) {
+    switch (verdict) {
+    case CONSUMER_DONE:
+        fx_reply(fx, token)->consumer = *consumer;
+        return;
+    case CONSUMER_UNKNOWN:
+        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no consumer %s", consumer->name);
+        return;
+    case CONSUMER_IS_DROPPED:
+        fx_refuse(c, fx, token, REPLOG_OUT_OF_RANGE,
+                  "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, consumer->next_seq,
+                  consumer_table_dropped_seq(c->log.consumers) + 1);
+        return;
+    case CONSUMER_TOO_MANY:
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "there are %u consumers, which is the limit: delete some", REPLOG_MAX_NAMES);
+        return;
+    case CONSUMER_NO_MEMORY:
+        fx_fatal(c, fx, "out of memory for a consumer");
+    }
+}
+
+/* Returns true if a move would change nothing, or only pass control records. */
+static bool is_idle_move(const struct core *c, const struct consumer_record *record,
+                         const struct consumer *present) {
+    if (record->change != CONSUMER_MOVE || !present || present->is_given_up) return false;
+    return record->consumer.next_seq <= present->next_seq ||
+           present->next_seq > c->log.last_data_seq;
+}
+
+/* Returns true if a consumer holds back truncation, or will when its record is committed. */
+static bool has_hold(const struct core *c, const char *name) {
+    const struct consumer *present = consumer_table_find(c->log.consumers, name);
+    if (present && present->holds) return true;
+    for (size_t i = 0; i < c->log.n_records; i++) {
+        const struct consumer_record *record = c->log.records[i].consumer;
+        if (record && record->consumer.holds && strcmp(record->consumer.name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if this member can append the record. Otherwise fails the request. */
+static bool is_possible(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (!admission_leads(c, event->token, fx)) return false;
+    const struct consumer_record *record = event->consumer.record;
+    uint64_t next_seq = record->consumer.next_seq, commit_seq = raft_commit(c->raft);
+    if (!upgrade_has_level(c, LEVEL_NAMES)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "consumers");
+        return false;
+    }
+    if (event->consumer.keeps_holds && has_hold(c, record->consumer.name)) {
+        fx_refuse(c, fx, event->token, REPLOG_PERMISSION_DENIED,
+                  "consumer %.60s holds back truncation: only its owner, and callers with the role "
+                  "append, may commit its position",
+                  record->consumer.name);
+        return false;
+    }
+    if (next_seq > commit_seq + 1) { /* or another member leads, and has committed more */
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_ABOVE, .number = next_seq}, fx);
+        return false;
+    }
+    /* Moves are always possible: they let a full disk be truncated. */
+    if (record->change == CONSUMER_CREATE && !admission_has_space(c, event->token, 0, fx))
+        return false;
+    if (c->consumers.n_waits < MAX_WAITS &&
+        ARRAY_GROW(c->consumers.waits, c->consumers.n_waits, c->consumers.capacity))
+        return true;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "%zu changes of consumers wait for their commit: retry later", c->consumers.n_waits);
+    return false;
+}
+
+void consumers_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct consumer_record record = *event->consumer.record;
+    const struct consumer *present = consumer_table_find(c->log.consumers, record.consumer.name);
+    if (!is_possible(c, event, fx)) return;
+    if (is_idle_move(c, &record, present)) {
+        answer(c, event->token, CONSUMER_DONE, present, fx);
+        return;
+    }
+    if (record.consumer.next_seq)
+        record.consumer.next_seq = wal_skip_control(c->wal, record.consumer.next_seq);
+    uint64_t seq = append(c, &record, fx);
+    if (seq == 0) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a consumer");
+        return;
+    }
+    uint64_t limit_ms = c->now_ms + CORE_DEFAULT_DEADLINE_MS;
+    c->consumers.waits[c->consumers.n_waits++] =
+        (struct consumer_wait){.token = event->token,
+                               .seq = seq,
+                               .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
+}
+
+void consumers_commit(struct core *c, uint64_t seq, const struct consumer_record *record) {
+    struct consumer result;
+    enum consumer_verdict verdict = consumer_table_apply(c->log.consumers, record, &result);
+    CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
+    for (size_t i = 0; i < c->consumers.n_waits; i++) {
+        struct consumer_wait *w = &c->consumers.waits[i];
+        if (w->seq != seq) continue;
+        w->is_committed = true;
+        w->verdict = verdict;
+        w->result = result;
+    }
+}
+
+void consumers_settle(struct core *c, struct core_effects *fx) {
+    struct consumers *k = &c->consumers;
+    for (size_t i = 0; i < k->n_waits;) {
+        struct consumer_wait w = k->waits[i];
+        bool is_late = w.deadline_ms <= c->now_ms;
+        if (!w.is_committed && !is_late) {
+            i++;
+            continue;
+        }
+        k->waits[i] = k->waits[--k->n_waits];
+        if (w.is_committed)
+            answer(c, w.token, w.verdict, &w.result, fx);
+        else
+            fx_fail(c, fx, w.token, REPLOG_DEADLINE_EXCEEDED,
+                    "the change was not committed in time; it may still take effect%s",
+                    c->space.full);
+    }
+}
+
+void consumers_leader_lost(struct core *c, struct core_effects *fx) {
+    struct consumers *k = &c->consumers;
+    for (size_t i = 0; i < k->n_waits; i++)
+        fx_fail(c, fx, k->waits[i].token, REPLOG_UNAVAILABLE,
+                "this member is no longer the leader; the change may still take effect, retry");
+    k->n_waits = 0;
+}
+
+void consumers_free(struct core *c) {
+    free(c->consumers.waits);
+}
+
+/* ---- Consumers that hold back a truncation */
+
+/* Decides what to do about a consumer that holds back records up to `upto`. Returns false if it may
+ * go on. */
+static bool has_to_change(struct core *c, const struct consumer *consumer, uint64_t upto,
+                          struct consumer_record *record) {
+    *record = (struct consumer_record){.change = CONSUMER_MOVE, .consumer = *consumer};
+    record->consumer.next_seq = upto + 1;
+    if (consumer->next_seq > c->log.last_data_seq) return true;
+    uint64_t held_bytes =
+        local_log_bytes_above(c, consumer->next_seq - 1) - local_log_bytes_above(c, upto);
+    if (!consumer->hold_limit_bytes || held_bytes <= consumer->hold_limit_bytes) return false;
+    record->change = CONSUMER_GIVE_UP;
+    log_event(c->options.log, LOG_WARN, "consumer_given_up", log_text("consumer", consumer->name),
+              log_u64("next_seq", consumer->next_seq), log_u64("held_bytes", held_bytes));
+    return true;
+}
+
+/* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
+ * not decide from a state that is about to change. */
+static bool is_changing(const struct core *c, const char *name) {
+    for (size_t i = 0; i < c->log.n_records; i++) {
+        const struct consumer_record *record = c->log.records[i].consumer;
+        if (record && strcmp(record->consumer.name, name) == 0) return true;
+    }
+    return false;
+}
+
+void consumers_tick(struct core *c, struct core_effects *fx) {
+    struct consumers *k = &c->consumers;
+    const struct consumer_table *table = c->log.consumers;
+    if (k->n_waits > 0) consumers_settle(c, fx);
+    if (!core_can_serve(c) || c->now_ms - k->looked_ms < LOOK_EVERY_MS) return;
+    k->looked_ms = c->now_ms;
+    uint64_t upto = checkpoint_wanted_seq(c);
+    if (consumer_table_limit(table) >= upto) return;
+    for (size_t i = 0; i < consumer_table_count(table); i++) {
+        const struct consumer *consumer = consumer_table_at(table, i);
+        struct consumer_record record;
+        if (consumer_holds_below(consumer, upto) && !is_changing(c, consumer->name) &&
+            has_to_change(c, consumer, upto, &record))
+            (void)append(c, &record, fx); /* out of memory: again later */
+    }
+}

@@ -1,0 +1,328 @@
+/* Decides when the store is flushed, when a CHECKPOINT record is written, and how far the log is
+ * trimmed. consumer_table.h combines CHECKPOINT records with the consumers.
+ *
+ * A member's checkpoint is the seq up to which its store is durable. Every message between members
+ * contains the checkpoint of its sender. The lowest checkpoint of all members is the safe seq; for
+ * an absent member, its last known checkpoint counts. The leader writes a CHECKPOINT record with
+ * the safe seq, and with drop_upto, the seq up to which the log may be dropped. Once the record is
+ * committed, every member trims its log up to the lower of the two, but not beyond what a consumer
+ * holds. The record keeps this effect after a restart, and under a later leader. */
+#include <inttypes.h>
+
+#include "core/core_impl.h"
+
+enum { ADMIN_WAIT_MS = 5000, RETENTION_EVERY_MS = 1000 };
+
+static uint64_t min_u64(uint64_t a, uint64_t b) {
+    return a < b ? a : b;
+}
+static uint64_t max_u64(uint64_t a, uint64_t b) {
+    return a > b ? a : b;
+}
+
+/* Returns a member's checkpoint: the one that it has reported, or the safe_seq of the last
+ * committed record if that is higher. */
+static uint64_t checkpoint_of(struct core *c, const struct config_member *m, bool *is_online) {
+    *is_online = true;
+    if (m->incarnation == c->bootstrap.incarnation) return c->checkpoints.durable_seq;
+    const struct core_peer *p = core_find_peer(c, m->incarnation);
+    *is_online = p && core_peer_online(c, p);
+    return max_u64(p ? p->report.checkpoint_seq : 0, c->log.committed.safe_seq);
+}
+
+static uint64_t least_checkpoint(struct core *c, const struct config *config, bool only_online) {
+    uint64_t least = c->checkpoints.durable_seq;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        bool is_online;
+        if (!members_counts(&config->members[i])) continue;
+        uint64_t seq = checkpoint_of(c, &config->members[i], &is_online);
+        if (is_online || !only_online) least = min_u64(least, seq);
+    }
+    return least;
+}
+
+/* Returns the lowest checkpoint of all members that count. A member whose removal is not committed
+ * still counts. */
+static uint64_t lowest_checkpoint(struct core *c, bool only_online) {
+    const struct config_at *committed = members_committed(c);
+    uint64_t least = least_checkpoint(c, &c->members.current.config, only_online);
+    if (committed == &c->members.current) return least;
+    return min_u64(least, least_checkpoint(c, &committed->config, only_online));
+}
+
+static uint64_t safe_seq(struct core *c) {
+    return lowest_checkpoint(c, false);
+}
+
+static uint64_t online_checkpoint(struct core *c) {
+    return lowest_checkpoint(c, true);
+}
+
+uint64_t checkpoint_wanted_seq(const struct core *c) {
+    return max_u64(c->checkpoints.drop_requested, c->log.logged.drop_upto);
+}
+
+uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m) {
+    bool is_online;
+    uint64_t seq = checkpoint_of(c, m, &is_online);
+    uint64_t upto = checkpoint_wanted_seq(c);
+    if (is_online || m->is_released) return 0;
+    if (m->needed_seq) seq = m->needed_seq - 1;
+    if (seq >= upto) return 0;
+    return local_log_bytes_above(c, seq) - local_log_bytes_above(c, upto);
+}
+
+uint64_t checkpoint_limit(const struct core *c) {
+    return min_u64(members_needed_limit(c), holds_limit(c));
+}
+
+bool checkpoint_keep_log(const struct core *c, struct config_member *m) {
+    if (c->checkpoints.trim_ordered != c->checkpoints.trim_done) return false;
+    m->needed_seq = c->log.base.seq + 1;
+    return true;
+}
+
+void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holder *held_by,
+                             unsigned *n_held_by) {
+    const struct config *config = &c->members.current.config;
+    *n_held_by = 0;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        bool is_online;
+        if (m->is_released) continue;
+        uint64_t seq = m->needed_seq ? m->needed_seq - 1 : checkpoint_of(c, m, &is_online);
+        seq = min_u64(seq, holds_of(c, m->incarnation) - 1);
+        if (seq < upto) held_by[(*n_held_by)++] = (struct replica_holder){m->id, seq};
+    }
+}
+
+/* ---- CHECKPOINT records, trimming, flushes */
+
+static uint64_t write_record(struct core *c, struct core_effects *fx) {
+    /* While a member is being filled, safe_seq does not rise: the member's own checkpoint has to
+     * reach it before it counts. */
+    struct checkpoint_record m = {
+        .safe_seq = max_u64(min_u64(safe_seq(c), checkpoint_limit(c)), c->log.logged.safe_seq),
+        .drop_upto = checkpoint_wanted_seq(c)};
+    uint8_t value[16];
+    checkpoint_encode(&m, value);
+    return local_log_append_control(c, REPLOG_OP_CHECKPOINT, (struct slice){value, sizeof value},
+                                    fx);
+}
+
+static bool record_in_flight(const struct core *c) {
+    for (size_t i = 0; i < c->log.n_records; i++)
+        if (c->log.records[i].op == REPLOG_OP_CHECKPOINT) return true;
+    return false;
+}
+
+/* Appends a CHECKPOINT record if it permits further trimming, or if a request to drop the log is
+ * not stored in one yet. */
+static void maybe_write_record(struct core *c, struct core_effects *fx) {
+    if (!core_can_serve(c) || c->consensus.in_step || record_in_flight(c)) return;
+    const struct checkpoint_record *old = &c->log.logged;
+    bool asked = c->checkpoints.drop_requested > old->drop_upto;
+    if (!asked && old->safe_seq >= old->drop_upto) return; /* nothing is left to be dropped */
+    bool useful = min_u64(safe_seq(c), checkpoint_limit(c)) > old->safe_seq &&
+                  old->safe_seq < checkpoint_wanted_seq(c);
+    if (asked || useful) write_record(c, fx);
+}
+
+static void maybe_trim(struct core *c, struct core_effects *fx) {
+    uint64_t own = consumer_table_dropped_seq(c->log.consumers);
+    uint64_t announced =
+        min_u64(c->checkpoints.from_leader.safe_seq, c->checkpoints.from_leader.drop_upto);
+    uint64_t upto = min_u64(max_u64(own, announced), c->checkpoints.durable_seq);
+    upto = min_u64(upto, checkpoint_limit(c));
+    if (upto <= c->checkpoints.trim_ordered || upto <= c->log.base.seq ||
+        c->checkpoints.trim_ordered != c->checkpoints.trim_done)
+        return;
+    struct core_effect *e = fx_add(fx, CORE_FX_TRIM_HEAD);
+    e->trim_head.upto = upto;
+    e->trim_head.config = &members_committed(c)->config;
+    c->checkpoints.trim_ordered = upto;
+}
+
+static void maybe_flush(struct core *c, struct core_effects *fx) {
+    if (c->checkpoints.flush_pending || c->replay.applied_seq <= c->checkpoints.durable_seq) return;
+    uint64_t wanted = max_u64(c->checkpoints.flush_target, c->log.committed.drop_upto);
+    bool asked = wanted > c->checkpoints.durable_seq && c->replay.applied_seq >= wanted;
+    bool bytes = c->checkpoints.bytes_since_flush >= c->options.checkpoint_bytes;
+    bool time = c->checkpoints.bytes_since_flush > 0 &&
+                c->now_ms - c->checkpoints.last_flush_ms >= c->options.checkpoint_ms;
+    if (!asked && !bytes && !time) return;
+    fx_add(fx, CORE_FX_FLUSH);
+    c->checkpoints.flush_pending = true;
+    c->checkpoints.last_flush_ms = c->now_ms;
+    c->checkpoints.bytes_since_flush = 0;
+}
+
+/* ---- Client calls */
+
+static void answer_truncate(struct core *c, struct checkpoint_wait *w, struct core_effects *fx) {
+    struct replica_reply *reply = fx_reply(fx, w->token);
+    reply->truncate.requested = w->target_seq;
+    reply->truncate.first_seq = c->log.base.seq + 1;
+    reply->truncate.consumers = c->log.consumers;
+    checkpoint_fill_holders(c, w->target_seq, reply->truncate.held_by, &reply->truncate.n_held_by);
+}
+
+/* Returns true if the call was completed. The same applies to advance_truncate. */
+static bool advance_checkpoint(struct core *c, struct checkpoint_wait *w, struct core_effects *fx) {
+    if (w->record_seq == 0) {
+        if (online_checkpoint(c) < w->target_seq || c->consensus.in_step) return false;
+        w->record_seq = write_record(c, fx);
+        return false;
+    }
+    if (raft_commit(c->raft) < w->record_seq) return false;
+    struct replica_reply *reply = fx_reply(fx, w->token);
+    reply->checkpoint.seq = w->record_seq;
+    reply->checkpoint.safe_seq = c->log.committed.safe_seq;
+    return true;
+}
+
+static bool advance_truncate(struct core *c, struct checkpoint_wait *w, bool overdue,
+                             struct core_effects *fx) {
+    const struct checkpoint_record *m = &c->log.committed;
+    bool remembered = m->drop_upto >= w->target_seq;
+    if (!remembered) return false;
+    /* done if the log is trimmed, or trimmed as far as absent members permit */
+    uint64_t possible = min_u64(min_u64(safe_seq(c), checkpoint_limit(c)), w->target_seq);
+    possible = min_u64(possible, consumer_table_limit(c->log.consumers));
+    bool flushed = online_checkpoint(c) >= w->target_seq;
+    bool dropped = m->safe_seq >= possible && c->checkpoints.trim_done >= possible;
+    if (!(flushed && dropped) && !overdue) return false;
+    answer_truncate(c, w, fx);
+    return true;
+}
+
+static void advance_waits(struct core *c, struct core_effects *fx) {
+    for (unsigned i = 0; i < c->checkpoints.n_waits;) {
+        struct checkpoint_wait *w = &c->checkpoints.waits[i];
+        if (w->deadline_ms <= c->now_ms) {
+            fx_fail(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
+                    w->truncate
+                        ? "the log was not truncated in time; the request may still take effect"
+                        : "not every member that is online flushed its store in time",
+                    c->space.full);
+            *w = c->checkpoints.waits[--c->checkpoints.n_waits];
+            continue;
+        }
+        bool overdue = c->now_ms - w->started_ms >= ADMIN_WAIT_MS;
+        bool done =
+            w->truncate ? advance_truncate(c, w, overdue, fx) : advance_checkpoint(c, w, fx);
+        if (done)
+            c->checkpoints.waits[i] = c->checkpoints.waits[--c->checkpoints.n_waits];
+        else
+            i++;
+    }
+}
+
+void checkpoint_advance(struct core *c, struct core_effects *fx) {
+    if (!c->raft) return;
+    maybe_flush(c, fx);
+    maybe_write_record(c, fx);
+    maybe_trim(c, fx);
+    advance_waits(c, fx);
+}
+
+void checkpoint_load(struct core *c) {
+    struct checkpointing *k = &c->checkpoints;
+    k->durable_seq = c->replay.applied_seq; /* the store was just opened: all of it is durable */
+    k->last_flush_ms = c->now_ms;
+    k->trim_ordered = k->trim_done = c->log.base.seq;
+}
+
+void checkpoint_applied(struct core *c, uint64_t bytes) {
+    c->checkpoints.bytes_since_flush += bytes;
+}
+
+void checkpoint_flushed(struct core *c, uint64_t seq) {
+    struct checkpointing *k = &c->checkpoints;
+    k->flush_pending = false;
+    if (seq > k->durable_seq) k->durable_seq = seq;
+}
+
+void checkpoint_trimmed(struct core *c) {
+    c->checkpoints.trim_done = c->checkpoints.trim_ordered;
+}
+
+void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx) {
+    struct checkpointing *k = &c->checkpoints;
+    k->from_leader = (struct checkpoint_record){msg->safe_seq, msg->drop_upto};
+    k->flush_target = msg->flush_seq;
+    checkpoint_advance(c, fx);
+}
+
+void checkpoint_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    bool truncate = event->type == CORE_EV_TRUNCATE;
+    if (!core_is_leader(c)) {
+        core_not_leader(c, fx, event->token);
+        return;
+    }
+    if (!core_can_serve(c) || c->checkpoints.n_waits == CHECKPOINT_MAX_WAITS) {
+        fx_refuse(c, fx, event->token,
+                  core_can_serve(c) ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_UNAVAILABLE,
+                  "the leader is not ready, or has too many requests of this kind: retry");
+        return;
+    }
+    uint64_t commit = raft_commit(c->raft);
+    if (truncate && (event->truncate.upto == 0 || event->truncate.upto > commit)) {
+        fx_refuse(c, fx, event->token, REPLOG_OUT_OF_RANGE,
+                  "upto %" PRIu64 " is not in the log, whose committed records are seq %" PRIu64
+                  " to %" PRIu64,
+                  event->truncate.upto, c->log.base.seq + 1, commit);
+        return;
+    }
+    bool marks = event->type == CORE_EV_MARK;
+    uint64_t limit = c->now_ms + 2ull * ADMIN_WAIT_MS;
+    c->checkpoints.waits[c->checkpoints.n_waits++] =
+        (struct checkpoint_wait){.token = event->token,
+                                 .deadline_ms = event->deadline_ms ? event->deadline_ms : limit,
+                                 .started_ms = c->now_ms,
+                                 .truncate = truncate,
+                                 .record_seq = marks ? write_record(c, fx) : 0,
+                                 .target_seq = truncate ? event->truncate.upto : commit};
+    if (truncate)
+        c->checkpoints.drop_requested =
+            max_u64(c->checkpoints.drop_requested, event->truncate.upto);
+    if (!marks)
+        c->checkpoints.flush_target =
+            max_u64(c->checkpoints.flush_target, truncate ? event->truncate.upto : commit);
+    checkpoint_advance(c, fx);
+}
+
+void checkpoint_leader_lost(struct core *c, struct core_effects *fx) {
+    for (unsigned i = 0; i < c->checkpoints.n_waits; i++)
+        fx_fail(c, fx, c->checkpoints.waits[i].token, REPLOG_UNAVAILABLE,
+                "this member is no longer the leader; retry");
+    c->checkpoints.n_waits = 0;
+    c->checkpoints.flush_target = 0;
+    c->checkpoints.drop_requested = 0;
+}
+
+/* Requests truncation of the records that exceed retain_bytes or retain_ms, or both. */
+static void apply_retention(struct core *c) {
+    struct checkpointing *k = &c->checkpoints;
+    uint64_t upto = 0;
+    if (c->options.retain_bytes) {
+        struct wal_retention by_size = {.keep_bytes = c->options.retain_bytes};
+        upto = wal_retention_seq(c->wal, &by_size);
+    }
+    struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
+    uint64_t old_seq = by_age.upto_seq ? wal_retention_seq(c->wal, &by_age) : 0;
+    bool has_both = c->options.retain_bytes && c->options.retain_ms;
+    upto = has_both && c->options.retention_needs_both ? min_u64(upto, old_seq)
+                                                       : max_u64(upto, old_seq);
+    k->drop_requested = max_u64(k->drop_requested, min_u64(upto, raft_commit(c->raft)));
+    k->flush_target = max_u64(k->flush_target, k->drop_requested);
+}
+
+void checkpoint_tick(struct core *c, struct core_effects *fx) {
+    if (!c->raft) return;
+    if (core_can_serve(c) && c->now_ms - c->checkpoints.last_retention_ms >= RETENTION_EVERY_MS) {
+        c->checkpoints.last_retention_ms = c->now_ms;
+        apply_retention(c);
+    }
+    checkpoint_advance(c, fx);
+}

@@ -1,0 +1,113 @@
+/* Holds: somebody reads this member's log, and needs it from some seq on. Backups and scans take
+ * their hold before they read anything.
+ *
+ * A member never trims its own log beyond its holds. It also reports the lowest one to the leader
+ * with every message, and the leader lets no member drop these records. So a backup that loses its
+ * member can continue at another one. */
+#include <inttypes.h>
+
+#include "core/core_impl.h"
+
+static struct hold *find_hold(struct core *c, uint64_t id) {
+    for (unsigned i = 0; i < c->holds.n; i++)
+        if (c->holds.items[i].id == id) return &c->holds.items[i];
+    return NULL;
+}
+
+/* Returns the first seq that a new hold needs. The log is never trimmed beyond the durable state of
+ * the store. */
+static uint64_t first_needed(const struct core *c, const struct core_event *event) {
+    uint64_t applied = c->replay.applied_seq, durable = c->checkpoints.durable_seq;
+    if (event->hold.is_after_store) return (applied > durable ? applied : durable) + 1;
+    return event->hold.seq ? event->hold.seq : c->log.base.seq + 1;
+}
+
+void holds_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct holds *h = &c->holds;
+    uint64_t first_seq = c->log.base.seq + 1, seq = first_needed(c, event);
+    if (c->bootstrap.state != WAL_BOOTSTRAPPED || c->seeding.is_needed) {
+        fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE,
+                c->raft ? "this member is not complete yet: use another one" : CORE_NO_CLUSTER);
+        return;
+    }
+    if (seq < first_seq) {
+        fx_fail(c, fx, event->token, REPLOG_OUT_OF_RANGE,
+                "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, seq, first_seq);
+        return;
+    }
+    if (c->checkpoints.trim_ordered != c->checkpoints.trim_done &&
+        seq <= c->checkpoints.trim_ordered) {
+        fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE, "the log is being truncated: retry");
+        return;
+    }
+    if (h->n == HOLDS_MAX) {
+        fx_fail(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                "%d backups and scans read from this member, which is the limit: use another one",
+                HOLDS_MAX);
+        return;
+    }
+    h->items[h->n++] = (struct hold){.id = event->hold.id, .seq = seq};
+    fx_reply(fx, event->token)->hold.base = c->log.base;
+}
+
+/* Keeps a hold for HOLDS_LINGER_MS. Unites it with another one that ends at the same time, so that
+ * any number of short scans leaves only a few holds. */
+static void linger(struct core *c, struct hold *hold) {
+    struct holds *h = &c->holds;
+    uint64_t until_ms =
+        (c->now_ms + HOLDS_LINGER_MS) / HOLDS_STEP_MS * HOLDS_STEP_MS + HOLDS_STEP_MS;
+    hold->until_ms = until_ms;
+    for (unsigned i = 0; i < h->n; i++) {
+        struct hold *other = &h->items[i];
+        if (other == hold || other->until_ms != until_ms) continue;
+        if (hold->seq < other->seq) other->seq = hold->seq;
+        *hold = h->items[--h->n];
+        return;
+    }
+}
+
+void holds_move(struct core *c, const struct core_event *event) {
+    struct hold *hold = find_hold(c, event->hold.id);
+    if (!hold) return;
+    if (event->hold.seq > hold->seq) hold->seq = event->hold.seq;
+    if (event->hold.is_over)
+        linger(c, hold);
+    else if (event->hold.seq == 0)
+        *hold = c->holds.items[--c->holds.n];
+}
+
+uint64_t holds_lowest(const struct core *c) {
+    uint64_t lowest = 0;
+    for (unsigned i = 0; i < c->holds.n; i++) {
+        uint64_t seq = c->holds.items[i].seq;
+        if (!lowest || seq < lowest) lowest = seq;
+    }
+    return lowest;
+}
+
+uint64_t holds_of(const struct core *c, uint64_t incarnation) {
+    if (incarnation == c->bootstrap.incarnation) return holds_lowest(c);
+    const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
+    bool is_known = p && core_silence_ms(c, p) < HOLDS_LINGER_MS;
+    return is_known ? p->report.hold_seq : 0;
+}
+
+uint64_t holds_limit(const struct core *c) {
+    uint64_t limit = holds_lowest(c) - 1; /* UINT64_MAX if there is none */
+    /* Only the leader receives messages from all others all the time. */
+    for (unsigned i = 0; i < c->n_peers && core_is_leader(c); i++) {
+        uint64_t before_seq = holds_of(c, c->peers[i].incarnation) - 1;
+        if (before_seq < limit) limit = before_seq;
+    }
+    return limit;
+}
+
+void holds_tick(struct core *c) {
+    struct holds *h = &c->holds;
+    for (unsigned i = 0; i < h->n;) {
+        if (h->items[i].until_ms && h->items[i].until_ms <= c->now_ms)
+            h->items[i] = h->items[--h->n];
+        else
+            i++;
+    }
+}

@@ -1,0 +1,1 @@
+replog_module(disk replog_base)

@@ -1,0 +1,63 @@
+#include "disk/disk.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+
+#include "base/error.h"
+#include "wal/group.h"
+
+uint8_t *disk_buffer_new(size_t size_bytes) {
+    enum { HUGE_PAGE_BYTES = 2 << 20 };
+    size_t whole = (size_bytes + HUGE_PAGE_BYTES - 1) / HUGE_PAGE_BYTES * HUGE_PAGE_BYTES;
+    uint8_t *buffer = aligned_alloc(HUGE_PAGE_BYTES, whole);
+    if (buffer) (void)madvise(buffer, whole, MADV_HUGEPAGE);
+    return buffer;
+}
+
+void disk_buffer_free(uint8_t *buffer) {
+    free(buffer);
+}
+
+replog_status disk_sync_name(const struct disk *disk, const char *dir, replog_error *err) {
+    size_t length = strlen(dir);
+    char *parent = malloc(length + sizeof "/..");
+    if (!parent) return error_no_memory(err, "syncing %s", dir);
+    snprintf(parent, length + sizeof "/..", "%s/..", dir);
+    replog_error why;
+    replog_status status = disk->sync_dir(disk->ctx, parent, &why);
+    free(parent);
+    if (status == REPLOG_OK || status == REPLOG_PERMISSION_DENIED) return REPLOG_OK;
+    return error_set(err, status, "%s", why.text);
+}
+
+static replog_status write_new(const struct disk *disk, const char *path,
+                               const struct buffer *content, replog_error *err) {
+    replog_error gone;
+    replog_status status = disk->unlink(disk->ctx, path, &gone);
+    if (status && status != REPLOG_NOT_FOUND) return error_set(err, status, "%s", gone.text);
+    struct disk_file *file = NULL;
+    status = disk->open(disk->ctx, path, DISK_CREATE, &file, err);
+    if (status) return status;
+    struct iovec piece = {content->data, content->size_bytes};
+    status = disk->write(file, &piece, 1, 0, err);
+    if (!status) status = disk->sync(file, err);
+    disk->close(file);
+    return status;
+}
+
+replog_status disk_replace(const struct disk *disk, const char *dir, const char *name,
+                           const struct buffer *content, bool *renamed, replog_error *err) {
+    struct wal_path path, temporary;
+    snprintf(path.text, sizeof path.text, "%s/%s", dir, name);
+    snprintf(temporary.text, sizeof temporary.text, "%s/%s.tmp", dir, name);
+    *renamed = false;
+    replog_status status = write_new(disk, temporary.text, content, err);
+    if (status) return status;
+    status = disk->rename(disk->ctx, temporary.text, path.text, err);
+    /* After other errors, either version may be on disk. */
+    *renamed = status != REPLOG_RESOURCE_EXHAUSTED;
+    if (!status) status = disk->sync_dir(disk->ctx, dir, err);
+    return status;
+}

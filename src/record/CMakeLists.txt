@@ -1,0 +1,1 @@
+replog_module(record replog_base)

@@ -1,0 +1,123 @@
+/* block.h: encoding and decoding of blocks. A block holds the records of one append: a batch with
+ * its COMMIT, or a single record. It is one entry of the Raft log. Its bytes are the same on every
+ * member, on disk and on the network.
+ *
+ *   offset size
+ *     0     8  hash: XXH3-64 of bytes 8 .. length. It covers the previous block's hash (at 72), so
+ *              the hashes form a chain
+ *     8     4  magic "RLB1"
+ *    12     2  format version, 1
+ *    14     2  flags: BLOCK_BATCH, BLOCK_KEYED, BLOCK_CONTROL; other bits are zero
+ *    16     4  length in bytes, including this header
+ *    20     4  number of records, including control records; at least 1
+ *    24     8  first seq
+ *    32     8  term
+ *    40     8  timestamp: microseconds since 1970, from the leader that sealed the block
+ *    48     8  session id, 0: none
+ *    56     8  number of the append within its session
+ *    64     8  acked_below: the session's client has received the answers to all appends with a
+ *              lower number. In a log without a cluster (replog/wal.h): seq of the last CHECKPOINT
+ *              up to and including this block, 0: none
+ *    72     8  chain: hash of the previous block, 0 in the first block
+ *    80        records. Each: op (1), key length (3), value length (4), key, value
+ *
+ * All integers are little-endian.
+ *
+ * A block is valid if
+ *   - magic and version are correct, and all lengths are within their limits,
+ *   - the records fill the block exactly,
+ *   - a COMMIT is the last record of a block with BLOCK_BATCH, and occurs nowhere else,
+ *   - the flags match the records,
+ *   - the hash is correct. */
+#ifndef RECORD_BLOCK_H
+#define RECORD_BLOCK_H
+
+#include "base/bytes.h"
+#include "replog/limits.h"
+#include "replog/status.h"
+#include "replog/wal.h"
+
+enum {
+    BLOCK_HEADER_BYTES = 80,
+    BLOCK_RECORD_HEADER_BYTES = 8,
+    BLOCK_CHAIN_OFFSET = 72, /* of the previous block's hash */
+    /* the largest valid block: a full batch and its COMMIT */
+    BLOCK_MAX_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES + BLOCK_RECORD_HEADER_BYTES
+};
+
+enum block_flag {
+    BLOCK_BATCH = 1,  /* ends with a COMMIT */
+    BLOCK_KEYED = 2,  /* has a PUT or DELETE with a key, which changes the store */
+    BLOCK_CONTROL = 4 /* has a control record other than COMMIT, which concerns the replica */
+};
+
+struct block_header {
+    uint64_t hash; /* also the chain value at the end of this block */
+    uint32_t length, n_records;
+    uint16_t flags;
+    uint64_t first_seq, term, timestamp_us, session, session_seq, acked_below, prev_chain;
+};
+
+static inline uint64_t block_last_seq(const struct block_header *h) {
+    return h->first_seq + h->n_records - 1;
+}
+
+/* Returns the seq of the last PUT or DELETE in a block of a cluster; 0: it has a control record. */
+static inline uint64_t block_data_seq(const struct block_header *h) {
+    if (h->flags & BLOCK_CONTROL) return 0;
+    return block_last_seq(h) - ((h->flags & BLOCK_BATCH) != 0);
+}
+
+/* ---- Writing: begin a builder, add records, finish it, and seal the bytes once the block's place
+ * in the log is known. */
+struct block_builder {
+    struct blob *blob; /* space for the header, then the records that were added; NULL: out of
+                          memory */
+    bool failed;
+    uint32_t n_records;
+    uint16_t flags;
+    size_t payload_bytes; /* size that is checked against REPLOG_MAX_BATCH_BYTES */
+};
+/* Initialises *b and ignores its old content. Free or finish a builder before you reuse it. */
+void block_begin(struct block_builder *b);
+/* Does the same as block_begin, and reserves space for records of `expected_bytes`, including their
+ * headers. The builder still grows if necessary. Uses the memory of `spare` if that is large enough
+ * and has no other references. Takes over the reference to `spare`, which may be NULL. */
+void block_begin_sized(struct block_builder *b, size_t expected_bytes, struct blob *spare);
+void block_builder_free(struct block_builder *b);
+/* Adds a user's PUT or DELETE. Returns INVALID_ARGUMENT if the record or the batch exceeds a limit
+ * (names both values) or a DELETE has a value or no key, and RESOURCE_EXHAUSTED if out of memory.
+ * After an error the builder is unchanged. */
+replog_status block_add(struct block_builder *b, replog_op op, struct slice key, struct slice value,
+                        replog_error *err);
+/* Adds a control record. Does not check limits. COMMIT sets BLOCK_BATCH. If out of memory,
+ * block_finish returns NULL. */
+void block_add_control(struct block_builder *b, replog_op op, struct slice value);
+/* Returns the block as a blob whose header is still empty, and stores the values for that header in
+ * *n_records and *flags. Returns NULL if out of memory. The builder must have a record, and is
+ * empty afterwards. */
+struct blob *block_finish(struct block_builder *b, uint32_t *n_records, uint16_t *flags);
+/* Writes the header into `bytes`, whose size is header->length. Computes the hash, stores it in
+ * header->hash and returns it. */
+uint64_t block_seal(uint8_t *bytes, struct block_header *header);
+
+/* ---- Reading. Check bytes with block_check before you use their content. */
+
+/* Decodes the header at `bytes`. Returns DATA_LOSS if the header is incomplete, if magic or version
+ * are wrong, or if a length or count is out of range. Does not check the hash. */
+replog_status block_peek(const uint8_t *bytes, size_t available, struct block_header *header,
+                         replog_error *err);
+/* Decodes the header and checks the whole block. Returns DATA_LOSS if it is not valid. */
+replog_status block_check(const uint8_t *bytes, size_t available, struct block_header *header,
+                          replog_error *err);
+
+struct block_walk {
+    size_t offset;
+    uint32_t index;
+};
+/* Returns the next record of a block that block_check has accepted, or false after the last one.
+ * *at must be zero at the first call. */
+bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
+                replog_record *record);
+
+#endif

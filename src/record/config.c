@@ -1,0 +1,153 @@
+#include "record/config.h"
+
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "record/levels.h"
+
+/* Set in the number of members */
+#define WITH_STATES UINT32_C(0x80000000)
+#define IS_ADOPTION UINT32_C(0x40000000)
+#define WITH_LEVEL  UINT32_C(0x20000000)
+
+static bool has_states(const struct config *config) {
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        if (config->members[i].needed_seq || config->members[i].is_released) return true;
+    }
+    return false;
+}
+
+void config_encode(const struct config *config, struct buffer *out) {
+    bool with_states = has_states(config);
+    buffer_u32(out, config->n_members | (with_states ? WITH_STATES : 0) |
+                        (config->is_adoption ? IS_ADOPTION : 0) |
+                        (config->level > 1 ? WITH_LEVEL : 0));
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *member = &config->members[i];
+        size_t length = strnlen(member->address, CONFIG_MAX_ADDRESS);
+        buffer_u64(out, member->id);
+        buffer_u64(out, member->incarnation);
+        buffer_u8(out, (uint8_t)member->role);
+        buffer_u8(out, (uint8_t)length);
+        buffer_append(out, member->address, length);
+    }
+    for (uint32_t i = 0; with_states && i < config->n_members; i++) {
+        buffer_u64(out, config->members[i].needed_seq);
+        buffer_u8(out, config->members[i].is_released);
+    }
+    if (config->level > 1) buffer_u32(out, config->level);
+}
+
+/* Returns true if `a` is listed before `b`. */
+static bool is_before(const struct config_member *a, const struct config_member *b) {
+    return a->id < b->id || (a->id == b->id && a->incarnation < b->incarnation);
+}
+
+/* Decodes one member. Returns false if it is incomplete or not valid. */
+static bool decode_member(struct cursor *c, struct config_member *member) {
+    member->id = cursor_u64(c);
+    member->incarnation = cursor_u64(c);
+    uint8_t role = cursor_u8(c);
+    uint8_t length = cursor_u8(c);
+    const uint8_t *address = cursor_bytes(c, length);
+    if (!address || member->id == 0 || role > MEMBER_OUTGOING) return false;
+    /* Rejects a NUL, which would truncate the address: two different configurations would look
+     * equal. */
+    if (memchr(address, 0, length)) return false;
+    member->role = (enum member_role)role;
+    memcpy(member->address, address, length);
+    member->address[length] = '\0';
+    return true;
+}
+
+static bool decode_states(struct cursor *c, struct config *config) {
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        config->members[i].needed_seq = cursor_u64(c);
+        uint8_t flags = cursor_u8(c);
+        if (c->failed || flags > 1) return false;
+        config->members[i].is_released = flags;
+    }
+    return has_states(config); /* otherwise there would be two encodings */
+}
+
+replog_status config_decode(struct slice value, struct config *config, replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    uint32_t first = cursor_u32(&c);
+    struct config decoded = {.n_members = first & ~(WITH_STATES | IS_ADOPTION | WITH_LEVEL),
+                             .is_adoption = first & IS_ADOPTION};
+    if (c.failed || decoded.n_members > CONFIG_MAX_MEMBERS)
+        return error_set(err, REPLOG_DATA_LOSS,
+                         "CONFIG of %zu bytes has %" PRIu32 " members, limit %d", value.size_bytes,
+                         decoded.n_members, (int)CONFIG_MAX_MEMBERS);
+    for (uint32_t i = 0; i < decoded.n_members; i++) {
+        struct config_member *member = &decoded.members[i];
+        if (!decode_member(&c, member) || (i > 0 && !is_before(&member[-1], member)))
+            return error_set(err, REPLOG_DATA_LOSS,
+                             "member %" PRIu32 " of %" PRIu32 " in the CONFIG is malformed", i + 1,
+                             decoded.n_members);
+    }
+    if ((first & WITH_STATES) && !decode_states(&c, &decoded))
+        return error_set(err, REPLOG_DATA_LOSS, "the CONFIG has malformed states of its members");
+    if (first & WITH_LEVEL) decoded.level = cursor_u32(&c);
+    if (first & WITH_LEVEL && (decoded.level <= 1 || decoded.level > level_newest()))
+        return error_set(err, REPLOG_DATA_LOSS,
+                         "the CONFIG has feature level %" PRIu32
+                         ", and this program supports levels up to %" PRIu32,
+                         decoded.level, level_newest());
+    if (c.offset != c.size_bytes)
+        return error_set(err, REPLOG_DATA_LOSS, "%zu bytes follow the last member of the CONFIG",
+                         c.size_bytes - c.offset);
+    *config = decoded;
+    return REPLOG_OK;
+}
+
+uint64_t config_cluster_id(const struct config *config) {
+    uint8_t bytes[CONFIG_MAX_MEMBERS * 16];
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        put_u64(bytes + 16 * (size_t)i, config->members[i].id);
+        put_u64(bytes + 16 * (size_t)i + 8, config->members[i].incarnation);
+    }
+    uint64_t id = hash64(bytes, 16 * (size_t)config->n_members);
+    return id ? id : 1;
+}
+
+const struct config_member *config_find(const struct config *config, uint64_t id) {
+    const struct config_member *found = NULL;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *member = &config->members[i];
+        if (member->id != id) continue;
+        if (!found || found->role == MEMBER_OUTGOING || !config_votes(found)) found = member;
+    }
+    return found;
+}
+
+const struct config_member *config_find_directory(const struct config *config,
+                                                  uint64_t incarnation) {
+    for (uint32_t i = 0; i < config->n_members; i++)
+        if (config->members[i].incarnation == incarnation) return &config->members[i];
+    return NULL;
+}
+
+bool config_votes(const struct config_member *member) {
+    return member->role != MEMBER_LEARNER && member->role != MEMBER_JOINING;
+}
+
+void config_insert(struct config *config, const struct config_member *member) {
+    CHECK(config->n_members < CONFIG_MAX_MEMBERS);
+    uint32_t at = config->n_members++;
+    for (; at > 0 && is_before(member, &config->members[at - 1]); at--)
+        config->members[at] = config->members[at - 1];
+    config->members[at] = *member;
+}
+
+void config_remove(struct config *config, uint64_t incarnation) {
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        if (config->members[i].incarnation == incarnation) continue;
+        if (n != i) config->members[n] = config->members[i];
+        n++;
+    }
+    config->n_members = n;
+}

@@ -1,0 +1,75 @@
+/* config.h: the members of a cluster, and their encoding in CONFIG records and in the manifest.
+ *
+ *   offset size
+ *     0     4  number of members. The highest bit is set if states follow, and the second highest
+ *              if this is the first CONFIG of a new cluster that has adopted an older log. It ends
+ *              all sessions. The third highest is set if a feature level above 1 is in force
+ *     4        for each member, ascending by id:
+ *     0     8    id, not 0
+ *     8     8    incarnation of its directory
+ *    16     1    role: enum member_role
+ *    17     1    length of the address in bytes
+ *    18          address, "HOST:PORT"
+ *              the states, for each member, unless all of them are 0:
+ *     0     8    needed_seq
+ *     8     1    1 if the member was released, else 0
+ *              the feature level (4), if it is above 1
+ *
+ * Two members may have the same id while one of them replaces the other: the directory that a
+ * member uses, its incarnation, identifies it. All integers are little-endian. */
+#ifndef RECORD_CONFIG_H
+#define RECORD_CONFIG_H
+
+#include "base/bytes.h"
+#include "replog/status.h"
+
+enum {
+    CONFIG_MAX_ADMITTED = 15, /* members that a cluster may have */
+    CONFIG_MAX_MEMBERS = 16,  /* one more while it replaces another one */
+    CONFIG_MAX_ADDRESS = 255
+};
+
+enum member_role {
+    MEMBER_VOTER = 0,
+    MEMBER_LEARNER = 1,
+    MEMBER_JOINING = 2, /* a learner that becomes a voter once it has caught up */
+    /* only while the voters change: */
+    MEMBER_INCOMING = 3, /* votes in the new set of voters only */
+    MEMBER_OUTGOING = 4  /* votes in the old set only, and is removed by the end of the change */
+};
+
+struct config_member {
+    uint64_t id, incarnation;
+    enum member_role role;
+    /* The log must be kept from here on, because the member is still being filled. 0: it has caught
+     * up since it joined, and its own checkpoints tell what it needs. */
+    uint64_t needed_seq;
+    bool is_released; /* it is absent, and truncation does not wait for it any more */
+    char address[CONFIG_MAX_ADDRESS + 1];
+};
+struct config {
+    uint32_t n_members;
+    struct config_member members[CONFIG_MAX_MEMBERS]; /* ascending by id, then by incarnation */
+    bool is_adoption; /* a new cluster begins here with the log of another one */
+    uint32_t level;   /* feature level from here on (levels.h); 0 means 1 */
+};
+
+void config_encode(const struct config *config, struct buffer *out);
+/* Returns DATA_LOSS if anything is malformed: order, count, lengths, trailing bytes. */
+replog_status config_decode(struct slice value, struct config *config, replog_error *err);
+/* Returns the cluster's id: a hash of the members' ids and incarnations, never 0. Addresses and
+ * roles do not affect it. */
+uint64_t config_cluster_id(const struct config *config);
+/* Returns the member with that id, or NULL. If another one replaces it, returns the new one as soon
+ * as it votes. */
+const struct config_member *config_find(const struct config *config, uint64_t id);
+/* Returns the member with that directory, or NULL. */
+const struct config_member *config_find_directory(const struct config *config,
+                                                  uint64_t incarnation);
+/* Returns true if the member votes, in the old set of voters, the new one, or both. */
+bool config_votes(const struct config_member *member);
+/* Adds a member in its place. There must be room for it. */
+void config_insert(struct config *config, const struct config_member *member);
+void config_remove(struct config *config, uint64_t incarnation);
+
+#endif

@@ -1,0 +1,117 @@
+#include "record/control_record.h"
+
+#include "base/error.h"
+
+enum { CHECKPOINT_BYTES = 16 };
+
+void checkpoint_encode(const struct checkpoint_record *checkpoint, uint8_t out[16]) {
+    put_u64(out, checkpoint->safe_seq);
+    put_u64(out + 8, checkpoint->drop_upto);
+}
+
+replog_status checkpoint_decode(struct slice value, struct checkpoint_record *checkpoint,
+                                replog_error *err) {
+    if (value.size_bytes != CHECKPOINT_BYTES)
+        return error_set(err, REPLOG_DATA_LOSS, "CHECKPOINT is %zu bytes, expected %d",
+                         value.size_bytes, (int)CHECKPOINT_BYTES);
+    checkpoint->safe_seq = get_u64(value.data);
+    checkpoint->drop_upto = get_u64(value.data + 8);
+    return REPLOG_OK;
+}
+
+static replog_status malformed(replog_error *err, replog_op op, struct slice value) {
+    return error_set(err, REPLOG_DATA_LOSS, "%s is malformed: it has %zu bytes", replog_op_name(op),
+                     value.size_bytes);
+}
+
+bool name_is_valid(struct slice name) {
+    if (name.size_bytes == 0 || name.size_bytes > REPLOG_MAX_NAME_BYTES) return false;
+    for (size_t i = 0; i < name.size_bytes; i++) {
+        uint8_t c = name.data[i], lower = c | 0x20;
+        bool is_plain = (c >= '0' && c <= '9') || (lower >= 'a' && lower <= 'z');
+        if (!is_plain && (c == 0 || !strchr(".-_:/@+=#", c))) return false;
+    }
+    return true;
+}
+
+void session_record_encode(const struct session_record *record, struct buffer *out) {
+    if (record->change == SESSION_OPENS && record->name.size_bytes == 0) return;
+    buffer_u8(out, (uint8_t)record->change);
+    if (record->change == SESSION_OPENS)
+        buffer_append(out, record->name.data, record->name.size_bytes);
+    else
+        buffer_u64(out, record->session);
+}
+
+replog_status session_record_decode(struct slice value, struct session_record *record,
+                                    replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    *record = (struct session_record){.change = SESSION_OPENS};
+    if (value.size_bytes == 0) return REPLOG_OK;
+    uint8_t change = cursor_u8(&c);
+    record->change = (enum session_change)change;
+    if (change == SESSION_OPENS) {
+        record->name = (struct slice){value.data + 1, value.size_bytes - 1};
+        if (name_is_valid(record->name)) return REPLOG_OK;
+    } else if (change == SESSION_CLOSES) {
+        record->session = cursor_u64(&c);
+        if (!c.failed && c.offset == c.size_bytes) return REPLOG_OK;
+    }
+    return malformed(err, REPLOG_OP_SESSION, value);
+}
+
+void consumer_record_encode(const struct consumer_record *record, struct buffer *out) {
+    const struct consumer *consumer = &record->consumer;
+    buffer_u8(out, (uint8_t)record->change);
+    buffer_u8(out, consumer->holds);
+    buffer_u64(out, consumer->next_seq);
+    buffer_u64(out, consumer->hold_limit_bytes);
+    buffer_append(out, consumer->name, strlen(consumer->name));
+}
+
+replog_status consumer_record_decode(struct slice value, struct consumer_record *record,
+                                     replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    uint8_t change = cursor_u8(&c), holds = cursor_u8(&c);
+    *record = (struct consumer_record){.change = (enum consumer_change)change};
+    struct consumer *consumer = &record->consumer;
+    consumer->next_seq = cursor_u64(&c);
+    consumer->hold_limit_bytes = cursor_u64(&c);
+    consumer->holds = holds != 0;
+    if (c.failed || change < CONSUMER_CREATE || change > CONSUMER_GIVE_UP || holds > 1)
+        return malformed(err, REPLOG_OP_CONSUMER, value);
+    struct slice name = {value.data + c.offset, value.size_bytes - c.offset};
+    if (!name_is_valid(name)) return malformed(err, REPLOG_OP_CONSUMER, value);
+    memcpy(consumer->name, name.data, name.size_bytes);
+    return REPLOG_OK;
+}
+
+void rejected_record_encode(const struct rejected_record *record, struct buffer *out) {
+    buffer_u32(out, record->condition);
+    buffer_u64(out, record->actual_seq);
+    if (record->content) buffer_u64(out, record->content);
+}
+
+replog_status rejected_record_decode(struct slice value, struct rejected_record *record,
+                                     replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    record->condition = cursor_u32(&c);
+    record->actual_seq = cursor_u64(&c);
+    record->content = c.offset < c.size_bytes ? cursor_u64(&c) : 0;
+    bool is_sound = !c.failed && c.offset == c.size_bytes && record->condition > 0 &&
+                    record->condition <= REPLOG_MAX_CONDITIONS;
+    return is_sound ? REPLOG_OK : malformed(err, REPLOG_OP_REJECTED, value);
+}
+
+bool config_find_in_block(const uint8_t *bytes, const struct block_header *h,
+                          struct config *config) {
+    struct block_walk walk = {0};
+    replog_record r;
+    bool found = false;
+    while ((h->flags & BLOCK_CONTROL) && block_next(bytes, h, &walk, &r)) {
+        struct slice value = {r.value, r.value_bytes};
+        if (r.op == REPLOG_OP_CONFIG && config_decode(value, config, NULL) == REPLOG_OK)
+            found = true;
+    }
+    return found;
+}

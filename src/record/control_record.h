@@ -1,0 +1,88 @@
+/* control_record.h: encodes and decodes the values of control records. These are written by replog
+ * itself, unlike a user's PUT and DELETE.
+ *
+ *   CHECKPOINT    safe_seq (8), drop_upto (8)
+ *   CONFIG        the members of the cluster (config.h)
+ *   COMMIT, TERM  no value
+ *   SESSION       opens an anonymous session: no value
+ *                 opens a session with a name: 1 (1), name
+ *                 closes a session: 2 (1), its id (8)
+ *   CONSUMER      enum consumer_change (1), 1 if it holds the log, else 0 (1), next_seq (8),
+ *                 hold_limit_bytes (8), name
+ *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
+ *                 LEVEL_PROOFS on a hash of the append (8). The header of its block has the session
+ *                 and the number of the append
+ *
+ * All integers are little-endian. */
+#ifndef RECORD_CONTROL_RECORD_H
+#define RECORD_CONTROL_RECORD_H
+
+#include "base/bytes.h"
+#include "replog/status.h"
+#include "record/block.h"
+#include "record/config.h"
+
+struct checkpoint_record {
+    uint64_t safe_seq;  /* every member's store (without a cluster: the user's store) is durable up
+                           to here */
+    uint64_t drop_upto; /* users have requested that the log be dropped up to here; 0: no request */
+};
+
+void checkpoint_encode(const struct checkpoint_record *checkpoint, uint8_t out[16]);
+/* Returns DATA_LOSS if the length is wrong. */
+replog_status checkpoint_decode(struct slice value, struct checkpoint_record *checkpoint,
+                                replog_error *err);
+
+/* Returns true if a consumer or a session may have that name: 1 to REPLOG_MAX_NAME_BYTES letters,
+ * digits, and characters of ".-_:/@+=#". */
+bool name_is_valid(struct slice name);
+
+enum session_change { SESSION_OPENS = 1, SESSION_CLOSES = 2 };
+struct session_record {
+    enum session_change change;
+    struct slice name; /* SESSION_OPENS; empty: anonymous. Points into the decoded value */
+    uint64_t session;  /* SESSION_CLOSES */
+};
+void session_record_encode(const struct session_record *record, struct buffer *out);
+/* Returns DATA_LOSS if the value is malformed, like the functions below. */
+replog_status session_record_decode(struct slice value, struct session_record *record,
+                                    replog_error *err);
+
+/* A named position in the log. */
+struct consumer {
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t next_seq;         /* the first record that it has not processed */
+    uint64_t hold_limit_bytes; /* it is given up when it holds back more log than this; 0: never */
+    bool holds;                /* truncation waits for it */
+    bool is_given_up;          /* truncation does not wait for it any more */
+};
+enum consumer_change {
+    CONSUMER_CREATE = 1, /* next_seq 0: at the first record in the log */
+    CONSUMER_MOVE = 2,   /* forward only */
+    CONSUMER_SEEK = 3,   /* in any direction */
+    CONSUMER_DELETE = 4,
+    CONSUMER_GIVE_UP = 5 /* by the leader: it holds back too much */
+};
+struct consumer_record {
+    enum consumer_change change;
+    struct consumer consumer; /* CREATE uses all fields but is_given_up, MOVE and SEEK name and
+                                 next_seq, the others the name */
+};
+void consumer_record_encode(const struct consumer_record *record, struct buffer *out);
+replog_status consumer_record_decode(struct slice value, struct consumer_record *record,
+                                     replog_error *err);
+
+struct rejected_record {
+    uint32_t condition; /* the first one that did not hold, from 1 */
+    uint64_t actual_seq;
+    uint64_t content; /* hash of the records and conditions of the append; 0: unknown */
+};
+void rejected_record_encode(const struct rejected_record *record, struct buffer *out);
+replog_status rejected_record_decode(struct slice value, struct rejected_record *record,
+                                     replog_error *err);
+
+/* Finds the last CONFIG in a block. Returns false if there is none. */
+bool config_find_in_block(const uint8_t *bytes, const struct block_header *h,
+                          struct config *config);
+
+#endif

@@ -1,0 +1,63 @@
+/* levels.h: the feature levels of a cluster. A level permits record types, messages and rules that
+ * earlier versions do not know. It is in force once a CONFIG record has it (config.h), so that all
+ * members change at the same seq. It never falls. A new cluster begins with the highest level that
+ * all its members support.
+ *
+ * The leader raises the level by itself, when every member supports the next one
+ * (core/cluster/upgrade.c). Before that, every member has stored the level in its manifest, so that an
+ * older version refuses to start with the directory.
+ *
+ * To add a feature that earlier versions cannot read:
+ *   1. Add a row to the table in levels.c, unless the last one is not released yet.
+ *   2. Ask upgrade_has_level() before you write such a record or send such a message.
+ *   3. Let rules and limits that shape the store follow the CONFIG before the record (apply.c).
+ *      Members would disagree if they followed the program's version.
+ *
+ * A build with REPLOG_TEST_LEVEL has one more level and record type. Tests run it next to the
+ * normal one, as the next version. */
+#ifndef RECORD_LEVELS_H
+#define RECORD_LEVELS_H
+
+#include "base/bytes.h"
+#include "replog/limits.h"
+#include "replog/status.h"
+
+enum {
+    LEVEL_MEMBERS = 1, /* changes of the members. Every cluster has this level from the beginning.
+                          Versions up to 0.2 have level 0: the leader refuses to change the members
+                          while one of them is connected */
+    LEVEL_NAMES = 2,   /* consumers, conditions, and sessions with a name */
+    LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends */
+    LEVEL_LAST = LEVEL_PROOFS,
+    LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
+};
+
+enum { LEVEL_TEST_OP = REPLOG_OP_REJECTED + 1 }; /* the record type that LEVEL_TEST permits */
+
+enum { SESSION_MAX = 1024 }; /* `max_sessions` of all levels so far */
+
+struct level {
+    const char *since;   /* the first version of replog that supports it */
+    replog_op last_op;   /* the highest record type that it permits */
+    size_t max_sessions; /* sessions without a name that the store keeps */
+};
+
+/* Returns the highest level that this program supports. */
+uint32_t level_newest(void);
+/* Returns the description of a level: 0 and 1 mean the first one. `level` must not be above
+ * level_newest(). */
+const struct level *level_info(uint32_t level);
+
+/* Returns the lowest level whose programs can check and copy the blocks of `level`: the first one
+ * with the same record types. */
+uint32_t level_to_copy(uint32_t level);
+
+/* The form in files: the level (4), and the first version of replog that supports it, padded with
+ * zeros (20). So an older version can report which one is necessary. */
+enum { LEVEL_BYTES = 24 };
+void level_encode(uint32_t level, struct buffer *out);
+/* Returns FAILED_PRECONDITION if this program does not support the level in LEVEL_BYTES. `what`
+ * names the file. */
+replog_status level_check(const uint8_t *bytes, const char *what, replog_error *err);
+
+#endif

@@ -1,0 +1,32 @@
+/* types.h: small structs that several headers of wal/ use. */
+#ifndef RECORD_TYPES_H
+#define RECORD_TYPES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The end of a block: its last seq, its term, and the chain value there, which is its hash. All
+ * zero before the first block. */
+struct wal_pos {
+    uint64_t seq, term, chain;
+};
+
+/* The progress of a directory's bootstrap. */
+enum wal_bootstrap {
+    WAL_STANDALONE = 0,  /* a log without a cluster (replog/wal.h) */
+    WAL_EMPTY = 1,       /* belongs to a member, but not to a cluster yet */
+    WAL_AGREED = 2,      /* the member has stored the list of members that it agreed to */
+    WAL_BOOTSTRAPPED = 3 /* belongs to cluster_id */
+};
+
+struct wal_identity {
+    uint64_t cluster_id, member_id, incarnation; /* incarnation: a random number that identifies the
+                                                    directory */
+    enum wal_bootstrap bootstrap;
+};
+
+struct wal_vote {
+    uint64_t term, voted_for; /* voted_for: an incarnation, 0: no vote */
+};
+
+#endif

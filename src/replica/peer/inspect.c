@@ -1,0 +1,220 @@
+#include "replica/peer/inspect.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- This member's report */
+
+static const char *state_text(const struct replica *r, const struct replica_view *v) {
+    if (v->has_diverged) return "diverged";
+    if (replica_is_damaged(r)) return "damaged";
+    if (v->role == RAFT_LEADER) return "leader";
+    if (v->leader_refuses) return "refused";
+    if (v->is_seeding) return "seeding";
+    return v->role == RAFT_FOLLOWER ? "follower" : "candidate";
+}
+
+static const char *problem_text(const struct replica_view *v) {
+    const char *why = replica_not_serving(v);
+    if (!why && v->space_low) return INSPECT_DISK_FULL;
+    if (!why && v->is_stalled) return INSPECT_DISK_STALLED;
+    return !why ? "" : v->refused[0] && !v->has_diverged ? v->refused : why;
+}
+
+static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {
+    _Static_assert((int)STATS_BUCKETS <= (int)STATUS_MAX_BUCKETS, "room for all buckets");
+    for (unsigned i = 0; i < STATS_BUCKETS; i++) buckets[i] = stats_get(&histogram->buckets[i]);
+    return STATS_BUCKETS;
+}
+
+static void fill_figures(const struct replica *r, const struct replica_view *v,
+                         replog_member_figures *f) {
+    const struct replica_stats *stats = replica_stats(r);
+    f->disk_total_bytes = stats_get(&stats->disk_total_bytes);
+    f->disk_free_bytes = stats_get(&stats->disk_free_bytes);
+    /* The same limits as those of the alert in deploy/prometheus. */
+    bool is_low =
+        f->disk_total_bytes && (f->disk_free_bytes / 2 < stats_get(&stats->disk_reserve_bytes) ||
+                                f->disk_free_bytes < f->disk_total_bytes / 20);
+    (void)snprintf(f->disk, sizeof f->disk, "%s", v->space_low ? "full" : is_low ? "low" : "ok");
+    (void)snprintf(f->version, sizeof f->version, "%s", REPLOG_VERSION);
+    f->certificate_expires_s = stats_get(&stats->certificate_expires_s);
+    f->appended_bytes = v->bytes_appended;
+    f->n_append_buckets = copy_buckets(&stats->append, f->append_buckets);
+    f->n_sync_buckets = copy_buckets(&stats->sync, f->sync_buckets);
+}
+
+void inspect_self(struct replica *r, struct member_report *report) {
+    struct replica_view v;
+    replica_view(r, &v);
+    struct wal_identity identity = wal_identity(replica_log(r));
+    *report = (struct member_report){.id = v.self,
+                                     .term = v.term,
+                                     .leader = v.leader,
+                                     .first_seq = v.first_seq,
+                                     .last_seq = v.last_seq,
+                                     .durable_seq = v.durable_seq,
+                                     .commit_seq = v.commit_seq,
+                                     .applied_seq = v.applied_seq,
+                                     .checkpoint_seq = v.checkpoint_seq,
+                                     .log_bytes = wal_size_bytes(replica_log(r)),
+                                     .safe_seq = v.safe_seq,
+                                     .drop_upto = v.drop_upto,
+                                     .cluster_id = identity.cluster_id,
+                                     .incarnation = identity.incarnation,
+                                     .config_seq = v.config_seq,
+                                     .is_lagging = !v.is_current,
+                                     .is_seeding = v.is_seeding};
+    if (v.is_seeding) report->seeded_bytes = replica_seeded_bytes(r, &report->seeding_bytes);
+    struct replica_waiting waiting[REPLICA_MAX_WAITING];
+    report->n_waiting = replica_waiting(r, waiting);
+    for (uint32_t i = 0; i < report->n_waiting; i++) {
+        replog_waiting *w = &report->waiting[i];
+        w->id = waiting[i].id;
+        w->incarnation = waiting[i].incarnation;
+        (void)snprintf(w->address, sizeof w->address, "%s", waiting[i].address);
+    }
+    (void)snprintf(report->state, sizeof report->state, "%s", state_text(r, &v));
+    (void)snprintf(report->problem, sizeof report->problem, "%s", problem_text(&v));
+    (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
+    fill_figures(r, &v, &report->figures);
+    if (v.role != RAFT_LEADER) return;
+    for (unsigned i = 0; i < v.n_peers; i++) {
+        const struct replica_member *p = &v.peers[i];
+        report->views[report->n_views++] =
+            (struct member_view){p->id,
+                                 p->match_seq,
+                                 p->checkpoint_seq,
+                                 p->applied_seq,
+                                 p->lag_bytes,
+                                 p->incarnation,
+                                 p->silence_ms == UINT64_MAX ? 0 : p->silence_ms,
+                                 !p->online};
+    }
+    for (unsigned i = 0; i < v.n_held_by; i++)
+        report->held_by[report->n_held_by++] = v.held_by[i].id;
+}
+
+void inspect_events(struct replica *r, struct member_report *report) {
+    const struct logger *log = replica_logger(r);
+    report->n_events = log ? logger_recent(log, report->events) : 0;
+}
+
+void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report) {
+    struct wal_pos pos;
+    if (seq == 0 || wal_pos_at(replica_log(r), seq, &pos, NULL) != REPLOG_OK || pos.seq != seq)
+        return;
+    report->chain_seq = seq;
+    report->chain = pos.chain;
+}
+
+/* ---- The method Peer.Inspect */
+
+struct inspect {
+    struct task task; /* must be the first member */
+    struct replica *replica;
+    struct rpc_call *call;
+    struct inspect_request request;
+};
+
+static void inspect_send(struct rpc_call *call, const struct member_report *report) {
+    struct buffer out = {0};
+    inspect_encode_reply(&out, report);
+    if (out.failed) {
+        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    } else {
+        (void)rpc_send(call, &(struct rpc_piece){out.data, out.size_bytes, NULL}, 1);
+        rpc_finish(call, REPLOG_OK, NULL);
+    }
+    buffer_free(&out);
+}
+
+static void inspect_run(struct task *task) {
+    struct inspect *i = (struct inspect *)(void *)task;
+    struct member_report report;
+    inspect_self(i->replica, &report);
+    inspect_chain(i->replica, i->request.chain_seq, &report);
+    if (i->request.with_events) inspect_events(i->replica, &report);
+    inspect_send(i->call, &report);
+    rpc_call_unref(i->call);
+    free(i);
+}
+
+static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct replica *replica = rpc_call_user(call);
+    struct inspect_request request;
+    if (!inspect_decode_request(bytes, size_bytes, &request)) {
+        rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed inspect request");
+        return;
+    }
+    if (request.chain_seq == 0) { /* without a chain value, no disk access is needed */
+        struct member_report report;
+        inspect_self(replica, &report);
+        if (request.with_events) inspect_events(replica, &report);
+        inspect_send(call, &report);
+        return;
+    }
+    struct inspect *i = malloc(sizeof *i);
+    if (i) {
+        *i = (struct inspect){.task.run = inspect_run,
+                              .replica = replica,
+                              .call = rpc_call_ref(call),
+                              .request = request};
+        if (read_workers_offer(replica_read_workers(replica), &i->task)) return;
+        rpc_call_unref(i->call);
+        free(i);
+    }
+    rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "too many reads are waiting on this member");
+}
+
+const struct rpc_handlers inspect_handlers = {.message = inspect_message};
+
+/* ---- Requesting the report of another member */
+
+static void ask_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct inspect_call *ask = rpc_call_user(call);
+    ask->answered = inspect_decode_reply(bytes, size_bytes, &ask->report);
+}
+
+static void ask_closed(struct rpc_call *call, replog_status status, const char *text) {
+    (void)status; /* the status is ignored: a member without a reply is reported as unreachable */
+    (void)text;
+    struct inspect_call *ask = rpc_call_user(call);
+    ask->done(ask, ask->answered ? &ask->report : NULL);
+}
+
+static const struct rpc_handlers ask_handlers = {.message = ask_message, .closed = ask_closed};
+
+/* Returns the size of the store that this member receives, or of the log that it has to send. */
+static uint64_t backlog_bytes(struct replica *r, uint64_t incarnation) {
+    struct replica_view v;
+    replica_view(r, &v);
+    if (v.is_seeding) {
+        uint64_t total_bytes, done_bytes = replica_seeded_bytes(r, &total_bytes);
+        return total_bytes > done_bytes ? total_bytes : done_bytes;
+    }
+    for (unsigned i = 0; i < v.n_peers; i++)
+        if (v.peers[i].incarnation == incarnation) return v.peers[i].lag_bytes;
+    return 0;
+}
+
+bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_request question,
+                    uint32_t timeout_ms, struct inspect_call *ask) {
+    /* The second connection bypasses a backlog, but it may have to be established first. */
+    struct rpc_channel *channel = backlog_bytes(r, incarnation) < INSPECT_BACKLOG_BYTES
+                                      ? replica_channel(r, incarnation)
+                                      : replica_forward_channel(r, incarnation);
+    if (!channel) return false;
+    ask->answered = false;
+    struct rpc_call *call =
+        rpc_start(channel, "/replog.v1.Peer/Inspect", timeout_ms, &ask_handlers, ask);
+    if (!call) return false;
+    struct buffer request = {0};
+    inspect_encode_request(&request, question);
+    (void)rpc_send(call, &(struct rpc_piece){request.data, request.size_bytes, NULL}, 1);
+    buffer_free(&request);
+    rpc_end(call);
+    rpc_call_unref(call);
+    return true;
+}

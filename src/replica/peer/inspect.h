@@ -1,0 +1,40 @@
+/* inspect.h: the report of a member about itself and, if it leads, about all members. Implements
+ * the method Peer.Inspect, which returns the report, and the call that requests it from another
+ * member. The status of a cluster is composed from these reports. */
+#ifndef REPLICA_PEER_INSPECT_H
+#define REPLICA_PEER_INSPECT_H
+
+#include "replica/replica.h"
+#include "wire/status.h"
+
+/* The problem of a member without disk space. Older versions report it in no other way. */
+#define INSPECT_DISK_FULL "its disk is full, or nearly full"
+/* The problem of a member whose disk hangs. Other members compare this text, too. */
+#define INSPECT_DISK_STALLED "a write to its log takes longer than stall_ms"
+
+/* On a slow link, this much data on the way to a member can delay a report beyond its timeout. */
+enum { INSPECT_BACKLOG_BYTES = 128 << 10 };
+
+/* Writes this member's own report, without a chain value. */
+void inspect_self(struct replica *r, struct member_report *report);
+/* Adds the latest events that this member has logged. */
+void inspect_events(struct replica *r, struct member_report *report);
+/* Adds the log's chain value at `seq`, if a block ends there. May read from the disk. */
+void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report);
+
+/* The first field of the caller's own object, which must exist until `done`. */
+struct inspect_call {
+    /* Called once, on any thread. `report` is NULL if no reply arrived in time. */
+    void (*done)(struct inspect_call *call, const struct member_report *report);
+    bool answered;
+    struct member_report report;
+};
+/* Requests the report of another member.
+ * Returns false if the request could not be sent; `done` is then not called. */
+bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_request question,
+                    uint32_t timeout_ms, struct inspect_call *call);
+
+/* The handlers of Peer.Inspect; their user is the replica. */
+extern const struct rpc_handlers inspect_handlers;
+
+#endif

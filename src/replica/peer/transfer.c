@@ -1,0 +1,155 @@
+#include "replica/peer/transfer.h"
+
+#include <stdlib.h>
+
+#include "base/thread.h"
+
+enum {
+    MESSAGES_A_RUN = 4,
+    REST_MS = 10, /* delay between two runs while clients append */
+    WAIT_MS = 20  /* delay after TRANSFER_WAITS */
+};
+
+enum run_state { PARKED, QUEUED /* or running */, OVER };
+
+/* Its task runs while there is something to send and the receiver takes it. */
+struct transfer {
+    struct task task; /* must be the first field */
+    struct replica *replica;
+    struct rpc_call *call;
+    const struct transfer_source *source;
+    void *user;
+
+    struct mutex lock; /* guards the next three fields */
+    enum run_state state;
+    bool is_writable; /* `writable` was called since the last message */
+    bool is_closed;
+
+    bool is_whole;       /* from here on: only used by the task */
+    uint64_t commit_seq; /* at the last run */
+    struct buffer message;
+};
+
+static void transfer_free(struct transfer *t) {
+    t->source->close(t->user, t->is_whole);
+    rpc_call_unref(t->call);
+    buffer_free(&t->message);
+    mutex_destroy(&t->lock);
+    free(t);
+}
+
+/* ---- Waking and parking */
+
+enum wake_reason { WRITABLE, CLOSED };
+
+static void wake(struct transfer *t, enum wake_reason reason) {
+    mutex_lock(&t->lock);
+    if (reason == CLOSED)
+        t->is_closed = true;
+    else
+        t->is_writable = true;
+    /* After the end, one last run frees the transfer. */
+    bool runs = t->state == PARKED || (t->state == OVER && reason == CLOSED);
+    if (runs) t->state = QUEUED;
+    mutex_unlock(&t->lock);
+    if (runs) read_workers_push(replica_read_workers(t->replica), &t->task);
+}
+
+/* Queues the next run. Leaves most of the time to appends, if there are any. */
+static void go_on(struct transfer *t) {
+    struct read_workers *workers = replica_read_workers(t->replica);
+    uint64_t commit_seq = replica_readable_seq(t->replica);
+    bool is_busy = commit_seq != t->commit_seq;
+    t->commit_seq = commit_seq;
+    if (is_busy)
+        read_workers_push_later(workers, &t->task, REST_MS);
+    else
+        read_workers_push(workers, &t->task);
+}
+
+enum run_result { HAS_MORE, HAS_NOTHING_YET, BLOCKED, ENDED };
+
+/* Ends a run of the task. */
+static void rest(struct transfer *t, enum run_result result) {
+    mutex_lock(&t->lock);
+    bool is_closed = t->is_closed;
+    bool again = result == HAS_MORE || (result == BLOCKED && t->is_writable);
+    t->is_writable = false;
+    if (!is_closed && result == ENDED) t->state = OVER;
+    if (!is_closed && result == BLOCKED && !again) t->state = PARKED;
+    mutex_unlock(&t->lock);
+    if (is_closed)
+        transfer_free(t);
+    else if (again)
+        go_on(t);
+    else if (result == HAS_NOTHING_YET)
+        read_workers_push_later(replica_read_workers(t->replica), &t->task, WAIT_MS);
+}
+
+/* ---- One run */
+
+/* Sends the next message, if there is one. */
+static enum run_result send_next(struct transfer *t) {
+    replog_error err = {.status = REPLOG_UNAVAILABLE, .text = ""};
+    buffer_clear(&t->message);
+    enum transfer_state state = t->source->next(t->user, &t->message, &err);
+    if (state == TRANSFER_WAITS) return HAS_NOTHING_YET;
+    if (state == TRANSFER_WORKS) return HAS_MORE;
+    if (state == TRANSFER_PARKS) return BLOCKED;
+    if (t->message.failed) {
+        err = (replog_error){.status = REPLOG_RESOURCE_EXHAUSTED, .text = "out of memory"};
+        state = TRANSFER_FAILED;
+    }
+    if (state == TRANSFER_FAILED) {
+        rpc_finish(t->call, err.status, err.text);
+        return ENDED;
+    }
+    replog_status status =
+        rpc_send(t->call, &(struct rpc_piece){t->message.data, t->message.size_bytes, NULL}, 1);
+    if (state == TRANSFER_LAST) {
+        t->is_whole = true;
+        rpc_finish(t->call, REPLOG_OK, NULL);
+        return ENDED;
+    }
+    return status == REPLOG_OK ? HAS_MORE : status == REPLOG_RESOURCE_EXHAUSTED ? BLOCKED : ENDED;
+}
+
+static void run(struct task *task) {
+    struct transfer *t = (struct transfer *)(void *)task;
+    mutex_lock(&t->lock);
+    bool is_closed = t->is_closed;
+    mutex_unlock(&t->lock);
+    enum run_result result = is_closed ? ENDED : HAS_MORE;
+    for (int i = 0; i < MESSAGES_A_RUN && result == HAS_MORE; i++) result = send_next(t);
+    rest(t, result);
+}
+
+/* ---- The call */
+
+bool transfer_start(struct replica *r, struct rpc_call *call, const struct transfer_source *source,
+                    void *user) {
+    struct transfer *t = calloc(1, sizeof *t);
+    if (!t) return false;
+    t->task.run = run;
+    t->replica = r;
+    t->call = rpc_call_ref(call);
+    t->source = source;
+    t->user = user;
+    t->state = QUEUED;
+    mutex_init(&t->lock);
+    rpc_call_set_user(call, t);
+    read_workers_push(replica_read_workers(r), &t->task);
+    return true;
+}
+
+void transfer_writable(struct rpc_call *call) {
+    struct transfer *t = rpc_call_user(call);
+    if (t) wake(t, WRITABLE);
+}
+
+void transfer_closed(struct rpc_call *call, replog_status status, const char *text) {
+    struct transfer *t = rpc_call_user(call);
+    (void)status;
+    (void)text;
+    if (t) wake(t, CLOSED);
+}

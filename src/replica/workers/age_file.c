@@ -1,0 +1,85 @@
+#include "replica/workers/age_file.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/thread.h"
+
+enum { PATH_BYTES = 4096, SAVE_EVERY_MS = 60000, RETRY_MS = 1000, MAX_BYTES = 4096 };
+
+struct age_file {
+    const struct disk *disk;
+    char dir[PATH_BYTES];
+    uint64_t due_ms;   /* time of the next attempt */
+    struct mutex lock; /* guards the fields below */
+    struct ages ages;
+    bool is_changed;
+};
+
+struct age_file *age_file_new(const struct disk *disk, const char *dir) {
+    struct age_file *f = calloc(1, sizeof *f);
+    if (!f) return NULL;
+    f->disk = disk;
+    (void)snprintf(f->dir, sizeof f->dir, "%s", dir);
+    f->due_ms = clock_mono_ms() + SAVE_EVERY_MS;
+    f->is_changed = true;
+    mutex_init(&f->lock);
+    return f;
+}
+
+void age_file_free(struct age_file *f) {
+    if (!f) return;
+    mutex_destroy(&f->lock);
+    free(f);
+}
+
+bool age_file_load(struct age_file *f, struct ages *ages, uint64_t now_ms) {
+    char path[PATH_BYTES + 8];
+    struct disk_file *file = NULL;
+    uint8_t bytes[MAX_BYTES];
+    size_t got = 0;
+    replog_error ignored;
+    (void)snprintf(path, sizeof path, "%s/ages", f->dir);
+    if (f->disk->open(f->disk->ctx, path, DISK_READ, &file, &ignored)) return false;
+    bool is_read = f->disk->read(file, bytes, sizeof bytes, 0, &got, &ignored) == REPLOG_OK;
+    f->disk->close(file);
+    return is_read && ages_decode(ages, (struct slice){bytes, got}, now_ms);
+}
+
+void age_file_set(struct age_file *f, const struct ages *ages) {
+    mutex_lock(&f->lock);
+    if (f->ages.n_changes != ages->n_changes) {
+        f->ages = *ages;
+        f->is_changed = true;
+    }
+    mutex_unlock(&f->lock);
+}
+
+static bool write_file(const struct age_file *f, const struct buffer *content) {
+    replog_error ignored;
+    bool renamed;
+    return disk_replace(f->disk, f->dir, "ages", content, &renamed, &ignored) == REPLOG_OK;
+}
+
+uint64_t age_file_save(struct age_file *f, bool at_once) {
+    uint64_t now_ms = clock_mono_ms();
+    if (!at_once && now_ms < f->due_ms) return f->due_ms - now_ms;
+    f->due_ms = now_ms + SAVE_EVERY_MS;
+    mutex_lock(&f->lock);
+    struct ages ages = f->ages;
+    bool is_changed = f->is_changed;
+    f->is_changed = false;
+    mutex_unlock(&f->lock);
+    if (!is_changed) return SAVE_EVERY_MS;
+    struct buffer content = {0};
+    ages_encode(&ages, now_ms, &content);
+    if (content.failed || !write_file(f, &content)) {
+        mutex_lock(&f->lock);
+        f->is_changed = true;
+        mutex_unlock(&f->lock);
+        f->due_ms = now_ms + RETRY_MS;
+    }
+    buffer_free(&content);
+    return f->due_ms - now_ms;
+}

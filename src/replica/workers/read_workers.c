@@ -1,0 +1,161 @@
+#include "replica/workers/read_workers.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/thread.h"
+
+enum { IDLE_EVERY_MS = 1000 };
+
+struct reader {
+    struct read_workers *all;
+    struct worker *worker;
+    bool sleeps; /* the queue was empty when the worker last checked */
+};
+
+struct read_workers {
+    const struct replica_io *io;
+    void (*idle)(void *user);
+    void *user;
+    struct mutex lock; /* guards all fields below */
+    struct task *head, **tail;
+    struct task *later; /* tasks that are not due yet */
+    unsigned n_tasks;
+    bool stop;
+    struct reader readers[READ_WORKERS];
+};
+
+/* Takes a delayed task that is due; after the stop, any. Sets *wait_ms to the time until the next
+ * one is due, if that is less. */
+static struct task *take_later_locked(struct read_workers *w, uint64_t *wait_ms) {
+    uint64_t now_ms = w->later ? clock_mono_ms() : 0;
+    for (struct task **at = &w->later; *at; at = &(*at)->next) {
+        struct task *task = *at;
+        if (task->due_ms <= now_ms || w->stop) {
+            *at = task->next;
+            return task;
+        }
+        if (task->due_ms - now_ms < *wait_ms) *wait_ms = task->due_ms - now_ms;
+    }
+    return NULL;
+}
+
+static struct task *take_locked(struct read_workers *w, uint64_t *wait_ms) {
+    struct task *task = take_later_locked(w, wait_ms);
+    if (task || !w->head) return task;
+    task = w->head;
+    w->head = task->next;
+    if (!w->head) w->tail = &w->head;
+    w->n_tasks--;
+    return task;
+}
+
+bool read_workers_run_one(struct read_workers *w) {
+    uint64_t wait_ms = IDLE_EVERY_MS;
+    mutex_lock(&w->lock);
+    struct task *task = take_locked(w, &wait_ms);
+    mutex_unlock(&w->lock);
+    if (task) task->run(task);
+    return task != NULL;
+}
+
+static uint64_t step(void *user) {
+    struct reader *reader = user;
+    struct read_workers *w = reader->all;
+    uint64_t wait_ms = IDLE_EVERY_MS;
+    mutex_lock(&w->lock);
+    bool stop = w->stop;
+    struct task *task = stop ? NULL : take_locked(w, &wait_ms);
+    reader->sleeps = !task;
+    mutex_unlock(&w->lock);
+    if (stop) return WORKER_ENDS;
+    if (task) {
+        task->run(task);
+        return 0;
+    }
+    if (wait_ms == IDLE_EVERY_MS) w->idle(w->user);
+    return wait_ms;
+}
+
+/* Queues a task. Returns a sleeping worker, which the caller must wake, or NULL. Busy workers take
+ * the next task without being woken. */
+static struct worker *push_locked(struct read_workers *w, struct task *task) {
+    task->next = NULL;
+    *w->tail = task;
+    w->tail = &task->next;
+    w->n_tasks++;
+    for (unsigned i = 0; i < READ_WORKERS; i++) {
+        if (!w->readers[i].sleeps) continue;
+        w->readers[i].sleeps = false;
+        return w->readers[i].worker;
+    }
+    return NULL;
+}
+
+static bool push(struct read_workers *w, struct task *task, unsigned limit) {
+    mutex_lock(&w->lock);
+    bool fits = w->n_tasks < limit && !(w->stop && limit != UINT32_MAX);
+    struct worker *worker = fits ? push_locked(w, task) : NULL;
+    mutex_unlock(&w->lock);
+    if (worker) w->io->wake(w->io->ctx, worker);
+    return fits;
+}
+
+bool read_workers_offer(struct read_workers *w, struct task *task) {
+    return push(w, task, READ_MAX_TASKS);
+}
+
+void read_workers_push(struct read_workers *w, struct task *task) {
+    (void)push(w, task, UINT32_MAX);
+}
+
+void read_workers_push_later(struct read_workers *w, struct task *task, uint64_t delay_ms) {
+    task->due_ms = clock_mono_ms() + delay_ms;
+    mutex_lock(&w->lock);
+    task->next = w->later;
+    w->later = task;
+    mutex_unlock(&w->lock);
+}
+
+struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),
+                                      void *user) {
+    struct read_workers *w = calloc(1, sizeof *w);
+    if (!w) return NULL;
+    w->io = io;
+    w->idle = idle;
+    w->user = user;
+    w->tail = &w->head;
+    mutex_init(&w->lock);
+    return w;
+}
+
+replog_status read_workers_start(struct read_workers *w, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    for (unsigned i = 0; i < READ_WORKERS && status == REPLOG_OK; i++) {
+        w->readers[i].all = w;
+        status =
+            w->io->start(w->io->ctx, WORKER_READ, step, &w->readers[i], &w->readers[i].worker, err);
+    }
+    return status;
+}
+
+bool read_workers_stop(struct read_workers *w, uint64_t timeout_ms) {
+    bool all_ended = true;
+    mutex_lock(&w->lock);
+    w->stop = true;
+    mutex_unlock(&w->lock);
+    for (unsigned i = 0; i < READ_WORKERS; i++) {
+        struct reader *reader = &w->readers[i];
+        if (reader->worker && !w->io->join(w->io->ctx, reader->worker, timeout_ms))
+            all_ended = false;
+    }
+    return all_ended;
+}
+
+void read_workers_free(struct read_workers *w) {
+    if (!w) return;
+    for (unsigned i = 0; i < READ_WORKERS; i++)
+        if (w->readers[i].worker) w->io->release(w->io->ctx, w->readers[i].worker);
+    mutex_destroy(&w->lock);
+    free(w);
+}

@@ -1,0 +1,83 @@
+/* apply.h: applies committed blocks to the store. Sessions, consumers, the last CHECKPOINT and the
+ * applied seq are written in the same atomic batch as the data.
+ *
+ * Used by one thread at a time. */
+#ifndef STATE_APPLY_H
+#define STATE_APPLY_H
+
+#include "wire/peer.h"
+#include "state/consumer_table.h"
+#include "state/session.h"
+#include "state/window.h"
+#include "store/store.h"
+#include "record/control_record.h"
+#include "wal/wal.h"
+
+struct applier;
+
+/* Limit of the runs of blocks in memory: those that the core passes before they are applied, and
+ * the run that was applied last, which is released later. */
+enum { APPLY_MAX_GIVEN = WINDOW_MAX_RUNS + 1 };
+
+/* Loads sessions, checkpoint and CONFIG from the store. Borrows wal and store. max_sessions: see
+ * session_table_new. Returns DATA_LOSS if the store ends after the log. If it ends before the log
+ * begins, it has to be filled (seed_target.h), and apply_run must not be called before that. */
+replog_status apply_open(struct wal *wal, struct store *store, size_t max_sessions,
+                         struct applier **applier, replog_error *err);
+void apply_close(struct applier *a);
+
+/* Passes blocks from memory to the applier, in the order of the log, so that it does not have to
+ * read them from disk. Takes over their reference. Drops blocks if the queue is full; these are
+ * read from the log later. The blocks must already be checked. */
+void apply_give(struct applier *a, struct blob_slice blocks);
+/* Applies blocks up to `upto`, which must be committed and durable here, but only about max_bytes
+ * of them. Sets *applied to the new applied seq. After an error the call can be repeated. Returns
+ * DATA_LOSS if the log is damaged. */
+replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
+                        replog_error *err);
+/* Calls fn(user, seq) each time when the applied seq is that of a CHECKPOINT record. Every member
+ * ends a step there, and its store is then equal to that of the others. */
+void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
+/* Flushes the store, and sets *checkpoint to the seq up to which it is durable. */
+replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err);
+
+/* Returns true if the last error of apply_run or apply_flush came from the store, not the log. */
+bool apply_store_failed(const struct applier *a);
+
+/* Returns the applied seq. */
+uint64_t apply_seq(const struct applier *a);
+/* Returns the bytes of log applied since apply_open. */
+uint64_t apply_bytes(const struct applier *a);
+/* Returns the part of apply_bytes that was read from disk, because the blocks were not passed in
+ * memory. */
+uint64_t apply_read_bytes(const struct applier *a);
+/* Return the state at the applied seq, for the core when it is opened. */
+const struct session_table *apply_sessions(const struct applier *a);
+const struct consumer_table *apply_consumers(const struct applier *a);
+struct checkpoint_record apply_checkpoint(const struct applier *a);
+/* The last CONFIG that was applied, and its seq. n_members is 0 if there was none, or if a version
+ * up to 0.2 applied it, which did not keep it. */
+struct apply_config {
+    uint64_t seq;
+    struct config config;
+};
+const struct apply_config *apply_config(const struct applier *a);
+/* Finds it in a store that has no applier. n_members is 0 also if it cannot be read. */
+void apply_find_config(struct store *store, struct apply_config *config);
+
+/* Loads the state again, after the store was filled. */
+replog_status apply_reload(struct applier *a, replog_error *err);
+
+/* A copy of the state at the applied seq. */
+struct apply_state {
+    uint64_t seq;
+    struct session_table *sessions;
+    struct consumer_table *consumers;
+    struct checkpoint_record checkpoint;
+    struct apply_config config;
+};
+/* Returns NULL if out of memory. */
+struct apply_state *apply_copy_state(const struct applier *a);
+void apply_state_free(struct apply_state *state);
+
+#endif

@@ -1,0 +1,159 @@
+/* The consumers are in an array sorted by name. */
+#include "state/consumer_table.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+
+struct consumer_table {
+    struct consumer *items;
+    size_t n, capacity;
+    struct checkpoint_record checkpoint; /* the last one */
+    uint64_t dropped_seq;
+};
+
+struct consumer_table *consumer_table_new(void) {
+    return calloc(1, sizeof(struct consumer_table));
+}
+
+struct consumer_table *consumer_table_copy(const struct consumer_table *t) {
+    struct consumer_table *copy = consumer_table_new();
+    if (!copy) return NULL;
+    *copy = *t;
+    copy->capacity = t->n ? t->n : 1;
+    copy->items = malloc(copy->capacity * sizeof *copy->items);
+    if (!copy->items) {
+        free(copy);
+        return NULL;
+    }
+    if (t->n) memcpy(copy->items, t->items, t->n * sizeof *t->items);
+    return copy;
+}
+
+void consumer_table_free(struct consumer_table *t) {
+    if (!t) return;
+    free(t->items);
+    free(t);
+}
+
+/* ---- Holds */
+
+static bool holds_log(const struct consumer *c) {
+    return c->holds && !c->is_given_up;
+}
+
+uint64_t consumer_table_limit(const struct consumer_table *t) {
+    uint64_t limit = UINT64_MAX;
+    for (size_t i = 0; i < t->n; i++) {
+        const struct consumer *c = &t->items[i];
+        if (holds_log(c) && c->next_seq - 1 < limit) limit = c->next_seq - 1;
+    }
+    return limit;
+}
+
+/* A later hold always begins above dropped_seq. So the result also follows from the present state
+ * alone, and need not be saved. */
+static void drop(struct consumer_table *t) {
+    uint64_t seq = t->checkpoint.safe_seq, limit = consumer_table_limit(t);
+    if (t->checkpoint.drop_upto < seq) seq = t->checkpoint.drop_upto;
+    if (limit < seq) seq = limit;
+    if (seq > t->dropped_seq) t->dropped_seq = seq;
+}
+
+void consumer_table_checkpoint(struct consumer_table *t,
+                               const struct checkpoint_record *checkpoint) {
+    t->checkpoint = *checkpoint;
+    drop(t);
+}
+
+uint64_t consumer_table_dropped_seq(const struct consumer_table *t) {
+    return t->dropped_seq;
+}
+
+/* ---- Consumers */
+
+/* Returns the index of the first consumer whose name is not lower. */
+static size_t lower_bound(const struct consumer_table *t, const char *name) {
+    size_t low = 0, high = t->n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (strcmp(t->items[middle].name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static struct consumer *find(const struct consumer_table *t, const char *name) {
+    size_t i = lower_bound(t, name);
+    return i < t->n && strcmp(t->items[i].name, name) == 0 ? &t->items[i] : NULL;
+}
+
+static struct consumer *insert(struct consumer_table *t, const struct consumer *consumer) {
+    if (!ARRAY_GROW(t->items, t->n, t->capacity)) return NULL;
+    size_t i = lower_bound(t, consumer->name);
+    memmove(&t->items[i + 1], &t->items[i], (t->n - i) * sizeof *t->items);
+    t->items[i] = *consumer;
+    t->n++;
+    return &t->items[i];
+}
+
+bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer) {
+    return find(t, consumer->name) || insert(t, consumer);
+}
+
+static enum consumer_verdict create(struct consumer_table *t, const struct consumer *wanted,
+                                    struct consumer *result) {
+    struct consumer fresh = *wanted;
+    if (fresh.next_seq == 0) fresh.next_seq = t->dropped_seq + 1;
+    fresh.is_given_up = false;
+    *result = fresh;
+    if (fresh.next_seq <= t->dropped_seq) return CONSUMER_IS_DROPPED;
+    if (t->n >= REPLOG_MAX_NAMES) return CONSUMER_TOO_MANY;
+    return insert(t, &fresh) ? CONSUMER_DONE : CONSUMER_NO_MEMORY;
+}
+
+static enum consumer_verdict move(const struct consumer_table *t, struct consumer *c,
+                                  uint64_t next_seq, bool is_seek) {
+    if (is_seek && next_seq <= t->dropped_seq) return CONSUMER_IS_DROPPED;
+    if (is_seek || next_seq > c->next_seq) c->next_seq = next_seq;
+    if (c->next_seq > t->dropped_seq && (is_seek || next_seq == c->next_seq))
+        c->is_given_up = false;
+    return CONSUMER_DONE;
+}
+
+enum consumer_verdict consumer_table_apply(struct consumer_table *t,
+                                           const struct consumer_record *record,
+                                           struct consumer *result) {
+    enum consumer_verdict verdict = CONSUMER_DONE;
+    struct consumer *c = find(t, record->consumer.name);
+    *result = record->consumer;
+    if (!c && record->change != CONSUMER_CREATE) return CONSUMER_UNKNOWN;
+    if (!c) return create(t, &record->consumer, result);
+    if (record->change == CONSUMER_MOVE || record->change == CONSUMER_SEEK)
+        verdict = move(t, c, record->consumer.next_seq, record->change == CONSUMER_SEEK);
+    if (verdict != CONSUMER_DONE) return verdict;
+    if (record->change == CONSUMER_GIVE_UP) c->is_given_up = true;
+    *result = *c;
+    if (record->change == CONSUMER_DELETE) {
+        size_t i = (size_t)(c - t->items);
+        memmove(c, c + 1, (t->n - i - 1) * sizeof *c);
+        t->n--;
+    }
+    drop(t);
+    return verdict;
+}
+
+size_t consumer_table_count(const struct consumer_table *t) {
+    return t->n;
+}
+
+const struct consumer *consumer_table_at(const struct consumer_table *t, size_t i) {
+    return i < t->n ? &t->items[i] : NULL;
+}
+
+const struct consumer *consumer_table_find(const struct consumer_table *t, const char *name) {
+    return find(t, name);
+}

@@ -1,0 +1,58 @@
+/* consumer_table.h: the consumers of a cluster, and how far the log may be dropped with regard to
+ * them. CONSUMER and CHECKPOINT records change the table, and nothing else does. So it is the same
+ * on every member after the same record.
+ *
+ * The log may be dropped up to the lowest of three positions: the safe seq, the requested end of
+ * truncation, and the last record before the first one that a consumer holds. A member trims its
+ * log only up to there. So a leader that does not know a new consumer yet cannot drop its records.
+ *
+ * A replica has two tables, as for sessions (session.h): one as of the last committed record, and
+ * one as of the last applied record, which is saved in the store.
+ *
+ * Not thread-safe. */
+#ifndef STATE_CONSUMER_TABLE_H
+#define STATE_CONSUMER_TABLE_H
+
+#include "record/control_record.h"
+
+struct consumer_table;
+
+/* Both return NULL if out of memory. */
+struct consumer_table *consumer_table_new(void);
+struct consumer_table *consumer_table_copy(const struct consumer_table *t);
+void consumer_table_free(struct consumer_table *t);
+
+enum consumer_verdict {
+    CONSUMER_DONE,       /* also if nothing had to change */
+    CONSUMER_UNKNOWN,    /* there is no such consumer */
+    CONSUMER_IS_DROPPED, /* the log no longer has next_seq */
+    CONSUMER_TOO_MANY,   /* there are REPLOG_MAX_NAMES */
+    CONSUMER_NO_MEMORY   /* the table is unchanged, and differs from that of other members */
+};
+/* Applies a CONSUMER record. Sets *result to the consumer after it; after DELETE, to the deleted
+ * one. */
+enum consumer_verdict consumer_table_apply(struct consumer_table *t,
+                                           const struct consumer_record *record,
+                                           struct consumer *result);
+/* Applies a CHECKPOINT record. */
+void consumer_table_checkpoint(struct consumer_table *t,
+                               const struct checkpoint_record *checkpoint);
+/* Adds a consumer from the store. Returns false if out of memory. */
+bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
+
+/* Returns true if truncation up to `upto` has to wait for the consumer. */
+static inline bool consumer_holds_below(const struct consumer *c, uint64_t upto) {
+    return c->holds && !c->is_given_up && c->next_seq <= upto;
+}
+/* Returns the last seq up to which the log may be dropped. It never falls. */
+uint64_t consumer_table_dropped_seq(const struct consumer_table *t);
+/* Returns the last seq that no consumer holds; UINT64_MAX: there is no hold. */
+uint64_t consumer_table_limit(const struct consumer_table *t);
+
+size_t consumer_table_count(const struct consumer_table *t);
+/* Returns the consumer with that number, in the order of the names, or that name; NULL: there is
+ * none. The pointer is valid until the next change. */
+const struct consumer *consumer_table_at(const struct consumer_table *t, size_t i);
+const struct consumer *consumer_table_find(const struct consumer_table *t, const char *name);
+
+#endif

@@ -1,0 +1,121 @@
+/* session.h: client sessions, for exactly-once appends. A SESSION record opens a session; its seq
+ * is the id. The client numbers its appends 1, 2, 3, ... For each session, the table holds the last
+ * number in the log, and the results that the client may still request by a retry.
+ *
+ * A session may have a name. Opening the same name again ends the old session, and the new one
+ * continues its numbers. So of two processes with one name, only the later one can append. Sessions
+ * with a name are never evicted.
+ *
+ * A replica has two tables. The first one covers the whole log: a leader checks new appends with
+ * it, and truncating the tail also undoes its changes. The second one covers the log up to the
+ * applied seq, and is saved in the store.
+ *
+ * Not thread-safe. */
+#ifndef STATE_SESSION_H
+#define STATE_SESSION_H
+
+#include "base/bytes.h"
+#include "replog/status.h"
+#include "record/block.h"
+#include "record/control_record.h"
+#include "record/levels.h"
+
+enum { SESSION_WINDOW = REPLOG_MAX_INFLIGHT };
+
+struct session_table;
+/* The hash of an append's block, and the fields of its header that a retry does not bring. A retry
+ * that is sealed with them has the same hash. For a rejected append, `hash` is the content in its
+ * REJECTED record. Tables keep proofs from LEVEL_PROOFS on; hash 0: there is none. */
+struct session_proof {
+    uint64_t hash, prev_chain, timestamp_us, acked_below;
+};
+struct session_answer {
+    uint64_t first_seq, last_seq, term;
+    struct session_proof proof;
+};
+static inline struct session_proof session_proof_of(const struct block_header *h) {
+    return (struct session_proof){h->hash, h->prev_chain, h->timestamp_us, h->acked_below};
+}
+
+/* Returns a table for at most max_sessions, or NULL if out of memory. 0: the limit follows the
+ * feature level of the cluster (session_set_level), and is that of level 1 first. */
+struct session_table *session_table_new(size_t max_sessions);
+/* Sets the rules of the feature level that is in force from here on. */
+void session_set_level(struct session_table *t, uint32_t level);
+void session_table_free(struct session_table *t);
+struct session_table *session_table_copy(const struct session_table *t);
+size_t session_table_count(const struct session_table *t);
+
+enum session_verdict {
+    SESSION_ADMIT,   /* the next number: append it */
+    SESSION_REPEAT,  /* an append with that number is in the log, and *answer is its result */
+    SESSION_TAKEN,   /* the same, but it has other content. The caller finds that out */
+    SESSION_FENCED,  /* it was closed, or another process has taken over its name, at *expected */
+    SESSION_UNKNOWN, /* no such session, or not any more */
+    SESSION_GAP,     /* numbers are missing: the next one is *expected */
+    SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
+    SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
+    SESSION_ABOVE    /* not about a session: the position of a consumer is not committed here */
+};
+/* Returns how to handle an append with that number. */
+enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,
+                                   uint64_t acked_below, struct session_answer *answer,
+                                   uint64_t *expected);
+
+/* Returns true if the append with that number, which is a SESSION_REPEAT, was rejected because of a
+ * condition. *rejected then names it. */
+bool session_was_rejected(const struct session_table *t, uint64_t session, uint64_t number,
+                          struct rejected_record *rejected);
+
+/* Updates the table for a block that was appended or applied: an append, which may have been
+ * rejected (NULL: it was not), or a SESSION record at `seq`. Call them for each block in order;
+ * blocks that the table already contains are ignored. Return RESOURCE_EXHAUSTED if out of
+ * memory. */
+replog_status session_append(struct session_table *t, const struct block_header *h,
+                             const struct rejected_record *rejected);
+replog_status session_change(struct session_table *t, uint64_t seq,
+                             const struct session_record *record);
+/* Sets the seq up to which blocks are committed; it is UINT64_MAX in a new table. The results of
+ * later blocks are kept even if the client has acknowledged them, because they may be truncated. */
+void session_commit(struct session_table *t, uint64_t commit_seq);
+/* Undoes all blocks above keep_seq: they were truncated. */
+void session_truncate(struct session_table *t, uint64_t keep_seq);
+/* Removes the sessions that have ended, then evicts those beyond the table's limit, the longest
+ * unused first. Evicts only sessions without a name that were opened and last used up to
+ * commit_seq. Calls fn (may be NULL) with the id of each removed session.
+ *
+ * The two tables may therefore evict different sessions. That is safe: a table contains either the
+ * complete state of a session or none, so no append is accepted twice. A client whose session is
+ * unknown to a new leader gets an error. */
+void session_evict(struct session_table *t, uint64_t commit_seq,
+                   void (*fn)(uint64_t session, void *user), void *user);
+
+/* Removes all sessions without a name, because another cluster has opened them. Those with a name
+ * stay, but have ended: whoever opens the name continues its numbers. Calls fn like
+ * session_evict. */
+void session_clear(struct session_table *t, void (*fn)(uint64_t session, void *user), void *user);
+
+/* A session with a name. */
+struct session_info {
+    uint64_t session, last_number,
+        last_seq;      /* last_seq: end of its last append; 0: there is none */
+    struct slice name; /* valid until the next change */
+};
+/* Returns the number of sessions with a name. */
+size_t session_count_names(const struct session_table *t);
+/* Finds the next session with a name, from *at on, which is 0 at the first call. Considers only
+ * SESSION records up to commit_seq. Returns false if there is none. */
+bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_t *at,
+                       struct session_info *info);
+/* Finds a session by its id, also one without a name, or by its name. Returns false if there is
+ * none, or if it has ended. */
+bool session_find(const struct session_table *t, uint64_t session, struct session_info *info);
+bool session_find_name(const struct session_table *t, struct slice name, struct session_info *info);
+
+/* Converts one session to its form in the store, or back. Returns false if there is no such
+ * session. */
+bool session_encode(const struct session_table *t, uint64_t session, struct buffer *out);
+replog_status session_decode(struct session_table *t, uint64_t session, struct slice value,
+                             replog_error *err);
+
+#endif
