@@ -6,7 +6,7 @@
 #define SERVER_CALL_ACCESS_H
 
 #include "server/call/access_rules.h"
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Creates s->access, with the file that the options name. Fails like access_rules_read, or with
  * RESOURCE_EXHAUSTED. Not thread-safe. */

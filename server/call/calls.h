@@ -3,7 +3,7 @@
 #ifndef SERVER_CALL_CALLS_H
 #define SERVER_CALL_CALLS_H
 
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Queues a request to the replica for a client's call. Its deadline is slightly earlier than that
  * of the call, so that the result still reaches the client. See replica_ask. */

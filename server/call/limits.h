@@ -2,7 +2,7 @@
 #ifndef SERVER_CALL_LIMITS_H
 #define SERVER_CALL_LIMITS_H
 
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Returns the limits for clients from the options. */
 struct rpc_client_limits limits_of_clients(const struct options *options);

@@ -5,7 +5,7 @@
 #include <microhttpd.h>
 
 #include "base/bytes.h"
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Listens on options.http, unless that is empty. If that fails, returns UNAVAILABLE with the
  * address in the error text. */

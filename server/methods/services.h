@@ -3,7 +3,7 @@
 #ifndef SERVER_METHODS_SERVICES_H
 #define SERVER_METHODS_SERVICES_H
 
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Fills in the methods of the Log service. Must follow forwards_start (forward.h). */
 void services_methods(struct server *s, struct rpc_method methods[SERVER_LOG_METHODS]);

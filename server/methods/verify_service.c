@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/peer/inspect.h"
-#include "replica/snapshot.h"
+#include "replica/peer/hash.h"
 #include "server/call/calls.h"
 #include "server/methods/services.h"
 

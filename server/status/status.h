@@ -2,7 +2,7 @@
 #ifndef SERVER_STATUS_STATUS_H
 #define SERVER_STATUS_STATUS_H
 
-#include "server/server.h"
+#include "server/call/state.h"
 #include "server/status/survey.h"
 
 enum status_extra {

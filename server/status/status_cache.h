@@ -5,7 +5,7 @@
 
 #include <microhttpd.h>
 
-#include "server/server.h"
+#include "server/call/state.h"
 
 /* Limit of suspended connections. These cannot be closed to make room for new ones. */
 enum { STATUS_CACHE_MAX_WAITING = 12 };

@@ -8,7 +8,7 @@
  *    14     2  type: enum backup_type
  *    16     4  length in bytes, including this header
  *    20        BEGIN      cluster id (8), time of the backup (8), position before the log (24).
- *                         Version 2 also has a feature level above 1 (record/levels.h): the one that
+ *                         Version 2 also has a feature level above 1 (levels.h): the one that
  *                         a program needs to check and copy the backup. The last byte of its
  *                         padding is the level that a restore needs; 0: the same
  *              ENTRIES    entries of the store, as in SeedReply (proto/peer.proto)

@@ -6,7 +6,6 @@
 #include <sys/mman.h>
 
 #include "base/error.h"
-#include "wal/group.h"
 
 uint8_t *disk_buffer_new(size_t size_bytes) {
     enum { HUGE_PAGE_BYTES = 2 << 20 };

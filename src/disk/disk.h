@@ -20,6 +20,11 @@
 #include "base/bytes.h"
 #include "replog/status.h"
 
+enum { WAL_PATH_BYTES = 4096 };
+struct wal_path {
+    char text[WAL_PATH_BYTES];
+};
+
 struct disk_file; /* an open file, from open to close */
 struct disk_lock;
 

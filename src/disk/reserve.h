@@ -8,7 +8,6 @@
 
 #include "base/thread.h"
 #include "disk/disk.h"
-#include "wal/group.h"
 
 /* Enough for the manifest, and for a new segment with a checkpoint. */
 enum { RESERVE_LOG_BYTES = 256 << 10 };

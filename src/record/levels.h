@@ -4,8 +4,8 @@
  * all its members support.
  *
  * The leader raises the level by itself, when every member supports the next one
- * (core/cluster/upgrade.c). Before that, every member has stored the level in its manifest, so that an
- * older version refuses to start with the directory.
+ * (core/cluster/upgrade.c). Before that, every member has stored the level in its manifest, so that
+ * an older version refuses to start with the directory.
  *
  * To add a feature that earlier versions cannot read:
  *   1. Add a row to the table in levels.c, unless the last one is not released yet.

@@ -10,11 +10,8 @@
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
 #include "replica/inside.h"
-#include "replica/peer/inspect.h"
-#include "replica/peer/log_source.h"
 #include "replica/run_loop.h"
 #include "replica/scrub_worker.h"
-#include "replica/peer/seed_source.h"
 #include "replica/snapshot.h"
 #include "replica/workers/store_space.h"
 #include "wal/offline/adopt.h"
@@ -706,7 +703,6 @@ static void describe(struct replica *r, struct peer_hello *hello) {
     mutex_unlock(&r->view_lock);
 }
 
-/* Serves Peer.Introduce. */
 static void introduce_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct replica *r = rpc_call_user(call);
     char texts[PEER_TEXT_BYTES] = "";
@@ -724,20 +720,10 @@ static void introduce_message(struct rpc_call *call, const uint8_t *bytes, size_
     buffer_free(&reply);
 }
 
-void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_PEER_METHODS]) {
-    methods[0] = (struct rpc_method){.name = "Exchange",
-                                     .client_stream = true,
-                                     .server_stream = true,
-                                     .handlers = streams_exchange_handlers,
-                                     .user = r->streams};
-    methods[1] = (struct rpc_method){.name = "Inspect", .handlers = inspect_handlers, .user = r};
-    methods[2] =
-        (struct rpc_method){.name = "Introduce", .handlers.message = introduce_message, .user = r};
-    methods[3] = (struct rpc_method){
-        .name = "Seed", .server_stream = true, .handlers = seed_handlers, .user = r};
-    methods[5] = (struct rpc_method){
-        .name = "Log", .server_stream = true, .handlers = log_source_handlers, .user = r};
-    methods[4] = (struct rpc_method){.name = "Hash", .handlers = snapshot_hash_handlers, .user = r};
+const struct rpc_handlers replica_introduce_handlers = {.message = introduce_message};
+
+struct streams *replica_streams(struct replica *r) {
+    return r->streams;
 }
 
 /* ---- For checkers and tests (inside.h) */

@@ -191,8 +191,9 @@ struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnat
 unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_MAX_WAITING]);
 /* Lists consumers for which truncation has to wait, and returns their number. */
 unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_MAX_HOLDING]);
-enum { REPLICA_PEER_METHODS = 6 };
-/* Fills in the methods of the Peer service for the owner's rpc server. */
-void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_PEER_METHODS]);
+/* Returns the user of the handlers of Peer.Exchange. */
+struct streams *replica_streams(struct replica *r);
+/* The handlers of Peer.Introduce; their user is the replica. */
+extern const struct rpc_handlers replica_introduce_handlers;
 
 #endif

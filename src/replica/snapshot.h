@@ -1,14 +1,12 @@
-/* snapshot.h: the hash of this member's store as of a CHECKPOINT record (Peer.Hash). Members with
- * the same log have the same hash there, because each of them ends a step of its replay at every
- * CHECKPOINT. `replog verify` compares them. */
+/* snapshot.h: keeps a snapshot of the store for some seconds after each CHECKPOINT, in case that
+ * somebody asks for its hash. */
 #ifndef REPLICA_SNAPSHOT_H
 #define REPLICA_SNAPSHOT_H
 
-#include "replica/peer/transfer.h"
-#include "wire/verify.h"
+#include "base/bytes.h"
+#include "store/store.h"
 
-/* Keeps a snapshot of the store for some seconds after each CHECKPOINT, in case that somebody asks
- * for its hash. */
+struct snapshot;
 struct snapshots;
 
 struct snapshots *snapshots_new(struct store *store); /* NULL: out of memory */
@@ -20,16 +18,12 @@ void snapshots_sweep(struct snapshots *s);
 void snapshots_clear(struct snapshots *s);
 void snapshots_free(struct snapshots *s);
 
-/* Computes the hash as of the CHECKPOINT record at `seq`, in steps on a read worker. */
-struct snapshot_hash;
-struct snapshot_hash *snapshot_hash_new(struct replica *r, uint64_t seq); /* NULL: out of memory */
-/* Returns TRANSFER_LAST when *hash is complete. The other results have the same meaning as in
- * transfer.h. */
-enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_hash *hash,
-                                       replog_error *err);
-void snapshot_hash_free(struct snapshot_hash *h); /* NULL is ignored */
-
-/* The handlers of Peer.Hash; their user is the replica. */
-extern const struct rpc_handlers snapshot_hash_handlers;
+/* Returns the snapshot as of `seq`, with a reference, or NULL. */
+struct snapshot *snapshots_find(struct snapshots *s, uint64_t seq);
+void snapshot_unref(struct snapshot *snapshot); /* NULL is ignored */
+/* Hashes the next entries, with `entries` as scratch space. Returns NOT_FOUND after the last. */
+replog_status snapshot_hash_some(struct snapshot *s, struct buffer *entries, replog_error *err);
+/* Returns the hash of all entries, after that NOT_FOUND. */
+uint64_t snapshot_sum(const struct snapshot *s);
 
 #endif

@@ -68,11 +68,6 @@ void group_encode(const struct group_header *header, uint8_t out[GROUP_HEADER_BY
 /* Returns false if magic, version or hash are wrong. */
 bool group_decode(const uint8_t in[GROUP_HEADER_BYTES], struct group_header *header);
 
-enum { WAL_PATH_BYTES = 4096 };
-struct wal_path {
-    char text[WAL_PATH_BYTES];
-};
-
 /* Reads the groups of one segment file from front to back. Borrows `disk`, `file` and `cache`. */
 struct scan {
     const struct disk *disk;

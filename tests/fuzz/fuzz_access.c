@@ -1,6 +1,7 @@
-/* Tests the access file, and the decisions about callers (server/call/access_rules.c). Byte 0 chooses
- * the method, and whether the call was forwarded. Three strings follow, each terminated by a NUL:
- * the name and the units of a certificate, and the header authorization. The rest is the file. */
+/* Tests the access file, and the decisions about callers (server/call/access_rules.c). Byte 0
+ * chooses the method, and whether the call was forwarded. Three strings follow, each terminated by
+ * a NUL: the name and the units of a certificate, and the header authorization. The rest is the
+ * file. */
 #include "fuzz.h"
 #include "server/call/access_rules.h"
 

@@ -1,6 +1,6 @@
-/* Tests the parser of `replog append --file` (client/cli/data/append_file.c). Byte 0 is the batch size,
- * and the rest is the file. With --format bytes, its lines must arrive as records, in order, in
- * batches of that size. In the other formats, batches must not depend on the size of reads. */
+/* Tests the parser of `replog append --file` (client/cli/data/append_file.c). Byte 0 is the batch
+ * size, and the rest is the file. With --format bytes, its lines must arrive as records, in order,
+ * in batches of that size. In the other formats, batches must not depend on the size of reads. */
 #include "client/cli/data/append_file.h"
 #include "client/lib/client_impl.h"
 #include "fuzz.h"

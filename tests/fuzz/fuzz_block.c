@@ -1,6 +1,6 @@
-/* Tests the decoder of blocks (src/record/block.h) and the encoder of Read replies (src/wire/read.h).
- * Byte 0 determines whether the hash is corrected first. The rest is the block, perhaps followed by
- * more bytes.
+/* Tests the decoder of blocks (src/record/block.h) and the encoder of Read replies
+ * (src/wire/read.h). Byte 0 determines whether the hash is corrected first. The rest is the block,
+ * perhaps followed by more bytes.
  *
  * An accepted block must equal the one that the builder makes from its records. Its Read reply must
  * be a valid ReadReply. */

@@ -1,6 +1,6 @@
-/* Tests replogd's configuration file and flags (server/config/options.c). Byte 0 is the number of flags.
- * They come first, each terminated by a NUL, and the rest is the file. Accepted options must be
- * within their limits; a rejection must have an error message. */
+/* Tests replogd's configuration file and flags (server/config/options.c). Byte 0 is the number of
+ * flags. They come first, each terminated by a NUL, and the rest is the file. Accepted options must
+ * be within their limits; a rejection must have an error message. */
 #include "fuzz.h"
 #include "server/config/options.h"
 

@@ -1,5 +1,5 @@
-/* sim_io.h: replica/workers/io.h in virtual time. The steps of each worker are events; disk and store are
- * those of the member. */
+/* sim_io.h: replica/workers/io.h in virtual time. The steps of each worker are events; disk and
+ * store are those of the member. */
 #ifndef SIM_IO_H
 #define SIM_IO_H
 

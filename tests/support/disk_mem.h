@@ -1,5 +1,5 @@
-/* disk_mem.h: a disk in memory behind the table of disk/disk.h, for tests. It keeps, loses and tears
- * data as a machine with a page cache does.
+/* disk_mem.h: a disk in memory behind the table of disk/disk.h, for tests. It keeps, loses and
+ * tears data as a machine with a page cache does.
  *
  * Every call that returns a status is counted, from 1. disk_mem_cut_at arms a power cut: the call
  * with that number and all later ones fail with UNAVAILABLE ("power is off"). Half of the data of

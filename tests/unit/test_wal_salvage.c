@@ -1,4 +1,5 @@
-/* Tests wal/offline/salvage.h: which records it copies from a damaged log, and which it reports as lost. */
+/* Tests wal/offline/salvage.h: which records it copies from a damaged log, and which it reports as
+ * lost. */
 #include "wal_places.h"
 
 #include "base/error.h"

@@ -1,0 +1,67 @@
+/* state.h: the state of replogd that its services share.
+ *
+ * The replica's loop calls back into the services (reads_wake, requests' `done`) on any thread, but
+ * only one at a time. */
+#ifndef SERVER_CALL_STATE_H
+#define SERVER_CALL_STATE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "replica/peer/methods.h"
+#include "replica/replica.h"
+#include "rpc/rpc.h"
+#include "server/config/options.h"
+
+enum { SERVER_LOG_METHODS = 15, SERVER_ADMIN_METHODS = 5 };
+
+struct access;
+struct appends;
+struct forwards;
+struct reads;
+struct scans;
+struct http;
+struct status_cache;
+
+/* The first field of all objects that rpc_call_user returns. In the first callback of a call this
+ * is the server, later the object that the handler created for the call. */
+enum user_kind { USER_SERVER, USER_OF_CALL };
+
+struct server_stats {
+    uint64_t started_us; /* time of day at server_start */
+    _Atomic uint64_t reads_open, read_bytes, scans_open;
+    _Atomic uint64_t requests, requests_refused; /* of Read calls; the replica counts all other
+                                                    requests */
+};
+
+struct server {
+    enum user_kind kind; /* must be the first field; USER_SERVER */
+    struct options options;
+    char **argv; /* of the process, which may have to start again */
+    struct logger log;
+    struct replica_io io; /* set before server_start */
+    struct replica *replica;
+    struct rpc_tls *tls;       /* NULL: no TLS */
+    unsigned tls_checked;      /* rpc_tls_version of the certificate that was checked last */
+    uint64_t expiry_warned_ms; /* time of the last warning that the certificate expires; 0: none */
+    struct rpc_server *rpc;
+    struct rpc_method log_methods[SERVER_LOG_METHODS], admin_methods[SERVER_ADMIN_METHODS],
+        peer_methods[REPLICA_PEER_METHODS]; /* borrowed by `rpc` */
+    struct access *access;                  /* NULL: no TLS, and all calls are permitted */
+    struct appends *appends;
+    struct forwards *forwards;
+    struct reads *reads;
+    struct scans *scans;
+    size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */
+    struct http *http;
+    struct status_cache *status_cache;
+    _Atomic uint64_t retain_bytes, retain_ms; /* copies of the options, for other threads */
+    atomic_bool retains_until_both;           /* of retention_needs_both, likewise */
+    bool has_old_retention;                   /* see retention.h */
+    atomic_bool is_started;   /* until then, the HTTP thread must not use the other fields */
+    atomic_uint status_calls; /* number of open Status calls */
+    struct server_stats stats;
+};
+
+#endif

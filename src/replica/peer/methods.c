@@ -1,0 +1,23 @@
+#include "replica/peer/methods.h"
+
+#include "replica/peer/hash.h"
+#include "replica/peer/inspect.h"
+#include "replica/peer/log_source.h"
+#include "replica/peer/seed_source.h"
+#include "replica/streams.h"
+
+void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_PEER_METHODS]) {
+    methods[0] = (struct rpc_method){.name = "Exchange",
+                                     .client_stream = true,
+                                     .server_stream = true,
+                                     .handlers = streams_exchange_handlers,
+                                     .user = replica_streams(r)};
+    methods[1] = (struct rpc_method){.name = "Inspect", .handlers = inspect_handlers, .user = r};
+    methods[2] =
+        (struct rpc_method){.name = "Introduce", .handlers = replica_introduce_handlers, .user = r};
+    methods[3] = (struct rpc_method){
+        .name = "Seed", .server_stream = true, .handlers = seed_handlers, .user = r};
+    methods[5] = (struct rpc_method){
+        .name = "Log", .server_stream = true, .handlers = log_source_handlers, .user = r};
+    methods[4] = (struct rpc_method){.name = "Hash", .handlers = snapshot_hash_handlers, .user = r};
+}
