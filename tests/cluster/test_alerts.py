@@ -11,11 +11,11 @@ import subprocess
 import time
 
 from certificates import Certificates
+from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
-from test_dirs import flip_a_record
-from test_disk import SMALL, fill, small_disk
+from small_disks import SMALL, fill, small_disk
 
 RESERVE_MIB = 40
 

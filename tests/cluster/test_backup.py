@@ -10,6 +10,7 @@ import threading
 import time
 
 from harness import Appender, Cluster, check, checkpoint_of, equal, spawn, wait
+from operations import restored
 
 
 def at_work(c, path, *options):
@@ -23,19 +24,6 @@ def end_backup(process, path):
     rc = process.wait(60)
     with open(path + ".err", encoding="utf-8") as f:
         equal(rc, 0, f"exit status of the backup ({f.read()[-300:]})")
-
-
-def restored(t, path, name, *options):
-    """Restores a backup, and starts the new cluster. Returns it, and what `restore` printed. The new
-    cluster has more records after that."""
-    node = t.node(1, name)
-    node.members = f"1={node.address}"
-    got = t.run(t.replog, "--json", "restore", path, "--dir", node.dir, "--id", "1",
-                *options).ok().json[0]
-    node.start()
-    c = Cluster(t, [node])
-    c.ready()
-    return c, got
 
 
 def user_records(c, upto=1 << 62):

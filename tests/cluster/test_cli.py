@@ -7,14 +7,10 @@ import signal
 import subprocess
 
 from certificates import Certificates
-from harness import check, equal, free_hundred, spawn, wait
+from command_line import Dev, commands
+from harness import check, equal, spawn, wait
 
 DOWN = "127.0.0.1:1,127.0.0.1:2"
-
-
-def commands(t):
-    text = t.run(t.replog, "--help").ok().out.decode()
-    return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench"]
 
 
 def test_usage_errors_have_one_form(t):
@@ -126,29 +122,6 @@ def test_truncate_asks_on_a_terminal(t):
     status, text, is_requested = truncate(120, b"n\n")
     check(status == 1 and not is_requested and "audit has not read seq 120 to 120" in text, text)
     equal(c.cli("truncate", "--upto", "500").ok().text, "", "a script is not asked")
-
-
-class Dev:
-    """Runs `replog dev` with its default directory during a `with` block."""
-
-    def __init__(self, t, *args):
-        self.t, self.argv = t, [t.replog, "dev", "--base-port", str(free_hundred())]
-        self.env = dict(os.environ, HOME=os.path.join(t.dir, "long" * 30), XDG_STATE_HOME="",
-                        REPLOG_TLS_CA="/of/another/cluster")
-        self.process = spawn([*self.argv, *args], stdout=subprocess.PIPE, env=self.env)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.terminate()
-        equal(self.process.wait(120), 0, "exit status of dev")
-
-    def read_line(self):
-        return self.process.stdout.readline().decode()
-
-    def control(self, *args):
-        return self.t.run(*self.argv, *args, env=self.env, cwd="/")
 
 
 def test_dev_stops_and_starts_single_members(t):

@@ -4,10 +4,10 @@ import collections
 import os
 import re
 
+from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
-from test_cli import Dev, commands
-from test_grpc import T, Stub
-from test_members import join, waits_at
+from operations import join, waits_at
+from stock_grpc import T, Stub
 
 # Objects whose fields the help describes in a sentence.
 OPAQUE = {"consumer", "members[].seeding"}

@@ -9,9 +9,9 @@ from certificates import Certificates
 from client_driver import Driver
 from faulty_proxy import FaultyProxy
 from harness import SLOW, check, checkpoint_of, equal, paused, wait
+from operations import restored
 from proxy import Proxy
-from test_backup import restored
-from test_disk import SMALL, fill, small_disk
+from small_disks import SMALL, fill, small_disk
 
 LANGUAGES = ("c", "python", "node")
 MIB = 1 << 20

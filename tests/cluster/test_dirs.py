@@ -5,8 +5,9 @@ import re
 import shutil
 import time
 
-from harness import Cluster, Failure, check, checkpoint_of, equal, put_back, wait
-from http_port import scrape
+from damage import flip, flip_a_record
+from harness import Cluster, check, checkpoint_of, equal, put_back, wait
+from http_port import metric
 
 
 def test_two_empty_directories_beside_a_silent_member_never_form_a_cluster(t):
@@ -142,31 +143,6 @@ def test_after_the_beginning_the_cluster_flag_only_lists_addresses(t):
     c.wait_equal()
 
 
-def flip(path, offset, count=8):
-    with open(path, "r+b") as f:
-        f.seek(offset)
-        data = f.read(count)
-        f.seek(offset)
-        f.write(bytes(b ^ 0xA5 for b in data))
-
-
-def flip_a_record(node, files, value):
-    """Damages a record with this value, and returns the file. It is in the first file that has such
-    records, because earlier ones may have only control records. Takes the last one that starts in
-    the first half of the used bytes, or the first one. Never damages the zeros after a group, which
-    are not read."""
-    for file in files:
-        path = os.path.join(node.dir, file)
-        with open(path, "rb") as f:
-            data = f.read()
-        at = data.rfind(value, 0, len(data.rstrip(b"\0")) // 2)
-        at = at if at >= 0 else data.find(value)
-        if at >= 0:
-            flip(path, at)
-            return file
-    raise Failure(f"no record like {value[:8]}... in {files}")
-
-
 def stopped_single(t):
     """Returns a stopped cluster of one node with some records, and their acknowledged lines."""
     t.nodes_may_end = True  # nodes end if they find damage
@@ -270,10 +246,6 @@ def test_a_copied_directory_is_refused_until_it_is_declared_as_moved(t):
     node.start()
     c.append_lines(["b\t2"])
     c.wait_equal()
-
-
-def metric(node, name):
-    return scrape(node)["replog_" + name]
 
 
 def test_the_scrub_finds_rot_and_has_it_repaired(t):

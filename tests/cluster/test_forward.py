@@ -3,10 +3,9 @@
 import queue
 import threading
 
-from harness import SLOW, check, equal, needs, paused, wait
-from test_grpc import Stub, fails, grpc
+from harness import check, equal, needs, paused, wait
+from stock_grpc import T, Stub, fails, grpc, keys, trailers_of
 
-T = 10 * SLOW
 APPENDS = 100
 
 
@@ -22,16 +21,6 @@ def any_member(t, c):
 
 def follower(t, c):
     return Stub(t, c.others(c.leader())[0])
-
-
-def trailers_of(error):
-    return dict(error.trailing_metadata() or ())
-
-
-def keys(s, prefix):
-    """Returns the keys in the log that begin with a prefix, in order."""
-    return [r.key for m in s.Read(s.pb.ReadRequest(), timeout=6 * T) for r in m.records
-            if r.key.startswith(prefix)]
 
 
 def test_each_member_appends(t):

@@ -11,7 +11,7 @@ import threading
 import time
 
 from harness import PATIENCE, SLOW, check, equal, paused, spawn, wait
-from test_disk import fill, small_disk
+from small_disks import fill, small_disk
 
 JSON = ("--format", "json")
 LIMIT_S = 30 * SLOW * PATIENCE

@@ -10,8 +10,9 @@ import subprocess
 import threading
 import time
 
+from documents import ROOT
 from harness import check, equal, spawn, wait
-from test_install import ROOT, build_program, installed
+from installation import build_program, installed
 
 ACCOUNTS = ["bank", "ann", "bob", "eve"]
 

@@ -3,8 +3,7 @@
 import json
 
 from harness import check, equal, wait
-from test_grpc import Stub
-from test_roles import outcome
+from stock_grpc import Stub, outcome
 
 
 def without_duplicates(pairs):

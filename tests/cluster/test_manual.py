@@ -6,8 +6,9 @@ import shutil
 import sys
 from pathlib import Path
 
+from documents import ROOT
 from harness import check, equal, needs
-from test_install import ROOT, installed
+from installation import installed
 
 sys.path.append(os.path.join(ROOT, "tests"))
 import lint_text  # noqa: E402

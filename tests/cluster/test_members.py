@@ -4,36 +4,9 @@ import re
 import shutil
 import threading
 import time
-import urllib.error
-import urllib.request
 
 from harness import SLOW, Appender, check, check_once, equal, free_port, put_back, wait
-
-
-def join(c, node):
-    """Starts a member with an empty directory that waits to be taken in."""
-    node.members = f"{node.id}={node.address}"
-    node.extra = ["--join", c.endpoints]
-    node.start()
-    c.nodes.append(node)
-    waits_at(c, node.id)
-
-
-def health(node, path="/health"):
-    try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}{path}", timeout=5) as r:
-            return r.status, r.read().decode()
-    except urllib.error.HTTPError as e:
-        return e.code, e.read().decode()
-
-
-def waits_at(c, node_id):
-    return wait(lambda: any(w["id"] == node_id for w in c.members()["waiting"]), 10,
-                f"directory {node_id} waits")
-
-
-def change(c, *args):
-    c.cli("member", *args, call_ms=30000, timeout=90).ok()
+from operations import change, health, join, waits_at
 
 
 def test_a_cluster_grows_shrinks_and_replaces_members_while_clients_append(t):

@@ -10,7 +10,7 @@ from documents import ROOT, text_of
 from harness import check, equal, wait
 from http_port import fetch, scrape
 from prometheus import alert_rules, load, program
-from test_grpc import Stub, tls_channel
+from stock_grpc import Stub, tls_channel
 
 
 def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):

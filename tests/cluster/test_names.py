@@ -8,8 +8,8 @@ import subprocess
 import time
 
 from harness import SLOW, check, checkpoint_of, equal, spawn, wait
-from test_grpc import T, Stub, fails
-from test_members import change, join
+from operations import change, join
+from stock_grpc import T, Stub, fails
 
 
 def consumer(c, name, at=None):

@@ -12,9 +12,9 @@ import urllib.request
 from browser import ENTER, RIGHT, TAB, browser
 from certificates import Certificates
 from harness import Appender, check, equal, paused, spawn, wait
+from operations import health
 from proxy import Proxy
-from test_disk import fill, healthy_disk, small_cluster
-from test_members import health
+from small_disks import fill, healthy_disk, small_cluster
 
 
 def url(node, scheme="http"):

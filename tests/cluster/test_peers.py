@@ -7,8 +7,8 @@ import struct
 import time
 
 from harness import PATIENCE, SLOW, check, equal, needs, wait
-from test_grpc import grpc, messages_of
-from test_upgrade import LEVEL
+from operations import LEVEL
+from stock_grpc import grpc, messages_of
 
 # PeerMessage.type
 PREVOTE, VOTE, APPEND, APPEND_REPLY = 1, 3, 5, 6

@@ -3,8 +3,8 @@
 import os
 
 from harness import equal, wait
-from test_disk import fill, small_cluster
-from test_members import health
+from operations import health
+from small_disks import fill, small_cluster
 
 
 def test_a_member_without_a_leader_is_only_alive(t):

@@ -14,15 +14,9 @@ from pathlib import Path
 from documents import ROOT, blocks_of, text_of
 from harness import check, equal, needs, spawn, wait
 from npm import CLIENTS
+from python_client import MODULE, PYTHON
 
-MODULE = f"{ROOT}/client/python"
 JOB_QUEUE = f"{ROOT}/docs/examples/job_queue.py"
-PYTHON = ["env", f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sys.executable)]
-
-
-def driver(t):
-    """Returns the command of the conformance driver."""
-    return [*PYTHON, f"{ROOT}/tests/conformance/driver.py"]
 
 
 def test_generated_files_and_version_are_current(t):

@@ -5,7 +5,7 @@ import subprocess
 import time
 
 from harness import SLOW, check, equal, spawn
-from test_grpc import Stub
+from stock_grpc import Stub
 
 
 def keys(entries):

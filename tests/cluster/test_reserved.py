@@ -3,17 +3,9 @@
 import queue
 
 from harness import SLOW, check, equal, paused
-from test_forward import keys, trailers_of
-from test_grpc import Stub, fails
+from stock_grpc import RESERVED, Stub, check_rejected, keys
 
 T = 10 * SLOW
-# Field 15 as a number, as zero, and as a string.
-RESERVED = (b"\x78\x07", b"\x78\x00", b"\x7a\x03log")
-
-
-def check_rejected(call, what):
-    error = fails(call, "INVALID_ARGUMENT", "field 15", "remove the field")
-    equal(trailers_of(error).get("replog-outcome"), "not-applied", f"the outcome of {what}")
 
 
 def valid_requests(s):

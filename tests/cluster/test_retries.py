@@ -5,7 +5,7 @@ import shutil
 
 from harness import checkpoint_of, die_with_parent, equal, wait
 from http_port import scrape
-from test_grpc import grpc, messages_of
+from stock_grpc import grpc, messages_of
 
 
 def call(address, method, requests):

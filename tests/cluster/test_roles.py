@@ -5,10 +5,9 @@ import os
 import time
 
 from certificates import Certificates
-from harness import SLOW, check, equal, needs, wait
-from test_grpc import grpc, messages_of, tls_channel
+from harness import check, equal, needs, wait
+from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 
-T = 10 * SLOW
 ROLES = ["none", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log and Admin need that.
 READ = ["Get", "Read", "Scan", "Status", "CommitPosition", "ListConsumers"]
@@ -31,18 +30,6 @@ def keys_of(t):
     for role in ("read", "append", "admin"):
         keys.tls("client", f"{role}er", "--role", role).ok()
     return keys
-
-
-def outcome(channel, path, metadata=(), request=b""):
-    """Calls any method, and returns the code and the text of its failure. Cancels the call after
-    the first reply."""
-    call = channel.stream_stream(path)(iter([request]), timeout=T, metadata=metadata)
-    try:
-        next(call, None)
-        call.cancel()
-        return "OK", ""
-    except grpc.RpcError as e:
-        return e.code().name, e.details()
 
 
 def methods(t):

@@ -5,8 +5,8 @@ import threading
 import time
 
 from harness import SLOW, Appender, check, checkpoint_of, equal, needs, spawn, wait
-from test_dirs import metric
-from test_grpc import T, Stub, fails, grpc
+from http_port import metric
+from stock_grpc import T, Stub, fails, grpc
 
 VALUE = "v" * 200
 

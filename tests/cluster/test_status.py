@@ -16,9 +16,9 @@ import time
 from certificates import Certificates
 from harness import Appender, check, equal, needs, paused, spawn, wait
 from http_port import fetch
+from operations import change, health, join, waits_at
 from proxy import Proxy
-from test_disk import fill, healthy_disk, small_cluster
-from test_members import change, health, join, waits_at
+from small_disks import fill, healthy_disk, small_cluster
 
 HEALTHY = "Healthy: 3 of 3 members, can lose 1"
 

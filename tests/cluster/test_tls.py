@@ -6,9 +6,10 @@ import shutil
 import subprocess
 
 from certificates import Certificates
+from documents import ROOT
 from harness import check, equal, needs, wait
 from npm import CLIENTS, node_modules
-from test_grpc import ROOT, T, Stub, fails, grpc, tls_channel
+from stock_grpc import T, Stub, fails, grpc, tls_channel
 
 
 def test_python_clients(t):

@@ -10,7 +10,7 @@ import threading
 
 from certificates import Certificates
 from harness import check, wait
-from test_hostile import HELLO, Traffic, closed_within, connect
+from raw_http2 import HELLO, Traffic, closed_within, connect
 
 
 def hello_of(keys):

@@ -7,9 +7,8 @@ import time
 
 from harness import Appender, check, check_once, equal, needs, wait
 from http_port import scrape
-from test_members import join
+from operations import LEVEL, join, takes_part
 
-LEVEL = 3  # the highest feature level of this version (src/record/levels.h)
 NEW_RECORD = "?"  # the name of a record type that this version of the command line does not know
 
 
@@ -41,16 +40,6 @@ def install(c, node, program):
     node.program = program
     node.start()
     takes_part(c, node)
-
-
-def takes_part(c, node):
-    def is_back():
-        status = c.status()
-        member = c.member(node.id, status)
-        return (status["leader"] and member["online"]
-                and member["match_seq"] + 2000 > status["commit_seq"])
-
-    wait(is_back, 20, f"member {node.id} takes part")
 
 
 def level(node):

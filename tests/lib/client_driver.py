@@ -1,12 +1,13 @@
 """Controls a client library through its driver: see tests/conformance/README.md."""
 
-import importlib
 import os
 import queue
 import re
 import subprocess
 import threading
 
+import node_client
+import python_client
 from harness import PATIENCE, SLOW, Failure, check, equal, spawn
 
 TIMEOUT_S = 15 * PATIENCE * SLOW
@@ -35,7 +36,7 @@ class Driver:
         if language == "c":
             argv = [os.path.join(os.path.dirname(t.replog), "..", "tests", "conformance_driver")]
         else:
-            argv = importlib.import_module(f"test_{language}").driver(t)
+            argv = {"node": node_client, "python": python_client}[language].driver(t)
         options.setdefault("timeout_ms", int(TIMEOUT_S * 1000))
         with open(os.path.join(t.dir, "driver.err"), "ab") as errors:
             self.process = spawn([*argv, endpoints, *settings(options)], stdin=subprocess.PIPE,

@@ -23,3 +23,7 @@ def scrape(node, keys=None):
         check(series not in values, f"{series} appears twice")
         values[series] = float(value)
     return values
+
+
+def metric(node, name):
+    return scrape(node)["replog_" + name]

@@ -10,7 +10,7 @@ import tempfile
 from documents import ROOT, commands_of
 from harness import check, needs
 from networks import Net
-from test_disk import small_disk
+from small_disks import small_disk
 
 ARCHIVE = os.path.join(ROOT, "build-packages", "replog-image.tar")
 

@@ -6,7 +6,7 @@ import signal
 
 from content import SMALL_SEGMENTS, Content, check_acknowledged, goes_on
 from harness import Appender, check, equal
-from test_backup import restored
+from operations import restored
 from versions import PROGRAMS, current, for_releases, install, lines_of, missing
 
 

@@ -5,9 +5,7 @@ import queue
 
 from client_driver import Driver
 from harness import SLOW, check, equal, paused, wait
-from test_forward import keys, trailers_of
-from test_grpc import Stub, fails
-from test_reserved import RESERVED, check_rejected
+from stock_grpc import RESERVED, Stub, check_rejected, fails, keys, trailers_of
 from versions import current, install, release
 
 T = 10 * SLOW

@@ -6,11 +6,11 @@ import re
 import shutil
 import sys
 
-import test_node
+import node_client
 from builds import shared_library
 from harness import check, equal, needs
 from npm import CACHE, CLIENTS, cached, node_modules
-from test_grpc import grpc
+from stock_grpc import grpc
 from versions import PROGRAMS, current, for_releases, lines_of, missing
 
 
@@ -126,7 +126,7 @@ def old_node_modules(t, old):
 
 @for_releases(min_level=2)
 def node_programs_of(t, old):
-    for name, modules in (("old", old_node_modules(t, old)), ("new", test_node.installed(t))):
+    for name, modules in (("old", old_node_modules(t, old)), ("new", node_client.installed(t))):
         project = pathlib.Path(t.dir, name)
         project.mkdir()
         (project / "node_modules").symlink_to(modules)

@@ -7,7 +7,7 @@ import os
 from content import SMALL_SEGMENTS, Content, goes_on
 from harness import Appender, check_once, equal, spawn, wait
 from http_port import scrape
-from test_upgrade import takes_part
+from operations import takes_part
 from versions import current, for_releases, install
 
 

@@ -18,11 +18,9 @@ import subprocess
 import threading
 import time
 
-from common import (FULL, SLOW, Failure, Loads, Oracle, agree, check_stores,
-                    environment, timed)
+from common import FULL, SLOW, Failure, Loads, Oracle, agree, check_stores, environment, timed
 from harness import Cluster, Node, check, die_with_parent, equal, needs, wait
-from test_grpc import Stub, grpc
-
+from stock_grpc import Stub, grpc
 
 
 def long_only(function):

@@ -1,0 +1,30 @@
+"""Damages the files of a member."""
+
+import os
+
+from harness import Failure
+
+
+def flip(path, offset, count=8):
+    with open(path, "r+b") as f:
+        f.seek(offset)
+        data = f.read(count)
+        f.seek(offset)
+        f.write(bytes(b ^ 0xA5 for b in data))
+
+
+def flip_a_record(node, files, value):
+    """Damages a record with this value, and returns the file. It is in the first file that has such
+    records, because earlier ones may have only control records. Takes the last one that starts in
+    the first half of the used bytes, or the first one. Never damages the zeros after a group, which
+    are not read."""
+    for file in files:
+        path = os.path.join(node.dir, file)
+        with open(path, "rb") as f:
+            data = f.read()
+        at = data.rfind(value, 0, len(data.rstrip(b"\0")) // 2)
+        at = at if at >= 0 else data.find(value)
+        if at >= 0:
+            flip(path, at)
+            return file
+    raise Failure(f"no record like {value[:8]}... in {files}")

@@ -1,0 +1,14 @@
+"""Runs programs with the module in client/python."""
+
+import os
+import sys
+
+from documents import ROOT
+
+MODULE = f"{ROOT}/client/python"
+PYTHON = ["env", f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sys.executable)]
+
+
+def driver(t):
+    """Returns the command of the conformance driver."""
+    return [*PYTHON, f"{ROOT}/tests/conformance/driver.py"]
