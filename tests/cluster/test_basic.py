@@ -3,6 +3,7 @@
 import fcntl
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -551,7 +552,9 @@ def test_memory_does_not_grow_with_the_log(t):
     # By default, AddressSanitizer keeps up to 256 MiB of freed memory.
     os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=16"
     c = t.cluster(3)
-    needs(c[1].memory_kib("RssAnon") < 200 << 10, "a sanitizer's build is larger")
+    with open(t.replogd, "rb") as f:
+        if re.search(rb"__[at]san_init", f.read()):
+            needs(c[1].memory_kib("RssAnon") < 200 << 10, "a sanitizer's build is larger")
     start = {n.id: n.memory_kib("RssAnon") for n in c.nodes}
     line = "x" * 10000
     for _ in range(6):

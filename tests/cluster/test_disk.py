@@ -5,7 +5,7 @@ import contextlib
 import os
 import time
 
-from harness import Appender, check, check_once, equal, needs, wait
+from harness import Appender, check, check_once, equal, wait
 from operations import health
 from small_disks import fill, free_mib, small_cluster, small_disk
 
@@ -143,11 +143,15 @@ def test_a_leader_with_a_full_disk_transfers_leadership(t):
         leader = c.leader()
         if leader is c[1]:
             break
+        third, = (n for n in c.others(leader) if n is not c[1])
+        third.stop()
+        c.append("", "the third member lacks this record, so it cannot be elected")
         leader.stop()
+        third.start()
         c.leader()
         leader.start()
         c.wait_equal()
-    needs(c.leader() is c[1], "member 1 was never elected")
+    check(c.leader() is c[1], "member 1 was never elected")
     appender = Appender(c, pause_s=0.01)
     appender.feed(1)
     fill_all(t, [1])

@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import tempfile
 
-from harness import needs
+from harness import check, needs
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "cluster/clients"
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"),
@@ -32,16 +32,16 @@ def cached(parent, sources, fill, name="node"):
     return directory
 
 
-def node_modules():
-    """Returns the directory of the packages in clients/package-lock.json."""
+def node_modules(project=CLIENTS):
+    """Returns the directory of the packages in the package-lock.json of a directory."""
     needs(shutil.which("node") and shutil.which("npm"), "no Node.js")
-    sources = [CLIENTS / "package.json", CLIENTS / "package-lock.json"]
+    sources = [project / "package.json", project / "package-lock.json"]
 
     def install(directory):
         for path in sources:
             shutil.copy(path, directory)
         done = subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"],
                               cwd=directory, capture_output=True, timeout=200, check=False)
-        needs(done.returncode == 0, f"npm cannot install @grpc/grpc-js: {done.stderr[-300:]}")
+        check(done.returncode == 0, f"npm ci failed for {project}: {done.stderr[-300:]}")
 
     return cached(CACHE, sources, install) / "node_modules"
