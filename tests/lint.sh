@@ -4,7 +4,9 @@
 #   tidy      clang-tidy on every C file of the compile database (or those that changed)
 #   headers   every header compiles alone, with gcc and clang; public ones as C++ too
 #   shell     bash -n on every script
-#   python    flake8 on every Python file that tests/lint_python_exempt.txt does not list
+#   python (flake8), shellcheck, eslint
+#             on every file of their language that tests/lint/exempt.txt does not list
+#   mypy, tsc the same, but not on tests
 #   paths     nothing in the tree depends on a place outside it
 #   width     no line of a comment or document is longer than 100 columns
 #   verbs     comments of functions in headers start with a verb
@@ -27,12 +29,13 @@ while [ $# -gt 0 ]; do
     --build) build=${2:?}; shift ;;
     --changed) changed=1 ;;
     --since) since=(--since "${2:?}"); shift ;;
-    -h | --help) sed -n '2,18s/^# \{0,1\}//p' "$0"; exit 0 ;;
+    -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) checks+=("$1") ;;
     esac
     shift
 done
-[ "${#checks[@]}" != 0 ] || checks=(format headers shell python paths width verbs words links events mutants tidy)
+[ "${#checks[@]}" != 0 ] || checks=(format headers shell shellcheck python mypy eslint tsc paths
+    width verbs words links events mutants tidy)
 
 # Other versions of clang-format and clang-tidy give other results.
 tool_version=14
@@ -87,19 +90,57 @@ check_headers() {
     return $bad
 }
 
-check_shell() {
-    local file bad=0
-    while read -r file; do
-        bash -n "$file" || bad=1
-    done < <(find deploy tests .ci -type f \( -name '*.sh' -o -path .ci/run \))
-    return $bad
+# files_like REGEX: prints the files of the project whose paths match.
+files_like() {
+    find . \( -path ./.git -o -path './build*' -o -name node_modules -o -path ./client/node/dist \) \
+        -prune -o -type f -printf '%P\n' | sort | { grep -E "$1" || true; }
+}
+not_exempt() { grep -vxFf tests/lint/exempt.txt || true; }
+not_tests() { grep -v '^tests/' || true; }
+each() { xargs -r -d '\n' "$@"; }
+scripts='\.(sh|bash)$|^\.ci/run$|^deploy/debian/.*\.(pre|post)(inst|rm)$'
+
+check_shell() { files_like "$scripts" | each -n 1 bash -n; }
+
+check_shellcheck() {
+    command -v shellcheck >/dev/null || { why="no shellcheck"; return 77; }
+    files_like "$scripts" | not_exempt | each shellcheck --norc
 }
 
 check_python() {
     /usr/bin/python3 -c 'import flake8' 2>/dev/null || { why="no flake8"; return 77; }
-    find . \( -path ./.git -o -path './build*' -o -name node_modules \) -prune -o \
-        -type f -name '*.py' -printf '%P\n' | { grep -vxFf tests/lint_python_exempt.txt || true; } |
-        xargs -r -d '\n' /usr/bin/python3 -m flake8 --isolated --max-line-length 100
+    files_like '\.py$' | not_exempt |
+        each /usr/bin/python3 -m flake8 --isolated --max-line-length 100
+}
+
+check_mypy() {
+    /usr/bin/python3 -c 'import mypy' 2>/dev/null || { why="no mypy"; return 77; }
+    files_like '\.py$' | not_exempt | not_tests | each /usr/bin/python3 -m mypy --strict \
+        --no-warn-unused-ignores --follow-imports=silent --cache-dir=/dev/null
+}
+
+# Sets `modules` to the packages of tests/lint/package.json. Installs them the first time.
+find_modules() {
+    if ! command -v node >/dev/null || ! command -v npm >/dev/null; then
+        why="no Node.js"
+        return 77
+    fi
+    modules=$(PYTHONPATH=tests/lib python3 -B -c \
+        'import npm, pathlib; print(npm.node_modules(pathlib.Path("tests/lint")))')
+}
+
+check_eslint() {
+    find_modules || return
+    files_like '\.[cm]?js$' | not_exempt | NODE_PATH=$modules each "$modules/.bin/eslint" \
+        --config tests/lint/eslint.config.cjs --max-warnings 0
+}
+
+# The cluster tests node.* compile client/node with its own, strict settings.
+check_tsc() {
+    find_modules || return
+    files_like '\.[cm]?[jt]s$' | not_exempt | not_tests | { grep -v '^client/node/src/' || true; } |
+        each "$modules/.bin/tsc" --strict --noEmit --allowJs --checkJs --skipLibCheck \
+            --module node16 --target es2022
 }
 
 # Finds absolute paths of somebody's machine: a clone must build and pass its tests anywhere.
