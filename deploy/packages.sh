@@ -1,36 +1,40 @@
 #!/usr/bin/env bash
-# Installs the packages that are needed to build replog on Debian 12 or 13, and with --tests also
-# those for the tests. Needs root or sudo, unless all of them are installed already.
+# Installs the packages that are needed to build replog on Debian 12 or 13, and on request those for
+# the tests. Without apt, or without root and sudo, it only checks that the machine has the programs
+# and libraries, and lists the missing ones.
 set -euo pipefail
 
 usage() {
-    echo "usage: deploy/packages.sh [--packages] [--image] [--tests] [--list]"
-    echo "  --packages  also the tools of deploy/package.sh, which builds Debian packages"
-    echo "  --image     also the tools of deploy/image.sh, which builds the container image"
-    echo "  --tests     all of these, and the libraries and tools that the tests need;"
-    echo "              nginx and HAProxy are only unpacked, into ~/.cache/replog-tests"
-    echo "  --list      print the names and install nothing"
+    echo "usage: deploy/packages.sh [--packages] [--image] [--unit-tests] [--short-tests] [--tests]"
+    echo "                          [--list]"
+    echo "  --packages     also the tools of deploy/package.sh, which builds Debian packages"
+    echo "  --image        also the tools of deploy/image.sh, which builds the container image"
+    echo "  --unit-tests   also what tests/run.sh --fast needs"
+    echo "  --short-tests  also what tests/run.sh needs"
+    echo "  --tests        all of these, and what tests/run.sh --long needs;"
+    echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests"
+    echo "  --list         print the names and install nothing"
 }
 
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev
     libjansson-dev)
+unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
+short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
+    procps util-linux iproute2 strace binutils openssl)
+# A Node.js from another source is good enough, and its package may conflict with Debian's npm.
+command -v node >/dev/null || short_tests+=(nodejs)
+command -v npm >/dev/null || short_tests+=(npm)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
-tests=(libcmocka-dev man-db python3-grpcio python3-protobuf
-    chromium chromium-driver python3-selenium fonts-liberation
-    python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
-    mypy flake8 python3-pip python3-setuptools python3-wheel
+long_tests=(git abigail-tools man-db chromium chromium-driver python3-selenium fonts-liberation
+    mypy flake8 shellcheck python3-pip python3-setuptools python3-wheel python3-yaml
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
-    clang clang-tidy clang-format libclang-rt-dev procps
-    e2fsprogs xfsprogs mount util-linux nftables iproute2 strace binutils openssl)
-# A Node.js from another source is good enough, and its package may conflict with Debian's npm.
-command -v node >/dev/null || tests+=(nodejs)
-command -v npm >/dev/null || tests+=(npm)
+    clang clang-tidy clang-format libclang-rt-dev e2fsprogs xfsprogs mount nftables
+    lintian systemd-container podman runc)
 packages=(debhelper)
 image=(mmdebstrap buildah)
-package_tests=(lintian systemd-container podman runc python3-yaml)
 
 wanted=("${build[@]}")
 list_only=0
@@ -39,8 +43,11 @@ for arg in "$@"; do
     case $arg in
     --packages) wanted+=("${packages[@]}") ;;
     --image) wanted+=("${image[@]}") ;;
+    --unit-tests) wanted+=("${unit_tests[@]}") ;;
+    --short-tests) wanted+=("${unit_tests[@]}" "${short_tests[@]}") ;;
     --tests)
-        wanted+=("${tests[@]}" "${packages[@]}" "${image[@]}" "${package_tests[@]}")
+        wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${long_tests[@]}" "${packages[@]}"
+            "${image[@]}")
         unpacked=(nginx haproxy)
         ;;
     --list) list_only=1 ;;
@@ -53,10 +60,60 @@ if [ "$list_only" = 1 ]; then
     exit 0
 fi
 
-if ! command -v dpkg-query >/dev/null || ! command -v apt-get >/dev/null; then
-    echo "packages.sh: this needs Debian's dpkg and apt-get; elsewhere install the equivalents of:" >&2
-    printf '  %s\n' "${wanted[@]}" >&2
+has_program() { command -v "$1" >/dev/null; }
+has_module() { "$(command -v /usr/bin/python3 || echo python3)" -c "import $1" 2>/dev/null; }
+has_library() { pkg-config --exists "$1" 2>/dev/null; }
+# Looks where the compiler and CMake look, for libraries that may have no file for pkg-config.
+has_header() {
+    local prefixes=${CMAKE_PREFIX_PATH:-}
+    echo "#include <$1>" |
+        CPATH=${CPATH:-}${prefixes:+:${prefixes//://include:}/include} "${CC:-cc}" -E - &>/dev/null
+}
+
+# Returns false if the machine lacks the content of a package, from whatever source. Packages that
+# are not named here are optional: a test that needs one is skipped.
+is_usable() {
+    case $1 in
+    build-essential) has_program "${CC:-cc}" ;;
+    cmake | pkg-config | python3) has_program "$1" ;;
+    ninja-build) has_program ninja ;;
+    protobuf-c-compiler) has_program protoc-c ;;
+    protobuf-compiler) has_program protoc ;;
+    libnng-dev) has_header nng/nng.h ;;
+    librocksdb-dev) has_header rocksdb/c.h ;;
+    zlib1g-dev) has_header zlib.h ;;
+    libssl-dev) has_header openssl/ssl.h ;;
+    libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
+    libinih-dev) has_library inih ;;
+    libjansson-dev) has_library jansson ;;
+    libcmocka-dev) has_library cmocka ;;
+    python3-grpcio) has_module grpc ;;
+    python3-protobuf) has_module google.protobuf ;;
+    python3-pytest) has_module pytest ;;
+    python3-pytest-forked) has_module pytest_forked ;;
+    python3-pytest-timeout) has_module pytest_timeout ;;
+    python3-pytest-xdist) has_module xdist ;;
+    debhelper) has_program dh || [ "${#unpacked[@]}" != 0 ] ;; # optional for --tests
+    mmdebstrap | buildah) has_program "$1" || [ "${#unpacked[@]}" != 0 ] ;;
+    esac
+}
+
+# cannot_install WHY PACKAGE...: ends the script, with success if the machine is usable as it is.
+cannot_install() {
+    local why=$1 name lacking=()
+    shift
+    for name in "$@"; do is_usable "$name" || lacking+=("$name"); done
+    if [ "${#lacking[@]}" = 0 ]; then
+        echo "packages.sh: $why, so it uses what this machine has. Tests that lack a tool are skipped."
+        exit 0
+    fi
+    echo "packages.sh: $why. Install these packages of Debian, or their equivalents:" >&2
+    printf '  %s\n' "${lacking[@]}" >&2
     exit 1
+}
+
+if ! has_program dpkg-query || ! has_program apt-get; then
+    cannot_install "there is no apt" "${wanted[@]}"
 fi
 
 # Prints the names of the given packages that are not installed. pkgconf provides "pkg-config", too.
@@ -85,14 +142,12 @@ fi
 
 as_root=()
 if [ "$(id -u)" != 0 ]; then
-    if ! command -v sudo >/dev/null; then
-        echo "packages.sh: missing: ${need[*]}" >&2
-        echo "packages.sh: run it as root, or install sudo" >&2
-        exit 1
-    fi
+    has_program sudo || cannot_install "it is not root, and there is no sudo" "${need[@]}"
     as_root=(sudo)
     # Without a terminal, nobody can type a password, so sudo must fail instead of asking.
     [ -t 0 ] || as_root=(sudo -n)
+    echo "packages.sh: needs sudo for: ${need[*]}"
+    "${as_root[@]}" true || cannot_install "sudo has refused" "${need[@]}"
 fi
 
 log=$(mktemp)
@@ -122,7 +177,7 @@ update() { apt_get 2 -o APT::Update::Error-Mode=any update || apt_get 1 update; 
 if ! install_all 1 && ! { update && install_all 3; }; then
     echo "packages.sh: apt-get failed:" >&2
     tail -n 20 "$log" >&2
-    exit 1
+    cannot_install "the installation has failed" "${need[@]}"
 fi
 
 mapfile -t still < <(missing "${need[@]}")

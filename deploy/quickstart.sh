@@ -215,7 +215,7 @@ printf 'replog quickstart\n'
 if [ "$install" = 1 ]; then
     step "installing packages"
     bash "$root/deploy/packages.sh" || fail "deploy/packages.sh"
-    ok "the distribution's packages are there"
+    ok "the compiler and the libraries are there"
 fi
 
 step "building with optimisation"
@@ -275,7 +275,12 @@ ok "$(grep -m 1 '^ready leader=' "$logs/dev.out")"
 # ---- 3. Append the package database, read it back through a follower
 
 step "appending this machine's package database"
-dpkg-query -W >"$dir/packages.tsv" || fail "dpkg-query -W"
+if ! dpkg-query -W >"$dir/packages.tsv" 2>/dev/null || [ ! -s "$dir/packages.tsv" ]; then
+    # Without dpkg, the programs and their sizes take its place.
+    find /usr/bin/ -mindepth 1 -maxdepth 1 -printf '%f\t%s bytes\n' |
+        LC_ALL=C grep -E $'^[[:alnum:]][[:alnum:]._+-]*\t' >"$dir/packages.tsv" ||
+        fail "no programs in /usr/bin"
+fi
 append_file "$dir/packages.tsv" packages
 packages_first=$first
 prove "packages appended" "$records records in $batches atomic batches, $took s (seq $first to $last)"
