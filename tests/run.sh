@@ -1,35 +1,44 @@
 #!/usr/bin/env bash
-# Installs what is missing, builds, and runs every test. The last line is
+# Installs what is missing, builds, and runs the tests. The last line is
 #   N passed, N failed[, N skipped]
 # and the exit status is 0 only if none failed. Nothing is left running.
-# usage: tests/run.sh [--fast] [--no-install]
+# usage: tests/run.sh [--long | --fast] [--no-install]
+#   (default)     unit tests, simulator, and real clusters; within 10 minutes on two processors
+#   --long        all other tests: sanitizers, slow cluster tests, earlier releases, packages,
+#                 deliberate bugs, torture, fuzzers and lint; about half an hour
 #   --fast        the unit tests only, one build (AddressSanitizer and UBSan)
 #   --no-install  install no packages
 set -u -o pipefail
 cd "$(dirname "$0")/.." || exit 2
 root=$PWD
 
-fast=0
+mode=short
 install=1
 for arg in "$@"; do
     case $arg in
-    --fast) fast=1 ;;
+    --fast | --long)
+        [ "$mode" = short ] || { echo "run.sh: give only one of --fast and --long" >&2; exit 2; }
+        mode=${arg#--} ;;
     --no-install) install=0 ;;
-    -h | --help) sed -n '2,7s/^# \{0,1\}//p' "$0"; exit 0 ;;
+    -h | --help) sed -n '2,10s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) echo "run.sh: unknown option $arg (see --help)" >&2; exit 2 ;;
     esac
 done
 
 passed=0 failed=0 skipped=0
 failures=()
-logs=$(mktemp -d "${TMPDIR:-/var/tmp}/replog-tests.XXXXXX")
-child=
+logs=$(mktemp -d "${TMPDIR:-/var/tmp}/replog-tests.XXXXXX") || exit 2
+child='' background=''
+python=/usr/bin/python3 # the one that finds the distribution's modules
+[ -x "$python" ] || python=python3
+pytest=("$python" -m pytest --color=no)
 export PYTHONDONTWRITEBYTECODE=1
-unset REPLOG_ENDPOINTS
+unset REPLOG_ENDPOINTS PYTEST_ADDOPTS
 
-# Ends the running step and all of its processes: each step has a process group of its own.
+# Ends the running steps and all of their processes: each step has a process group of its own.
 finish() {
-    [ -z "$child" ] || kill -TERM -- "-$child" 2>/dev/null
+    local group
+    for group in $child $background; do kill -TERM -- "-$group" 2>/dev/null; done
     [ "$failed" != 0 ] || rm -rf "$logs"
 }
 trap finish EXIT
@@ -43,107 +52,108 @@ fail() {
     failures+=("$1")
     echo "FAILED $1"
 }
+section() { printf '\n== %s (%d s)\n' "$1" "$SECONDS"; }
 
-# step SECONDS LOG COMMAND...: runs the command in a process group of its own, with a time limit.
+# step SECONDS LOG SHOWN COMMAND...: runs the command in a process group of its own, with a time
+# limit. Meanwhile, the sed script SHOWN prints lines of its output.
 step() {
-    local limit=$1 log=$2
-    shift 2
-    setsid timeout -k 10 "$limit" "$@" >"$log" 2>&1 </dev/null &
+    local limit=$1 log=$2 shown=$3 printer status
+    shift 3
+    : >"$log"
+    setsid timeout -k 10 "$limit" "$@" >>"$log" 2>&1 </dev/null &
     child=$!
+    tail -n +1 -s 0.2 -f --pid="$child" "$log" | sed -unE "$shown" &
+    printer=$!
     wait "$child"
-    local status=$?
+    status=$?
     # Ends processes that the step has left behind.
     kill -KILL -- "-$child" 2>/dev/null
     child=
+    wait "$printer"
     [ "$status" != 124 ] || echo "no end after $limit s" >>"$log"
     return "$status"
 }
 
-section() { printf '\n== %s (%d s)\n' "$1" "$SECONDS"; }
-
-# build PRESET [TARGET...]: counts as one test, which passes if there is no warning.
-build() {
-    local preset=$1 log=$logs/build-$1.log
-    shift
-    if step 60 "$log" cmake --preset "$preset" &&
-        step 600 "$log.ninja" cmake --build --preset "$preset" -j 2 ${1:+--target "$@"}; then
-        pass "build $preset"
+# single NAME SECONDS COMMAND...: runs a command as one test. Shows every 100th step of a build.
+single() {
+    local name=$1 limit=$2 log=$logs/${1// /-}.log
+    shift 2
+    if step "$limit" "$log" 's|^\[([0-9]+00)/([0-9]+)\].*|    step \1 of \2|p' "$@"; then
+        pass "$name"
     else
-        fail "build $preset"
-        tail -n 30 "$log.ninja" 2>/dev/null || tail -n 30 "$log"
+        fail "$name"
+        tail -n 40 "$log"
         return 1
     fi
 }
 
-# script NAME: runs deploy/NAME.sh as one test.
-script() {
-    if step 600 "$logs/$1.log" bash "deploy/$1.sh" --no-install; then
-        pass "$1"
-    else
-        fail "$1"
-        tail -n 40 "$logs/$1.log"
-        return 1
-    fi
-}
-
-# Counts and prints the lines "ok NAME", "FAILED NAME" and "skipped NAME: why" of a suite.
+# count NAME STATUS: counts the lines "ok NAME", "FAILED NAME" and "skipped NAME: why" in the log of
+# a suite. Counts a failure if it has none, or if STATUS is an error although no line is a FAILED.
 count() {
-    local log=$1 line seen=0
+    local log=$logs/$1.log line seen=0 before=$failed
     while IFS= read -r line; do
         case $line in
-        "ok "*) passed=$((passed + 1)); seen=$((seen + 1)) ;;
-        "skipped "*) skipped=$((skipped + 1)); seen=$((seen + 1)) ;;
-        "FAILED "*) failed=$((failed + 1)); failures+=("${line#FAILED }"); seen=$((seen + 1)) ;;
+        "ok "*) passed=$((passed + 1)); seen=1 ;;
+        "skipped "*) skipped=$((skipped + 1)); seen=1 ;;
+        "FAILED "*) failed=$((failed + 1)); failures+=("${line#FAILED }"); seen=1 ;;
         esac
-        printf '%s\n' "$line"
     done <"$log"
-    return $((seen == 0))
-}
-
-# suite NAME SECONDS COMMAND...: runs a command that prints such lines. Counts a failure if it
-# prints none, or if it exits with an error although no line is a FAILED.
-suite() {
-    local name=$1 limit=$2 before=$failed status
-    shift 2
-    local log=$logs/$name.log
-    step "$limit" "$log" "$@"
-    status=$?
-    if ! count "$log" || { [ "$status" != 0 ] && [ "$failed" = "$before" ]; }; then
-        fail "$name (status $status)"
-        tail -n 20 "$log"
+    if [ "$seen" = 0 ] || { [ "$2" != 0 ] && [ "$failed" = "$before" ]; }; then
+        fail "$1 (status $2)"
+        tail -n 20 "$log" | sed 's/^/    /'
     fi
 }
 
-# Runs the programs that ctest knows, and prints a line for each that count() can read.
+# suite NAME SECONDS COMMAND...: runs a command that prints such lines.
+suite() {
+    local name=$1 limit=$2
+    shift 2
+    step "$limit" "$logs/$name.log" p "$@"
+    count "$name" $?
+}
+
+# ---- Commands of steps. A step runs one of them in a new shell: "${call[@]}" FUNCTION ARGUMENT...
+
+call=(bash -o pipefail -c '"$@"' bash)
+
+# compile PRESET [TARGET...]: fails on any warning.
+compile() {
+    local preset=$1
+    shift
+    cmake --preset "$preset" && cmake --build --preset "$preset" -j 2 ${1:+--target "$@"}
+}
+
+# unit_tests DIR OPTION...: runs ctest, and prints a line for each program that count() can read.
 unit_tests() {
-    local dir=$1 labels=${2:--LE cluster|bench|sim} log
+    local dir=$1 log status test='^ *[0-9]+\/[0-9]+ Test +#[0-9]+: ([^ ]+) \.+'
+    shift
     log=$(mktemp)
-    ctest --test-dir "$dir" ${labels% *} "${labels#* }" -j 2 --timeout 300 --no-tests=error \
-        --output-on-failure >"$log" 2>&1
-    local status=$?
-    sed -nE \
-        -e 's/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: ([^ ]+) \.+ *Passed +([0-9.]+) sec.*/ok unit \1 (\2 s)/p' \
-        -e 's/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: ([^ ]+) \.+\**(Skipped|Not Run).*/skipped unit \1: \2/p' \
-        -e 's/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: ([^ ]+) \.+\**(Failed|Timeout|Exception).*/FAILED unit \1/p' \
-        "$log"
+    ctest --test-dir "$dir" "$@" -j 2 --timeout 300 --no-tests=error --output-on-failure 2>&1 |
+        tee "$log" | sed -unE \
+        -e "s/$test *Passed +([0-9.]+) sec.*/ok unit \1 (\2 s)/p" \
+        -e "s/$test\**(Skipped|Not Run).*/skipped unit \1: \2/p" \
+        -e "s/$test\**(Failed|Timeout|Exception).*/FAILED unit \1/p"
+    status=$?
     if [ "$status" != 0 ]; then
         echo "-- ends of what failed:"
-        grep -vE '^ *[0-9]+/[0-9]+ Test .*Passed|^ +Start ' "$log" | grep -v '\[ *\(RUN\|OK\) *\]' |
-            tail -n 80
+        grep -vE "$test *Passed|^ +Start |\[ *(RUN|OK) *\]" "$log" | tail -n 80 | sed 's/^/    /'
     fi
     rm -f "$log"
     return "$status"
 }
-export -f unit_tests
 
-# Runs the smallest set of cluster tests with the programs of DIR. The lines name the build.
+# smoke_tests PRESET PYTEST...: runs five cluster tests with that build. The lines name the build.
 smoke_tests() {
-    local dir=$1 name=$2
-    set -o pipefail
-    /usr/bin/python3 -m pytest tests/cluster --bin="$dir" -n 2 -k "three_nodes_hold_the_same_log or a_killed_follower_catches_up or killed_leaders_exactly_once or grpc.health_ or checkpoint_then_truncate" |
-        sed -u -E "s/^(ok|FAILED|skipped) cluster /\1 cluster ($name) /"
+    local preset=$1 at=tests/cluster/test
+    shift
+    "$@" --bin="build-$preset/bin" -n 2 \
+        "${at}_basic.py::test_three_nodes_hold_the_same_log" \
+        "${at}_failover.py::test_a_killed_follower_catches_up" \
+        "${at}_grpc.py::test_health_check_and_watch" \
+        "${at}_truncate.py::test_checkpoint_then_truncate" \
+        "${at}_failover.py::test_appends_survive_killed_leaders_exactly_once" |
+        sed -u -E "s/^(ok|FAILED|skipped) cluster /\1 cluster ($preset) /"
 }
-export -f smoke_tests
 
 # Runs seeds that are new with each commit, because its hash gives the first one, and the same if
 # the commit is tested again. Without git the first seed is random.
@@ -153,81 +163,131 @@ fresh_seeds() {
     [ -n "$first" ] || first=$(od -An -N4 -tx4 /dev/urandom | tr -d ' ')
     first=$((16#$first))
     echo "fresh seeds $first..$((first + count - 1))"
-    if build/bin/replog-sim --seeds "$first..$((first + count - 1))" --jobs 2 2>&1; then
+    build/bin/replog-sim --seeds "$first..$((first + count - 1))" --jobs 2 2>&1 &&
         echo "ok sim $count fresh seeds from $first"
-    fi
 }
-export -f fresh_seeds
 
-if [ "$install" = 1 ]; then
-    section "packages"
-    if ! step 600 "$logs/packages.log" bash deploy/packages.sh --tests; then
-        cat "$logs/packages.log"
-        fail "packages"
-        echo "0 passed, 1 failed"
-        exit 1
+# Runs checks that have no timers, with the processor time that the other tests leave.
+static_checks() {
+    local output
+    # Where Linux divides the time among sessions, the session has a nice value of its own.
+    echo 19 2>/dev/null >/proc/self/autogroup
+    renice -n 19 -p $$ >/dev/null
+    if output=$(compile clang 2>&1); then
+        echo "ok build clang"
+    else
+        echo "FAILED build clang"
+        tail -n 40 <<<"$output"
     fi
-fi
+    bash tests/lint.sh --build build
+}
+export -f compile unit_tests smoke_tests fresh_seeds static_checks
 
-# The tests connect to this machine only.
-unset http_proxy https_proxy grpc_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
+# ---- The three runs
 
-section "unit tests under AddressSanitizer and UBSan"
-export ASAN_OPTIONS=detect_leaks=1:abort_on_error=0:exitcode=99
-export UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1
-if build asan; then
-    suite unit 1200 bash -c "unit_tests '$root/build-asan'"
-fi
+build() { single "build $1" 1500 "${call[@]}" compile "$@"; }
 
-if [ "$fast" = 0 ]; then
-    python=/usr/bin/python3
-    section "release build, cluster tests"
-    if build release; then
-        # Most of these tests wait for timers, so three of them share two processors.
-        suite cluster 1500 "$python" -m pytest tests/cluster -n 3
-        section "released versions"
-        suite releases 900 "$python" -m pytest tests/releases -n 3
-        section "quickstart"
-        script quickstart
+run_fast() {
+    section "unit tests under AddressSanitizer and UBSan"
+    build asan && suite unit-asan 1200 "${call[@]}" unit_tests build-asan -LE 'cluster|bench|sim'
+}
 
-        section "Debian packages and the container image"
-        if script package; then
-            if [ "$(id -u)" = 0 ]; then script image; else skip "image: needs root"; fi
-            suite packages 1200 "$python" -m pytest tests/packages -n 2
+run_short() {
+    section "build"
+    build release || return
+    section "unit tests and simulator"
+    suite unit 1200 "${call[@]}" unit_tests build -LE 'cluster|bench' -E '^sim_shrink$'
+    section "cluster tests"
+    # Most of these tests wait for timers, so three of them share two processors.
+    suite cluster 1800 "${pytest[@]}" tests/cluster -m 'not long' -n 3
+    section "quickstart"
+    single quickstart 600 bash deploy/quickstart.sh --no-install
+}
+
+run_long_release() {
+    section "slow cluster tests"
+    suite cluster 1800 "${pytest[@]}" tests/cluster -m long -n 3
+    section "released versions"
+    suite releases 1200 "${pytest[@]}" tests/releases -n 3
+
+    section "Debian packages and the container image"
+    if ! command -v dpkg-buildpackage >/dev/null; then
+        skip "packages: no dpkg-buildpackage"
+    elif single package 900 bash deploy/package.sh --no-install; then
+        if [ "$(id -u)" = 0 ]; then
+            single image 600 bash deploy/image.sh --no-install
+        else
+            skip "image: needs root"
         fi
-
-        section "simulator"
-        suite sim 900 bash -c "unit_tests '$root/build' '-L sim'"
-        suite sim-fresh 900 bash -c "fresh_seeds 200"
-        section "deliberate bugs, which the simulator must find"
-        # those that need more seeds take minutes each: run tests/sim/mutants.py without --within
-        suite mutants 1200 "$python" tests/sim/mutants.py --build build-mutants --jobs 2 \
-            --within 1500
-        section "torture"
-        suite torture 1500 "$python" -m pytest tests/torture -n 2
+        suite packages 1200 "${pytest[@]}" tests/packages -n 2
     fi
 
-    section "the same with clang"
-    build clang
+    section "torture"
+    suite torture 1500 "${pytest[@]}" tests/torture -n 2
+    section "simulator: new seeds, and deliberate bugs that it must find"
+    suite sim-fresh 900 "${call[@]}" fresh_seeds 200
+    # Bugs that need more seeds take minutes each: run tests/sim/mutants.py without --within.
+    suite mutants 1500 "$python" -u tests/sim/mutants.py --build build-mutants --jobs 2 --within 1500
+    suite sim-shrink 900 "${call[@]}" unit_tests build -R '^sim_shrink$'
+}
+
+run_long() {
+    local preset status
+    section "build"
+    if build release; then
+        setsid timeout -k 10 5400 "${call[@]}" static_checks >"$logs/lint.log" 2>&1 </dev/null &
+        background=$!
+        run_long_release
+    fi
+    run_fast
 
     section "fuzzers"
     suite fuzz 900 bash tests/fuzz/run.sh --seconds 2 --jobs 2
 
     section "threads under ThreadSanitizer"
     export TSAN_OPTIONS="suppressions='$root/tests/tsan.supp' halt_on_error=0 exitcode=98"
-    if build tsan replogd replog test_replica_threads test_wal_commit; then
-        suite threads 300 bash -c "unit_tests '$root/build-tsan' '-R ^test_(replica_threads|wal_commit)$'"
-    fi
+    build tsan replogd replog test_replica_threads test_wal_commit &&
+        suite threads 300 "${call[@]}" unit_tests build-tsan -R '^test_(replica_threads|wal_commit)$'
 
     section "cluster tests under the sanitizers"
     for preset in asan tsan; do
         [ -x "build-$preset/bin/replogd" ] || continue
         REPLOG_TEST_SLOW=4 ASAN_OPTIONS=$ASAN_OPTIONS:detect_leaks=0 \
-            suite "smoke-$preset" 900 bash -c "smoke_tests '$root/build-$preset/bin' $preset"
+            suite "smoke-$preset" 900 "${call[@]}" smoke_tests "$preset" "${pytest[@]}"
     done
 
-    section "lint"
-    suite lint 600 bash tests/lint.sh --build build
+    [ -n "$background" ] || return
+    section "build with clang and lint, which have run in the background"
+    wait "$background"
+    status=$?
+    kill -KILL -- "-$background" 2>/dev/null
+    background=
+    cat "$logs/lint.log"
+    count lint "$status"
+}
+
+# Runs on the terminal and not as a step, so that sudo can ask for a password.
+install_packages() {
+    section "packages"
+    case $mode in
+    fast) bash deploy/packages.sh --unit-tests ;;
+    short) bash deploy/packages.sh --short-tests ;;
+    long) bash deploy/packages.sh --tests ;;
+    esac
+}
+
+if [ "$install" = 0 ] || install_packages; then
+    # The tests connect to this machine only.
+    unset http_proxy https_proxy grpc_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
+    export ASAN_OPTIONS=detect_leaks=1:abort_on_error=0:exitcode=99
+    export UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1
+    case $mode in
+    fast) run_fast ;;
+    short) run_short ;;
+    long) run_long ;;
+    esac
+else
+    fail "packages"
 fi
 
 printf '\n'
