@@ -5,47 +5,41 @@ project(replog VERSION 0.4.0 LANGUAGES C
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE Release)
+set(CMAKE_UNITY_BUILD OFF) # files have static functions with equal names
+set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+if(PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+  if(NOT CMAKE_BUILD_TYPE)
+    set(CMAKE_BUILD_TYPE Release)
+  endif()
 endif()
 
-set(REPLOG_SANITIZE "" CACHE STRING "sanitizers, as -fsanitize= takes them: address,undefined or thread")
-option(REPLOG_COVERAGE "count lines for gcov" OFF)
-option(REPLOG_TESTS "build the tests" ON)
+# docs/use/linking.md describes the options for other projects.
+option(REPLOG_PROGRAMS "build replogd and replog" ${PROJECT_IS_TOP_LEVEL})
+set(REPLOG_CLIENT AUTO CACHE STRING "build the client library: ON, OFF, or AUTO if it is possible")
 option(REPLOG_SHARED "also build and install libreplog.so, as the Debian packages do" OFF)
+option(REPLOG_INSTALL "install what is built" ${PROJECT_IS_TOP_LEVEL})
+option(REPLOG_DOCUMENTATION "build and install documents, manual pages and completion"
+       ${PROJECT_IS_TOP_LEVEL})
 set(REPLOG_UNIT_DIR lib/systemd/system CACHE STRING "where the units of systemd are installed")
-if(REPLOG_SHARED)
-  set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-  add_compile_options(-fno-semantic-interposition) # keeps calls within a file inlined
+if(PROJECT_IS_TOP_LEVEL)
+  option(REPLOG_TESTS "build the tests" ON)
+  set(REPLOG_SANITIZE "" CACHE STRING
+      "sanitizers, as -fsanitize= takes them: address,undefined or thread")
+  option(REPLOG_COVERAGE "count lines for gcov" OFF)
 endif()
 
-include(GNUInstallDirs)
-find_package(PkgConfig REQUIRED)
-find_package(Threads REQUIRED)
-find_package(nng CONFIG REQUIRED)
-pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
-pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
-pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-find_package(ZLIB REQUIRED)
-find_package(OpenSSL 3 REQUIRED)
-find_library(ROCKSDB_LIBRARY rocksdb REQUIRED)
-find_program(PROTOC_C protoc-c REQUIRED)
-find_program(PROTOC protoc REQUIRED)
+include(cmake/dependencies.cmake)
 
 # Compiler options, definitions and include directories for all files of the project.
 add_library(replog_options INTERFACE)
 target_compile_options(replog_options INTERFACE
-  -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Werror -fno-strict-aliasing
-  -fstack-protector-strong)
+  -Wall -Wextra -Wpedantic -Wconversion -Wshadow $<$<BOOL:${PROJECT_IS_TOP_LEVEL}>:-Werror>
+  -fno-strict-aliasing -fstack-protector-strong)
 target_compile_definitions(replog_options INTERFACE
   _GNU_SOURCE _FILE_OFFSET_BITS=64 REPLOG_VERSION="${PROJECT_VERSION}")
 target_include_directories(replog_options INTERFACE
-  $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/src> $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/include>)
+  $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/src> $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>)
 if(REPLOG_SANITIZE)
   target_compile_options(replog_options INTERFACE -fsanitize=${REPLOG_SANITIZE} -fno-omit-frame-pointer)
   target_link_options(replog_options INTERFACE -fsanitize=${REPLOG_SANITIZE})
@@ -66,18 +60,35 @@ function(replog_module name)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
   add_library(replog_${name} STATIC ${sources})
   target_link_libraries(replog_${name} PUBLIC ${ARGN} PRIVATE replog_options)
-  target_include_directories(replog_${name} PUBLIC ${CMAKE_SOURCE_DIR}/src ${CMAKE_SOURCE_DIR}/include)
+  target_include_directories(replog_${name} BEFORE PUBLIC
+                             ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/include)
 endfunction()
 
-# Each directory follows those that it depends on. Missing ones are skipped.
-foreach(part proto src/base src/record src/disk src/wal src/raft src/store src/wire src/backup
-             src/state src/core src/rpc src/replica server client/lib client/cli)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/${part}/CMakeLists.txt)
-    add_subdirectory(${part})
-  endif()
+# A parent project builds only the libraries that it links or installs.
+set(on_demand "")
+if(NOT PROJECT_IS_TOP_LEVEL AND NOT REPLOG_INSTALL)
+  set(on_demand EXCLUDE_FROM_ALL)
+endif()
+foreach(part src/base src/record src/disk src/wal)
+  add_subdirectory(${part} ${on_demand})
 endforeach()
+if(has_client)
+  foreach(part proto src/wire src/rpc client/lib)
+    add_subdirectory(${part} ${on_demand})
+  endforeach()
+endif()
+if(REPLOG_PROGRAMS)
+  foreach(part src/raft src/store src/backup src/state src/core src/replica server client/cli)
+    add_subdirectory(${part})
+  endforeach()
+endif()
 
-if(REPLOG_TESTS)
+# Builds with sanitizers or coverage are only for tests, so they have no public libraries.
+if(NOT REPLOG_SANITIZE AND NOT REPLOG_COVERAGE)
+  include(cmake/libraries.cmake)
+endif()
+
+if(REPLOG_TESTS AND REPLOG_PROGRAMS AND PROJECT_IS_TOP_LEVEL)
   enable_testing()
   pkg_check_modules(CMOCKA IMPORTED_TARGET cmocka)
   if(CMOCKA_FOUND)
@@ -87,5 +98,6 @@ if(REPLOG_TESTS)
   endif()
 endif()
 
-include(cmake/install.cmake)
-include(cmake/documentation.cmake)
+if(REPLOG_INSTALL)
+  include(cmake/install.cmake)
+endif()

@@ -1,8 +1,7 @@
 # Documents, manual pages and completion for bash: see deploy/manual/README.md.
-option(REPLOG_DOCUMENTATION "build and install documents, manual pages and completion" ON)
 
-install(FILES ${CMAKE_SOURCE_DIR}/deploy/replogd.conf.example
-              ${CMAKE_SOURCE_DIR}/deploy/access.conf.example
+install(FILES ${PROJECT_SOURCE_DIR}/deploy/replogd.conf.example
+              ${PROJECT_SOURCE_DIR}/deploy/access.conf.example
         DESTINATION ${CMAKE_INSTALL_DOCDIR})
 if(NOT REPLOG_DOCUMENTATION OR REPLOG_SANITIZE OR REPLOG_FUZZ OR REPLOG_COVERAGE)
   return()
@@ -10,8 +9,8 @@ endif()
 
 find_program(REPLOG_PYTHON python3 REQUIRED)
 block()
-  set(output ${CMAKE_BINARY_DIR}/documentation)
-  set(generate ${REPLOG_PYTHON} -B ${CMAKE_SOURCE_DIR}/deploy/manual/generate.py ${output}
+  set(output ${PROJECT_BINARY_DIR}/documentation)
+  set(generate ${REPLOG_PYTHON} -B ${PROJECT_SOURCE_DIR}/deploy/manual/generate.py ${output}
                --version ${PROJECT_VERSION} --docdir ${CMAKE_INSTALL_FULL_DOCDIR})
   install(DIRECTORY ${output}/doc/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
   if(NOT CMAKE_CROSSCOMPILING)

@@ -9,12 +9,12 @@ list(TRANSFORM page_names PREPEND ${page}/ OUTPUT_VARIABLE page_paths)
 set(page_table ${CMAKE_CURRENT_BINARY_DIR}/page_files.c)
 add_custom_command(OUTPUT ${page_table}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page_table} "-DNAMES=${page_names}"
-          -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS ${page_paths} ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
+          -P ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
+  DEPENDS ${page_paths} ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
   WORKING_DIRECTORY ${page} VERBATIM)
 
 add_library(replog_server STATIC ${server_sources} ${page_table})
-target_include_directories(replog_server PUBLIC ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/src)
+target_include_directories(replog_server PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(replog_server
   PUBLIC replog_backup replog_replica replog_rpc replog_store replog_wal replog_base replog_proto
          PkgConfig::MICROHTTPD PkgConfig::INIH ZLIB::ZLIB OpenSSL::Crypto Threads::Threads
@@ -22,4 +22,3 @@ target_link_libraries(replog_server
 
 add_executable(replogd main.c)
 target_link_libraries(replogd PRIVATE replog_server replog_options)
-install(TARGETS replogd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -3,5 +3,5 @@ file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 add_library(replog_client STATIC ${sources})
 target_link_libraries(replog_client PUBLIC replog_base replog_wire replog_rpc Threads::Threads
                       PRIVATE replog_options)
-target_include_directories(replog_client PUBLIC
-  ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/src ${CMAKE_SOURCE_DIR}/include)
+target_include_directories(replog_client BEFORE PUBLIC
+  ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/include)

@@ -1,1 +1,1 @@
-replog_module(base PkgConfig::XXHASH Threads::Threads)
+replog_module(base replog::xxhash Threads::Threads)
