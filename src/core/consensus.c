@@ -51,7 +51,7 @@ replog_status consensus_start(struct core *c, replog_error *err) {
     if (!c->raft) return error_no_memory(err, "the raft core");
     local_log_synced(c, last_seq, raft_epoch(c->raft)); /* the log was made durable when it was
                                                            opened */
-    c->divergence = (struct divergence){wal_has_diverged(c->wal), raft_commit(c->raft)};
+    copies_load(c);
     logger_set_term(c->options.log, vote.term);
     c->consensus.leader_known_ms = c->now_ms; /* a new cluster may have waited for long */
     c->role = RAFT_FOLLOWER;
@@ -96,7 +96,7 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
 
 static void commit(struct core *c, uint64_t seq, struct core_effects *fx) {
     uint64_t bytes;
-    bool has_records = local_log_commit(c, seq, &bytes);
+    bool has_records = local_log_commit(c, seq, consumers_committed, &bytes);
     replay_committed(c, bytes);
     c->publish = true;
     admission_settle(c, fx);
@@ -121,7 +121,7 @@ static void carry_out(struct core *c, const struct raft_effect *e, const struct 
         break;
     case RAFT_FX_LEAD:
         times_compare_clocks(c);
-        local_log_append_term(c, fx);
+        local_log_append_term(c, upgrade_first_level(c, &c->members.current.config), fx);
         break;
     case RAFT_FX_START_STREAM:
         replication_start(c, e->start_stream.peer, e->start_stream.match_seq,

@@ -6,47 +6,6 @@
 #include "base/error.h"
 #include "core/core_impl.h"
 
-struct core_peer *core_find_peer(struct core *c, uint64_t incarnation) {
-    for (unsigned i = 0; i < c->n_peers; i++)
-        if (c->peers[i].incarnation == incarnation) return &c->peers[i];
-    return NULL;
-}
-
-bool core_is_leader(const struct core *c) {
-    return c->raft && c->role == RAFT_LEADER;
-}
-
-bool core_can_serve(const struct core *c) {
-    return core_is_leader(c) && raft_ready(c->raft) && !c->seeding.is_needed;
-}
-
-bool core_is_waiting(const struct core_peer *p) {
-    return p->link.greeted && p->link.up && p->link.hello.bootstrap == WAL_EMPTY;
-}
-
-uint64_t core_silence_ms(const struct core *c, const struct core_peer *p) {
-    return p->report.heard_ms ? c->now_ms - p->report.heard_ms : UINT64_MAX;
-}
-
-bool core_peer_online(const struct core *c, const struct core_peer *p) {
-    return p->link.up && core_silence_ms(c, p) < 2ull * c->options.election_ms + 200;
-}
-
-void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
-    const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
-    if (leader)
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
-                  "not the leader; the leader is member %" PRIu64 " at %s", leader->id,
-                  leader->client_address[0] ? leader->client_address : leader->address);
-    else if (c->contacts.refused[0])
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s", c->contacts.refused);
-    else if (c->bootstrap.state != WAL_BOOTSTRAPPED)
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, CORE_NO_CLUSTER);
-    else
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "no leader is known%s; retry",
-                  presence_explain_no_leader(c));
-}
-
 /* ---- Opening */
 
 static uint64_t or_default(uint64_t value, uint64_t otherwise) {

@@ -67,6 +67,8 @@ void fx_fail(struct core *c, struct core_effects *fx, uint64_t token, replog_sta
 /* Does the same for an append of which this member has logged nothing. */
 void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
                const char *format, ...) __attribute__((format(printf, 5, 6)));
+/* Fails a request that only the leader can serve. */
+void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token);
 /* Adds a successful reply to a request. The caller sets all fields for this type of request. */
 struct replica_reply *fx_reply(struct core_effects *fx, uint64_t token);
 /* Sends a message to a member, with this member's progress. Takes over the reference to its blocks.
@@ -305,6 +307,8 @@ struct copy_watch {
  * directory. */
 bool copies_refuse(const struct core *c, struct core_peer *p, const struct peer_hello *h,
                    char *text, size_t size);
+/* Notes the process of a hello that was accepted. */
+void copies_accept(struct core_peer *p, const struct peer_hello *h);
 /* Refuses a peer from now on that has acknowledged records up to had_seq, but lacks those after
  * has_seq. With --sync none, members may lose records, and nothing happens. */
 void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_seq,
@@ -320,6 +324,8 @@ struct divergence {
  * from 0.1 on send it. */
 #define COPIES_LEADER_LACKS "whose leader has only written"
 
+/* Loads the divergence that an earlier process has saved. Needs the raft core. */
+void copies_load(struct core *c);
 /* Notes a contradiction with the log of the member `id`, which leads. */
 void copies_diverge(struct core *c, uint64_t id, const char *text);
 /* Returns true from then on, also after a restart, until this member commits further records. */
@@ -365,8 +371,6 @@ struct peer_report {
     uint64_t checkpoint_seq, applied_seq;
     bool space_low;    /* it lacks disk space */
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
-    bool has_clock;    /* clock_us is known */
-    int64_t clock_us;  /* its wall clock minus this member's monotonic one */
 };
 
 void inbound_message(struct core *c, const struct core_event *event, struct core_effects *fx);
@@ -440,16 +444,19 @@ uint64_t local_log_append_control(struct core *c, replog_op op, struct slice val
 uint64_t local_log_append_rejected(struct core *c, const struct core_append *append,
                                    const struct rejected_record *rejected, struct core_effects *fx);
 /* Appends the TERM record with which a leader begins its term. In an empty log, a CONFIG record
- * follows. */
-void local_log_append_term(struct core *c, struct core_effects *fx);
+ * with that feature level follows. */
+void local_log_append_term(struct core *c, uint32_t first_level, struct core_effects *fx);
 /* Appends blocks of a leader: in->headers[first] to in->headers[end - 1]. */
 void local_log_accept(struct core *c, const struct incoming *in, size_t first, size_t end,
                       struct core_effects *fx);
 void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
                              struct core_effects *fx);
+/* Receives the result of a committed CONSUMER record. */
+typedef void consumer_changed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                              const struct consumer *result);
 /* Commits the log up to seq. Returns true if CHECKPOINT, SESSION or CONSUMER records were
- * committed. Sets *bytes to the size of the committed blocks. */
-bool local_log_commit(struct core *c, uint64_t seq, uint64_t *bytes);
+ * committed. Sets *bytes to the size of the committed blocks. on_consumer may be NULL. */
+bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consumer, uint64_t *bytes);
 /* Adds WRITE effects for all blocks that have none. */
 void local_log_write(struct core *c, struct core_effects *fx);
 /* Updates write_since_ms after the raft core has processed PERSISTED. */
@@ -615,8 +622,9 @@ struct consumers {
 };
 
 void consumers_request(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Applies a committed CONSUMER record. */
-void consumers_commit(struct core *c, uint64_t seq, const struct consumer_record *record);
+/* Keeps the result of a committed CONSUMER record for the request that waits for it. */
+void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                         const struct consumer *result);
 /* Answers the requests whose records are committed. */
 void consumers_settle(struct core *c, struct core_effects *fx);
 void consumers_tick(struct core *c, struct core_effects *fx);
@@ -705,12 +713,6 @@ struct holds {
 
 void holds_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 void holds_move(struct core *c, const struct core_event *event);
-/* Returns the lowest seq that is held on this member; 0: none. */
-uint64_t holds_lowest(const struct core *c);
-/* Does the same for another member, according to its last message. */
-uint64_t holds_of(const struct core *c, uint64_t incarnation);
-/* Returns the last seq that may be dropped with regard to all holds that are known here. */
-uint64_t holds_limit(const struct core *c);
 void holds_tick(struct core *c);
 
 /* ---- space.c */
@@ -758,6 +760,12 @@ struct checkpointing {
 };
 
 void checkpoint_load(struct core *c);
+/* Notes where the log begins, when this member has joined a cluster. */
+void checkpoint_begin(struct core *c);
+/* Notes that the store was filled, and is durable up to seq. */
+void checkpoint_seeded(struct core *c, uint64_t seq);
+/* Has the store flushed until it is durable up to seq. A leader asks that of all members. */
+void checkpoint_want_flush(struct core *c, uint64_t seq);
 void checkpoint_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 void checkpoint_tick(struct core *c, struct core_effects *fx);
 /* Starts all actions that are possible now: flushes, CHECKPOINT records, trimming, replies. Called
@@ -770,9 +778,6 @@ void checkpoint_trimmed(struct core *c);
 void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
 /* Fails all waiting calls, because this member has stepped down. */
 void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
-/* Returns the last seq that may be dropped although members are being filled and somebody reads the
- * log. */
-uint64_t checkpoint_limit(const struct core *c);
 /* Returns the last seq that somebody wants to drop. */
 uint64_t checkpoint_wanted_seq(const struct core *c);
 /* Returns the size of the log that could be dropped without this member; 0 if it is online. */
@@ -798,6 +803,12 @@ const char *presence_explain_no_leader(struct core *c);
 
 /* ---- times.c */
 
+struct peer_clock {
+    bool is_known;     /* offset_us is known */
+    int64_t offset_us; /* its wall clock minus this member's monotonic one */
+    uint64_t sent_ms;  /* time of the last message with this member's clock */
+};
+
 struct times {
     int64_t clock_us; /* median of the voters' wall clocks, minus this member's monotonic clock */
     uint64_t last_us; /* highest timestamp in the log */
@@ -818,6 +829,8 @@ uint64_t times_stamp(struct core *c);
 void times_note_block(struct core *c, uint64_t timestamp_us);
 /* Adds clock and ages to a message, at most every 100 ms for each peer. */
 void times_send(struct core *c, struct core_peer *p, struct peer_msg *msg);
+/* Lets the next message have them, because a new stream to the peer has opened. */
+void times_send_soon(struct core_peer *p);
 void times_received(struct core *c, struct core_peer *p, const struct peer_msg *msg);
 /* Returns the last seq that is older than retain_ms; 0: none. */
 uint64_t times_old_seq(const struct core *c);
@@ -850,7 +863,7 @@ struct core_peer {
     uint64_t away_since_ms; /* it is silent, and the leader has logged that; 0: it is not */
     uint64_t seen_ms;       /* last time at which it was a member, or connected */
     uint64_t admitted_ms;   /* time of the last ADMIT that was sent to it */
-    uint64_t clock_sent_ms; /* time of the last message with this member's clock */
+    struct peer_clock clock;
     struct peer_link link;
     struct peer_report report;
     struct replication replication;
@@ -894,6 +907,8 @@ struct core {
     bool fatal;   /* set by fx_fatal */
 };
 
+/* ---- queries.c */
+
 struct core_peer *core_find_peer(struct core *c, uint64_t incarnation);
 bool core_is_leader(const struct core *c);
 /* Returns true if this member leads, knows all committed records, and has a complete store. */
@@ -903,7 +918,15 @@ uint64_t core_silence_ms(const struct core *c, const struct core_peer *p);
 bool core_peer_online(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is connected with an empty directory, and can be taken in. */
 bool core_is_waiting(const struct core_peer *p);
-/* Fails a request that only the leader can serve. */
-void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token);
+
+/* Returns the lowest seq that is held on this member; 0: none. */
+uint64_t holds_lowest(const struct core *c);
+/* Does the same for another member, according to its last message. */
+uint64_t holds_of(const struct core *c, uint64_t incarnation);
+/* Returns the last seq that may be dropped with regard to all holds that are known here. */
+uint64_t holds_limit(const struct core *c);
+/* Returns the last seq that may be dropped although members are being filled and somebody reads the
+ * log. */
+uint64_t checkpoint_limit(const struct core *c);
 
 #endif

@@ -174,14 +174,23 @@ static bool is_of_cluster(const struct core *c, const struct core_peer *p) {
     return h->bootstrap == WAL_BOOTSTRAPPED && h->cluster_id == c->bootstrap.cluster_id;
 }
 
+static void take_hello(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct peer_msg *msg = event->peer_message.msg;
+    struct core_peer *p = core_find_peer(c, msg->hello.incarnation);
+    bool has_restarted = p && p->link.hello.process != msg->hello.process;
+    p = peers_hello(c, &msg->hello, event->peer_message.stream, event->peer_message.peer, fx);
+    if (!p) return;
+    if (has_restarted) /* it may have lost its store */
+        p->report.checkpoint_seq = p->report.applied_seq = 0;
+    p->report.heard_ms = c->now_ms;
+    times_received(c, p, msg);
+    bootstrap_advance(c, fx);
+}
+
 void inbound_message(struct core *c, const struct core_event *event, struct core_effects *fx) {
     const struct peer_msg *msg = event->peer_message.msg;
     if (msg->kind == PEER_HELLO) {
-        struct core_peer *p =
-            peers_hello(c, &msg->hello, event->peer_message.stream, event->peer_message.peer, fx);
-        if (p) p->report.heard_ms = c->now_ms;
-        if (p) times_received(c, p, msg);
-        if (p) bootstrap_advance(c, fx);
+        take_hello(c, event, fx);
         return;
     }
     struct core_peer *p =

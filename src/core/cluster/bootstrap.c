@@ -223,6 +223,7 @@ static void begin(struct core *c, struct core_effects *fx) {
                   log_hex("cluster", b->cluster_id), log_u64("members", b->map.n_members));
     }
     local_log_begin(c, b->base, b->data_seq);
+    checkpoint_begin(c);
     seeding_begin(c);
     if (consensus_start(c, &err) != REPLOG_OK) fx_fatal(c, fx, "%s", err.text);
 }

@@ -59,7 +59,7 @@ static bool is_changing_voters(const struct config *config) {
 static bool is_flushed(struct core *c, uint64_t checkpoint_seq) {
     uint64_t safe_seq = c->log.logged.safe_seq;
     if (checkpoint_seq >= safe_seq) return true;
-    if (c->checkpoints.flush_target < safe_seq) c->checkpoints.flush_target = safe_seq;
+    checkpoint_want_flush(c, safe_seq);
     return false;
 }
 

@@ -57,6 +57,14 @@ bool copies_refuse(const struct core *c, struct core_peer *p, const struct peer_
     return true;
 }
 
+void copies_accept(struct core_peer *p, const struct peer_hello *h) {
+    if (!p->copies.process) p->copies.process = h->process;
+}
+
+void copies_load(struct core *c) {
+    c->divergence = (struct divergence){wal_has_diverged(c->wal), raft_commit(c->raft)};
+}
+
 void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_seq,
                  struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, peer);

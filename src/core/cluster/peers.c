@@ -179,7 +179,7 @@ void peers_greet_all(struct core *c, struct core_effects *fx) {
 
 void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx) {
     p->link.up = true;
-    p->clock_sent_ms = 0; /* the last one may be lost */
+    times_send_soon(p); /* the last clock may be lost */
     send_hello(c, p, fx);
 }
 
@@ -375,12 +375,10 @@ static struct core_peer *welcome(struct core *c, const struct peer_hello *h, uin
         e->welcome.stream = stream;
         e->welcome.peer = p->incarnation;
     }
-    if (p->link.hello.process != h->process) /* it may have lost its store */
-        p->report.checkpoint_seq = p->report.applied_seq = 0;
     p->link.hello = *h;
     p->link.hello.address = p->link.hello.client_address = NULL; /* only valid during the event */
     p->link.greeted = true;
-    if (!p->copies.process) p->copies.process = h->process;
+    copies_accept(p, h);
     return p;
 }
 

@@ -70,7 +70,7 @@ void seeding_done(struct core *c, const struct core_event *event, struct core_ef
     }
     c->seeding.is_needed = false;
     replay_load(c, state->seq);
-    c->checkpoints.durable_seq = state->seq;
+    checkpoint_seeded(c, state->seq);
     c->publish = true;
     consensus_step(c, (struct raft_event){.type = RAFT_EV_COMPLETE}, fx);
 }

@@ -1,3 +1,4 @@
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,6 +62,21 @@ void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_s
     va_start(ap, format);
     fail(c, fx, token, status, REPLOG_OUTCOME_NOT_APPLIED, format, ap);
     va_end(ap);
+}
+
+void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
+    const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
+    if (leader)
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
+                  "not the leader; the leader is member %" PRIu64 " at %s", leader->id,
+                  leader->client_address[0] ? leader->client_address : leader->address);
+    else if (c->contacts.refused[0])
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s", c->contacts.refused);
+    else if (c->bootstrap.state != WAL_BOOTSTRAPPED)
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, CORE_NO_CLUSTER);
+    else
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "no leader is known%s; retry",
+                  presence_explain_no_leader(c));
 }
 
 struct replica_reply *fx_reply(struct core_effects *fx, uint64_t token) {

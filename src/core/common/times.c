@@ -50,8 +50,8 @@ static int64_t median_clock(struct core *c) {
         if (!config_votes(m)) continue;
         if (m->incarnation == c->bootstrap.incarnation)
             clocks[n++] = clock_of(c, c->wall_us);
-        else if (p && p->report.has_clock)
-            clocks[n++] = p->report.clock_us;
+        else if (p && p->clock.is_known)
+            clocks[n++] = p->clock.offset_us;
     }
     if (n == 0) return clock_of(c, c->wall_us);
     qsort(clocks, n, sizeof clocks[0], compare_clocks);
@@ -72,8 +72,8 @@ void times_note_block(struct core *c, uint64_t timestamp_us) {
 
 void times_send(struct core *c, struct core_peer *p, struct peer_msg *msg) {
     struct times *t = &c->times;
-    if (c->now_ms - p->clock_sent_ms < SEND_EVERY_MS) return;
-    p->clock_sent_ms = c->now_ms;
+    if (c->now_ms - p->clock.sent_ms < SEND_EVERY_MS) return;
+    p->clock.sent_ms = c->now_ms;
     msg->wall_ms = c->wall_us / 1000;
     if (!core_is_leader(c) || t->ages.n == 0) return;
     unsigned i = t->next_age++ % t->ages.n;
@@ -81,10 +81,14 @@ void times_send(struct core *c, struct core_peer *p, struct peer_msg *msg) {
     msg->age_ms = (uint64_t)((int64_t)c->now_ms - t->ages.points[i].since_ms);
 }
 
+void times_send_soon(struct core_peer *p) {
+    p->clock.sent_ms = 0;
+}
+
 void times_received(struct core *c, struct core_peer *p, const struct peer_msg *msg) {
     if (msg->wall_ms == 0 || msg->wall_ms > MAX_WALL_MS) return;
-    p->report.has_clock = true;
-    p->report.clock_us = clock_of(c, msg->wall_ms * 1000);
+    p->clock.is_known = true;
+    p->clock.offset_us = clock_of(c, msg->wall_ms * 1000);
     if (c->leader == p->incarnation)
         ages_learn(&c->times.ages, msg->old_seq, msg->age_ms, c->now_ms);
 }

@@ -135,7 +135,7 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     replog_status status = load_blocks(c, from_seq + 1, UINT64_MAX, err);
     uint64_t saved_seq = wal_saved_commit(c->wal), bytes;
     l->loaded_commit_seq = saved_seq > apply_seq(applier) ? saved_seq : apply_seq(applier);
-    if (status == REPLOG_OK) (void)local_log_commit(c, l->loaded_commit_seq, &bytes);
+    if (status == REPLOG_OK) (void)local_log_commit(c, l->loaded_commit_seq, NULL, &bytes);
     return status;
 }
 
@@ -179,7 +179,7 @@ replog_status local_log_reload(struct core *c, struct apply_state *state, replog
     if (status != REPLOG_OK) return status;
     if (!load_tail(c, next_seq)) return error_no_memory(err, "the session table");
     uint64_t bytes;
-    (void)local_log_commit(c, raft_commit(c->raft), &bytes);
+    (void)local_log_commit(c, raft_commit(c->raft), NULL, &bytes);
     return REPLOG_OK;
 }
 
@@ -191,7 +191,6 @@ void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq) {
     tail_init(&l->tail, base);
     l->write_next = base.seq + 1;
     l->last_data_seq = data_seq;
-    c->checkpoints.trim_ordered = c->checkpoints.trim_done = base.seq;
 }
 
 void local_log_free(struct core *c) {
@@ -276,7 +275,7 @@ uint64_t local_log_append_rejected(struct core *c, const struct core_append *app
     return seq;
 }
 
-void local_log_append_term(struct core *c, struct core_effects *fx) {
+void local_log_append_term(struct core *c, uint32_t first_level, struct core_effects *fx) {
     uint64_t adopted_seq = wal_adopted_seq(c->wal);
     bool has_config = c->members.current.seq > adopted_seq || c->log.base.seq > adopted_seq;
     uint64_t seq = local_log_append_control(c, REPLOG_OP_TERM, (struct slice){0}, fx);
@@ -284,7 +283,7 @@ void local_log_append_term(struct core *c, struct core_effects *fx) {
         struct buffer bytes = {0};
         struct config config = c->members.current.config;
         config.is_adoption = adopted_seq > 0;
-        config.level = upgrade_first_level(c, &config);
+        config.level = first_level;
         config_encode(&config, &bytes);
         struct slice value = {bytes.data, bytes.size_bytes};
         seq = bytes.failed ? 0 : local_log_append_control(c, REPLOG_OP_CONFIG, value, fx);
@@ -368,7 +367,8 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
 
 /* ---- Commit */
 
-static void commit_record(struct core *c, const struct pending_record *r) {
+static void commit_record(struct core *c, const struct pending_record *r,
+                          consumer_changed *on_consumer) {
     struct local_log *l = &c->log;
     if (r->op == REPLOG_OP_SESSION) session_evict(l->sessions, r->block_end_seq, NULL, NULL);
     if (r->op == REPLOG_OP_CHECKPOINT) {
@@ -376,18 +376,22 @@ static void commit_record(struct core *c, const struct pending_record *r) {
         consumer_table_checkpoint(l->consumers, &r->checkpoint);
     }
     if (r->op == REPLOG_OP_CONSUMER) {
-        consumers_commit(c, r->seq, r->consumer);
+        struct consumer result;
+        enum consumer_verdict verdict = consumer_table_apply(l->consumers, r->consumer, &result);
+        CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
+        if (on_consumer) on_consumer(c, r->seq, verdict, &result);
         free(r->consumer);
     }
 }
 
-bool local_log_commit(struct core *c, uint64_t seq, uint64_t *bytes) {
+bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consumer,
+                      uint64_t *bytes) {
     struct local_log *l = &c->log;
     size_t n_done = 0;
     session_commit(l->sessions, seq);
     while (n_done < l->n_records && l->records[n_done].block_end_seq <= seq) {
         const struct pending_record *r = &l->records[n_done++];
-        commit_record(c, r);
+        commit_record(c, r, on_consumer);
     }
     if (n_done) {
         l->n_records -= n_done;

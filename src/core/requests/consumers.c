@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "base/check.h"
 #include "base/logger.h"
 #include "core/core_impl.h"
 
@@ -126,16 +125,14 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
                                .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
 }
 
-void consumers_commit(struct core *c, uint64_t seq, const struct consumer_record *record) {
-    struct consumer result;
-    enum consumer_verdict verdict = consumer_table_apply(c->log.consumers, record, &result);
-    CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
+void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                         const struct consumer *result) {
     for (size_t i = 0; i < c->consumers.n_waits; i++) {
         struct consumer_wait *w = &c->consumers.waits[i];
         if (w->seq != seq) continue;
         w->is_committed = true;
         w->verdict = verdict;
-        w->result = result;
+        w->result = *result;
     }
 }
 

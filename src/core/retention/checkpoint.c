@@ -72,10 +72,6 @@ uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m) {
     return local_log_bytes_above(c, seq) - local_log_bytes_above(c, upto);
 }
 
-uint64_t checkpoint_limit(const struct core *c) {
-    return min_u64(members_needed_limit(c), holds_limit(c));
-}
-
 bool checkpoint_keep_log(const struct core *c, struct config_member *m) {
     if (c->checkpoints.trim_ordered != c->checkpoints.trim_done) return false;
     m->needed_seq = c->log.base.seq + 1;
@@ -230,7 +226,19 @@ void checkpoint_load(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
     k->durable_seq = c->replay.applied_seq; /* the store was just opened: all of it is durable */
     k->last_flush_ms = c->now_ms;
-    k->trim_ordered = k->trim_done = c->log.base.seq;
+    checkpoint_begin(c);
+}
+
+void checkpoint_begin(struct core *c) {
+    c->checkpoints.trim_ordered = c->checkpoints.trim_done = c->log.base.seq;
+}
+
+void checkpoint_seeded(struct core *c, uint64_t seq) {
+    c->checkpoints.durable_seq = seq;
+}
+
+void checkpoint_want_flush(struct core *c, uint64_t seq) {
+    c->checkpoints.flush_target = max_u64(c->checkpoints.flush_target, seq);
 }
 
 void checkpoint_applied(struct core *c, uint64_t bytes) {
@@ -286,9 +294,7 @@ void checkpoint_request(struct core *c, const struct core_event *event, struct c
     if (truncate)
         c->checkpoints.drop_requested =
             max_u64(c->checkpoints.drop_requested, event->truncate.upto);
-    if (!marks)
-        c->checkpoints.flush_target =
-            max_u64(c->checkpoints.flush_target, truncate ? event->truncate.upto : commit);
+    if (!marks) checkpoint_want_flush(c, truncate ? event->truncate.upto : commit);
     checkpoint_advance(c, fx);
 }
 
@@ -315,7 +321,7 @@ static void apply_retention(struct core *c) {
     upto = has_both && c->options.retention_needs_both ? min_u64(upto, old_seq)
                                                        : max_u64(upto, old_seq);
     k->drop_requested = max_u64(k->drop_requested, min_u64(upto, raft_commit(c->raft)));
-    k->flush_target = max_u64(k->flush_target, k->drop_requested);
+    checkpoint_want_flush(c, k->drop_requested);
 }
 
 void checkpoint_tick(struct core *c, struct core_effects *fx) {

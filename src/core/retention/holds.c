@@ -76,32 +76,6 @@ void holds_move(struct core *c, const struct core_event *event) {
         *hold = c->holds.items[--c->holds.n];
 }
 
-uint64_t holds_lowest(const struct core *c) {
-    uint64_t lowest = 0;
-    for (unsigned i = 0; i < c->holds.n; i++) {
-        uint64_t seq = c->holds.items[i].seq;
-        if (!lowest || seq < lowest) lowest = seq;
-    }
-    return lowest;
-}
-
-uint64_t holds_of(const struct core *c, uint64_t incarnation) {
-    if (incarnation == c->bootstrap.incarnation) return holds_lowest(c);
-    const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
-    bool is_known = p && core_silence_ms(c, p) < HOLDS_LINGER_MS;
-    return is_known ? p->report.hold_seq : 0;
-}
-
-uint64_t holds_limit(const struct core *c) {
-    uint64_t limit = holds_lowest(c) - 1; /* UINT64_MAX if there is none */
-    /* Only the leader receives messages from all others all the time. */
-    for (unsigned i = 0; i < c->n_peers && core_is_leader(c); i++) {
-        uint64_t before_seq = holds_of(c, c->peers[i].incarnation) - 1;
-        if (before_seq < limit) limit = before_seq;
-    }
-    return limit;
-}
-
 void holds_tick(struct core *c) {
     struct holds *h = &c->holds;
     for (unsigned i = 0; i < h->n;) {

@@ -50,8 +50,7 @@ void space_changed(struct core *c, const struct core_event *event, struct core_e
     c->publish = true;
     /* The log can only be truncated up to what the store has made durable. Later there may be no
      * space for that. */
-    if (s->log_low && !was_low && c->checkpoints.flush_target < c->replay.applied_seq)
-        c->checkpoints.flush_target = c->replay.applied_seq;
+    if (s->log_low && !was_low) checkpoint_want_flush(c, c->replay.applied_seq);
     checkpoint_advance(c, fx);
     space_tick(c, fx);
 }

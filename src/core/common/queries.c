@@ -1,0 +1,60 @@
+#include "core/core_impl.h"
+
+struct core_peer *core_find_peer(struct core *c, uint64_t incarnation) {
+    for (unsigned i = 0; i < c->n_peers; i++)
+        if (c->peers[i].incarnation == incarnation) return &c->peers[i];
+    return NULL;
+}
+
+bool core_is_leader(const struct core *c) {
+    return c->raft && c->role == RAFT_LEADER;
+}
+
+bool core_can_serve(const struct core *c) {
+    return core_is_leader(c) && raft_ready(c->raft) && !c->seeding.is_needed;
+}
+
+bool core_is_waiting(const struct core_peer *p) {
+    return p->link.greeted && p->link.up && p->link.hello.bootstrap == WAL_EMPTY;
+}
+
+uint64_t core_silence_ms(const struct core *c, const struct core_peer *p) {
+    return p->report.heard_ms ? c->now_ms - p->report.heard_ms : UINT64_MAX;
+}
+
+bool core_peer_online(const struct core *c, const struct core_peer *p) {
+    return p->link.up && core_silence_ms(c, p) < 2ull * c->options.election_ms + 200;
+}
+
+/* ---- Records that must stay in the log */
+
+uint64_t holds_lowest(const struct core *c) {
+    uint64_t lowest = 0;
+    for (unsigned i = 0; i < c->holds.n; i++) {
+        uint64_t seq = c->holds.items[i].seq;
+        if (!lowest || seq < lowest) lowest = seq;
+    }
+    return lowest;
+}
+
+uint64_t holds_of(const struct core *c, uint64_t incarnation) {
+    if (incarnation == c->bootstrap.incarnation) return holds_lowest(c);
+    const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
+    bool is_known = p && core_silence_ms(c, p) < HOLDS_LINGER_MS;
+    return is_known ? p->report.hold_seq : 0;
+}
+
+uint64_t holds_limit(const struct core *c) {
+    uint64_t limit = holds_lowest(c) - 1; /* UINT64_MAX if there is none */
+    /* Only the leader receives messages from all others all the time. */
+    for (unsigned i = 0; i < c->n_peers && core_is_leader(c); i++) {
+        uint64_t before_seq = holds_of(c, c->peers[i].incarnation) - 1;
+        if (before_seq < limit) limit = before_seq;
+    }
+    return limit;
+}
+
+uint64_t checkpoint_limit(const struct core *c) {
+    uint64_t needed = members_needed_limit(c), held = holds_limit(c);
+    return needed < held ? needed : held;
+}
