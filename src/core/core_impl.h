@@ -36,7 +36,7 @@
 #include "state/consumer_table.h"
 #include "core/core.h"
 #include "core/requests/recent_keys.h"
-#include "core/log/tail.h"
+#include "core/common/tail.h"
 #include "state/window.h"
 #include "record/levels.h"
 

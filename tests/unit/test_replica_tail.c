@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "core/log/tail.h"
+#include "core/common/tail.h"
 
 /* Appends a block of `count` records and n bytes. Its hash is its first seq * 10. */
 static void add(struct tail *t, uint32_t count, size_t n, uint64_t term) {

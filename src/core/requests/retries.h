@@ -9,7 +9,7 @@
 #define CORE_REQUESTS_RETRIES_H
 
 #include "core/core.h"
-#include "core/log/tail.h"
+#include "core/common/tail.h"
 
 /* Returns the hash of the records and conditions of an append, for its REJECTED record. Not 0. */
 uint64_t retries_content(const struct core_append *a);

@@ -1,4 +1,4 @@
-#include "core/log/tail.h"
+#include "core/common/tail.h"
 
 #include <stdlib.h>
 
