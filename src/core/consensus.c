@@ -1,4 +1,6 @@
 /* Runs the raft core: passes events to it, and carries out its effects on the other parts. */
+#include "core/consensus.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -6,7 +8,21 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/changes.h"
+#include "core/cluster/copies.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/times.h"
+#include "core/common/upcalls.h"
+#include "core/log/local_log.h"
+#include "core/log/replay.h"
+#include "core/log/replication.h"
+#include "core/requests/admission.h"
+#include "core/requests/conditions.h"
+#include "core/requests/consumers.h"
+#include "core/requests/reads.h"
+#include "core/retention/checkpoint.h"
 
 /* Lists the two newest CONFIGs, for the start of the raft core. Returns their number. */
 static size_t list_members(const struct core *c, struct raft_members_at out[2]) {

@@ -1,10 +1,36 @@
+#include "core/core.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "core/core_impl.h"
+#include "core/cluster/bootstrap.h"
+#include "core/cluster/changes.h"
+#include "core/cluster/copies.h"
+#include "core/cluster/peers.h"
+#include "core/cluster/seeding.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/presence.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/common/upcalls.h"
+#include "core/consensus.h"
+#include "core/inbound.h"
+#include "core/log/leadership.h"
+#include "core/log/local_log.h"
+#include "core/log/replay.h"
+#include "core/log/replication.h"
+#include "core/requests/admission.h"
+#include "core/requests/conditions.h"
+#include "core/requests/consumers.h"
+#include "core/requests/reads.h"
+#include "core/retention/checkpoint.h"
+#include "core/retention/holds.h"
+#include "core/retention/space.h"
 
 /* ---- Opening */
 

@@ -1,11 +1,23 @@
 /* Processes messages of other members. Each message is checked completely before it has any
  * effect. */
+#include "core/inbound.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/bootstrap.h"
+#include "core/cluster/copies.h"
+#include "core/cluster/peers.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/consensus.h"
+#include "core/log/validate.h"
+#include "core/requests/admission.h"
+#include "core/requests/reads.h"
+#include "core/retention/checkpoint.h"
 
 enum { MAX_MESSAGE_BLOCKS = 16384 };
 

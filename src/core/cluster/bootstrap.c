@@ -27,6 +27,8 @@
  * on a new map although the others have become a cluster with the old one. It then asks in its log
  * for an empty directory, and the operator for `member replace`. This is safe, because it has
  * neither records nor a vote. */
+#include "core/cluster/bootstrap.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -34,7 +36,16 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/copies.h"
+#include "core/cluster/peers.h"
+#include "core/cluster/seeding.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/upcalls.h"
+#include "core/log/local_log.h"
+#include "core/retention/checkpoint.h"
 
 void bootstrap_load(struct core *c) {
     struct bootstrap *b = &c->bootstrap;

@@ -10,12 +10,21 @@
  *
  * One change follows the other: a CONFIG is appended only after the previous one is committed. The
  * next steps follow from the newest CONFIG alone, so that another leader continues them. */
+#include "core/cluster/changes.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/check.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/commands.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/leadership.h"
+#include "core/log/local_log.h"
+#include "core/retention/checkpoint.h"
 #include "record/levels.h"
 
 enum {

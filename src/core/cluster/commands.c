@@ -1,9 +1,16 @@
 /* The commands that change the members: add, replace, remove, promote and release. Each function
  * changes `next`, or fails the request and returns false. */
+#include "core/cluster/commands.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "core/core_impl.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/leadership.h"
+#include "core/retention/checkpoint.h"
 
 /* Returns the member that the command names, by its directory or else by its number. Fails the
  * request if there is none. */

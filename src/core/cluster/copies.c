@@ -9,11 +9,14 @@
  *
  * If such a member helps to elect a leader, that one may lack committed records. A member that
  * has them keeps them, refuses the leader's blocks, and reports that the logs have diverged. */
+#include "core/cluster/copies.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/peers.h"
+#include "core/common/queries.h"
 
 /* A late hello of a process that has ended looks like one or two returns. */
 enum { CLONE_RETURNS = 8 };

@@ -10,12 +10,19 @@
  *
  * Each member opens a stream to each peer. Every stream begins with a HELLO: who sends it, for
  * which directory it is meant, and the state of the sender's bootstrap. */
+#include "core/cluster/peers.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/copies.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
 
 enum {
     REFUSED_MS = 5000,   /* a rejection is forgotten after this time, unless it is repeated; that

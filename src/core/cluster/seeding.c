@@ -1,11 +1,19 @@
 /* Fills the store with that of the leader, if this member is new, or if its store was lost and the
  * log does not begin early enough to build it again. The log itself comes from the leader as for
  * every follower. */
+#include "core/cluster/seeding.h"
+
 #include <inttypes.h>
 
 #include "base/error.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/common/upcalls.h"
+#include "core/log/leadership.h"
+#include "core/log/local_log.h"
+#include "core/log/replay.h"
+#include "core/retention/checkpoint.h"
 
 enum { RETRY_MS = 500 };
 

@@ -11,11 +11,17 @@
  *
  * A new cluster begins with the highest level of all its members. They store it before they create
  * the cluster. */
+#include "core/cluster/upgrade.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/peers.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
 #include "record/levels.h"
 
 static uint32_t level_of(const struct config *config) {

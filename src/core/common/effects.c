@@ -1,3 +1,5 @@
+#include "core/common/effects.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -5,7 +7,10 @@
 
 #include "base/array.h"
 #include "base/check.h"
-#include "core/core_impl.h"
+#include "core/common/members.h"
+#include "core/common/presence.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
 
 struct core_effect *fx_add(struct core_effects *fx, enum core_effect_type type) {
     CHECK_MEMORY(ARRAY_GROW(fx->items, fx->n, fx->capacity));

@@ -1,12 +1,13 @@
 /* The members of the cluster, as the CONFIG records in the log list them. The newest CONFIG is in
  * force, committed or not. Truncating it restores the one before. */
+#include "core/common/members.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "core/core_impl.h"
 
 static int by_incarnation(const void *a, const void *b) {
     const struct config_member *x = *(const struct config_member *const *)a;

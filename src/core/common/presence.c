@@ -1,7 +1,10 @@
 /* Log lines about members that are away, and about the loss of the majority, for people who have to
  * repair the cluster. Nothing else depends on this file. */
+#include "core/common/presence.h"
+
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
 
 enum {
     LOOK_EVERY_MS = 1000,

@@ -1,4 +1,6 @@
-#include "core/core_impl.h"
+#include "core/common/queries.h"
+
+#include "core/common/members.h"
 
 struct core_peer *core_find_peer(struct core *c, uint64_t incarnation) {
     for (unsigned i = 0; i < c->n_peers; i++)

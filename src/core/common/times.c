@@ -6,9 +6,11 @@
  * until the clocks reach them again.
  *
  * The retention by time does not use timestamps (ages.h). */
+#include "core/common/times.h"
+
 #include <stdlib.h>
 
-#include "core/core_impl.h"
+#include "core/common/queries.h"
 
 enum {
     SEND_EVERY_MS = 100,

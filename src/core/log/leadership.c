@@ -1,6 +1,11 @@
 /* Transfers leadership: to whom, and why. */
+#include "core/log/leadership.h"
+
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/upcalls.h"
+#include "core/log/local_log.h"
 
 enum {
     SHORT_LAG_BYTES = 1 << 20 /* a member that lacks at most this much log takes over at once */

@@ -5,6 +5,8 @@
  * This file does not write to the disk: the write worker does that when it carries out effects. It
  * reads the log on disk only when the core is opened, and if the tail is truncated to a position
  * that is no longer in memory. */
+#include "core/log/local_log.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +15,13 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/common/upcalls.h"
+#include "core/log/leadership.h"
+#include "core/log/replication.h"
 
 enum {
     WRITE_BYTES = 4 << 20,

@@ -1,7 +1,10 @@
 /* Passes committed blocks to the store. The store applies them in steps: every STEP_MS, every
  * STEP_BYTES, or at once if a read waits. Steps are combined because each one costs about as much
  * as an append, and no acknowledgement waits for them. */
-#include "core/core_impl.h"
+#include "core/log/replay.h"
+
+#include "core/common/effects.h"
+#include "core/log/local_log.h"
 
 enum { STEP_BYTES = 1 << 20, STEP_MS = 15, RUN_BYTES = 1 << 20 /* limit of one APPLY */ };
 

@@ -1,11 +1,17 @@
 /* Sends a leader's blocks to its followers: from memory, or, if a follower lags too far, from
  * segment files, which a worker reads (FEED). */
+#include "core/log/replication.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/check.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/common/upcalls.h"
+#include "core/log/leadership.h"
+#include "core/log/local_log.h"
 
 enum {
     GATHER_MESSAGES = 2,     /* blocks are gathered while at least this number of messages is

@@ -6,12 +6,17 @@
  *
  * Other false messages cannot be detected, for example a wrong commit seq from a leader, or a wrong
  * acknowledgement from a follower: Raft trusts its members. */
+#include "core/log/validate.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/error.h"
-#include "core/core_impl.h"
+#include "core/cluster/copies.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
 
 enum {
     /* limit of received blocks that are not durable: more than the largest configurable window */

@@ -1,11 +1,19 @@
 /* Decides whether a leader accepts an append (the leader is ready, the disk has space, and the
  * number is the next one of the session). Acknowledges each append at its own ack level. */
+#include "core/requests/admission.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
+#include "core/requests/conditions.h"
+#include "core/requests/reads.h"
 #include "core/requests/retries.h"
 
 enum {

@@ -11,12 +11,17 @@
  *
  * The index begins with the first such append, and ends some time after the last one. Without them,
  * appends cost nothing more. */
+#include "core/requests/conditions.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "core/core_impl.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/requests/admission.h"
+#include "core/requests/recent_keys.h"
 
 enum {
     MAX_DELAYED = 4096,

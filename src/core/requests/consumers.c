@@ -6,13 +6,21 @@
  * - One that has nothing left to read but control records is moved over them. Its own requests for
  *   that change nothing: each move writes a control record, and there would be no end.
  * - One that holds back more than its limit is given up. */
+#include "core/requests/consumers.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
 #include "base/logger.h"
-#include "core/core_impl.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
+#include "core/requests/admission.h"
+#include "core/requests/reads.h"
+#include "core/retention/checkpoint.h"
 
 enum { MAX_WAITS = 1024, LOOK_EVERY_MS = 50 };
 

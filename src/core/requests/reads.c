@@ -6,11 +6,17 @@
  *
  * Error messages describe one request. Only the client library may claim that nothing was appended,
  * because only the library keeps track of earlier attempts. */
+#include "core/requests/reads.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "core/core_impl.h"
+#include "core/common/effects.h"
+#include "core/common/presence.h"
+#include "core/common/queries.h"
+#include "core/common/upcalls.h"
+#include "core/requests/admission.h"
 
 enum {
     MAX_READS = 4096,

@@ -8,7 +8,7 @@
 #ifndef CORE_REQUESTS_RETRIES_H
 #define CORE_REQUESTS_RETRIES_H
 
-#include "core/core.h"
+#include "core/common/events.h"
 #include "core/common/tail.h"
 
 /* Returns the hash of the records and conditions of an append, for its REJECTED record. Not 0. */

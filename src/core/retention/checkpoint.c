@@ -7,9 +7,15 @@
  * the safe seq, and with drop_upto, the seq up to which the log may be dropped. Once the record is
  * committed, every member trims its log up to the lower of the two, but not beyond what a consumer
  * holds. The record keeps this effect after a restart, and under a later leader. */
+#include "core/retention/checkpoint.h"
+
 #include <inttypes.h>
 
-#include "core/core_impl.h"
+#include "core/common/effects.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/log/local_log.h"
 
 enum { ADMIN_WAIT_MS = 5000, RETENTION_EVERY_MS = 1000 };
 

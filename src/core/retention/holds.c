@@ -4,9 +4,11 @@
  * A member never trims its own log beyond its holds. It also reports the lowest one to the leader
  * with every message, and the leader lets no member drop these records. So a backup that loses its
  * member can continue at another one. */
+#include "core/retention/holds.h"
+
 #include <inttypes.h>
 
-#include "core/core_impl.h"
+#include "core/common/effects.h"
 
 static struct hold *find_hold(struct core *c, uint64_t id) {
     for (unsigned i = 0; i < c->holds.n; i++)

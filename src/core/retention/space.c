@@ -1,9 +1,14 @@
 /* Reacts to full disks. Each member reports with every message whether it lacks disk space. A
  * leader that does transfers leadership to a member with space. If there is none, or if the members
  * with space are no majority, it refuses appends. */
+#include "core/retention/space.h"
+
 #include <stdio.h>
 
-#include "core/core_impl.h"
+#include "core/common/members.h"
+#include "core/common/queries.h"
+#include "core/log/leadership.h"
+#include "core/retention/checkpoint.h"
 
 /* Finds the members that are online, and which of them lack disk space (members_list). */
 static void look_at_disks(struct core *c, uint32_t *online, uint32_t *full) {

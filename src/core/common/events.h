@@ -1,0 +1,456 @@
+/* events.h: the options of the protocol core, the events that it takes, and the effects that it
+ * returns. See core.h. */
+#ifndef CORE_COMMON_EVENTS_H
+#define CORE_COMMON_EVENTS_H
+
+#include "base/logger.h"
+#include "core/common/ages.h"
+#include "raft/raft.h"
+#include "state/apply.h"
+#include "wal/wal.h"
+#include "wire/peer.h"
+
+enum { CORE_MAX_PEERS = 32 }; /* members, and directories that want to become members */
+
+/* For numbers with a default, 0 means that default. */
+struct core_options {
+    uint64_t self; /* number of this member */
+    /* The members that --cluster names. Their incarnations are 0. The bootstrap unites them; later
+     * this is only a list of addresses to try. */
+    struct config cluster;
+    struct config join;                   /* further addresses to try; only the addresses are set */
+    char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
+    char client_address[CONFIG_MAX_ADDRESS + 1]; /* the same for clients; empty: no other one */
+    /* Interval between two heartbeats. Default: 100. */
+    uint32_t heartbeat_ms;
+    /* The shortest election timeout; the longest is twice this. Default: 500. */
+    uint32_t election_ms;
+    /* If a write takes longer, a leader lets a member with a faster disk lead. Default: 2000. */
+    uint32_t stall_ms;
+    uint64_t seed;
+    /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
+    uint64_t peer_window_bytes;
+    /* Limit of blocks kept in memory for followers. Only blocks that are committed and durable are
+     * dropped. Default: 8 MiB. */
+    uint64_t tail_bytes;
+    /* Limit of blocks that are passed to the store in memory. It reads further ones from the log.
+     * Default: 8 MiB. */
+    uint64_t apply_given_bytes;
+    /* Limit of uncommitted appends. Further ones fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
+    uint64_t pending_bytes;
+    /* Acknowledgements are delayed if the leader's store lags by more. Default: 256 MiB. */
+    uint64_t store_lag_bytes;
+    /* The store is flushed after this size of log. Default: 64 MiB. */
+    uint64_t checkpoint_bytes;
+    /* The store is flushed after this time, if it has changed. Default: 60000. */
+    uint64_t checkpoint_ms;
+    /* Records beyond this size of the log, or older than this, are dropped without a request. 0:
+     * never. */
+    uint64_t retain_bytes, retain_ms;
+    bool retention_needs_both; /* if both are set, a record must exceed both, not only one */
+    /* An absent member that holds back more log than this is released. 0: never. */
+    uint64_t absent_limit_bytes;
+    const struct ages *ages; /* of the records, from the last process; NULL: unknown. Only used by
+                                core_open */
+    /* The wall clock at core_open, in microseconds since 1970. Without `ages`, they follow from the
+     * timestamps in the log, of which the last one may be in the future. 0: unknown. */
+    uint64_t wall_us;
+    bool acks_are_durable; /* false with --sync none: replies have no durable_on */
+    /* The highest feature level that this member supports (record/levels.h). It takes part in a
+     * cluster like a program that knows no higher one. Default: all levels of this program;
+     * replica_open sets it. */
+    uint32_t max_level;
+    struct logger *log; /* for log lines, whose term the core sets; borrowed; may be NULL */
+};
+
+/* Options that can change while the member runs (CORE_EV_LIMITS), with the meaning and the defaults
+ * that they have in core_options. */
+struct core_limits {
+    uint32_t stall_ms, checkpoint_ms;
+    uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
+    uint64_t retain_bytes, retain_ms, absent_limit_bytes;
+    bool retention_needs_both;
+};
+/* Copies the limits to the options. */
+void core_set_limits(struct core_options *options, const struct core_limits *limits);
+
+/* ---- Events */
+
+enum ack_level { ACK_QUORUM = 0, ACK_LEADER = 1, ACK_ALL = 2 }; /* as on the wire */
+
+enum core_event_type {
+    CORE_EV_TICK,         /* sent at least every 20 ms, for everything that depends on time */
+    CORE_EV_PEER_UP,      /* this member has opened a new stream to another member */
+    CORE_EV_PEER_DOWN,    /* that stream has ended */
+    CORE_EV_PEER_MESSAGE, /* a message arrived on the stream of another member */
+    CORE_EV_INTRODUCED,   /* another member has sent its hello and its address */
+
+    /* from the write worker */
+    CORE_EV_PERSISTED, /* all WRITEs up to seq are durable; with --sync none, only written */
+    CORE_EV_SYNCED,    /* with --sync none: all WRITEs up to seq are durable */
+    CORE_EV_VOTE_SAVED,
+    CORE_EV_LEVEL_SAVED,
+    CORE_EV_TAIL_TRUNCATED,
+    CORE_EV_BOOTSTRAP_SAVED,
+    CORE_EV_HEAD_TRIMMED,
+    CORE_EV_SPACE, /* disk space has become low, or is sufficient again; also from the store
+                      worker */
+    /* from the store worker */
+    CORE_EV_APPLIED,
+    CORE_EV_FLUSHED,   /* the store is durable up to seq */
+    CORE_EV_SEEDED,    /* the store was filled with that of another member, or this has failed */
+    CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
+    /* from the feed worker */
+    CORE_EV_FED, /* the result of a FEED effect: blocks for a follower, read from files */
+
+    /* client requests: each one gets exactly one REPLY effect with its token */
+    CORE_EV_APPEND,
+    CORE_EV_OPEN_SESSION,
+    CORE_EV_CLOSE_SESSION,
+    CORE_EV_CONSUMER, /* create, move or delete a consumer */
+    CORE_EV_READ_INDEX,
+    CORE_EV_CHECKPOINT,
+    CORE_EV_TRUNCATE,
+    CORE_EV_INIT,          /* unite the members that --cluster names into a new cluster */
+    CORE_EV_CHANGE_MEMBER, /* add, replace, remove, promote or release a member */
+    CORE_EV_MARK,          /* append a CHECKPOINT record at once, without a flush */
+    CORE_EV_HOLD,          /* keep this member's log, because somebody reads it */
+
+    CORE_EV_TRANSFER,  /* transfer leadership to another member */
+    CORE_EV_MOVE_HOLD, /* the reader has moved on, or has ended */
+    CORE_EV_LIMITS     /* the operator has changed settings */
+};
+
+/* "The last record that wrote `key` has this seq", or "the last PUT or DELETE" for an empty key. */
+struct core_condition {
+    struct slice key;
+    uint64_t seq;       /* 0: the key does not exist */
+    uint64_t found_seq; /* set by the read workers */
+};
+
+struct core_append {
+    /* The result of block_finish. The caller must not use it again: the core writes its header, and
+     * may keep a reference to it. */
+    struct blob *block;
+    uint32_t n_records;
+    uint16_t flags;
+    enum ack_level ack;
+    /* session 0: an append without a session. number: the request number. acked_below: the client
+     * has received the results of all lower numbers */
+    uint64_t session, number, acked_below;
+    uint64_t cluster_id; /* refused if this is another cluster; 0: not known */
+    /* Not with ACK_LEADER. The array and its keys must exist until the reply. */
+    struct core_condition *conditions;
+    uint32_t n_conditions;
+    /* Shared by the appends of one stream, and used by the core only; NULL: a single append. It is
+     * set when a number turns out to be taken. The later appends of the stream are then refused,
+     * although the session expects their numbers. */
+    bool *is_cut;
+};
+
+enum member_change {
+    MEMBER_ADD = 1,
+    MEMBER_REPLACE = 2,
+    MEMBER_REMOVE = 3,
+    MEMBER_PROMOTE = 4,
+    MEMBER_RELEASE = 5
+};
+
+/* Fields of ChangeMemberRequest in proto/replog.proto. */
+struct core_change {
+    enum member_change change;
+    uint64_t id;          /* number of the member */
+    uint64_t incarnation; /* its directory; 0: the only one that is possible */
+    uint64_t config_seq;  /* refuse if the members have changed since this CONFIG; 0: never */
+    bool is_learner;      /* MEMBER_ADD: keep it as a learner */
+};
+
+/* In events and effects, `peer` is the incarnation of another member's directory, which identifies
+ * the member. Its number is for people, and may pass to another directory.
+ *
+ * All pointers are borrowed during the call, unless a comment describes it otherwise. The core
+ * takes its own
+ * references. */
+struct core_event {
+    enum core_event_type type;
+    uint64_t now_ms, wall_us; /* current times, for every type of event; 0: as in the last one */
+    /* Only for client requests, which fail with DEADLINE_EXCEEDED after deadline_ms. 0: no deadline
+     * for appends and new sessions, a default one for all other requests. */
+    uint64_t token, deadline_ms;
+    union {
+        struct {
+            uint64_t peer;
+        } peer_up;
+        struct {
+            uint64_t peer;
+            const char *reason; /* why the peer has rejected the stream; NULL: it has not */
+        } peer_down;
+        struct {
+            uint64_t peer; /* 0: the stream has no accepted hello yet */
+            uint64_t stream;
+            const struct peer_msg *msg;
+        } peer_message;
+        struct {
+            const struct peer_hello *hello;
+            const char *address; /* where the member can be reached */
+        } introduced;
+        struct {
+            uint64_t seq, epoch; /* as in the WRITE effect */
+        } persisted, synced;
+        struct wal_vote vote_saved;
+        uint32_t level_saved;
+        struct {
+            uint64_t keep_seq, epoch;
+        } tail_truncated;
+        struct {
+            enum wal_bootstrap state;
+        } bootstrap_saved;
+        struct {
+            struct wal_pos base; /* the log now begins after this position */
+        } head_trimmed;
+        struct {
+            bool is_low;
+            bool of_store; /* the store fails for lack of space, or works again. Otherwise free
+                              space has fallen below the reserve, or is above it again */
+        } space;
+        struct {
+            uint64_t seq;
+            uint64_t bytes; /* size of the log that was applied since the last APPLIED */
+        } applied;
+        struct {
+            uint64_t seq;
+        } flushed;
+        struct {
+            struct apply_state *state; /* of the new store, durable; NULL: the transfer has failed.
+                                          The core may take its sessions */
+        } seeded;
+        struct {
+            uint64_t peer, ticket;
+            struct blob_slice blocks; /* blob NULL: the read has failed */
+            const char *error;        /* the reason if the read has failed */
+            bool is_damaged;          /* the read has failed because the log is damaged */
+        } fed;
+        struct {
+            replog_status status;
+        } looked_up; /* `token` is that of the append */
+        struct core_append append;
+        struct slice open_session; /* its name; empty: none */
+        struct {
+            uint64_t session; /* 0: the one with the name */
+            struct slice name;
+        } close_session;
+        struct {
+            const struct consumer_record *record;
+            bool keeps_holds; /* fail if the consumer holds back truncation */
+        } consumer;
+        struct {
+            bool wait_applied; /* reply only after the store has applied the index */
+            bool needs_names; /* fail if this member does not know the consumers and sessions yet */
+        } read_index;
+        struct {
+            uint64_t upto;
+        } truncate;
+        struct {
+            uint64_t id; /* number of the member; 0: any */
+        } transfer;
+        struct core_change change_member;
+        struct core_limits limits;
+        struct {
+            uint64_t id; /* identifies the hold: random, not 0 */
+            /* The log is needed from here on. HOLD: 0 means from its beginning. MOVE_HOLD: 0 ends
+             * the hold, or keeps it for HOLDS_LINGER_MS if is_over is set: the reader may continue
+             * at another member. */
+            uint64_t seq;
+            bool is_over;
+            /* HOLD: instead of `seq`, the log is needed after the position of the store. */
+            bool is_after_store;
+        } hold;
+    };
+};
+
+/* ---- Effects. "then PERSISTED" names the event that reports the result of an effect. */
+
+enum core_effect_type {
+    /* for the write worker, which carries them out in the order in which the core adds them. While
+     * one of them waits for disk space, later SAVE_VOTE and TRIM_HEAD effects overtake it */
+    CORE_FX_WRITE,         /* append blocks to the log and sync them, then PERSISTED */
+    CORE_FX_SYNC,          /* with --sync none: sync all written blocks, then SYNCED */
+    CORE_FX_SAVE_VOTE,     /* wal_save_vote, then VOTE_SAVED */
+    CORE_FX_SAVE_LEVEL,    /* wal_save_level, then LEVEL_SAVED */
+    CORE_FX_TRUNCATE_TAIL, /* wal_truncate_tail, then TAIL_TRUNCATED */
+    CORE_FX_BOOTSTRAP,     /* wal_save_bootstrap, then BOOTSTRAP_SAVED */
+    CORE_FX_TRIM_HEAD,     /* wal_trim_head, then HEAD_TRIMMED */
+    /* for the streams */
+    CORE_FX_SEND,       /* send a message on this member's stream to a peer; drop it if there is no
+                        stream */
+    CORE_FX_REFUSE,     /* end an inbound stream with an error */
+    CORE_FX_WELCOME,    /* accept an inbound stream; it belongs to this peer from now on */
+    CORE_FX_CONNECT,    /* keep a stream to this peer open, at this address from now on */
+    CORE_FX_DISCONNECT, /* end that stream */
+    CORE_FX_INTRODUCE,  /* call Peer.Introduce at this address, then INTRODUCED */
+    /* for the feed worker */
+    CORE_FX_FEED, /* read blocks from seq to limit_seq, about max_bytes, then post FED */
+    /* for the read workers */
+    CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
+    /* for the store worker */
+    CORE_FX_APPLY, /* apply all records up to seq, and post APPLIED after each step */
+    CORE_FX_FLUSH, /* flush the store, then FLUSHED */
+    CORE_FX_SEED,  /* fill the store with that of a peer, which must contain all records up to
+                      min_seq, then SEEDED */
+
+    CORE_FX_REPLY,   /* answer a client */
+    CORE_FX_PUBLISH, /* core_view has changed */
+    CORE_FX_FATAL    /* stop the process without any further acknowledgement */
+};
+
+/* A member for which truncation has to wait, and the seq up to which its store is durable. */
+struct replica_holder {
+    uint64_t id, checkpoint_seq;
+};
+
+/* The reply to a client's request. */
+struct replica_reply {
+    uint64_t token; /* of the request */
+    replog_status status;
+    union {
+        struct { /* if status is not REPLOG_OK */
+            char text[240];
+            uint64_t leader; /* 0: unknown */
+            /* Of this request only: an earlier one with the same session and number may have been
+             * appended. Requests other than APPEND do not set it reliably. */
+            replog_outcome outcome;
+        } error;
+        struct {
+            uint64_t first_seq, last_seq, term, number;
+            uint64_t durable_on[RAFT_MAX_MEMBERS];
+            unsigned n_durable_on;
+            /* condition 0: it was appended. Otherwise the seqs are those of a REJECTED record */
+            struct rejected_record rejected;
+        } append;
+        struct {
+            uint64_t session;               /* the seq of its record */
+            uint64_t last_number, last_seq; /* of the name's last append; 0: there is none */
+        } open_session;
+        struct consumer consumer; /* after the change */
+        struct {
+            uint64_t seq;
+            uint64_t commit_seq; /* of this member: `seq` or later */
+            /* The consumers at commit_seq, and the sessions at the end of the log, valid during the
+             * callback. */
+            const struct consumer_table *consumers;
+            const struct session_table *sessions;
+        } read_index;
+        struct {
+            uint64_t seq; /* of the CHECKPOINT record */
+            uint64_t safe_seq;
+        } checkpoint;
+        struct {
+            uint64_t cluster_id;
+        } init;
+        struct {
+            uint64_t config_seq; /* of the CONFIG record that made the change */
+        } change_member;
+        struct {
+            struct wal_pos base; /* the log begins after this position */
+        } hold;
+        struct {
+            uint64_t requested, first_seq;
+            struct replica_holder held_by[RAFT_MAX_MEMBERS];
+            unsigned n_held_by;
+            const struct consumer_table *consumers; /* as in read_index */
+        } truncate;
+    };
+};
+
+/* Returns the text of an error, "" after success. */
+static inline const char *replica_reply_error(const struct replica_reply *reply) {
+    return reply->status == REPLOG_OK ? "" : reply->error.text;
+}
+
+struct core_effect {
+    enum core_effect_type type;
+    union {
+        struct {
+            struct blob_slice blocks; /* with a reference, which the code that carries out the
+                                         effect must release */
+            uint64_t last_seq, epoch;
+        } write;
+        struct wal_vote save_vote;
+        uint32_t save_level;
+        struct {
+            uint64_t keep_seq, epoch;
+        } truncate_tail;
+        struct {
+            enum wal_bootstrap state;
+            uint64_t cluster_id;
+            const struct config *config; /* owned by the core: copy it at once; NULL: none */
+            struct wal_pos base;         /* the log begins after this position */
+            uint64_t data_seq;           /* the last PUT or DELETE up to the base */
+        } bootstrap;
+        struct {
+            uint64_t upto;
+            const struct config *config; /* as above */
+        } trim_head;
+        struct {
+            uint64_t peer;
+            struct peer_msg msg; /* with a reference to its blocks, as above */
+        } send;
+        struct {
+            uint64_t stream;
+            /* FAILED_PRECONDITION: the member is refused. NOT_FOUND: it looks for another one */
+            replog_status status;
+            char text[240];
+        } refuse;
+        struct {
+            uint64_t stream, peer;
+        } welcome;
+        struct {
+            uint64_t peer, id; /* id: the member's number, for log lines */
+            char address[CONFIG_MAX_ADDRESS + 1];
+        } connect;
+        struct {
+            uint64_t peer;
+        } disconnect;
+        struct {
+            struct peer_hello hello;
+            const char *address; /* owned by the core: copy it at once */
+        } introduce;
+        struct {
+            uint64_t peer, ticket, seq, limit_seq, max_bytes;
+        } feed;
+        struct {
+            uint64_t seq;
+            /* some of the blocks up to seq, with a reference; blob NULL: none */
+            struct blob_slice blocks;
+        } apply;
+        struct {
+            uint64_t token; /* of the append */
+            struct core_condition *conditions;
+            uint32_t n;
+        } lookup;
+        struct {
+            uint64_t peer, min_seq;
+        } seed;
+        struct replica_reply reply;
+        struct {
+            char text[240];
+        } fatal;
+    };
+};
+
+/* A list of effects in order. core_step and core_pump append to it. A zero-initialised list is
+ * empty. */
+struct core_effects {
+    struct core_effect *items;
+    size_t n, capacity;
+};
+/* Empties the list. The caller must already have taken over the references in the effects. */
+void core_effects_clear(struct core_effects *fx);
+void core_effects_free(struct core_effects *fx);
+/* Returns the pass of an effect. The run loop carries out the effects of several events together,
+ * in CORE_PASSES passes. The first pass writes to disks and sends blocks to followers, the second
+ * sends replies, and the third sends the remaining messages, such as a new commit seq. */
+enum { CORE_PASSES = 3 };
+unsigned core_effect_pass(const struct core_effect *fx);
+
+#endif

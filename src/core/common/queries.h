@@ -1,0 +1,26 @@
+/* queries.h: questions about the state that all parts of the core ask. */
+#ifndef CORE_COMMON_QUERIES_H
+#define CORE_COMMON_QUERIES_H
+
+#include "core/common/state.h"
+
+struct core_peer *core_find_peer(struct core *c, uint64_t incarnation);
+bool core_is_leader(const struct core *c);
+/* Returns true if this member leads, knows all committed records, and has a complete store. */
+bool core_can_serve(const struct core *c);
+/* Returns the time since the last message of a peer; UINT64_MAX if there was none. */
+uint64_t core_silence_ms(const struct core *c, const struct core_peer *p);
+bool core_peer_online(const struct core *c, const struct core_peer *p);
+/* Returns true if the peer is connected with an empty directory, and can be taken in. */
+bool core_is_waiting(const struct core_peer *p);
+/* Returns the lowest seq that is held on this member; 0: none. */
+uint64_t holds_lowest(const struct core *c);
+/* Does the same for another member, according to its last message. */
+uint64_t holds_of(const struct core *c, uint64_t incarnation);
+/* Returns the last seq that may be dropped with regard to all holds that are known here. */
+uint64_t holds_limit(const struct core *c);
+/* Returns the last seq that may be dropped although members are being filled and somebody reads the
+ * log. */
+uint64_t checkpoint_limit(const struct core *c);
+
+#endif

@@ -1,0 +1,465 @@
+/* state.h: the state of the protocol core. Only src/core may include it.
+ *
+ * The state consists of parts. All files may read them, but only the file that is named above a
+ * part changes it. The functions of a part are in the header of that file. */
+#ifndef CORE_COMMON_STATE_H
+#define CORE_COMMON_STATE_H
+
+#include "core/common/events.h"
+#include "core/common/tail.h"
+#include "record/levels.h"
+#include "state/consumer_table.h"
+#include "state/window.h"
+
+enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
+
+/* ---- consensus.c */
+
+enum { CONSENSUS_QUEUE = 8 };
+
+/* The blocks of a received message. Each is valid and continues the previous one. */
+struct incoming {
+    struct blob *blob; /* borrowed */
+    struct raft_entry *entries;
+    struct raft_members *members; /* the CONFIGs that entries refer to */
+    struct block_header *headers;
+    size_t *offsets; /* in the blob's data */
+    size_t n;
+};
+
+struct consensus {
+    struct raft_effects effects;
+    bool in_step;                             /* true while `effects` are carried out */
+    struct raft_event queue[CONSENSUS_QUEUE]; /* events that these effects have caused; processed
+                                                 afterwards */
+    unsigned n_queue;
+    uint64_t elections;
+    uint64_t leader_known_ms; /* last time with a known leader; 0: before the first tick */
+};
+
+/* ---- members.c */
+
+struct config_at {
+    uint64_t seq; /* end of the block with the CONFIG; 0: from the bootstrap */
+    struct config config;
+};
+
+/* A leader appends a CONFIG only after the previous one is committed. So `previous` is always
+ * committed, and a truncation can only undo `current`. */
+struct members {
+    struct config_at current; /* the newest CONFIG in the log; n_members 0: none is known */
+    struct config_at previous;
+    struct raft_members raft; /* the same as `current`, for the raft core */
+    bool is_filling;          /* a member in one of the two has needed_seq */
+    uint64_t moved_ms; /* since then `current` has an address that differs from the log; 0: it
+                                 has none */
+};
+
+/* ---- changes.c */
+
+enum { CHANGES_MAX_WAITS = 16 };
+
+/* A client's ChangeMember call, whose CONFIG record is in the log. */
+struct change_wait {
+    uint64_t token, deadline_ms, config_seq;
+    uint64_t removed; /* the directory that has to be gone; 0: none */
+};
+
+struct changes {
+    struct change_wait waits[CHANGES_MAX_WAITS];
+    unsigned n_waits;
+    bool end_due;       /* the raft core has requested the CONFIG that ends a change */
+    uint64_t looked_ms; /* time of the last check whether a member has caught up */
+    uint64_t pair_ms;   /* since then, the second of two voters waits for a third one; 0: none */
+};
+
+/* ---- upgrade.c */
+
+struct upgrade {
+    uint32_t stored;  /* this directory permits records up to this feature level; 0 means 1 */
+    uint32_t saving;  /* the level of a SAVE_LEVEL effect without a result; 0: none */
+    uint32_t wanted;  /* on a leader: the next level, if all members support it; 0: not now */
+    uint32_t sent;    /* level_needed in the last hello to all */
+    uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
+    uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */
+};
+
+/* ---- peers.c */
+
+/* The streams from and to one peer. */
+struct peer_link {
+    bool up;            /* this member's stream to the peer is open */
+    uint64_t in_stream; /* the peer's stream to this member, if its hello was accepted; 0: none */
+    bool greeted;       /* the peer has sent `hello` since this member's stream to it is open */
+    struct peer_hello hello; /* the last one; without the addresses */
+};
+
+struct core_contact {
+    uint64_t id; /* number of the member that is expected there; 0: any */
+    char address[CONFIG_MAX_ADDRESS + 1];
+    uint64_t asked_ms; /* time of the last INTRODUCE effect */
+};
+
+struct peers {
+    struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
+    unsigned n_contacts;
+    uint64_t n_address_changes; /* of the peers' client_address */
+    char refused[240];          /* why another member rejects this one; empty: none does */
+    uint64_t refused_ms;        /* time of the last rejection */
+    uint64_t refused_by;        /* the member that sent it */
+    uint64_t looked_ms;         /* time of the last check of all peers */
+    uint64_t told_seq;          /* the committed CONFIG in the last hello to all */
+};
+
+/* ---- copies.c */
+
+/* The processes that use the directory of a peer, and the records that it has lost. */
+struct copy_watch {
+    uint64_t process, other_process; /* the last two processes that used it; 0: unknown */
+    uint64_t first_process;          /* the older one of them */
+    uint64_t refused_process;        /* uses a copy; 0: none */
+    unsigned n_returns;              /* how often the two have replaced each other */
+    uint64_t had_seq, has_seq;       /* had_seq 0: no acknowledged record is missing */
+};
+
+/* A leader's log contradicts this member's. A majority has lost records then. */
+struct divergence {
+    bool was_seen;
+    uint64_t commit_seq; /* of this member at that time */
+};
+
+/* ---- bootstrap.c */
+
+enum { INIT_MAX_WAITS = 16 };
+
+struct init_wait {
+    uint64_t token, deadline_ms;
+};
+
+struct bootstrap {
+    enum wal_bootstrap state;
+    bool save_pending;
+    uint64_t incarnation, cluster_id;
+    uint64_t replaces;   /* the damaged directory whose place this empty one takes; 0: none */
+    uint64_t map_id;     /* of the map {id -> incarnation} in `map`; 0: not agreed */
+    struct config map;   /* the members that --cluster names; with incarnations once agreed */
+    struct wal_pos base; /* while the member joins a cluster: where its log will begin */
+    uint64_t data_seq;   /* with it: the last PUT or DELETE before; base.seq if it is unknown */
+    struct init_wait waits[INIT_MAX_WAITS];
+    unsigned n_waits;
+};
+
+/* ---- inbound.c */
+
+/* The state of a peer, from its own messages. */
+struct peer_report {
+    uint64_t heard_ms; /* time of its last message; 0: none */
+    uint64_t checkpoint_seq, applied_seq;
+    bool space_low;    /* it lacks disk space */
+    uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
+};
+
+/* ---- local_log.c */
+
+/* A CHECKPOINT, SESSION or CONSUMER record that is not committed yet. */
+struct pending_record {
+    uint64_t seq, block_end_seq;
+    replog_op op;
+    struct checkpoint_record checkpoint;
+    struct consumer_record *consumer; /* owned; NULL for the others */
+};
+
+struct local_log {
+    struct tail tail;        /* the newest blocks, in memory */
+    struct wal_pos base;     /* the position before the first record */
+    uint64_t write_next;     /* the first seq without a WRITE effect */
+    uint64_t write_since_ms; /* time of the last progress while writes are incomplete; 0: all are
+                                complete */
+    bool began_idle;         /* nothing was written before the present write */
+    uint64_t slow_ms;        /* total time of recent writes that a voter has overtaken */
+    uint64_t slow_end_ms;    /* end of the last one */
+    uint64_t logged_ms;      /* write_since_ms of the last write that was logged as slow */
+    uint64_t synced_seq;     /* with --sync none: durable up to here */
+    uint64_t sync_requested_seq;
+    uint64_t loaded_commit_seq;     /* an earlier process knew that the log is committed to here */
+    uint64_t pending_bytes;         /* size of the uncommitted blocks */
+    struct session_table *sessions; /* the sessions as of the end of the log */
+    struct consumer_table *consumers; /* the consumers as of the last committed record */
+    uint64_t last_data_seq;           /* of the last PUT or DELETE in the log; 0: there is none */
+    struct pending_record *records;
+    size_t n_records, records_capacity;
+    struct checkpoint_record committed; /* the last committed CHECKPOINT */
+    struct checkpoint_record logged;    /* the last one in the log, perhaps uncommitted */
+    uint64_t appends, appended_bytes;   /* counters of this member's appends as leader */
+};
+
+/* ---- replication.c */
+
+/* A leader's stream of blocks to one follower. */
+struct replication {
+    bool streaming;
+    bool committed_only;    /* the follower is a learner */
+    struct wal_pos probed;  /* of the last probe: its chain value may cost a read of the disk */
+    uint64_t next_seq;      /* the first seq of the next block to send */
+    struct window inflight; /* unacknowledged messages with blocks */
+    uint64_t sent_ms;       /* time at which the last message with blocks was sent */
+    bool gathering;         /* blocks are delayed, to send more of them together */
+    bool read_pending;      /* a FEED effect has no result yet */
+    uint64_t ticket;        /* identifies the newest FEED; results of earlier ones are ignored */
+    bool heartbeat_held;    /* `heartbeat` is delayed, because the next blocks may replace it */
+    struct raft_msg heartbeat;
+    uint64_t held_since_ms;
+    uint64_t sent_round; /* the newest round that was sent */
+    /* The follower's writes that ended during the leader's present write, which began at
+     * overtakes_ms, and when the first of them ended. */
+    uint64_t acked_seq, overtakes_ms, overtook_ms;
+    unsigned n_overtakes;
+    /* for a new member while clients append: the current cycle of time slices, the bytes sent in
+     * it, and the leader's counter of appended bytes at its beginning */
+    uint64_t copy_cycle, copied_bytes, appended_bytes;
+};
+
+/* ---- admission.c */
+
+/* The reason why the number of an append is rejected. */
+struct refusal {
+    enum session_verdict verdict; /* SESSION_ADMIT: the number is not rejected */
+    uint64_t session, number, expected;
+};
+
+/* An append, or a change of the sessions, that waits for its acknowledgement. */
+enum pending_kind { PENDING_APPEND, PENDING_OPEN, PENDING_OPEN_NAME, PENDING_CLOSE };
+
+struct pending {
+    uint64_t token; /* 0: the client already has a reply */
+    uint64_t first_seq, last_seq, term, number, deadline_ms;
+    uint64_t not_before_ms; /* the acknowledgement is delayed until then */
+    enum pending_kind kind;
+    struct rejected_record rejected; /* condition 0: it was not rejected */
+};
+
+struct pending_queue { /* sorted by last_seq */
+    struct pending *ring;
+    size_t head, n, capacity;
+};
+
+struct admission {
+    struct pending_queue waiting[3]; /* indexed by enum ack_level */
+    /* pace_ms: the delay of acknowledgements while the store lags too far. */
+    uint64_t pace_ms;
+    uint64_t busy_ms;    /* time of the last append */
+    bool is_disk_behind; /* the others commit more than this leader's disk can write */
+};
+
+/* ---- conditions.c */
+
+struct delayed;
+struct recent_keys;
+
+struct conditions {
+    struct delayed *first, **last; /* appends whose conditions are being checked, and later ones of
+                                      their sessions; `last` is valid if there are any */
+    unsigned n, n_waiting;      /* n_waiting: the store has to catch up before they are checked */
+    uint64_t size_bytes;        /* of all of them */
+    struct recent_keys *recent; /* NULL: not needed */
+    uint64_t used_ms;
+};
+
+/* ---- consumers.c */
+
+/* A request whose CONSUMER record is in the log. */
+struct consumer_wait {
+    uint64_t token, seq, deadline_ms;
+    bool is_committed; /* `verdict` and `result` are set */
+    enum consumer_verdict verdict;
+    struct consumer result;
+};
+
+struct consumers {
+    struct consumer_wait *waits;
+    size_t n_waits, capacity;
+    uint64_t looked_ms;
+};
+
+/* ---- reads.c */
+
+struct read_wait {
+    uint64_t context;       /* unique on this member */
+    uint64_t token;         /* token of a local client's request; 0: requested by another member */
+    struct refusal refusal; /* set if an append is rejected, which needs the same proof of
+                               leadership as a read */
+    uint64_t peer, peer_context; /* the other member, and the context of its request */
+    uint64_t deadline_ms;
+    uint64_t asked_ms; /* time of the last request for the index; 0: none yet */
+    uint64_t asked;    /* the member that received the last request; 0: this member's raft core */
+    uint64_t seq;      /* the index, if `known` */
+    bool known, wait_applied, needs_names;
+};
+
+struct read_indexes {
+    struct read_wait *items;
+    size_t n, capacity;
+    uint64_t last_context;
+};
+
+/* ---- replay.c */
+
+struct replay {
+    uint64_t applied_seq;   /* the last seq that the store has applied */
+    uint64_t ordered_seq;   /* the last seq with an APPLY effect */
+    struct window given;    /* blocks in memory that were passed to the store and are not applied
+                               yet */
+    uint64_t waiting_bytes; /* approximate size of the blocks committed since the last APPLY */
+    uint64_t ordered_ms;
+};
+
+/* ---- holds.c */
+
+enum {
+    HOLDS_MAX = 96, /* 64 scans, 20 backups, and 12 that linger */
+    HOLDS_LINGER_MS = 10000,
+    HOLDS_STEP_MS = 1000 /* holds that linger end at multiples of this time */
+};
+
+struct hold {
+    uint64_t id, seq;
+    uint64_t until_ms; /* 0: until it is released */
+};
+
+/* Reads of this member's log, such as backups and scans. A truncation must not drop what they
+ * need. */
+struct holds {
+    struct hold items[HOLDS_MAX];
+    unsigned n;
+};
+
+/* ---- space.c */
+
+struct space {
+    bool log_low;        /* free space of this member is below the reserve */
+    bool store_full;     /* its store cannot write */
+    bool is_low;         /* one of them: this member lacks disk space */
+    bool blocks_appends; /* a leader refuses appends */
+    uint64_t successor;  /* number of the member that should lead instead; 0: none */
+    char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
+};
+
+/* ---- checkpoint.c */
+
+enum { CHECKPOINT_MAX_WAITS = 64 };
+
+/* A client's Checkpoint or Truncate call. */
+struct checkpoint_wait {
+    uint64_t token, deadline_ms, started_ms;
+    bool truncate;
+    uint64_t target_seq; /* the seq up to which the stores must be durable. Truncate: the requested
+                            seq */
+    uint64_t record_seq; /* Checkpoint: seq of the CHECKPOINT record for this call; 0: not appended
+                            yet */
+};
+
+struct checkpointing {
+    uint64_t durable_seq; /* this member's store is durable up to here */
+    bool flush_pending;
+    uint64_t bytes_since_flush, last_flush_ms;
+    uint64_t flush_target;                /* flush until durable_seq reaches this */
+    struct checkpoint_record from_leader; /* the committed CHECKPOINT that the leader announced */
+    /* On the leader: clients or the retention policy have requested to drop the log up to here. The
+     * CHECKPOINT record that stores the request may not be written yet. */
+    uint64_t drop_requested;
+    uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
+                                         one */
+    uint64_t last_retention_ms;
+    struct checkpoint_wait waits[CHECKPOINT_MAX_WAITS];
+    unsigned n_waits;
+};
+
+/* ---- presence.c */
+
+struct presence {
+    uint64_t looked_ms;
+    uint64_t leads_since_ms; /* 0: this member does not lead */
+    uint64_t lost_ms;        /* since then no leader is known, and this was logged; 0: it was not */
+};
+
+/* ---- times.c */
+
+struct peer_clock {
+    bool is_known;     /* offset_us is known */
+    int64_t offset_us; /* its wall clock minus this member's monotonic one */
+    uint64_t sent_ms;  /* time of the last message with this member's clock */
+};
+
+struct times {
+    int64_t clock_us; /* median of the voters' wall clocks, minus this member's monotonic clock */
+    uint64_t last_us; /* highest timestamp in the log */
+    struct ages ages;
+    unsigned next_age;            /* number of the next age that a leader sends */
+    uint64_t looked_ms, noted_ms; /* when clock_us and the ages were updated */
+};
+
+/* ---- seeding.c */
+
+struct seeding {
+    bool is_needed;  /* nothing is applied until the store is filled */
+    bool is_running; /* a SEED effect has no result yet */
+    uint64_t retry_ms;
+};
+
+/* ---- The whole */
+
+/* Another directory: of a member, or of one that wants to become a member. */
+struct core_peer {
+    uint64_t incarnation, id;
+    char address[CONFIG_MAX_ADDRESS + 1];
+    bool is_announced;                           /* `address` comes from the member itself */
+    uint64_t dialled_ms;                         /* since then this member connects to `address` */
+    char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: no other one */
+    uint64_t away_since_ms; /* it is silent, and the leader has logged that; 0: it is not */
+    uint64_t seen_ms;       /* last time at which it was a member, or connected */
+    uint64_t admitted_ms;   /* time of the last ADMIT that was sent to it */
+    struct peer_clock clock;
+    struct peer_link link;
+    struct peer_report report;
+    struct replication replication;
+    struct copy_watch copies;
+};
+
+struct core {
+    struct core_options options;
+    struct wal *wal;
+    uint64_t now_ms, wall_us;
+    uint64_t rng;
+    uint64_t process; /* random number of this process */
+    struct core_peer peers[CORE_MAX_PEERS];
+    unsigned n_peers;
+
+    struct raft *raft;   /* only changed by consensus.c, like the next two. NULL before the
+                            bootstrap */
+    enum raft_role role; /* the role that the raft core has announced last */
+    uint64_t leader;     /* its incarnation; 0: unknown */
+    struct consensus consensus;
+    struct members members;
+    struct changes changes;
+    struct upgrade upgrade;
+    struct peers contacts;
+    struct divergence divergence;
+    struct bootstrap bootstrap;
+    struct local_log log;
+    struct admission admission;
+    struct conditions conditions;
+    struct consumers consumers;
+    struct read_indexes reads;
+    struct replay replay;
+    struct holds holds;
+    struct checkpointing checkpoints;
+    struct seeding seeding;
+    struct times times;
+    struct presence presence;
+    struct space space;
+
+    bool publish; /* set by all files if the view has changed */
+    bool fatal;   /* set by fx_fatal */
+};
+
+#endif

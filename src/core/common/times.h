@@ -1,0 +1,25 @@
+/* times.h: timestamps of new blocks, ages of old ones. */
+#ifndef CORE_COMMON_TIMES_H
+#define CORE_COMMON_TIMES_H
+
+#include "core/common/state.h"
+
+void times_load(struct core *c);
+void times_tick(struct core *c);
+/* Updates clock_us. Precedes the first block of a new leader: one timestamp in the future would
+ * stop all later ones. */
+void times_compare_clocks(struct core *c);
+/* Returns the timestamp for a new block of this leader, in microseconds since 1970. It is never
+ * lower than an earlier one. */
+uint64_t times_stamp(struct core *c);
+/* Notes the timestamp of a block that was added to the log. */
+void times_note_block(struct core *c, uint64_t timestamp_us);
+/* Adds clock and ages to a message, at most every 100 ms for each peer. */
+void times_send(struct core *c, struct core_peer *p, struct peer_msg *msg);
+/* Lets the next message have them, because a new stream to the peer has opened. */
+void times_send_soon(struct core_peer *p);
+void times_received(struct core *c, struct core_peer *p, const struct peer_msg *msg);
+/* Returns the last seq that is older than retain_ms; 0: none. */
+uint64_t times_old_seq(const struct core *c);
+
+#endif

@@ -1,0 +1,9 @@
+/* inbound.h: messages of other members, and the blocks in them. */
+#ifndef CORE_INBOUND_H
+#define CORE_INBOUND_H
+
+#include "core/common/state.h"
+
+void inbound_message(struct core *c, const struct core_event *event, struct core_effects *fx);
+
+#endif

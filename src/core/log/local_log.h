@@ -1,0 +1,61 @@
+/* local_log.h: the end of this member's log. */
+#ifndef CORE_LOG_LOCAL_LOG_H
+#define CORE_LOG_LOCAL_LOG_H
+
+#include "core/common/state.h"
+
+/* Loads sessions, consumers and control records from `applier`, and from the blocks after its
+ * applied seq. */
+replog_status local_log_load(struct core *c, const struct applier *applier, replog_error *err);
+/* Replaces them by those of a store that was filled, and of the blocks after it. Takes over the
+ * sessions and the consumers. */
+replog_status local_log_reload(struct core *c, struct apply_state *state, replog_error *err);
+void local_log_free(struct core *c);
+/* Begins an empty log after `base`, when this member joins a cluster. */
+void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq);
+/* Seals `block` and appends it to this leader's log. `number` is the number of the append in its
+ * session. Returns the last seq of the block, 0 if out of memory. */
+uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records, uint16_t flags,
+                          uint64_t session, uint64_t number, uint64_t acked_below,
+                          struct core_effects *fx);
+/* Appends a block with a single control record. Returns its seq, 0 if out of memory. */
+uint64_t local_log_append_control(struct core *c, replog_op op, struct slice value,
+                                  struct core_effects *fx);
+/* Does the same with the number of the append that the record replaces. */
+uint64_t local_log_append_rejected(struct core *c, const struct core_append *append,
+                                   const struct rejected_record *rejected, struct core_effects *fx);
+/* Appends the TERM record with which a leader begins its term. In an empty log, a CONFIG record
+ * with that feature level follows. */
+void local_log_append_term(struct core *c, uint32_t first_level, struct core_effects *fx);
+/* Appends blocks of a leader: in->headers[first] to in->headers[end - 1]. */
+void local_log_accept(struct core *c, const struct incoming *in, size_t first, size_t end,
+                      struct core_effects *fx);
+void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
+                             struct core_effects *fx);
+/* Receives the result of a committed CONSUMER record. */
+typedef void consumer_changed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                              const struct consumer *result);
+/* Commits the log up to seq. Returns true if CHECKPOINT, SESSION or CONSUMER records were
+ * committed. Sets *bytes to the size of the committed blocks. on_consumer may be NULL. */
+bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consumer, uint64_t *bytes);
+/* Adds WRITE effects for all blocks that have none. */
+void local_log_write(struct core *c, struct core_effects *fx);
+/* Updates write_since_ms after the raft core has processed PERSISTED. */
+void local_log_persisted(struct core *c);
+void local_log_synced(struct core *c, uint64_t seq, uint64_t epoch);
+/* Adds a SYNC effect, unless one was already requested up to seq. Needed with --sync none. */
+void local_log_request_sync(struct core *c, uint64_t seq, struct core_effects *fx);
+/* Drops old blocks from memory beyond the configured size. */
+void local_log_evict(struct core *c, uint64_t durable_seq);
+void local_log_trimmed(struct core *c, struct wal_pos base);
+/* Logs a write that takes too long. A leader then transfers leadership if a voter has a faster
+ * disk. If all disks are slow, another leader would be no better. */
+void local_log_tick(struct core *c, struct core_effects *fx);
+/* Finds the end of the block that contains seq, in memory or on disk. Returns false if the log does
+ * not have it, or cannot be read. */
+bool local_log_find(const struct core *c, uint64_t seq, struct wal_pos *pos);
+/* Returns the size of the log after seq. The size is exact for blocks in memory, and otherwise
+ * estimated from the average size of a record. */
+uint64_t local_log_bytes_above(const struct core *c, uint64_t seq);
+
+#endif

@@ -1,0 +1,13 @@
+/* replay.h: committed blocks for the store. */
+#ifndef CORE_LOG_REPLAY_H
+#define CORE_LOG_REPLAY_H
+
+#include "core/common/state.h"
+
+void replay_load(struct core *c, uint64_t applied_seq);
+void replay_committed(struct core *c, uint64_t bytes);
+void replay_applied(struct core *c, uint64_t seq);
+/* Adds APPLY effects up to safe_seq, if they are due. */
+void replay_pump(struct core *c, uint64_t safe_seq, struct core_effects *fx);
+
+#endif

@@ -1,0 +1,34 @@
+/* admission.h: which appends are accepted, and when they are acknowledged. */
+#ifndef CORE_REQUESTS_ADMISSION_H
+#define CORE_REQUESTS_ADMISSION_H
+
+#include "core/common/state.h"
+
+void admission_free(struct core *c);
+void admission_append(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Does the same for an append whose conditions can be decided now (conditions_hold). */
+void admission_resume(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Returns true if this member leads and accepts requests. Otherwise fails the request. */
+bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx);
+/* Returns true if there is space for an append. Otherwise fails the request, and nothing was
+ * appended. */
+bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes,
+                         struct core_effects *fx);
+void admission_open_session(struct core *c, const struct core_event *event,
+                            struct core_effects *fx);
+void admission_close_session(struct core *c, const struct core_event *event,
+                             struct core_effects *fx);
+/* Sends the error for an append whose number is rejected. */
+void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
+                      struct core_effects *fx);
+/* Acknowledges appends whose level has been reached. */
+void admission_settle(struct core *c, struct core_effects *fx);
+/* Fails appends whose deadline has passed, and updates pace_ms. If the store lags too far,
+ * acknowledgements are delayed, which slows the clients down. Otherwise the log would fill the
+ * disk, because it can only be trimmed up to the state of the stores. The delay is at most 200 ms,
+ * so that a new leader with a lagging store remains usable. */
+void admission_tick(struct core *c, struct core_effects *fx);
+/* Fails all waiting appends, because this member has stepped down. */
+void admission_fail_all(struct core *c, struct core_effects *fx);
+
+#endif

@@ -1,0 +1,22 @@
+/* conditions.h: appends that depend on the state of the store. */
+#ifndef CORE_REQUESTS_CONDITIONS_H
+#define CORE_REQUESTS_CONDITIONS_H
+
+#include "core/common/state.h"
+
+void conditions_free(struct core *c);
+/* Takes over an append that has conditions, or that follows such an append of its session. Returns
+ * false if it can be appended at once. */
+bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Returns true if all conditions hold at the end of the log. Otherwise sets *rejected. Only for
+ * admission_resume. */
+bool conditions_hold(struct core *c, const struct core_append *a, struct rejected_record *rejected);
+/* Processes the result of a LOOKUP effect. */
+void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Adds new blocks to the index, if there is one. Called before blocks are dropped from memory. */
+void conditions_index(struct core *c);
+void conditions_applied(struct core *c, struct core_effects *fx);
+void conditions_tick(struct core *c, struct core_effects *fx);
+void conditions_leader_lost(struct core *c, struct core_effects *fx);
+
+#endif

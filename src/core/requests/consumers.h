@@ -1,0 +1,17 @@
+/* consumers.h: changes of the consumers. */
+#ifndef CORE_REQUESTS_CONSUMERS_H
+#define CORE_REQUESTS_CONSUMERS_H
+
+#include "core/common/state.h"
+
+void consumers_request(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Keeps the result of a committed CONSUMER record for the request that waits for it. */
+void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                         const struct consumer *result);
+/* Answers the requests whose records are committed. */
+void consumers_settle(struct core *c, struct core_effects *fx);
+void consumers_tick(struct core *c, struct core_effects *fx);
+void consumers_leader_lost(struct core *c, struct core_effects *fx);
+void consumers_free(struct core *c);
+
+#endif

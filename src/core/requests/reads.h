@@ -1,0 +1,30 @@
+/* reads.h: read indexes. */
+#ifndef CORE_REQUESTS_READS_H
+#define CORE_REQUESTS_READS_H
+
+#include "core/common/state.h"
+
+void reads_free(struct core *c);
+void reads_request(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Rejects an append after a proof that this member still leads, because the log of a newer leader
+ * may contain other sessions and numbers. If there is no proof, the append fails with
+ * UNAVAILABLE. */
+void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
+                  struct core_effects *fx);
+void reads_leader_lost(struct core *c, struct core_effects *fx);
+/* Processes another member's request for a read index. reads_answered processes the reply to this
+ * member's own request. */
+void reads_asked(struct core *c, struct core_peer *p, uint64_t context, struct core_effects *fx);
+void reads_answered(struct core *c, const struct core_peer *p, const struct peer_msg *msg,
+                    struct core_effects *fx);
+/* Processes the result from the raft core or from the leader. `ok` is false if that member does not
+ * lead or is busy. */
+void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct core_effects *fx);
+/* Completes reads whose index is committed on this member, and applied if they require it. */
+void reads_settle(struct core *c, struct core_effects *fx);
+void reads_tick(struct core *c, struct core_effects *fx);
+/* Returns true if no leader has been known for several elections (this member is cut off, or a
+ * majority is down), or if the cluster is not bootstrapped. */
+bool reads_cut_off(const struct core *c);
+
+#endif

@@ -1,0 +1,37 @@
+/* checkpoint.h: flushes of the store, CHECKPOINT records, trimming of the log. */
+#ifndef CORE_RETENTION_CHECKPOINT_H
+#define CORE_RETENTION_CHECKPOINT_H
+
+#include "core/common/state.h"
+
+void checkpoint_load(struct core *c);
+/* Notes where the log begins, when this member has joined a cluster. */
+void checkpoint_begin(struct core *c);
+/* Notes that the store was filled, and is durable up to seq. */
+void checkpoint_seeded(struct core *c, uint64_t seq);
+/* Has the store flushed until it is durable up to seq. A leader asks that of all members. */
+void checkpoint_want_flush(struct core *c, uint64_t seq);
+void checkpoint_request(struct core *c, const struct core_event *event, struct core_effects *fx);
+void checkpoint_tick(struct core *c, struct core_effects *fx);
+/* Starts all actions that are possible now: flushes, CHECKPOINT records, trimming, replies. Called
+ * after each event that may permit one. */
+void checkpoint_advance(struct core *c, struct core_effects *fx);
+void checkpoint_applied(struct core *c, uint64_t bytes);
+void checkpoint_flushed(struct core *c, uint64_t seq);
+void checkpoint_trimmed(struct core *c);
+/* Processes the checkpoint fields in a message of the leader: safe_seq, drop_upto and flush_seq. */
+void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
+/* Fails all waiting calls, because this member has stepped down. */
+void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
+/* Returns the last seq that somebody wants to drop. */
+uint64_t checkpoint_wanted_seq(const struct core *c);
+/* Returns the size of the log that could be dropped without this member; 0 if it is online. */
+uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m);
+/* Makes truncation wait for the member, which needs the whole log. Returns false if the log is
+ * being truncated at this moment. */
+bool checkpoint_keep_log(const struct core *c, struct config_member *m);
+/* Lists the members whose stores are not durable up to `upto`. */
+void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holder *held_by,
+                             unsigned *n_held_by);
+
+#endif

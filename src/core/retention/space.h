@@ -1,0 +1,10 @@
+/* space.h: full disks. */
+#ifndef CORE_RETENTION_SPACE_H
+#define CORE_RETENTION_SPACE_H
+
+#include "core/common/state.h"
+
+void space_changed(struct core *c, const struct core_event *event, struct core_effects *fx);
+void space_tick(struct core *c, struct core_effects *fx);
+
+#endif
