@@ -1,4 +1,4 @@
-/* clock.h: time and random numbers. The protocol (raft/, the core in replica/) and the log
+/* clock.h: time and random numbers. The protocol (raft/, core/) and the log
  * (wal/wal.h) do not call the functions of clock.c. They get the time as an argument and random
  * numbers from a seed, and are therefore deterministic. The simulator links its own version of
  * clock.c (tests/sim/sim_thread.c). */

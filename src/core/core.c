@@ -68,6 +68,7 @@ static replog_status load(struct core *c, const struct applier *applier, replog_
     peers_load(c);
     upgrade_load(c);
     times_load(c);
+    c->options.ages = NULL; /* only valid during core_open */
     replog_status status = local_log_load(c, applier, err);
     if (status != REPLOG_OK) return status;
     replay_load(c, apply_seq(applier));

@@ -1,6 +1,5 @@
 /* store.h: the state built by applying committed records: keys with their latest values, the
- * applied seq, and meta entries (the replica's own state: sessions and the last CHECKPOINT).
- * README.md gives an overview.
+ * applied seq, and meta entries (the replica's own state). README.md gives an overview.
  *
  * One thread calls `write`. All other functions may be called by any thread, at any time between
  * open and close. Callbacks must not call the store. */

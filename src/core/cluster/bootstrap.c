@@ -227,7 +227,7 @@ void bootstrap_join(struct core *c, const struct core_peer *p, const struct peer
 static void begin(struct core *c, struct core_effects *fx) {
     struct bootstrap *b = &c->bootstrap;
     replog_error err;
-    c->contacts.refused[0] = 0;
+    peers_forget_refusal(c);
     if (b->map.n_members > 0) {
         members_added(c, 0, &b->map);
         log_event(c->options.log, LOG_INFO, "cluster_bootstrapped",

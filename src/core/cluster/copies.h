@@ -14,10 +14,6 @@ void copies_accept(struct core_peer *p, const struct peer_hello *h);
  * has_seq. With --sync none, members may lose records, and nothing happens. */
 void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_seq,
                  struct core_effects *fx);
-/* Part of the text with which a leader refuses a member that has more than its own log. Versions
- * from 0.1 on send it. */
-#define COPIES_LEADER_LACKS "whose leader has only written"
-
 /* Loads the divergence that an earlier process has saved. Needs the raft core. */
 void copies_load(struct core *c);
 /* Notes a contradiction with the log of the member `id`, which leads. */

@@ -23,6 +23,7 @@
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/times.h"
+#include "core/log/validate.h"
 
 enum {
     REFUSED_MS = 5000,   /* a rejection is forgotten after this time, unless it is repeated; that
@@ -184,6 +185,10 @@ void peers_greet_all(struct core *c, struct core_effects *fx) {
     for (unsigned i = 0; i < c->n_peers; i++) send_hello(c, &c->peers[i], fx);
 }
 
+void peers_forget_refusal(struct core *c) {
+    c->contacts.refused[0] = 0;
+}
+
 void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx) {
     p->link.up = true;
     times_send_soon(p); /* the last clock may be lost */
@@ -198,7 +203,7 @@ static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, cons
     snprintf(refused, sizeof c->contacts.refused, "%s", text);
     c->contacts.refused_ms = c->now_ms;
     c->contacts.refused_by = incarnation;
-    if (strstr(text, COPIES_LEADER_LACKS)) copies_diverge(c, id, text);
+    if (strstr(text, VALIDATE_LEADER_LACKS)) copies_diverge(c, id, text);
     c->publish = true;
 }
 

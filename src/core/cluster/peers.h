@@ -13,6 +13,8 @@ struct core_peer *peers_add(struct core *c, uint64_t incarnation, uint64_t id, c
                             struct core_effects *fx);
 void peers_introduced(struct core *c, const struct peer_hello *hello, const char *address,
                       struct core_effects *fx);
+/* Forgets why another member has rejected this one. */
+void peers_forget_refusal(struct core *c);
 void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx);
 /* Records the end of this member's stream to a peer. `text` is the reason that the peer has sent,
  * or NULL. */

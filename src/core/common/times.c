@@ -131,7 +131,6 @@ void times_load(struct core *c) {
     /* This log may lack records that the old process had heard of, or that an operator deleted. New
      * records will have their numbers. */
     ages_limit(&c->times.ages, wal_tail(c->wal).seq);
-    c->options.ages = NULL; /* only valid during core_open */
 }
 
 uint64_t times_old_seq(const struct core *c) {

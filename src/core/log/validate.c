@@ -13,7 +13,6 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "core/cluster/copies.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
@@ -46,12 +45,12 @@ static bool check_append_reply(const struct core *c, const struct peer_msg *msg,
     if (m->ok && m->match_seq > reported_seq) reported_seq = m->match_seq;
     if (reported_seq > last_seq)
         return invalid(violation,
-                       "reported seq %" PRIu64 " in term %" PRIu64 ", " COPIES_LEADER_LACKS
+                       "reported seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
                        " seq %" PRIu64,
                        reported_seq, m->term, last_seq);
     if (msg->applied_seq > last_seq)
         return invalid(violation,
-                       "applied seq %" PRIu64 " in term %" PRIu64 ", " COPIES_LEADER_LACKS
+                       "applied seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
                        " seq %" PRIu64,
                        msg->applied_seq, m->term, last_seq);
     return true;

@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+"""Checks the layers of the source. Prints each violation, and exits with 1 if there is one.
+
+- A file includes only the folders that the table in docs/internals/architecture.md permits.
+- A private header is included only below its folder.
+- Each part of the core's state is written by one file. Assignments and mutable pointers count.
+"""
+import collections
+import re
+import sys
+from pathlib import Path
+
+TABLE = "docs/internals/architecture.md"
+PRIVATE = [(r"src/core/(?!core\.h|common/ages\.h)", "src/core/"),
+           (r"src/wal/wal_impl\.h", "src/wal/"),
+           (r"src/raft/raft_impl\.h", "src/raft/"),
+           (r"src/rpc/\w+_impl\.h", "src/rpc/")]
+SHARED_FIELDS = {"c->publish"}
+FIELD = r"\b([cp]->\w+)[]\w.[]*"
+WRITE = re.compile(rf"{FIELD} *(?:[-+|&]?=(?!=)|\+\+|--)|(?<!const )struct \w+ \*\w+ = &{FIELD};")
+
+
+def read_table(root):
+    """Returns {folder: all folders that it may use}. A row may name only rows above it."""
+    allowed = {}
+    row = r"^\| \[?`((?:src|server|client)[\w/]*)`[^|]*\|[^|]*\|([^|]*)\|$"
+    for folder, uses in re.findall(row, (root / TABLE).read_text(), re.M):
+        allowed[folder] = {folder, "src/base"}
+        for name in re.findall(r"`([\w/]+)`", uses):
+            if name not in allowed:
+                sys.exit(f"{TABLE}: {folder} uses {name}, which is no row above it")
+            allowed[folder] |= allowed[name]
+    return allowed
+
+
+def sources(root, *tops):
+    for top in tops:
+        for path in sorted((root / top).rglob("*.[ch]")):
+            if "node_modules" not in path.parts:
+                yield path.relative_to(root), path.read_text()
+
+
+def check_includes(root):
+    allowed = read_table(root)
+    for path, text in sources(root, "src", "server", "client"):
+        if str(path.parent) not in allowed:
+            yield f"{path}: add its folder to the table in {TABLE}"
+            continue
+        for name in re.findall(r'^#include "(.*)"', text, re.M):
+            places = (path.parent / name, Path("src", name), Path(name))
+            header = next((place for place in places if (root / place).is_file()), None)
+            if not header:  # public or generated
+                continue
+            if str(header.parent) not in allowed[str(path.parent)]:
+                yield f"{path}: includes {name}, but {path.parent} may not use {header.parent}"
+            for pattern, owner in PRIVATE:
+                if re.match(pattern, str(header)) and not str(path).startswith(owner):
+                    yield f"{path}: includes {name}, which is private to {owner}"
+
+
+def check_writers(root):
+    state = (root / "src/core/common/state.h").read_text()
+    peer = re.search(r"^struct core_peer \{(.*?)^\}", state, re.M | re.S)[1]
+    peer_parts = {"p->" + name for name in re.findall(r"struct \w+ (\w+);", peer)}
+    writers = collections.defaultdict(set)
+    for path, text in sources(root, "src/core"):
+        for match in WRITE.finditer(text):
+            field = match[1] or match[2]
+            if field in peer_parts or (field.startswith("c->") and field != "c->peers"):
+                writers[field].add(str(path))
+    for field, paths in sorted(writers.items()):
+        if len(paths) > 1 and field not in SHARED_FIELDS:
+            yield f"{field} is written by {' and '.join(sorted(paths))}: call its owner instead"
+
+
+def main():
+    root = Path(__file__).resolve().parent.parent
+    problems = [*check_includes(root), *check_writers(root)]
+    for problem in problems:
+        print(problem)
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
