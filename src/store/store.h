@@ -88,13 +88,6 @@ struct store_rocksdb_options {
 replog_status store_rocksdb_open(const struct store_rocksdb_options *options, struct store **store,
                                  replog_error *err);
 
-/* Creates a store in memory, for tests and the simulator. Returns NULL if out of memory. */
-struct store *store_mem_new(void);
-/* Restores the state of the last flush. */
-void store_mem_crash(struct store *store);
-/* Returns the applied seq of the last flush. */
-uint64_t store_mem_durable(const struct store *store);
-
 static inline void store_close(struct store *s) {
     if (s) s->ops->close(s);
 }

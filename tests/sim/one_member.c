@@ -10,6 +10,7 @@
 #include "server/methods/services.h"
 #include "transport_mem.h"
 #include "tests/support/init_cluster.h"
+#include "store_mem.h"
 
 enum { TICK_MS = 15, LEAD_TICKS = 400, MAX_ROUNDS = 10000, MAX_WORKERS = 8 };
 

@@ -13,6 +13,7 @@
 #include "sim_oracle.h"
 #include "sim_rpc.h"
 #include "sim_watch_impl.h"
+#include "store_mem.h"
 
 enum { MEMBER = 9, CLUSTER = 77, INCARNATION = 78, RESTORES = 3 };
 

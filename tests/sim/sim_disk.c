@@ -20,6 +20,7 @@
 #include "base/error.h"
 #include "wal/group.h"
 #include "wal/segment.h"
+#include "store_mem.h"
 
 enum {
     SECTOR = 512,

@@ -1,6 +1,7 @@
 /* Tests of the oracle: Gets, reads of the log, truncation, and the content of members at the
  * end. */
 #include "oracle_world.h"
+#include "store_mem.h"
 
 /* ---- Gets */
 

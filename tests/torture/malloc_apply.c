@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "malloc_fail.h"
 #include "state/apply.h"
+#include "store_mem.h"
 
 enum { ATTEMPTS = 50, SESSIONS = SESSION_MAX + 6, APPENDS = 40 };
 

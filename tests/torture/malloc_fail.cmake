@@ -12,7 +12,7 @@ set_target_properties(fault_preload PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTOR
 function(malloc_fail_program name)
   cmake_parse_arguments(ARG "" "" "SOURCES;LIBRARIES;WRAP" ${ARGN})
   add_executable(${name} malloc_fail.c fail_alloc.c ${ARG_SOURCES})
-  target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} replog_options)
+  target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} test_support replog_options)
   # each call by which replog's own code allocates
   foreach(call malloc calloc realloc aligned_alloc free strdup strndup
           protobuf_c_message_free_unpacked ${ARG_WRAP})

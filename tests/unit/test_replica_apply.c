@@ -5,6 +5,7 @@
 #include "state/apply.h"
 #include "replica/workers/apply_worker.h"
 #include "store/store.h"
+#include "store_mem.h"
 
 enum { N_BLOCKS = 300, VALUE_BYTES = 100 << 10, SLICES_AT_MOST = 10 };
 

@@ -21,6 +21,7 @@
 #include "replica/replica.h"
 #include "disk_mem.h"
 #include "init_cluster.h"
+#include "store_mem.h"
 
 enum {
     LOST_MS = 20000,  /* an event that takes longer is lost */

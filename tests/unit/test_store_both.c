@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "store/store.h"
 #include "tmp_dir.h"
+#include "store_mem.h"
 
 struct fixture {
     struct store *store;

@@ -1,6 +1,6 @@
 /* The store in memory: two sorted tables (user keys, meta entries) and an undo journal of all
  * writes since the last flush. A crash undoes the journal, a flush empties it. */
-#include "store/store.h"
+#include "store_mem.h"
 
 #include <stdlib.h>
 
