@@ -17,7 +17,9 @@ CONTROL_S = 60
 # Makes memcpy use vector instructions: callgrind would count each byte of a single `rep movsb`.
 TUNABLES = ("GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:"
             "glibc.cpu.x86_rep_stosb_threshold=0x10000000")
-OWN = re.compile(r"(?:^|/)(src/\w+|server)/[\w.]+$")
+OWN = re.compile(r"(?:^|/)(src/\w+|server)/(?:\w+/)?[\w.]+$")
+COUNTED_WITH = {"src/core": "src/replica", "src/state": "src/replica", "src/record": "src/wal",
+                "src/disk": "src/wal"}
 LIBRARIES = {"libxxhash": "XXH3", "libc": "libc", "libnghttp2": "nghttp2", "libnng": "nng",
              "librocksdb": "RocksDB"}
 PARTS = ["server", "src/rpc", "src/replica", "src/raft", "src/wal", "src/base", "src/store", "XXH3",
@@ -36,7 +38,7 @@ def missing():
 def part_of(library, source):
     own = OWN.search(source)
     if own:
-        return own.group(1)
+        return COUNTED_WITH.get(own.group(1), own.group(1))
     return LIBRARIES.get(os.path.basename(library).split(".so")[0], "other")
 
 
