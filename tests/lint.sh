@@ -11,6 +11,7 @@
 #   width     no line of a comment or document is longer than 100 columns
 #   verbs     comments of functions in headers start with a verb
 #   words     no word of the old dialect (the list is in lint_text.py, the rules in CONTRIBUTING.md)
+#   layers    includes run one way, and each part of the core has one writer
 #   mutants   every edit of tests/sim/mutants.txt (deliberate bugs) still applies to the source
 #   links     links and paths in documents exist; no sentence stands in two documents
 #   events    docs/reference/log-events.md explains each log line above INFO
@@ -35,7 +36,7 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ "${#checks[@]}" != 0 ] || checks=(format headers shell shellcheck python mypy eslint tsc paths
-    width verbs words links events mutants tidy)
+    width verbs words links events layers mutants tidy)
 
 # Other versions of clang-format and clang-tidy give other results.
 tool_version=14
@@ -164,6 +165,7 @@ check_words() { text_check words; }
 check_links() { text_check links; }
 check_events() { text_check events; }
 check_mutants() { python3 tests/sim/mutant_build.py --check; }
+check_layers() { python3 tests/lint_layers.py; }
 
 failed=0
 for name in "${checks[@]}"; do
