@@ -1,6 +1,7 @@
 /* verify.h: the messages of Peer.Hash and Admin.Verify (proto/peer.proto, proto/replog.proto).
  *
- * Decoders accept any bytes and return false if the message is malformed. */
+ * Decoders accept any bytes and return false if the message is malformed. verify_decode_reply also
+ * fails if out of memory, with errno ENOMEM. */
 #ifndef WIRE_VERIFY_H
 #define WIRE_VERIFY_H
 
