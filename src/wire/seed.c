@@ -3,20 +3,20 @@
 #include "base/hash.h"
 #include "base/protobuf.h"
 #include "peer.fields.h"
+#include "peer.pb-c.h"
+#include "wire/message.h"
 
 enum { ENTRY_HEADER_BYTES = 17 };
 
 void seed_encode_request(struct buffer *out, uint64_t min_seq) {
-    pb_put_varint(out, PB_SEED_REQUEST_MIN_SEQ, min_seq);
+    MESSAGE_PACK(out, seed_request, .min_seq = min_seq);
 }
 
 bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *min_seq) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *min_seq = 0;
-    while (pb_next(&r, &f))
-        if (f.number == PB_SEED_REQUEST_MIN_SEQ && !pb_get_u64(&f, min_seq)) return false;
-    return !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__SeedRequest *m = MESSAGE_UNPACK(&u, seed_request, bytes, size_bytes);
+    *min_seq = m->min_seq;
+    return message_finish(&u);
 }
 
 /* ---- Entries */
