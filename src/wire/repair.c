@@ -2,23 +2,20 @@
 
 #include "base/protobuf.h"
 #include "peer.fields.h"
+#include "peer.pb-c.h"
+#include "wire/message.h"
 
 void log_encode_request(struct buffer *out, uint64_t from_seq, uint64_t to_seq) {
-    pb_put_varint(out, PB_LOG_REQUEST_FROM_SEQ, from_seq);
-    pb_put_varint(out, PB_LOG_REQUEST_TO_SEQ, to_seq);
+    MESSAGE_PACK(out, log_request, .from_seq = from_seq, .to_seq = to_seq);
 }
 
 bool log_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *from_seq,
                         uint64_t *to_seq) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    bool ok = true;
-    *from_seq = *to_seq = 0;
-    while (ok && pb_next(&r, &f)) {
-        if (f.number == PB_LOG_REQUEST_FROM_SEQ) ok = pb_get_u64(&f, from_seq);
-        if (f.number == PB_LOG_REQUEST_TO_SEQ) ok = pb_get_u64(&f, to_seq);
-    }
-    return ok && !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__LogRequest *m = MESSAGE_UNPACK(&u, log_request, bytes, size_bytes);
+    *from_seq = m->from_seq;
+    *to_seq = m->to_seq;
+    return message_finish(&u);
 }
 
 void log_encode_reply(struct buffer *out, struct slice blocks) {
