@@ -1,9 +1,9 @@
 #include "wire/consumer.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "replog.fields.h"
+#include "replog.pb-c.h"
+#include "wire/message.h"
+#include "wire/request.h"
 
 /* ---- Consumer */
 
@@ -16,127 +16,80 @@ void consumer_from_record(const struct consumer *consumer, replog_consumer *out)
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    size_t content = pb_begin(out, number);
-    pb_put_text(out, PB_CONSUMER_NAME, consumer->name);
-    pb_put_varint(out, PB_CONSUMER_NEXT_SEQ, consumer->next_seq);
-    pb_put_varint(out, PB_CONSUMER_HOLD, consumer->hold);
-    pb_put_varint(out, PB_CONSUMER_HOLD_LIMIT_BYTES, consumer->hold_limit_bytes);
-    pb_put_varint(out, PB_CONSUMER_LOST, consumer->lost);
-    pb_put_varint(out, PB_CONSUMER_DELETED, consumer->deleted);
-    pb_end(out, content);
+    Replog__V1__Consumer m =
+        MESSAGE(consumer, .name = (char *)consumer->name, .next_seq = consumer->next_seq,
+                .hold = consumer->hold, .hold_limit_bytes = consumer->hold_limit_bytes,
+                .lost = consumer->lost, .deleted = consumer->deleted);
+    message_pack_field(out, number, &m.base);
 }
 
-static bool take_consumer_field(const struct pb_field *f, replog_consumer *c) {
-    switch (f->number) {
-    case PB_CONSUMER_NAME:
-        return pb_get_text(f, c->name, sizeof c->name);
-    case PB_CONSUMER_NEXT_SEQ:
-        return pb_get_u64(f, &c->next_seq);
-    case PB_CONSUMER_HOLD:
-        return pb_get_bool(f, &c->hold);
-    case PB_CONSUMER_HOLD_LIMIT_BYTES:
-        return pb_get_u64(f, &c->hold_limit_bytes);
-    case PB_CONSUMER_LOST:
-        return pb_get_bool(f, &c->lost);
-    case PB_CONSUMER_DELETED:
-        return pb_get_bool(f, &c->deleted);
-    default:
-        return true; /* unknown field: from a later version */
-    }
+static void take_consumer(replog_consumer *consumer, const Replog__V1__Consumer *m) {
+    *consumer = (replog_consumer){.next_seq = m->next_seq,
+                                  .hold = m->hold,
+                                  .hold_limit_bytes = m->hold_limit_bytes,
+                                  .lost = m->lost,
+                                  .deleted = m->deleted};
+    MESSAGE_TEXT(consumer->name, m->name);
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
-    struct pb_field f;
-    *consumer = (replog_consumer){0};
-    if (field->wire_type != PB_BYTES) return false;
-    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
-    while (pb_next(&r, &f))
-        if (!take_consumer_field(&f, consumer)) return false;
-    return !r.failed;
+    struct unpacked u = {0};
+    take_consumer(consumer,
+                  MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
+    return message_finish(&u) && field->wire_type == PB_BYTES;
 }
 
 /* ---- Requests */
-
-/* Copies a name. Returns false if it is not valid. */
-static bool take_name(const struct pb_field *f, char name[REPLOG_MAX_NAME_BYTES + 1]) {
-    struct slice bytes;
-    if (!pb_get_bytes(f, &bytes) || !name_is_valid(bytes)) return false;
-    memcpy(name, bytes.data, bytes.size_bytes);
-    name[bytes.size_bytes] = '\0';
-    return true;
-}
 
 void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer) {
     consumer_encode(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER, consumer);
 }
 
-static bool take_created(const struct pb_field *field, struct consumer *c) {
-    struct pb_field f;
-    if (field->wire_type != PB_BYTES) return false;
-    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
-    while (pb_next(&r, &f)) {
-        bool ok = true;
-        if (f.number == PB_CONSUMER_NAME) ok = take_name(&f, c->name);
-        if (f.number == PB_CONSUMER_NEXT_SEQ) ok = pb_get_u64(&f, &c->next_seq);
-        if (f.number == PB_CONSUMER_HOLD) ok = pb_get_bool(&f, &c->holds);
-        if (f.number == PB_CONSUMER_HOLD_LIMIT_BYTES) ok = pb_get_u64(&f, &c->hold_limit_bytes);
-        if (!ok) return false;
-    }
-    return !r.failed;
-}
-
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__CreateConsumerRequest *m =
+        MESSAGE_UNPACK(&u, create_consumer_request, bytes, size_bytes);
     *record = (struct consumer_record){.change = CONSUMER_CREATE};
-    while (pb_next(&r, &f))
-        if (f.number == PB_CREATE_CONSUMER_REQUEST_CONSUMER && !take_created(&f, &record->consumer))
-            return false;
-    return !r.failed && record->consumer.name[0];
+    if (m->consumer) {
+        MESSAGE_TEXT(record->consumer.name, m->consumer->name);
+        record->consumer.next_seq = m->consumer->next_seq;
+        record->consumer.holds = m->consumer->hold;
+        record->consumer.hold_limit_bytes = m->consumer->hold_limit_bytes;
+    }
+    return message_finish(&u) && record->consumer.name[0];
 }
 
 void commit_position_encode_request(struct buffer *out, const char *name,
                                     const replog_position *position, bool seek) {
-    pb_put_text(out, PB_COMMIT_POSITION_REQUEST_NAME, name);
-    pb_put_varint(out, PB_COMMIT_POSITION_REQUEST_NEXT_SEQ, position->next_seq);
-    pb_put_varint(out, PB_COMMIT_POSITION_REQUEST_SEEK, seek);
-    pb_put_varint(out, PB_COMMIT_POSITION_REQUEST_CLUSTER_ID, position->cluster_id);
+    MESSAGE_PACK(out, commit_position_request, .name = (char *)name, .next_seq = position->next_seq,
+                 .seek = seek, .cluster_id = position->cluster_id);
 }
 
 bool commit_position_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record, uint64_t *cluster_id) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    bool seek = false;
-    struct consumer *c = &record->consumer;
-    *record = (struct consumer_record){.change = CONSUMER_MOVE};
-    *cluster_id = 0;
-    while (pb_next(&r, &f)) {
-        bool ok = true;
-        if (f.number == PB_COMMIT_POSITION_REQUEST_NAME) ok = take_name(&f, c->name);
-        if (f.number == PB_COMMIT_POSITION_REQUEST_NEXT_SEQ) ok = pb_get_u64(&f, &c->next_seq);
-        if (f.number == PB_COMMIT_POSITION_REQUEST_SEEK) ok = pb_get_bool(&f, &seek);
-        if (f.number == PB_COMMIT_POSITION_REQUEST_CLUSTER_ID) ok = pb_get_u64(&f, cluster_id);
-        if (!ok) return false;
-    }
-    if (seek) record->change = CONSUMER_SEEK;
-    return !r.failed && c->name[0] && c->next_seq > 0;
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__CommitPositionRequest *m =
+        MESSAGE_UNPACK(&u, commit_position_request, bytes, size_bytes);
+    *record = (struct consumer_record){.change = m->seek ? CONSUMER_SEEK : CONSUMER_MOVE,
+                                       .consumer.next_seq = m->next_seq};
+    MESSAGE_TEXT(record->consumer.name, m->name);
+    *cluster_id = m->cluster_id;
+    return message_finish(&u) && record->consumer.name[0] && record->consumer.next_seq > 0;
 }
 
 void delete_consumer_encode_request(struct buffer *out, const char *name) {
-    pb_put_text(out, PB_DELETE_CONSUMER_REQUEST_NAME, name);
+    MESSAGE_PACK(out, delete_consumer_request, .name = (char *)name);
 }
 
 bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__DeleteConsumerRequest *m =
+        MESSAGE_UNPACK(&u, delete_consumer_request, bytes, size_bytes);
     *record = (struct consumer_record){.change = CONSUMER_DELETE};
-    while (pb_next(&r, &f))
-        if (f.number == PB_DELETE_CONSUMER_REQUEST_NAME && !take_name(&f, record->consumer.name))
-            return false;
-    return !r.failed && record->consumer.name[0];
+    MESSAGE_TEXT(record->consumer.name, m->name);
+    return message_finish(&u) && record->consumer.name[0];
 }
 
 /* ---- Replies: both have the consumer in the same field. */
@@ -149,13 +102,20 @@ void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer) 
 }
 
 bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
+    struct unpacked u = {0};
+    const Replog__V1__CreateConsumerReply *m =
+        MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
     *consumer = (replog_consumer){0};
-    while (pb_next(&r, &f))
-        if (f.number == PB_CREATE_CONSUMER_REPLY_CONSUMER && !consumer_decode(&f, consumer))
-            return false;
-    return !r.failed && consumer->name[0];
+    if (m->consumer) take_consumer(consumer, m->consumer);
+    return message_finish(&u) && consumer->name[0];
+}
+
+/* ---- Lists. Their elements are unpacked one by one, so the budget does not limit their number. */
+
+static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field *f) {
+    while (pb_next(at, f))
+        if (f->number == number) return true;
+    return false;
 }
 
 void list_consumers_encode(struct buffer *out, const replog_consumer *consumer) {
@@ -164,85 +124,66 @@ void list_consumers_encode(struct buffer *out, const replog_consumer *consumer) 
 
 bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer) {
     struct pb_field f;
-    while (pb_next(at, &f)) {
-        if (f.number != PB_LIST_CONSUMERS_REPLY_CONSUMERS) continue;
-        if (consumer_decode(&f, consumer)) return true;
-        at->failed = true;
-        return false;
-    }
-    return false;
-}
-
-/* ---- Sessions */
-
-void open_session_encode_request(struct buffer *out, const char *name) {
-    if (name) pb_put_text(out, PB_OPEN_SESSION_REQUEST_NAME, name);
-}
-
-bool open_session_decode_request(const uint8_t *bytes, size_t size_bytes, struct slice *name) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *name = (struct slice){0};
-    while (pb_next(&r, &f))
-        if (f.number == PB_OPEN_SESSION_REQUEST_NAME && !pb_get_bytes(&f, name)) return false;
-    return !r.failed && (name->size_bytes == 0 || name_is_valid(*name));
-}
-
-void close_session_encode_request(struct buffer *out, const struct close_session_request *request) {
-    pb_put_varint(out, PB_CLOSE_SESSION_REQUEST_SESSION, request->session);
-    if (request->name.size_bytes)
-        pb_put_bytes(out, PB_CLOSE_SESSION_REQUEST_NAME, request->name.data,
-                     request->name.size_bytes);
-}
-
-bool close_session_decode_request(const uint8_t *bytes, size_t size_bytes,
-                                  struct close_session_request *request) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *request = (struct close_session_request){0};
-    while (pb_next(&r, &f)) {
-        if (f.number == PB_CLOSE_SESSION_REQUEST_SESSION && !pb_get_u64(&f, &request->session))
-            return false;
-        if (f.number == PB_CLOSE_SESSION_REQUEST_NAME && !pb_get_bytes(&f, &request->name))
-            return false;
-    }
-    bool has_name = request->name.size_bytes > 0;
-    return !r.failed && has_name != (request->session != 0) &&
-           (!has_name || name_is_valid(request->name));
+    if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
+    at->failed = !consumer_decode(&f, consumer);
+    return !at->failed;
 }
 
 void list_sessions_encode(struct buffer *out, const replog_session *session) {
-    size_t content = pb_begin(out, PB_LIST_SESSIONS_REPLY_SESSIONS);
-    pb_put_text(out, PB_SESSION_NAME, session->name);
-    pb_put_varint(out, PB_SESSION_SESSION, session->session);
-    pb_put_varint(out, PB_SESSION_LAST_SEQUENCE, session->last_sequence);
-    pb_put_varint(out, PB_SESSION_LAST_SEQ, session->last_seq);
-    pb_end(out, content);
-}
-
-static bool take_session(const struct pb_field *field, replog_session *session) {
-    struct pb_field f;
-    *session = (replog_session){0};
-    if (field->wire_type != PB_BYTES) return false;
-    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
-    while (pb_next(&r, &f)) {
-        bool ok = true;
-        if (f.number == PB_SESSION_NAME) ok = pb_get_text(&f, session->name, sizeof session->name);
-        if (f.number == PB_SESSION_SESSION) ok = pb_get_u64(&f, &session->session);
-        if (f.number == PB_SESSION_LAST_SEQUENCE) ok = pb_get_u64(&f, &session->last_sequence);
-        if (f.number == PB_SESSION_LAST_SEQ) ok = pb_get_u64(&f, &session->last_seq);
-        if (!ok) return false;
-    }
-    return !r.failed;
+    Replog__V1__Session m =
+        MESSAGE(session, .name = (char *)session->name, .session = session->session,
+                .last_sequence = session->last_sequence, .last_seq = session->last_seq);
+    message_pack_field(out, PB_LIST_SESSIONS_REPLY_SESSIONS, &m.base);
 }
 
 bool list_sessions_decode(struct pb_reader *at, replog_session *session) {
     struct pb_field f;
-    while (pb_next(at, &f)) {
-        if (f.number != PB_LIST_SESSIONS_REPLY_SESSIONS) continue;
-        if (take_session(&f, session)) return true;
-        at->failed = true;
-        return false;
-    }
-    return false;
+    struct unpacked u = {0};
+    if (!next_element(at, PB_LIST_SESSIONS_REPLY_SESSIONS, &f)) return false;
+    const Replog__V1__Session *m = MESSAGE_UNPACK(&u, session, f.bytes.data, f.bytes.size_bytes);
+    *session = (replog_session){
+        .session = m->session, .last_sequence = m->last_sequence, .last_seq = m->last_seq};
+    MESSAGE_TEXT(session->name, m->name);
+    at->failed = !message_finish(&u) || f.wire_type != PB_BYTES;
+    return !at->failed;
+}
+
+/* ---- Sessions */
+
+/* Finds a name in the bytes of a request, which outlive the unpacked message. Returns false if it
+ * is neither empty nor valid. */
+static bool find_name(struct slice request, uint32_t number, struct slice *name) {
+    struct pb_field f;
+    *name = request_find(request, number, &f) ? f.bytes : (struct slice){0};
+    return name->size_bytes == 0 || name_is_valid(*name);
+}
+
+void open_session_encode_request(struct buffer *out, const char *name) {
+    MESSAGE_PACK(out, open_session_request, .name = (char *)name);
+}
+
+bool open_session_decode_request(const uint8_t *bytes, size_t size_bytes, struct slice *name) {
+    struct unpacked u = {0};
+    (void)MESSAGE_UNPACK(&u, open_session_request, bytes, size_bytes);
+    return message_finish(&u) &&
+           find_name((struct slice){bytes, size_bytes}, PB_OPEN_SESSION_REQUEST_NAME, name);
+}
+
+void close_session_encode_request(struct buffer *out, const struct close_session_request *request) {
+    char name[REPLOG_MAX_NAME_BYTES + 2] = ""; /* a name that is too long stays too long */
+    if (request->name.size_bytes)
+        memcpy(name, request->name.data, message_min(sizeof name - 1, request->name.size_bytes));
+    MESSAGE_PACK(out, close_session_request, .session = request->session, .name = name);
+}
+
+bool close_session_decode_request(const uint8_t *bytes, size_t size_bytes,
+                                  struct close_session_request *request) {
+    struct unpacked u = {0};
+    const Replog__V1__CloseSessionRequest *m =
+        MESSAGE_UNPACK(&u, close_session_request, bytes, size_bytes);
+    *request = (struct close_session_request){.session = m->session};
+    return message_finish(&u) &&
+           find_name((struct slice){bytes, size_bytes}, PB_CLOSE_SESSION_REQUEST_NAME,
+                     &request->name) &&
+           (request->name.size_bytes > 0) != (request->session != 0);
 }
