@@ -1,39 +1,23 @@
 #include "wire/unary.h"
 
 #include "replog.fields.h"
+#include "wire/message.h"
 
 /* ---- OpenSession */
 
 void open_session_encode_reply(struct buffer *out, const struct open_session_reply *reply) {
-    pb_put_varint(out, PB_OPEN_SESSION_REPLY_SESSION, reply->session);
-    pb_put_varint(out, PB_OPEN_SESSION_REPLY_LAST_SEQUENCE, reply->last_sequence);
-    pb_put_varint(out, PB_OPEN_SESSION_REPLY_LAST_SEQ, reply->last_seq);
-    pb_put_varint(out, PB_OPEN_SESSION_REPLY_CLUSTER_ID, reply->cluster_id);
-}
-
-static bool take_session_field(const struct pb_field *f, struct open_session_reply *reply) {
-    switch (f->number) {
-    case PB_OPEN_SESSION_REPLY_SESSION:
-        return pb_get_u64(f, &reply->session);
-    case PB_OPEN_SESSION_REPLY_LAST_SEQUENCE:
-        return pb_get_u64(f, &reply->last_sequence);
-    case PB_OPEN_SESSION_REPLY_LAST_SEQ:
-        return pb_get_u64(f, &reply->last_seq);
-    case PB_OPEN_SESSION_REPLY_CLUSTER_ID:
-        return pb_get_u64(f, &reply->cluster_id);
-    default:
-        return true; /* unknown field: from a later version */
-    }
+    MESSAGE_PACK(out, open_session_reply, .session = reply->session,
+                 .last_sequence = reply->last_sequence, .last_seq = reply->last_seq,
+                 .cluster_id = reply->cluster_id);
 }
 
 bool open_session_decode_reply(const uint8_t *bytes, size_t size_bytes,
                                struct open_session_reply *reply) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *reply = (struct open_session_reply){0};
-    while (pb_next(&r, &f))
-        if (!take_session_field(&f, reply)) return false;
-    return !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__OpenSessionReply *m =
+        MESSAGE_UNPACK(&u, open_session_reply, bytes, size_bytes);
+    *reply = (struct open_session_reply){m->session, m->last_sequence, m->last_seq, m->cluster_id};
+    return message_finish(&u);
 }
 
 /* ---- Get */
@@ -76,67 +60,66 @@ bool get_decode_reply(const uint8_t *bytes, size_t size_bytes, struct get_reply 
 /* ---- Checkpoint */
 
 void checkpoint_encode_reply(struct buffer *out, const struct checkpoint_reply *reply) {
-    pb_put_varint(out, PB_CHECKPOINT_REPLY_SEQ, reply->seq);
-    pb_put_varint(out, PB_CHECKPOINT_REPLY_SAFE_SEQ, reply->safe_seq);
+    MESSAGE_PACK(out, checkpoint_reply, .seq = reply->seq, .safe_seq = reply->safe_seq);
 }
 
 bool checkpoint_decode_reply(const uint8_t *bytes, size_t size_bytes,
                              struct checkpoint_reply *reply) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *reply = (struct checkpoint_reply){0};
-    while (pb_next(&r, &f)) {
-        if (f.number == PB_CHECKPOINT_REPLY_SEQ && !pb_get_u64(&f, &reply->seq)) return false;
-        if (f.number == PB_CHECKPOINT_REPLY_SAFE_SEQ && !pb_get_u64(&f, &reply->safe_seq))
-            return false;
-    }
-    return !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__CheckpointReply *m = MESSAGE_UNPACK(&u, checkpoint_reply, bytes, size_bytes);
+    *reply = (struct checkpoint_reply){m->seq, m->safe_seq};
+    return message_finish(&u);
 }
 
 /* ---- Truncate */
 
 void truncate_encode_request(struct buffer *out, uint64_t upto) {
-    pb_put_varint(out, PB_TRUNCATE_REQUEST_UPTO, upto);
+    MESSAGE_PACK(out, truncate_request, .upto = upto);
 }
 
 bool truncate_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *upto) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *upto = 0;
-    while (pb_next(&r, &f))
-        if (f.number == PB_TRUNCATE_REQUEST_UPTO && !pb_get_u64(&f, upto)) return false;
-    return !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__TruncateRequest *m = MESSAGE_UNPACK(&u, truncate_request, bytes, size_bytes);
+    *upto = m->upto;
+    return message_finish(&u);
 }
 
 void truncate_encode_reply(struct buffer *out, const replog_truncate_result *reply) {
-    pb_put_varint(out, PB_TRUNCATE_REPLY_REQUESTED, reply->requested);
-    pb_put_varint(out, PB_TRUNCATE_REPLY_FIRST_SEQ, reply->first_seq);
-    holders_encode(out, PB_TRUNCATE_REPLY_HELD_BY, reply->held_by, reply->n_held_by);
-}
-
-static bool take_truncate_field(const struct pb_field *f, replog_truncate_result *reply) {
-    switch (f->number) {
-    case PB_TRUNCATE_REPLY_REQUESTED:
-        return pb_get_u64(f, &reply->requested);
-    case PB_TRUNCATE_REPLY_FIRST_SEQ:
-        return pb_get_u64(f, &reply->first_seq);
-    case PB_TRUNCATE_REPLY_HELD_BY:
-        return holder_decode(f, reply->held_by, &reply->n_held_by);
-    default:
-        return true; /* unknown field: from a later version */
-    }
+    struct holder_list holders;
+    MESSAGE_PACK(out, truncate_reply, .requested = reply->requested, .first_seq = reply->first_seq,
+                 .held_by = holders_to_messages(&holders, reply->held_by, reply->n_held_by),
+                 .n_held_by = reply->n_held_by);
 }
 
 bool truncate_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_truncate_result *reply) {
-    struct pb_reader r = pb_read(bytes, size_bytes);
-    struct pb_field f;
-    *reply = (replog_truncate_result){0};
-    while (pb_next(&r, &f))
-        if (!take_truncate_field(&f, reply)) return false;
-    return !r.failed;
+    struct unpacked u = {0};
+    const Replog__V1__TruncateReply *m = MESSAGE_UNPACK(&u, truncate_reply, bytes, size_bytes);
+    *reply = (replog_truncate_result){.requested = m->requested, .first_seq = m->first_seq};
+    reply->n_held_by = holders_from_messages(reply->held_by, m->held_by, m->n_held_by);
+    return message_finish(&u);
 }
 
 /* ---- Holder */
+
+Replog__V1__Holder **holders_to_messages(struct holder_list *list, const replog_holder *holders,
+                                         uint32_t n) {
+    for (uint32_t i = 0; i < n; i++) {
+        const replog_holder *h = &holders[i];
+        list->messages[i] = MESSAGE(holder, .id = h->id, .checkpoint_seq = h->checkpoint_seq,
+                                    .consumer = (char *)h->consumer);
+        list->pointers[i] = &list->messages[i];
+    }
+    return list->pointers;
+}
+
+uint32_t holders_from_messages(replog_holder *holders, Replog__V1__Holder *const *m, size_t n) {
+    uint32_t kept = message_min(HOLDERS_MAX, n);
+    for (uint32_t i = 0; i < kept; i++) {
+        holders[i] = (replog_holder){.id = m[i]->id, .checkpoint_seq = m[i]->checkpoint_seq};
+        MESSAGE_TEXT(holders[i].consumer, m[i]->consumer);
+    }
+    return kept;
+}
 
 void holders_encode(struct buffer *out, uint32_t number, const replog_holder *holders, uint32_t n) {
     for (uint32_t i = 0; i < n; i++) {

@@ -3,11 +3,12 @@
  * fields.
  *
  * Decoders accept any bytes and return false if the message is malformed. Slices point into the
- * message. */
+ * message. truncate_decode_reply also fails if out of memory, with errno ENOMEM. */
 #ifndef WIRE_UNARY_H
 #define WIRE_UNARY_H
 
 #include "base/protobuf.h"
+#include "replog.pb-c.h"
 #include "replog/client.h"
 
 /* ---- OpenSession */
@@ -55,6 +56,14 @@ bool truncate_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_trunc
 /* ---- Holder, also in StatusReply */
 
 enum { HOLDERS_MAX = 32 };
+struct holder_list {
+    Replog__V1__Holder messages[HOLDERS_MAX], *pointers[HOLDERS_MAX];
+};
+/* Returns the value of a `repeated Holder` field. It points into `list` and `holders`. */
+Replog__V1__Holder **holders_to_messages(struct holder_list *list, const replog_holder *holders,
+                                         uint32_t n);
+/* Copies the first HOLDERS_MAX of n holders, and returns how many it copied. */
+uint32_t holders_from_messages(replog_holder *holders, Replog__V1__Holder *const *m, size_t n);
 /* Appends n holders as the `repeated Holder` field with this number. */
 void holders_encode(struct buffer *out, uint32_t number, const replog_holder *holders, uint32_t n);
 /* Decodes a Holder and appends it to holders[*n]. Ignores it if there are HOLDERS_MAX already. */

@@ -1,6 +1,5 @@
 /* Tests the messages of OpenSession, Get, Checkpoint and Truncate: compatibility with protobuf-c in
  * both directions, hostile bytes. */
-#include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "wire/unary.h"
 #include "wire_reference.h"
@@ -90,7 +89,7 @@ static void truncate_messages(void **state) {
     assert_true(truncate_decode_reply(b.data, b.size_bytes, &got));
     assert_true(got.requested == 9 && got.first_seq == 5 && got.n_held_by == 2);
     assert_true(got.held_by[0].id == 1 && got.held_by[0].checkpoint_seq == 300);
-    for (int i = 0; i < 40; i++) holders_encode(&b, PB_TRUNCATE_REPLY_HELD_BY, reply.held_by, 1);
+    for (int i = 0; i < 40; i++) truncate_encode_reply(&b, &reply); /* adds its holders */
     assert_true(truncate_decode_reply(b.data, b.size_bytes, &got));
     assert_int_equal(got.n_held_by, HOLDERS_MAX);
     buffer_free(&b);
