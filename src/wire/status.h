@@ -2,7 +2,7 @@
  * (proto/replog.proto, proto/peer.proto). StatusRequest has no fields.
  *
  * Decoders accept any bytes and return false if the message is malformed. They ignore members that
- * do not fit into the array. */
+ * do not fit into the array. Those of replies also fail if out of memory, with errno ENOMEM. */
 #ifndef WIRE_STATUS_H
 #define WIRE_STATUS_H
 

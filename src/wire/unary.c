@@ -120,30 +120,3 @@ uint32_t holders_from_messages(replog_holder *holders, Replog__V1__Holder *const
     }
     return kept;
 }
-
-void holders_encode(struct buffer *out, uint32_t number, const replog_holder *holders, uint32_t n) {
-    for (uint32_t i = 0; i < n; i++) {
-        size_t holder = pb_begin(out, number);
-        pb_put_varint(out, PB_HOLDER_ID, holders[i].id);
-        pb_put_varint(out, PB_HOLDER_CHECKPOINT_SEQ, holders[i].checkpoint_seq);
-        pb_put_text(out, PB_HOLDER_CONSUMER, holders[i].consumer);
-        pb_end(out, holder);
-    }
-}
-
-bool holder_decode(const struct pb_field *field, replog_holder *holders, uint32_t *n) {
-    if (field->wire_type != PB_BYTES) return false;
-    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
-    struct pb_field f;
-    replog_holder holder = {0};
-    while (pb_next(&r, &f)) {
-        if (f.number == PB_HOLDER_ID && !pb_get_u64(&f, &holder.id)) return false;
-        if (f.number == PB_HOLDER_CHECKPOINT_SEQ && !pb_get_u64(&f, &holder.checkpoint_seq))
-            return false;
-        if (f.number == PB_HOLDER_CONSUMER &&
-            !pb_get_text(&f, holder.consumer, sizeof holder.consumer))
-            return false;
-    }
-    if (*n < HOLDERS_MAX) holders[(*n)++] = holder;
-    return !r.failed;
-}

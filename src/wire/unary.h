@@ -64,9 +64,5 @@ Replog__V1__Holder **holders_to_messages(struct holder_list *list, const replog_
                                          uint32_t n);
 /* Copies the first HOLDERS_MAX of n holders, and returns how many it copied. */
 uint32_t holders_from_messages(replog_holder *holders, Replog__V1__Holder *const *m, size_t n);
-/* Appends n holders as the `repeated Holder` field with this number. */
-void holders_encode(struct buffer *out, uint32_t number, const replog_holder *holders, uint32_t n);
-/* Decodes a Holder and appends it to holders[*n]. Ignores it if there are HOLDERS_MAX already. */
-bool holder_decode(const struct pb_field *field, replog_holder *holders, uint32_t *n);
 
 #endif
