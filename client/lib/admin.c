@@ -1,3 +1,4 @@
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,6 +22,14 @@ static replog_status finish(const struct client_reply *reply, const char *method
     if (valid) return REPLOG_OK;
     return error_set(err, REPLOG_INTERNAL, "%s sent a malformed reply to %s", reply->address,
                      method);
+}
+
+/* The same after a decoder that may need the heap, and sets errno if it fails. */
+static replog_status finish_large(const struct client_reply *reply, const char *method, bool valid,
+                                  replog_error *err) {
+    if (valid || errno != ENOMEM) return finish(reply, method, valid, err);
+    blob_unref(reply->message);
+    return error_no_memory(err, "the reply");
 }
 
 replog_status replog_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
@@ -78,7 +87,7 @@ replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t tim
     if (status) return status;
     bool valid = truncate_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && result) *result = got;
-    return finish(&reply, "Truncate", valid, err);
+    return finish_large(&reply, "Truncate", valid, err);
 }
 
 replog_status replog_init_cluster(replog_client *client, uint32_t timeout_ms, uint64_t *cluster_id,
@@ -117,7 +126,7 @@ replog_status replog_get_status(replog_client *client, uint32_t timeout_ms,
     if (outcome) return outcome;
     bool valid = status_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid) *status = got.cluster;
-    return finish(&reply, "Status", valid, err);
+    return finish_large(&reply, "Status", valid, err);
 }
 
 replog_status replog_verify(replog_client *client, uint64_t seq, uint32_t timeout_ms,
@@ -130,7 +139,7 @@ replog_status replog_verify(replog_client *client, uint64_t seq, uint32_t timeou
     buffer_free(&request);
     if (status) return status;
     bool valid = verify_decode_reply(reply.message->data, reply.message->size_bytes, result);
-    return finish(&reply, "Verify", valid, err);
+    return finish_large(&reply, "Verify", valid, err);
 }
 
 replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint64_t *seq,

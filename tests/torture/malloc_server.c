@@ -187,6 +187,7 @@ static void on_status(struct rpc_call *call, const uint8_t *bytes, size_t size_b
     struct buffer out = {0};
     struct status_reply reply = {.answered_by = (uint64_t)node_of(call) + 1,
                                  .cluster = {.leader = 1, .n_members = 2}};
+    reply.cluster.n_held_by = HOLDERS_MAX; /* so that the decoder needs the heap */
     (void)bytes;
     (void)size_bytes;
     for (int i = 0; i < 2; i++) {
