@@ -1,4 +1,4 @@
-/* Tests the hand-written decoders of client requests: Append (src/wire/append.c), Read
+/* Tests the decoders of client requests: Append (src/wire/append.c), Read
  * (src/wire/read.c), Scan (src/wire/scan.c), and those about consumers and sessions
  * (src/wire/consumer.c). Byte 0 selects one. An accepted append must be a valid block, with the
  * same records that protobuf-c reads from the bytes. */
