@@ -8,13 +8,14 @@ from documents import ROOT
 from harness import needs
 from npm import CACHE, cached
 
-# -O0 halves the time. -w, because a later compiler may warn about code that cannot change.
-CMAKE = ["cmake", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w",
+# -O0 halves the time. -g is for abidiff. -w, because a later compiler may warn about code that
+# cannot change.
+CMAKE = ["cmake", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -g -w",
          "-DREPLOG_TESTS=OFF", "-DREPLOG_DOCUMENTATION=OFF", "-DREPLOG_SHARED=ON"]
 
 
-def build(t, source, directory, *targets):
-    t.run(*CMAKE, "-S", source, "-B", directory, timeout=60).ok()
+def build(t, source, directory, *targets, options=()):
+    t.run(*CMAKE, *options, "-S", source, "-B", directory, timeout=60).ok()
     t.run("cmake", "--build", directory, "-j", "2", "--target", *targets, timeout=150).ok()
 
 
