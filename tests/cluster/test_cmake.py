@@ -81,7 +81,8 @@ def repository(t):
         shutil.copytree(pathlib.Path(ROOT, part), directory / part)
     shutil.copy(pathlib.Path(ROOT, "CMakeLists.txt"), directory)
     env = {**os.environ, "GIT_CONFIG_GLOBAL": os.devnull}
-    for command in ("init -b main", "add .", "-c user.name=t -c user.email=t@t.invalid commit -m t"):
+    for command in ("init -b main", "add .",
+                    "-c user.name=t -c user.email=t@t.invalid commit -m t"):
         t.run("git", "-C", directory, *command.split(), env=env).ok()
     return directory.as_uri()
 

@@ -76,7 +76,8 @@ BREAKING = [
     ("wal.h", "} replog_record;", "int for_callback; } replog_record;", "for_callback"),
     ("client.h", "uint64_t requested, first_seq;", "uint64_t first_seq, requested;",
      "requested' offset changed"),
-    ("client.h", "REPLOG_MEMBER_RELEASE = 5", "REPLOG_MEMBER_RELEASE = 99", "REPLOG_MEMBER_RELEASE"),
+    ("client.h", "REPLOG_MEMBER_RELEASE = 5", "REPLOG_MEMBER_RELEASE = 99",
+     "REPLOG_MEMBER_RELEASE"),
 ]
 
 
@@ -129,8 +130,8 @@ def test_a_new_option_that_follows_the_rules_breaks_nothing(t):
         return t.run("env", f"LD_LIBRARY_PATH={version.lib}", program, c.endpoints)
 
     c = t.cluster(3)
-    binary, recompiled = (version.compile(PROGRAMS / "client.c", link=["-L", version.lib, "-lreplog"])
-                          for version in (old, new))
+    binary, recompiled = (v.compile(PROGRAMS / "client.c", link=["-L", v.lib, "-lreplog"])
+                          for v in (old, new))
     wanted = lines_of(run(binary, old, c))
     for program in (binary, recompiled):
         equal(lines_of(run(program, new, c)), wanted, f"the output of {program}")
