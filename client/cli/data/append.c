@@ -24,7 +24,7 @@ const char help_append[] =
     "      --delete KEY  appends a DELETE record\n"
     "      --if-seq N    appends only if the record N was the last one that wrote KEY.\n"
     "                    Otherwise fails with ABORTED, which names the actual seq.\n"
-    "                    With an empty KEY, N is the last record of the whole log\n"
+    "                    With an empty KEY, N is the log's last PUT or DELETE\n"
     "      --if-absent   appends only if KEY does not exist\n"
     "      --file FILE   appends each line of a file. '-' is standard input\n"
     "      --format FORMAT  tsv (default), json or bytes: the lines of --file.\n"
