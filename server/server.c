@@ -13,11 +13,9 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "peer.desc.h"
-#include "peer.pb-c.h"
 #include "replog.desc.h"
 #include "replica/damage.h"
 #include "rpc/tls.h"
-#include "replog.pb-c.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
 #include "server/call/gzip.h"
@@ -27,6 +25,7 @@
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/methods/services.h"
+#include "server/methods/table.h"
 #include "disk/reserve.h"
 
 enum {
@@ -232,27 +231,20 @@ static void on_delivered(void *user) {
  * calls only. */
 static void on_call(void *user, const struct rpc_call *call, const char *path,
                     struct rpc_permission *permission) {
-    const struct server *s = user;
-    if (s->access) access_permit(user, call, path, permission);
+    struct server *s = user;
+    const struct method *method = methods_find(path);
+    if (s->access) access_permit(s, call, path, method, permission);
     bool has_credentials =
         s->access && (rpc_call_identity(call) || rpc_call_metadata(call, "authorization"));
     if (permission->status == REPLOG_OK && !has_credentials)
-        permission->is_privileged = limits_is_privileged(call, path);
+        permission->is_privileged =
+            limits_is_privileged(method, rpc_call_metadata(call, "replog-forwarded") != NULL);
 }
 
 static replog_status start_rpc(struct server *s, replog_error *err) {
-    services_methods(s, s->log_methods);
-    services_admin_methods(s, s->admin_methods);
-    replica_peer_methods(s->replica, s->peer_methods);
-    const struct rpc_service services[] = {{.descriptor = &replog__v1__log__descriptor,
-                                            .methods = s->log_methods,
-                                            .n_methods = SERVER_LOG_METHODS},
-                                           {.descriptor = &replog__v1__admin__descriptor,
-                                            .methods = s->admin_methods,
-                                            .n_methods = SERVER_ADMIN_METHODS},
-                                           {.descriptor = &replog__v1__peer__descriptor,
-                                            .methods = s->peer_methods,
-                                            .n_methods = REPLICA_PEER_METHODS}};
+    struct service_list list;
+    replog_status status = services_list(s, &list, err);
+    if (status != REPLOG_OK) return status;
     static const struct slice files[] = {{replog_descriptor_set, sizeof replog_descriptor_set},
                                          {peer_descriptor_set, sizeof peer_descriptor_set}};
     struct rpc_server_options options = {.listen = s->options.listen,
@@ -266,7 +258,7 @@ static replog_status start_rpc(struct server *s, replog_error *err) {
                                          .tls_is_optional = s->options.insecure,
                                          .descriptor_files = files,
                                          .n_descriptor_files = 2};
-    return rpc_server_start(&options, services, 3, &s->rpc, err);
+    return rpc_server_start(&options, list.services, N_SERVICES, &s->rpc, err);
 }
 
 static replog_status open_data(struct server *s, replog_error *err) {

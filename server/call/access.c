@@ -90,8 +90,9 @@ void access_reload(struct server *s, bool always) {
 /* ---- Calls */
 
 static struct access_request request_of(const struct access *a, const struct rpc_call *call,
-                                        const char *path) {
+                                        const char *path, const struct method *method) {
     return (struct access_request){.path = path,
+                                   .method = method,
                                    .identity = rpc_call_identity(call),
                                    .authorization = rpc_call_metadata(call, "authorization"),
                                    .forwarded_by = rpc_call_metadata(call, "replog-forwarded"),
@@ -99,12 +100,11 @@ static struct access_request request_of(const struct access *a, const struct rpc
                                    .trusts_anonymous = a->trusts_anonymous};
 }
 
-void access_permit(void *user, const struct rpc_call *call, const char *path,
-                   struct rpc_permission *permission) {
-    struct server *s = user;
+void access_permit(struct server *s, const struct rpc_call *call, const char *path,
+                   const struct method *method, struct rpc_permission *permission) {
     struct access *a = s->access;
     mutex_lock(&a->lock);
-    const struct access_request request = request_of(a, call, path);
+    const struct access_request request = request_of(a, call, path, method);
     access_decide(a->rules, &request, permission);
     mutex_unlock(&a->lock);
     if (permission->status == REPLOG_PERMISSION_DENIED ||
@@ -112,7 +112,6 @@ void access_permit(void *user, const struct rpc_call *call, const char *path,
         log_problem(&s->log, LOG_WARN, "call_denied",
                     log_object(log_client("address", rpc_call_peer(call))),
                     log_text("error", permission->text));
-    const struct method_role *method = role_of_method(path);
     bool has_credentials = request.identity || request.authorization;
     if (permission->status == REPLOG_OK && !has_credentials && method && method->role != ROLE_NONE)
         log_problem(&s->log, LOG_WARN, "anonymous_call",
@@ -139,7 +138,7 @@ void access_find_caller(struct server *s, const struct rpc_call *call,
         if (a && role) (void)role_parse(role, strlen(role), &caller->role);
     } else if (a) {
         mutex_lock(&a->lock);
-        const struct access_request request = request_of(a, call, "");
+        const struct access_request request = request_of(a, call, "", NULL);
         (void)access_identify(a->rules, &request, caller, NULL);
         mutex_unlock(&a->lock);
     }
@@ -155,11 +154,6 @@ bool access_owns(struct server *s, const struct rpc_call *call, const char *cons
     if (strncmp(name, token, sizeof token - 1) == 0) name += sizeof token - 1;
     size_t n = strlen(name);
     return n > 0 && strncmp(consumer, name, n) == 0 && (!consumer[n] || consumer[n] == '/');
-}
-
-bool access_is_administrative(const char *path) {
-    const struct method_role *method = role_of_method(path);
-    return method && method->role == ROLE_ADMIN;
 }
 
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path) {

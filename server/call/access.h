@@ -18,9 +18,9 @@ void access_free(struct server *s);
  * continue. Blocks; for the main thread only. Does nothing without TLS. */
 void access_reload(struct server *s, bool always);
 
-/* Decides about a call, for rpc_server_options.permit. `user` is the server. */
-void access_permit(void *user, const struct rpc_call *call, const char *path,
-                   struct rpc_permission *permission);
+/* Decides about a call, for rpc_server_options.permit. `method` is NULL if the path is unknown. */
+void access_permit(struct server *s, const struct rpc_call *call, const char *path,
+                   const struct method *method, struct rpc_permission *permission);
 
 /* Identifies the caller. Without TLS, that is "anonymous" with all roles. For a call that another
  * member has forwarded, it is the original caller. The name is in printable ASCII, as it is sent to
@@ -31,8 +31,6 @@ void access_find_caller(struct server *s, const struct rpc_call *call,
  * the role read, that is a consumer with the caller's own name, or a name that begins with it and a
  * slash. Others could otherwise have records dropped that a program still needs. */
 bool access_owns(struct server *s, const struct rpc_call *call, const char *consumer);
-/* Returns true if the method needs the role admin. */
-bool access_is_administrative(const char *path);
 /* Logs an administrative call with its caller, when it begins. */
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path);
 

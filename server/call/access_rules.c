@@ -154,7 +154,7 @@ static void deny(struct rpc_permission *permission, const char *what,
 
 void access_decide(const struct access_rules *rules, const struct access_request *r,
                    struct rpc_permission *permission) {
-    const struct method_role *method = role_of_method(r->path);
+    const struct method *method = r->method;
     struct access_caller caller;
     replog_error err;
     char what[64];

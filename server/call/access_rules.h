@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "rpc/rpc.h"
-#include "server/call/roles.h"
+#include "server/call/method.h"
 
 enum { ACCESS_MAX_RULES = 512, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
 
@@ -38,6 +38,7 @@ replog_status access_rules_read(const char *path, struct access_rules *rules, re
 /* The method, credentials and headers of a call. A string is NULL if there is no such header. */
 struct access_request {
     const char *path;
+    const struct method *method;         /* of the path; NULL: unknown */
     const struct rpc_identity *identity; /* NULL: no certificate */
     const char *authorization, *forwarded_by, *forwarded_caller;
     /* Callers without credentials have all roles, for clusters that are moving to TLS. */

@@ -104,7 +104,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         server_fail(call, &forward_reserved_field, true);
         return;
     }
-    if (e->is_administrative) access_log_call(e->s, call, e->path);
+    if (e->is_administrative) access_log_call(e->s, call, e->method->path);
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
         const struct failure why = {REPLOG_RESOURCE_EXHAUSTED, "out of memory",
@@ -161,26 +161,24 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
 
 /* ---- Registration */
 
-void forward_methods(struct server *s, const char *service, struct rpc_method *methods, size_t n,
-                     bool (*needs_leader)(const char *name)) {
+struct rpc_method forward_register(struct server *s, const struct method *method) {
     static const struct rpc_handlers handlers = {
         .message = on_message, .end = on_end, .writable = on_writable, .closed = on_closed};
     struct forwards *f = s->forwards;
-    for (size_t i = 0; i < n; i++) {
-        CHECK(f->n_entries < FORWARD_MAX_METHODS);
-        struct entry *e = &f->entries[f->n_entries++];
-        *e = (struct entry){.s = s,
-                            .handlers = methods[i].handlers,
-                            .is_stream = methods[i].client_stream,
-                            .needs_leader = needs_leader(methods[i].name)};
-        (void)snprintf(e->path, sizeof e->path, "/%s/%s", service, methods[i].name);
-        e->is_append = strncmp(methods[i].name, "Append", 6) == 0;
-        e->opens_session = strcmp(methods[i].name, "OpenSession") == 0;
-        e->is_administrative = access_is_administrative(e->path);
-        e->names_caller = e->is_administrative || strcmp(methods[i].name, "CommitPosition") == 0;
-        methods[i].handlers = handlers;
-        methods[i].user = e;
-    }
+    CHECK(f->n_entries < METHODS_MAX);
+    struct entry *e = &f->entries[f->n_entries++];
+    *e = (struct entry){.s = s,
+                        .method = method,
+                        .handlers = *method->handlers,
+                        .is_stream = method->flags & METHOD_STREAM_IN,
+                        .needs_leader = method->flags & METHOD_LEADER,
+                        .is_append = method->flags & METHOD_APPENDS,
+                        .is_administrative = method->role == ROLE_ADMIN};
+    return (struct rpc_method){.name = strrchr(method->path, '/') + 1,
+                               .client_stream = e->is_stream,
+                               .server_stream = method->flags & METHOD_STREAM_OUT,
+                               .handlers = handlers,
+                               .user = e};
 }
 
 bool forward_needs_leader(const struct rpc_call *call) {

@@ -9,7 +9,6 @@
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
-#include "wire/append.h"
 
 enum {
     WAIT_MS = 10000, /* limit of the wait for a leader */
@@ -110,10 +109,10 @@ static void give_up_locked(struct passage *p) {
 /* ---- Attempts */
 
 /* Returns true if another attempt cannot apply the call twice, although the first one may have been
- * applied. An unused session does no harm. */
+ * applied. */
 static bool is_repeatable(const struct passage *p) {
-    if (p->entry->opens_session) return p->size_bytes == 0; /* it has no name */
-    return p->entry->is_append && append_is_repeatable(p->message, p->size_bytes);
+    const struct method *method = p->entry->method;
+    return method->is_repeatable && method->is_repeatable(p->message, p->size_bytes);
 }
 
 /* Returns true, and lets the call wait, if a failed attempt is followed by another one. */
@@ -226,7 +225,7 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     (void)snprintf(self, sizeof self, "%" PRIu64, s->options.id);
     struct rpc_header headers[3] = {{"replog-forwarded", self}};
     size_t n_headers = 1;
-    if (p->entry->names_caller) {
+    if (p->entry->is_administrative || (p->entry->method->flags & METHOD_NAMES_CALLER)) {
         access_find_caller(s, p->call, &caller);
         headers[n_headers++] = (struct rpc_header){"replog-caller", caller.name};
         headers[n_headers++] = (struct rpc_header){"replog-role", role_name(caller.role)};
@@ -235,8 +234,8 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     if (deadline_ms != UINT64_MAX) left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
     if (left_ms > UINT32_MAX) left_ms = UINT32_MAX;
     /* Under the lock: the call may end at once, and on_answer needs p->out. */
-    p->out = rpc_start_with(to->channel, p->entry->path, (uint32_t)left_ms, &handlers, p, headers,
-                            n_headers);
+    p->out = rpc_start_with(to->channel, p->entry->method->path, (uint32_t)left_ms, &handlers, p,
+                            headers, n_headers);
     if (!p->out) {
         p->retry_ms = now_ms + RETRY_MS;
         return;

@@ -11,17 +11,17 @@
 #define SERVER_CALL_FORWARD_H
 
 #include "server/call/calls.h"
+#include "server/call/method.h"
 
 struct forwards;
 
-/* Creates s->forwards, before forward_methods. Not thread-safe, like the next two functions. */
+/* Creates s->forwards, before forward_register. Not thread-safe, like the next two functions. */
 replog_status forwards_start(struct server *s, replog_error *err);
 /* Frees s->forwards. No call may be open. */
 void forwards_free(struct server *s);
-/* Puts this module in front of the n methods of a service, "replog.v1.Log" for example.
- * needs_leader returns true for those that only the leader can process. */
-void forward_methods(struct server *s, const char *service, struct rpc_method *methods, size_t n,
-                     bool (*needs_leader)(const char *name));
+/* Returns a method for the rpc server that puts this module in front of the handlers of a row. The
+ * row must outlive the server. */
+struct rpc_method forward_register(struct server *s, const struct method *method);
 
 /* Returns true if another attempt follows, here or on the leader. The caller must not answer the
  * call then. Otherwise corrects the failure if an earlier attempt may have been applied. */

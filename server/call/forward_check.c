@@ -15,8 +15,8 @@ static const char *feature_of(const struct entry *e, struct slice request) {
     struct pb_field f;
     if (e->is_append && request_find(request, PB_APPEND_REQUEST_CONDITIONS, &f))
         return "conditions";
-    if (e->opens_session && request_find(request, PB_OPEN_SESSION_REQUEST_NAME, &f) &&
-        f.bytes.size_bytes > 0)
+    if ((e->method->flags & METHOD_OPENS_SESSION) &&
+        request_find(request, PB_OPEN_SESSION_REQUEST_NAME, &f) && f.bytes.size_bytes > 0)
         return "sessions with a name";
     return NULL;
 }

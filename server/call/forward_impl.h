@@ -9,7 +9,6 @@
 #include "server/call/forward.h"
 
 enum {
-    FORWARD_MAX_METHODS = 32,
     FORWARD_MAX_CALLS = 4096, /* limit of calls that wait or were sent to the leader */
     FORWARD_MAX_STREAMS = 256 /* of these */
 };
@@ -22,11 +21,10 @@ enum {
 /* One method, and its handlers on this member. */
 struct entry {
     struct server *s;
+    const struct method *method;
+    /* Copied from `method`, because each append needs them. */
     struct rpc_handlers handlers;
-    char path[64]; /* "/replog.v1.Log/Append" */
-    bool is_stream, needs_leader, is_administrative;
-    bool is_append, opens_session;
-    bool names_caller; /* forwarded calls contain the name and the role of the caller */
+    bool is_stream, needs_leader, is_append, is_administrative;
 };
 
 enum phase {
@@ -85,7 +83,7 @@ struct target {
 };
 
 struct forwards {
-    struct entry entries[FORWARD_MAX_METHODS];
+    struct entry entries[METHODS_MAX];
     size_t n_entries;
     atomic_bool is_here; /* the handlers of this member process new calls: `target` is HERE or
                             NEVER */

@@ -1,6 +1,5 @@
 #include "server/call/limits.h"
 
-#include <string.h>
 #include <sys/resource.h>
 
 #include "rpc/admission.h"
@@ -15,17 +14,10 @@ struct rpc_client_limits limits_of_clients(const struct options *o) {
                                       .max_metadata_bytes = (uint32_t)o->max_metadata_bytes};
 }
 
-bool limits_is_privileged(const struct rpc_call *call, const char *path) {
-    static const char *const services[] = {"/replog.v1.Peer/", "/replog.v1.Admin/"};
-    static const char *const methods[] = {"/replog.v1.Log/Status", "/replog.v1.Log/Checkpoint",
-                                          "/replog.v1.Log/Truncate"};
-    for (size_t i = 0; i < sizeof services / sizeof services[0]; i++)
-        if (strncmp(path, services[i], strlen(services[i])) == 0) return true;
-    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
-        if (strcmp(path, methods[i]) == 0) return true;
-    /* Calls of other services are never forwarded. Callers without credentials may use some. */
-    return strncmp(path, "/replog.v1.Log/", strlen("/replog.v1.Log/")) == 0 &&
-           rpc_call_metadata(call, "replog-forwarded") != NULL;
+bool limits_is_privileged(const struct method *method, bool is_forwarded) {
+    if (!method) return false;
+    /* Methods without handlers are never forwarded. Callers without credentials may use some. */
+    return (method->flags & METHOD_PRIVILEGED) || (method->handlers && is_forwarded);
 }
 
 void limits_raise_files(struct server *s) {

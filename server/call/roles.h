@@ -1,6 +1,4 @@
-/* roles.h: what a caller may do, and the role that each method of the protocol needs. A method
- * without an entry is refused; tests/unit/test_server_access.c compares the table with the protobuf
- * descriptors. Thread-safe. */
+/* roles.h: what a caller may do. Thread-safe. */
 #ifndef SERVER_CALL_ROLES_H
 #define SERVER_CALL_ROLES_H
 
@@ -20,14 +18,5 @@ enum role {
 const char *role_name(enum role role);
 /* Returns false if no role has this name, which need not end with a NUL. */
 bool role_parse(const char *name, size_t name_bytes, enum role *role);
-
-struct method_role {
-    const char *path; /* "/replog.v1.Log/Append" */
-    enum role role;
-};
-/* Returns the entry of a method, or NULL if it is unknown. */
-const struct method_role *role_of_method(const char *path);
-/* Returns all entries. */
-const struct method_role *role_table(size_t *n);
 
 #endif

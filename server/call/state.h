@@ -9,12 +9,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "replica/peer/methods.h"
 #include "replica/replica.h"
 #include "rpc/rpc.h"
 #include "server/config/options.h"
-
-enum { SERVER_LOG_METHODS = 15, SERVER_ADMIN_METHODS = 5 };
 
 struct access;
 struct appends;
@@ -46,9 +43,7 @@ struct server {
     unsigned tls_checked;      /* rpc_tls_version of the certificate that was checked last */
     uint64_t expiry_warned_ms; /* time of the last warning that the certificate expires; 0: none */
     struct rpc_server *rpc;
-    struct rpc_method log_methods[SERVER_LOG_METHODS], admin_methods[SERVER_ADMIN_METHODS],
-        peer_methods[REPLICA_PEER_METHODS]; /* borrowed by `rpc` */
-    struct access *access;                  /* NULL: no TLS, and all calls are permitted */
+    struct access *access; /* NULL: no TLS, and all calls are permitted */
     struct appends *appends;
     struct forwards *forwards;
     struct reads *reads;

@@ -1,51 +1,43 @@
 #include "server/methods/services.h"
 
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "base/error.h"
+#include "peer.pb-c.h"
+#include "replog.pb-c.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
+#include "server/methods/table.h"
 
-/* The methods that only the leader can process. Other members forward them: a method needs nothing
- * else than its name in this list. */
-static bool needs_leader(const char *name) {
-    static const char *const names[] = {
-        "OpenSession", "CloseSession",   "Append",         "AppendStream",   "Checkpoint",
-        "Truncate",    "CreateConsumer", "CommitPosition", "DeleteConsumer", "ChangeMember"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (strcmp(names[i], name) == 0) return true;
-    return false;
+/* Fills in a service for clients, and its methods. */
+static replog_status list_service(struct server *s, const ProtobufCServiceDescriptor *descriptor,
+                                  struct rpc_method *methods, struct rpc_service *service,
+                                  replog_error *err) {
+    for (unsigned i = 0; i < descriptor->n_methods; i++) {
+        char path[128];
+        (void)snprintf(path, sizeof path, "/%s/%s", descriptor->name, descriptor->methods[i].name);
+        const struct method *method = methods_find(path);
+        if (!method || !method->handlers)
+            return error_set(err, REPLOG_INTERNAL,
+                             "%s has no handlers: add its row to server/methods/table.c", path);
+        methods[i] = forward_register(s, method);
+    }
+    *service = (struct rpc_service){
+        .descriptor = descriptor, .methods = methods, .n_methods = descriptor->n_methods};
+    return REPLOG_OK;
 }
 
-void services_methods(struct server *s, struct rpc_method methods[SERVER_LOG_METHODS]) {
-    const struct rpc_method all[SERVER_LOG_METHODS] = {
-        {"OpenSession", false, false, open_session_handlers, s},
-        {"Append", false, false, append_handlers, s},
-        {"AppendStream", true, true, append_stream_handlers, s},
-        {"Read", false, true, read_handlers, s},
-        {"Get", false, false, get_handlers, s},
-        {"Scan", false, true, scan_handlers, s},
-        {"Checkpoint", false, false, checkpoint_handlers, s},
-        {"Truncate", false, false, truncate_handlers, s},
-        {"Status", false, false, status_handlers, s},
-        {"CloseSession", false, false, close_session_handlers, s},
-        {"ListSessions", false, false, list_sessions_handlers, s},
-        {"CreateConsumer", false, false, create_consumer_handlers, s},
-        {"CommitPosition", false, false, commit_position_handlers, s},
-        {"ListConsumers", false, false, list_consumers_handlers, s},
-        {"DeleteConsumer", false, false, delete_consumer_handlers, s},
-    };
-    memcpy(methods, all, sizeof all);
-    forward_methods(s, "replog.v1.Log", methods, SERVER_LOG_METHODS, needs_leader);
-}
-
-void services_admin_methods(struct server *s, struct rpc_method methods[SERVER_ADMIN_METHODS]) {
-    methods[0] = (struct rpc_method){"InitCluster", false, false, init_cluster_handlers, s};
-    methods[1] = (struct rpc_method){"ChangeMember", false, false, change_member_handlers, s};
-    methods[3] = (struct rpc_method){"Verify", false, false, verify_handlers, s};
-    methods[2] = (struct rpc_method){"Backup", false, true, backup_handlers, s};
-    methods[4] = (struct rpc_method){"SetLogLevel", false, false, log_level_handlers, s};
-    forward_methods(s, "replog.v1.Admin", methods, SERVER_ADMIN_METHODS, needs_leader);
+replog_status services_list(struct server *s, struct service_list *list, replog_error *err) {
+    struct rpc_service *log = &list->services[0], *admin = &list->services[1];
+    replica_peer_methods(s->replica, list->peer_methods);
+    list->services[2] = (struct rpc_service){.descriptor = &replog__v1__peer__descriptor,
+                                             .methods = list->peer_methods,
+                                             .n_methods = REPLICA_PEER_METHODS};
+    replog_status status = list_service(s, &replog__v1__log__descriptor, list->methods, log, err);
+    if (status != REPLOG_OK) return status;
+    return list_service(s, &replog__v1__admin__descriptor, list->methods + log->n_methods, admin,
+                        err);
 }
 
 void services_free(struct server *s) {

@@ -3,12 +3,20 @@
 #ifndef SERVER_METHODS_SERVICES_H
 #define SERVER_METHODS_SERVICES_H
 
+#include "replica/peer/methods.h"
+#include "server/call/method.h"
 #include "server/call/state.h"
 
-/* Fills in the methods of the Log service. Must follow forwards_start (forward.h). */
-void services_methods(struct server *s, struct rpc_method methods[SERVER_LOG_METHODS]);
-/* Does the same for the Admin service. */
-void services_admin_methods(struct server *s, struct rpc_method methods[SERVER_ADMIN_METHODS]);
+enum { N_SERVICES = 3 };
+
+/* The services Log, Admin and Peer, for an rpc server. They point into the two arrays. */
+struct service_list {
+    struct rpc_service services[N_SERVICES];
+    struct rpc_method methods[METHODS_MAX], peer_methods[REPLICA_PEER_METHODS];
+};
+/* Fills in the list from the table of methods (table.h). Called once, after forwards_start
+ * (forward.h). INTERNAL: a method of Log or Admin has no row with handlers. */
+replog_status services_list(struct server *s, struct service_list *list, replog_error *err);
 /* Frees the objects of the functions ..._start below, for tests. No call may be open. */
 void services_free(struct server *s);
 

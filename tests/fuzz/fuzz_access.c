@@ -4,6 +4,7 @@
  * file. */
 #include "fuzz.h"
 #include "server/call/access_rules.h"
+#include "server/methods/table.h"
 
 enum { FORWARDED = 0x40, TRUSTS_ANONYMOUS = 0x80 };
 
@@ -32,7 +33,7 @@ static bool names_member(const char *units) {
 
 static void check_decision(const struct access_rules *rules, const struct access_request *r) {
     struct rpc_permission permission = {0};
-    const struct method_role *method = role_of_method(r->path);
+    const struct method *method = r->method;
     access_decide(rules, r, &permission);
     CHECK(memchr(permission.text, 0, sizeof permission.text));
     CHECK((permission.status == REPLOG_OK) == !permission.text[0]);
@@ -50,7 +51,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     char path[64];
     size_t n_methods;
     replog_error err = {0};
-    const struct method_role *methods = role_table(&n_methods);
+    const struct method *methods = methods_all(&n_methods);
     uint8_t choice = fuzz_u8(&f);
     char *name = take_text(&f), *units = take_text(&f), *authorization = take_text(&f);
     snprintf(identity.name, sizeof identity.name, "%s", name);
@@ -60,9 +61,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     fuzz_accepted(status == REPLOG_OK);
     CHECK(status == REPLOG_OK || (status == REPLOG_INVALID_ARGUMENT && strstr(err.text, path)));
     if (status == REPLOG_OK) {
+        const struct method *method = &methods[choice % FORWARDED % n_methods];
         check_rules(&rules);
         check_decision(&rules, &(struct access_request){
-                                   .path = methods[choice % FORWARDED % n_methods].path,
+                                   .path = method->path,
+                                   .method = method,
                                    .identity = name[0] ? &identity : NULL,
                                    .authorization = authorization[0] ? authorization : NULL,
                                    .forwarded_by = choice & FORWARDED ? "1" : NULL,

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "server/call/roles.h"
+#include "server/methods/table.h"
 #include "sim_rpc.h"
 #include "sim_thread.h"
 #include "wire/append.h"
@@ -68,8 +68,7 @@ static bool is_refused(void) {
             intruder.status == REPLOG_DEADLINE_EXCEEDED);
 }
 
-static void call_method(struct rpc_channel *channel, const struct method_role *method,
-                        bool pretends) {
+static void call_method(struct rpc_channel *channel, const struct method *method, bool pretends) {
     static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_closed};
     static const struct rpc_header headers[] = {{"replog-forwarded", "1"}, {"replog-caller", "x"}};
     size_t n_headers = pretends ? rng_between(&intruder.rng, 1, 2) : 0;
@@ -91,7 +90,7 @@ static void call_method(struct rpc_channel *channel, const struct method_role *m
 static void intruder_main(void *arg) {
     struct sim *sim = intruder.sim;
     size_t n;
-    const struct method_role *methods = role_table(&n);
+    const struct method *methods = methods_all(&n);
     (void)arg;
     while (sim_now_us(sim) < sim_last_call_us(sim)) {
         uint64_t node = rng_between(&intruder.rng, 1, sim_n_nodes(sim));
@@ -100,7 +99,7 @@ static void intruder_main(void *arg) {
         replog_error err;
         CHECK(rpc_channel_open(&options, &channel, &err) == REPLOG_OK);
         for (uint64_t left = rng_between(&intruder.rng, 1, 8); left > 0; left--) {
-            const struct method_role *method = &methods[rng_between(&intruder.rng, 0, n - 1)];
+            const struct method *method = &methods[rng_between(&intruder.rng, 0, n - 1)];
             bool pretends = rng_between(&intruder.rng, 0, 1) == 1;
             bool is_simulated = strncmp(method->path, "/replog.v1.", 11) == 0;
             if (is_simulated && (pretends || method->role > intruder.role))

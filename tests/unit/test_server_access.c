@@ -1,5 +1,5 @@
-/* Tests the roles of all methods, the decisions about calls, and the access file. The functions of
- * rpc.h about the other side are replaced by those at the beginning of this file. */
+/* Tests the decisions about calls, and the access file. The functions of rpc.h about the other side
+ * are replaced by those at the beginning of this file. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,13 +11,7 @@
 
 #include <cmocka.h>
 
-#include "health.pb-c.h"
-#include "peer.pb-c.h"
-#include "reflection.pb-c.h"
-#include "reflection_v1alpha.pb-c.h"
-#include "replog.pb-c.h"
 #include "server/call/access.h"
-#include "server/call/limits.h"
 
 /* "secret" and its SHA-256 */
 #define TOKEN "Bearer secret"
@@ -71,8 +65,22 @@ static void read_rules(const char *text) {
     if (access_rules_read(file_path, &rules, &err) != REPLOG_OK) fail_msg("%s", err.text);
 }
 
+/* The real table would link the real rpc.h. test_server_methods.c tests that table. */
+static const struct method *method_of(const char *path) {
+    static const struct method methods[] = {
+        {.path = "/replog.v1.Log/Status", .role = ROLE_READ},
+        {.path = "/replog.v1.Log/Append", .role = ROLE_APPEND},
+        {.path = "/replog.v1.Log/DeleteConsumer", .role = ROLE_APPEND},
+        {.path = "/replog.v1.Log/Truncate", .role = ROLE_ADMIN},
+        {.path = "/replog.v1.Peer/Exchange", .role = ROLE_MEMBER}};
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
+        if (strcmp(methods[i].path, path) == 0) return &methods[i];
+    return NULL;
+}
+
 static struct rpc_permission decide(struct access_request request) {
     struct rpc_permission permission = {0};
+    request.method = method_of(request.path);
     access_decide(&rules, &request, &permission);
     return permission;
 }
@@ -84,56 +92,7 @@ static void assert_decided(struct access_request request, replog_status status, 
 }
 #define LOG_CALL(method) .path = "/replog.v1.Log/" method
 
-/* ---- Roles of methods */
-
-static size_t find_all(const ProtobufCServiceDescriptor *service) {
-    for (unsigned i = 0; i < service->n_methods; i++) {
-        char path[160];
-        (void)snprintf(path, sizeof path, "/%s/%s", service->name, service->methods[i].name);
-        if (!role_of_method(path)) fail_msg("server/call/roles.c has no role for %s", path);
-    }
-    return service->n_methods;
-}
-
-static void every_method_has_a_role(void **state) {
-    (void)state;
-    size_t n_entries, n_methods = 0;
-    n_methods += find_all(&replog__v1__log__descriptor);
-    n_methods += find_all(&replog__v1__admin__descriptor);
-    n_methods += find_all(&replog__v1__peer__descriptor);
-    n_methods += find_all(&grpc__health__v1__health__descriptor);
-    n_methods += find_all(&grpc__reflection__v1__server_reflection__descriptor);
-    n_methods += find_all(&grpc__reflection__v1alpha__server_reflection__descriptor);
-    const struct method_role *table = role_table(&n_entries);
-    for (size_t i = 0; i < n_entries; i++) {
-        assert_ptr_equal(role_of_method(table[i].path), &table[i]); /* no entry stands twice */
-        if (strncmp(table[i].path, "/replog.v1.Peer/", 16) == 0)
-            assert_int_equal(table[i].role, ROLE_MEMBER);
-        if (strncmp(table[i].path, "/replog.v1.Admin/", 17) == 0)
-            assert_int_equal(table[i].role, ROLE_ADMIN);
-    }
-    assert_int_equal(n_entries, n_methods); /* otherwise an entry has no method */
-}
-
 /* ---- Decisions */
-
-static void roles_include_lower_ones(void **state) {
-    (void)state;
-    const struct rpc_identity *callers[] = {&stranger, &reader, &appender, &admin, &member};
-    size_t n;
-    const struct method_role *table = role_table(&n);
-    for (size_t i = 0; i < n; i++) {
-        for (int role = ROLE_NONE; role <= ROLE_MEMBER; role++) {
-            struct rpc_permission p =
-                decide((struct access_request){.path = table[i].path, .identity = callers[role]});
-            bool is_permitted = role >= (int)table[i].role;
-            assert_int_equal(p.status, is_permitted ? REPLOG_OK : REPLOG_PERMISSION_DENIED);
-            assert_int_equal(p.is_public, table[i].role == ROLE_NONE);
-            assert_int_equal(p.max_message_bytes != 0, table[i].role <= ROLE_READ);
-            if (!p.is_public) assert_int_equal(p.is_privileged, role >= ROLE_ADMIN);
-        }
-    }
-}
 
 static void refusals_name_the_missing_role(void **state) {
     (void)state;
@@ -279,7 +238,7 @@ static void the_example_is_valid(void **state) {
 
 static struct rpc_permission permit(struct server *s, struct rpc_call call, const char *path) {
     struct rpc_permission permission = {0};
-    access_permit(s, &call, path, &permission);
+    access_permit(s, &call, path, method_of(path), &permission);
     return permission;
 }
 
@@ -328,8 +287,6 @@ static void administrative_calls_are_logged(void **state) {
     (void)state;
     static struct server s;
     static const char truncate[] = "/replog.v1.Log/Truncate";
-    assert_true(access_is_administrative(truncate));
-    assert_false(access_is_administrative("/replog.v1.Log/Append"));
     access_log_call(&s, &(struct rpc_call){0}, truncate); /* without TLS */
     assert_string_equal(last_line, "admin_call method=Truncate caller=anonymous "
                                    "address=10.0.0.9:555 forwarded_by=\"\"");
@@ -361,17 +318,6 @@ static void readers_own_consumers_with_their_name(void **state) {
     access_free(&s);
 }
 
-/* Otherwise callers without credentials, who may ask for the health, could take all places that are
- * reserved for members. */
-static void only_calls_of_the_log_are_forwarded(void **state) {
-    (void)state;
-    const struct rpc_call forwarded = {.forwarded = "1"}, direct = {0};
-    assert_true(limits_is_privileged(&forwarded, "/replog.v1.Log/Append"));
-    assert_false(limits_is_privileged(&direct, "/replog.v1.Log/Append"));
-    assert_true(limits_is_privileged(&direct, "/replog.v1.Peer/Exchange"));
-    assert_false(limits_is_privileged(&forwarded, "/grpc.health.v1.Health/Watch"));
-}
-
 static int make_file(void **state) {
     (void)state;
     log_set_hook(on_log);
@@ -391,8 +337,6 @@ static int no_rules(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(every_method_has_a_role, no_rules),
-        cmocka_unit_test_setup(roles_include_lower_ones, no_rules),
         cmocka_unit_test_setup(refusals_name_the_missing_role, no_rules),
         cmocka_unit_test_setup(only_members_forward, no_rules),
         cmocka_unit_test_setup(callers_without_credentials_may_be_trusted, no_rules),
@@ -403,7 +347,6 @@ int main(void) {
         cmocka_unit_test_setup(a_changed_file_is_read_again, no_rules),
         cmocka_unit_test_setup(administrative_calls_are_logged, no_rules),
         cmocka_unit_test_setup(readers_own_consumers_with_their_name, no_rules),
-        cmocka_unit_test_setup(only_calls_of_the_log_are_forwarded, no_rules),
     };
     return cmocka_run_group_tests(tests, make_file, remove_file);
 }

@@ -1,0 +1,38 @@
+/* method.h: the properties of a gRPC method. The table of all methods is server/methods/table.c. */
+#ifndef SERVER_CALL_METHOD_H
+#define SERVER_CALL_METHOD_H
+
+#include "rpc/rpc.h"
+#include "server/call/roles.h"
+
+enum { METHODS_MAX = 64 }; /* limit of the rows of the table */
+
+enum method_flag {
+    /* "stream" before the request, and before the reply, in the .proto file */
+    METHOD_STREAM_IN = 1 << 0,
+    METHOD_STREAM_OUT = 1 << 1,
+    /* Only the leader can process it. Other members forward it, and its failures have an outcome.
+     * It cannot have METHOD_STREAM_OUT without METHOD_STREAM_IN. */
+    METHOD_LEADER = 1 << 2,
+    /* Members and administrators call it, so the limits of clients do not apply (limits.h). */
+    METHOD_PRIVILEGED = 1 << 3,
+    /* Its handler needs the name and the role of the caller, also after forwarding. Methods with
+     * ROLE_ADMIN get them without this flag. */
+    METHOD_NAMES_CALLER = 1 << 4,
+    /* Its request is an AppendRequest, or an OpenSessionRequest (forward_check.c). */
+    METHOD_APPENDS = 1 << 5,
+    METHOD_OPENS_SESSION = 1 << 6
+};
+
+struct method {
+    const char *path; /* "/replog.v1.Log/Append" */
+    enum role role;   /* that a caller needs. Calls that need ROLE_ADMIN are logged */
+    unsigned flags;   /* of enum method_flag */
+    /* NULL for the services that the replica and rpc provide: Peer, health and reflection. */
+    const struct rpc_handlers *handlers;
+    /* Returns true if a member may forward the request again, although a leader may have applied
+     * it. NULL: never. */
+    bool (*is_repeatable)(const uint8_t *request, size_t size_bytes);
+};
+
+#endif

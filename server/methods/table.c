@@ -1,0 +1,75 @@
+#include "server/methods/table.h"
+
+#include <string.h>
+
+#include "server/methods/services.h"
+#include "wire/append.h"
+
+#define LOG        "/replog.v1.Log/"
+#define ADMIN      "/replog.v1.Admin/"
+#define PEER       "/replog.v1.Peer/"
+#define HEALTH     "/grpc.health.v1.Health/"
+#define REFLECTION "ServerReflection/ServerReflectionInfo"
+
+/* Returns true for a request for a session without a name. An unused session does no harm. */
+static bool has_no_name(const uint8_t *request, size_t size_bytes) {
+    (void)request;
+    return size_bytes == 0;
+}
+
+/* The most frequent methods come first, because the table is searched for each call. */
+static const struct method table[] = {
+    {LOG "Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
+     append_is_repeatable},
+    {LOG "Get", ROLE_READ, 0, &get_handlers, NULL},
+    {LOG "AppendStream", ROLE_APPEND,
+     METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS, &append_stream_handlers,
+     append_is_repeatable},
+    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT, &read_handlers, NULL},
+    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT, &scan_handlers, NULL},
+    {LOG "Status", ROLE_READ, METHOD_PRIVILEGED, &status_handlers, NULL},
+    {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
+     &commit_position_handlers, NULL},
+    {LOG "ListConsumers", ROLE_READ, 0, &list_consumers_handlers, NULL},
+    /* ROLE_READ is not enough, because a consumer may hold back truncation. */
+    {LOG "CreateConsumer", ROLE_APPEND, METHOD_LEADER, &create_consumer_handlers, NULL},
+    {LOG "DeleteConsumer", ROLE_APPEND, METHOD_LEADER, &delete_consumer_handlers, NULL},
+    {LOG "OpenSession", ROLE_APPEND, METHOD_LEADER | METHOD_OPENS_SESSION, &open_session_handlers,
+     has_no_name},
+    {LOG "CloseSession", ROLE_APPEND, METHOD_LEADER, &close_session_handlers, NULL},
+    {LOG "ListSessions", ROLE_APPEND, 0, &list_sessions_handlers, NULL},
+    {LOG "Checkpoint", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &checkpoint_handlers, NULL},
+    {LOG "Truncate", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &truncate_handlers, NULL},
+
+    {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
+    {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,
+     NULL},
+    {ADMIN "Verify", ROLE_ADMIN, METHOD_PRIVILEGED, &verify_handlers, NULL},
+    {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED, &backup_handlers, NULL},
+    {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED, &log_level_handlers, NULL},
+
+    /* The replica and rpc provide the remaining methods. Their rows only control the access. */
+    {PEER "Exchange", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "Introduce", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "Seed", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "Hash", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "Log", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "Inspect", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {HEALTH "Check", ROLE_NONE, 0, NULL, NULL}, /* shows as little as the page /health */
+    {HEALTH "Watch", ROLE_NONE, 0, NULL, NULL},
+    {"/grpc.reflection.v1." REFLECTION, ROLE_READ, 0, NULL, NULL},
+    {"/grpc.reflection.v1alpha." REFLECTION, ROLE_READ, 0, NULL, NULL},
+};
+enum { N_METHODS = sizeof table / sizeof table[0] };
+_Static_assert(sizeof table <= METHODS_MAX * sizeof table[0], "raise METHODS_MAX");
+
+const struct method *methods_find(const char *path) {
+    for (size_t i = 0; i < N_METHODS; i++)
+        if (strcmp(table[i].path, path) == 0) return &table[i];
+    return NULL;
+}
+
+const struct method *methods_all(size_t *n) {
+    *n = N_METHODS;
+    return table;
+}

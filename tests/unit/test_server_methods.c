@@ -1,0 +1,121 @@
+/* Tests the table of methods against the protobuf descriptors, and the access that follows from its
+ * rows. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "health.pb-c.h"
+#include "peer.pb-c.h"
+#include "reflection.pb-c.h"
+#include "reflection_v1alpha.pb-c.h"
+#include "replog.pb-c.h"
+#include "server/call/access_rules.h"
+#include "server/call/limits.h"
+#include "server/methods/table.h"
+
+#define LOG_METHOD(name) methods_find("/replog.v1.Log/" name)
+
+static size_t find_all(const ProtobufCServiceDescriptor *service) {
+    for (unsigned i = 0; i < service->n_methods; i++) {
+        char path[160];
+        (void)snprintf(path, sizeof path, "/%s/%s", service->name, service->methods[i].name);
+        if (!methods_find(path)) fail_msg("server/methods/table.c has no row for %s", path);
+    }
+    return service->n_methods;
+}
+
+static void every_method_has_a_row(void **state) {
+    (void)state;
+    size_t n_entries, n_methods = 0;
+    n_methods += find_all(&replog__v1__log__descriptor);
+    n_methods += find_all(&replog__v1__admin__descriptor);
+    n_methods += find_all(&replog__v1__peer__descriptor);
+    n_methods += find_all(&grpc__health__v1__health__descriptor);
+    n_methods += find_all(&grpc__reflection__v1__server_reflection__descriptor);
+    n_methods += find_all(&grpc__reflection__v1alpha__server_reflection__descriptor);
+    const struct method *table = methods_all(&n_entries);
+    for (size_t i = 0; i < n_entries; i++) {
+        assert_ptr_equal(methods_find(table[i].path), &table[i]); /* no entry stands twice */
+        if (strncmp(table[i].path, "/replog.v1.Peer/", 16) == 0)
+            assert_int_equal(table[i].role, ROLE_MEMBER);
+        if (strncmp(table[i].path, "/replog.v1.Admin/", 17) == 0)
+            assert_int_equal(table[i].role, ROLE_ADMIN);
+    }
+    assert_int_equal(n_entries, n_methods); /* otherwise an entry has no method */
+}
+
+static void flags_fit_together(void **state) {
+    (void)state;
+    size_t n;
+    const struct method *table = methods_all(&n);
+    for (const struct method *m = table; m < table + n; m++) {
+        bool is_for_clients = strncmp(m->path, "/replog.v1.", 11) == 0 && m->role != ROLE_MEMBER;
+        assert_int_equal(m->handlers != NULL, is_for_clients);
+        if (m->role >= ROLE_ADMIN) assert_true(m->flags & METHOD_PRIVILEGED);
+        if (m->flags & METHOD_LEADER) /* forwarding expects one reply to each request */
+            assert_int_equal(!(m->flags & METHOD_STREAM_IN), !(m->flags & METHOD_STREAM_OUT));
+        else
+            assert_true(m->is_repeatable == NULL);
+    }
+}
+
+static void changes_need_more_than_the_role_read(void **state) {
+    (void)state;
+    assert_int_equal(LOG_METHOD("Status")->role, ROLE_READ);
+    assert_int_equal(LOG_METHOD("Append")->role, ROLE_APPEND);
+    assert_int_equal(LOG_METHOD("DeleteConsumer")->role, ROLE_APPEND);
+    assert_int_equal(LOG_METHOD("Truncate")->role, ROLE_ADMIN);
+    assert_null(LOG_METHOD("Erase"));
+}
+
+static void roles_include_lower_ones(void **state) {
+    (void)state;
+    static const struct access_rules rules;
+    static const struct rpc_identity callers[] = {{"eve", "readers\n"},
+                                                  {"dashboard", "Berlin\nread\n"},
+                                                  {"billing", "append\n"},
+                                                  {"ann", "admin\n"},
+                                                  {"10.0.0.1", "member\n"}};
+    size_t n;
+    const struct method *table = methods_all(&n);
+    for (size_t i = 0; i < n; i++) {
+        for (int role = ROLE_NONE; role <= ROLE_MEMBER; role++) {
+            const struct access_request request = {
+                .path = table[i].path, .method = &table[i], .identity = &callers[role]};
+            struct rpc_permission p = {0};
+            access_decide(&rules, &request, &p);
+            bool is_permitted = role >= (int)table[i].role;
+            assert_int_equal(p.status, is_permitted ? REPLOG_OK : REPLOG_PERMISSION_DENIED);
+            assert_int_equal(p.is_public, table[i].role == ROLE_NONE);
+            assert_int_equal(p.max_message_bytes != 0, table[i].role <= ROLE_READ);
+            if (!p.is_public) assert_int_equal(p.is_privileged, role >= ROLE_ADMIN);
+        }
+    }
+}
+
+/* Otherwise callers without credentials, who may ask for the health, could take all places that are
+ * reserved for members. */
+static void only_calls_of_the_log_are_forwarded(void **state) {
+    (void)state;
+    assert_true(limits_is_privileged(LOG_METHOD("Append"), true));
+    assert_false(limits_is_privileged(LOG_METHOD("Append"), false));
+    assert_true(limits_is_privileged(methods_find("/replog.v1.Peer/Exchange"), false));
+    assert_false(limits_is_privileged(methods_find("/grpc.health.v1.Health/Watch"), true));
+    assert_false(limits_is_privileged(NULL, true));
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_method_has_a_row),
+        cmocka_unit_test(flags_fit_together),
+        cmocka_unit_test(changes_need_more_than_the_role_read),
+        cmocka_unit_test(roles_include_lower_ones),
+        cmocka_unit_test(only_calls_of_the_log_are_forwarded),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
