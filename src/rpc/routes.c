@@ -1,52 +1,11 @@
-#include <errno.h>
+#include "rpc/routes.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
 #include "base/error.h"
-#include "rpc/rpc_impl.h"
-
-/* ---- Stubs */
-
-enum { STUB_BUDGET_BYTES = 16 * 1024 * 1024 };
-
-static void stub_reply(const ProtobufCMessage *reply, void *data) {
-    struct rpc_call *call = data;
-    if (!reply) {
-        rpc_finish(call, REPLOG_INTERNAL, "the method returned no reply");
-        return;
-    }
-    rpc_send_message(call, reply);
-    rpc_finish(call, REPLOG_OK, NULL);
-}
-
-static void stub_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    ProtobufCService *stub = call->route->stub;
-    unsigned index = call->route->stub_index;
-    ProtobufCMessage *request =
-        rpc_unpack(stub->descriptor->methods[index].input, bytes, size_bytes, STUB_BUDGET_BYTES);
-    if (!request) {
-        if (errno == ENOMEM)
-            rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-        else
-            rpc_finish(call, REPLOG_INVALID_ARGUMENT, "the request message is malformed");
-        return;
-    }
-    stub->invoke(stub, index, request, stub_reply, call);
-    protobuf_c_message_free_unpacked(request, NULL);
-}
-
-static bool stub_has(const ProtobufCService *stub, unsigned index) {
-    if (index >= stub->descriptor->n_methods) return false;
-    /* Generated stubs store their handlers after the base struct. protobuf-c does not check for
-     * missing ones. */
-    if (stub->invoke != protobuf_c_service_invoke_internal) return true;
-    void (*handler)(void);
-    const char *handlers = (const char *)(stub + 1);
-    memcpy(&handler, handlers + index * sizeof handler, sizeof handler);
-    return handler != NULL;
-}
 
 static const struct rpc_method *find_method(const struct rpc_service *service, const char *name) {
     for (size_t i = 0; i < service->n_methods; i++)
@@ -65,19 +24,11 @@ replog_status routes_add(struct rpc_routes *routes, const struct rpc_service *se
     const ProtobufCServiceDescriptor *d = service->descriptor;
     for (unsigned i = 0; i < d->n_methods; i++) {
         const struct rpc_method *method = find_method(service, d->methods[i].name);
-        struct rpc_route route = {.user = service->user};
-        if (method) {
-            route.client_stream = method->client_stream;
-            route.server_stream = method->server_stream;
-            route.handlers = method->handlers;
-            if (method->user) route.user = method->user;
-        } else if (service->stub && stub_has(service->stub, i)) {
-            route.stub = service->stub;
-            route.stub_index = i;
-            route.handlers.message = stub_message;
-        } else {
-            continue;
-        }
+        if (!method) continue;
+        struct rpc_route route = {.client_stream = method->client_stream,
+                                  .server_stream = method->server_stream,
+                                  .handlers = method->handlers,
+                                  .user = method->user ? method->user : service->user};
         size_t size = strlen(d->name) + strlen(d->methods[i].name) + 3;
         route.path = malloc(size);
         if (route.path) snprintf(route.path, size, "/%s/%s", d->name, d->methods[i].name);

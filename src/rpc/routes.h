@@ -11,9 +11,6 @@ struct rpc_route {
     bool client_stream, server_stream;
     struct rpc_handlers handlers;
     void *user;
-    /* Set for methods that are served through a generated stub. */
-    ProtobufCService *stub;
-    unsigned stub_index;
 };
 struct rpc_routes {
     struct rpc_route *list; /* sorted by path */

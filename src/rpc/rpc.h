@@ -149,19 +149,13 @@ struct rpc_method {
     void *user; /* initial value of rpc_call_user; NULL: the service's `user` */
 };
 /* A service: its descriptor (for names, and for reflection) and its methods. Calls of a method that
- * is not listed fail with UNIMPLEMENTED. Descriptor and stub must outlive the server; the rest is
+ * is not listed fail with UNIMPLEMENTED. The descriptor must outlive the server; the rest is
  * copied. */
 struct rpc_service {
     const ProtobufCServiceDescriptor *descriptor;
     const struct rpc_method *methods;
     size_t n_methods;
     void *user; /* default for methods without a `user` */
-    /* The generated stub of the same service, or NULL. It serves unary methods that `methods` does
-     * not list. The closure_data of its functions is the struct rpc_call *. Calling the closure
-     * sends the reply and finishes the call with OK; to fail the call, a function calls rpc_finish
-     * instead. The request is valid during the handler. To reply later, keep the call with
-     * rpc_call_ref. */
-    ProtobufCService *stub;
 };
 
 /* What the owner of a server decides about a call. */

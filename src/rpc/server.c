@@ -31,7 +31,7 @@ struct rpc_server {
     void (*permit)(void *user, const struct rpc_call *call, const char *path,
                    struct rpc_permission *permission);
     void *user;
-    struct rpc_service *services; /* a copy; only descriptors and stubs are used later */
+    struct rpc_service *services; /* a copy; only descriptors are used later */
     size_t n_services;
     struct rpc_routes routes;
     struct ended_calls *ended; /* one for each route, then one for unknown methods */

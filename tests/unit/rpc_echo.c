@@ -98,29 +98,30 @@ static void on_truncate(struct rpc_call *call, const uint8_t *bytes, size_t size
                     &(struct rpc_trailer){"replog-leader", "2 127.0.0.1:7402"}, 1);
 }
 
-static void on_status(Replog__V1__Log_Service *service, const Replog__V1__StatusRequest *request,
-                      Replog__V1__StatusReply_Closure closure, void *data) {
-    (void)service;
-    (void)request;
+static void on_status(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    ProtobufCMessage *request =
+        rpc_unpack(&replog__v1__status_request__descriptor, bytes, size_bytes, 16 << 20);
+    if (!request) {
+        rpc_finish(call, REPLOG_INVALID_ARGUMENT, "the request message is malformed");
+        return;
+    }
+    protobuf_c_message_free_unpacked(request, NULL);
     Replog__V1__StatusReply reply = REPLOG__V1__STATUS_REPLY__INIT;
     reply.answered_by = 7;
-    closure(&reply, data);
+    rpc_send_message(call, &reply.base);
+    rpc_finish(call, REPLOG_OK, NULL);
 }
-
-static Replog__V1__Log_Service stub = {.base = {.descriptor = &replog__v1__log__descriptor,
-                                                .invoke = protobuf_c_service_invoke_internal},
-                                       .status = on_status};
 
 static const struct rpc_method methods[] = {
     {"Append", false, false, {on_append, NULL, NULL, count_closed}, NULL},
     {"AppendStream", true, true, {on_stream, on_stream_end, NULL, count_closed}, NULL},
     {"Read", false, true, {on_read, NULL, feed, on_read_closed}, NULL},
     {"Get", false, false, {on_get, NULL, NULL, count_closed}, NULL},
+    {"Status", false, false, {on_status, NULL, NULL, NULL}, NULL},
     {"Truncate", false, false, {on_truncate, NULL, NULL, count_closed}, NULL}};
 static const struct rpc_service service = {.descriptor = &replog__v1__log__descriptor,
                                            .methods = methods,
-                                           .n_methods = sizeof methods / sizeof methods[0],
-                                           .stub = &stub.base};
+                                           .n_methods = sizeof methods / sizeof methods[0]};
 static const struct slice files[] = {{replog_descriptor_set, sizeof replog_descriptor_set}};
 
 struct rpc_server *echo_start(const struct rpc_server_options *options, char address[64]) {

@@ -8,8 +8,8 @@
  *   Get           unary: never replies
  *   Truncate      unary: fails with FAILED_PRECONDITION, a text with odd characters, and
  *                 "replog-leader"
- *   Status        unary, served by a generated stub: answered_by 7
- *   OpenSession   has no handler, also not in the stub */
+ *   Status        unary: replies with answered_by 7
+ *   OpenSession   has no handler */
 #ifndef RPC_ECHO_H
 #define RPC_ECHO_H
 
