@@ -185,3 +185,8 @@ bool forward_needs_leader(const struct rpc_call *call) {
     const struct passage *p = rpc_call_attached(call);
     return p && p->entry->needs_leader;
 }
+
+struct server *forward_server(const struct rpc_call *call) {
+    const struct passage *p = rpc_call_attached(call);
+    return p->entry->s;
+}

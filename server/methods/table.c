@@ -17,6 +17,12 @@ static bool has_no_name(const uint8_t *request, size_t size_bytes) {
     return size_bytes == 0;
 }
 
+static bool always(const uint8_t *request, size_t size_bytes) {
+    (void)request;
+    (void)size_bytes;
+    return true;
+}
+
 /* The most frequent methods come first, because the table is searched for each call. */
 static const struct method table[] = {
     {LOG "Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
@@ -44,7 +50,7 @@ static const struct method table[] = {
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,
      NULL},
-    {ADMIN "Verify", ROLE_ADMIN, METHOD_PRIVILEGED, &verify_handlers, NULL},
+    {ADMIN "Verify", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &verify_handlers, always},
     {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED, &backup_handlers, NULL},
     {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED, &log_level_handlers, NULL},
 

@@ -8,6 +8,7 @@
 #include "replica/peer/inspect.h"
 #include "replica/peer/hash.h"
 #include "server/call/calls.h"
+#include "server/call/forward.h"
 #include "server/methods/services.h"
 
 enum phase {
@@ -225,17 +226,18 @@ static void close_verify(void *user, bool is_whole) {
 
 static void verify_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     static const struct transfer_source source = {.next = next, .close = close_verify};
-    struct server *s = rpc_call_user(call);
+    struct server *s = forward_server(call); /* a second attempt finds no user */
     struct replica_view view;
     uint64_t seq;
     replica_view(s->replica, &view);
     rpc_call_set_user(call, NULL);
     if (!hash_decode_request(bytes, size_bytes, &seq)) {
-        rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed request");
+        server_refuse_request(call, "malformed request");
         return;
     }
     if (!view.ready) {
-        server_refuse(s, call, REPLOG_UNAVAILABLE, "only the leader verifies", view.leader);
+        server_refuse_write(s, call, REPLOG_UNAVAILABLE, "only the leader verifies", view.leader,
+                            REPLOG_OUTCOME_NOT_APPLIED);
         return;
     }
     struct verify *v = calloc(1, sizeof *v);
@@ -247,8 +249,10 @@ static void verify_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         if (transfer_start(s->replica, call, &source, v)) return;
         free(v);
     }
-    rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    server_refuse_write(s, call, REPLOG_RESOURCE_EXHAUSTED, "out of memory", 0,
+                        REPLOG_OUTCOME_NOT_APPLIED);
 }
 
-const struct rpc_handlers verify_handlers = {
-    .message = verify_message, .writable = transfer_writable, .closed = transfer_closed};
+/* The only reply ends the transfer, so it never waits for `writable`. A forwarded call has no
+ * transfer, and must not reach transfer_writable. */
+const struct rpc_handlers verify_handlers = {.message = verify_message, .closed = transfer_closed};

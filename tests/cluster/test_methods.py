@@ -1,0 +1,124 @@
+"""Calls every method of replog.proto on a follower, with grpcio."""
+
+import concurrent.futures
+
+from harness import SLOW, check, equal, wait
+from test_forward import trailers_of
+from test_grpc import Stub, fails
+from test_members import join, waits_at
+
+T = 20 * SLOW
+
+
+class Caller:
+    """Calls the methods of one member by name, and records which ones have succeeded."""
+
+    def __init__(self, t, node):
+        stub = Stub(t, node)
+        self.pb, self.channel = stub.pb, stub.channel
+        self.methods = {method.name: method
+                        for service in self.pb.DESCRIPTOR.services_by_name.values()
+                        for method in service.methods}
+        self.succeeded, self.forwarded = set(), set()
+
+    def stream(self, method_name, /, metadata=(), **fields):
+        """Sends one request, and returns all replies. Every kind of method can be called so."""
+        method = self.methods[method_name]
+        request, reply = (getattr(self.pb, m.name) for m in (method.input_type, method.output_type))
+        call = self.channel.unary_stream(
+            f"/{method.containing_service.full_name}/{method_name}", request.SerializeToString,
+            reply.FromString)(request(**fields), timeout=T, metadata=metadata)
+        replies = list(call)
+        self.succeeded.add(method_name)
+        if "replog-leader" in trailers_of(call):
+            self.forwarded.add(method_name)
+        return replies
+
+    def __call__(self, method_name, /, **fields):
+        (reply,) = self.stream(method_name, **fields)
+        return reply
+
+
+def use_sessions(call):
+    session = call("OpenSession", name="writer").session
+    wait(lambda: [s.name for s in call("ListSessions").sessions] == ["writer"], T, "the session")
+    call("CloseSession", session=session)
+    wait(lambda: not call("ListSessions").sessions, T, "the session is closed")
+
+
+def use_records(call):
+    """Returns the last seq."""
+    def put(key):
+        return [call.pb.WriteRecord(op=call.pb.PUT, key=key, value=b"v")]
+
+    first = call("Append", records=put(b"a")).last_seq
+    last = call("AppendStream", records=put(b"b")).last_seq
+    check(0 < first < last, f"seqs of the appends: {first}, {last}")
+    equal(call("Get", key=b"b").value, b"v", "Get")
+    records = [r for m in call.stream("Read", from_seq=first) for r in m.records]
+    equal([r.key for r in records], [b"a", b"b"], "Read")
+    equal([p.key for m in call.stream("Scan") for p in m.pairs], [b"a", b"b"], "Scan")
+    return last
+
+
+def use_consumers(call, seq):
+    def positions():
+        return [(c.name, c.next_seq) for c in call("ListConsumers").consumers]
+
+    call("CreateConsumer", consumer=call.pb.Consumer(name="reader"))
+    call("CommitPosition", name="reader", next_seq=seq)
+    wait(lambda: positions() == [("reader", seq)], T, "the position")
+    call("DeleteConsumer", name="reader")
+    wait(lambda: not positions(), T, "the consumer is deleted")
+
+
+def check_hashes(reply, n_members):
+    equal([m.error for m in reply.members], [""] * n_members, "errors of Verify")
+    equal(len({(m.chain, m.store) for m in reply.members}), 1, "different hashes")
+
+
+def administer(t, c, call, seq):
+    equal(call("InitCluster").cluster_id, call("Status").cluster_id, "the cluster")
+    check_hashes(call("Verify"), 3)
+    check(call.stream("Backup"), "Backup has replies")
+    call("SetLogLevel", level="info")
+    check(call("Checkpoint").seq > seq, "Checkpoint appends a record")
+    equal(call("Truncate", upto=seq).requested, seq, "Truncate")
+    join(c, t.node(4))
+    wait(lambda: waits_at(c, 4), T, "the new directory waits")
+    check(call("ChangeMember", change=call.pb.ADD, id=4, learner=True).config_seq > seq, "ADD")
+
+
+def test_a_follower_accepts_every_method(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    call = Caller(t, c.others(leader)[0])
+    use_sessions(call)
+    seq = use_records(call)
+    use_consumers(call, seq)
+    administer(t, c, call, seq)
+    equal(call("Status").leader, leader.id, "the leader")
+    equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
+    check({"Append", "Verify"} <= call.forwarded, f"forwarded: {call.forwarded}")
+    check(not {"Get", "Backup", "SetLogLevel"} & call.forwarded, f"forwarded: {call.forwarded}")
+
+
+def test_verify_is_not_forwarded_on_request(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    call = Caller(t, c.others(leader)[0])
+    error = fails(lambda: call("Verify", metadata=[("replog-forward", "no")]), "UNAVAILABLE")
+    equal(trailers_of(error)["replog-leader"], f"{leader.id} {leader.address}", "the leader")
+    equal(trailers_of(error)["replog-outcome"], "not-applied", "the outcome")
+
+
+def test_verify_waits_for_the_next_leader(t):
+    """One of the two remaining members processes its waiting call, and the other forwards it.
+    Both compare only logs, because a member keeps one snapshot of its store at a time."""
+    c = t.cluster(3)
+    leader = c.leader()
+    callers = [Caller(t, node) for node in c.others(leader)]
+    leader.kill()
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for reply in pool.map(lambda call: call("Verify", seq=1), callers):
+            equal([m.id for m in reply.members if m.error], [leader.id], "members without a hash")
