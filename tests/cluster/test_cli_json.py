@@ -74,6 +74,8 @@ def members(t, c, run):
     join(c, t.node(2))
     wait(lambda: waits_at(c, 2), 20, "the new directory waits")
     run("member", "list")
+    wait(lambda: c.status()["waiting"], 20, "the status shows it")
+    run("status")
     run("member", "add", "2", "--learner")
     run("member", "remove", "2")
 

@@ -64,6 +64,24 @@ def test_every_member_shows_the_whole_cluster(t):
     equal(health(c[1], "/leader")[0], 503, "/leader")
 
 
+def test_the_command_and_the_document_share_their_fields(t):
+    c = t.cluster(1, http=True)
+    c.cli("consumer", "create", "audit", "--hold").ok()
+    c.append("k", "v")
+    c.cli("truncate", "--upto", str(c.status()["commit_seq"])).ok()
+    wait(lambda: [h.get("consumer") for h in (document(c[1]) or {}).get("held_by", [])] == ["audit"],
+         20, "only the consumer holds the log")
+    printed, served = c.status(), shows(c[1], "")
+    equal(set(printed) - set(served), {"disagree"}, "fields of the command only")
+    equal(set(printed["members"][0]) - set(served["members"][0]), {"chain", "chain_seq"},
+          "fields of a member in the command only")
+    for name in ("incarnation", "version", "member_address"):
+        equal(printed["members"][0][name], served["members"][0][name], name)
+    equal(printed["truncation"]["held_by"], served["truncation"]["held_by"], "the holders")
+    equal([{"id": 0, **h} for h in served["held_by"]], served["truncation"]["held_by"], "held_by")
+    check("id" not in served["held_by"][0], "at the top level, a consumer has no id")
+
+
 def test_a_full_disk_does_not_count(t):
     c = small_cluster(t, [1])
     fill(os.path.join(t.dir, "disk1"), 4)

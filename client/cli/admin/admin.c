@@ -4,7 +4,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/screen.h"
-#include "wire/status.h"
+#include "wire/status_json.h"
 
 const char help_checkpoint[] =
     "usage: replog checkpoint\n"
@@ -48,12 +48,26 @@ const char help_status[] =
     "  members[].chain                      the hash of its log, in hexadecimal\n"
     "  members[].chain_seq                  the last record that this hash covers\n"
     "  members[].problem                    a text; empty if there is no problem\n"
+    "  members[].incarnation                identifies its directory, in hexadecimal\n"
+    "  members[].seeded_bytes               the size that it has received while it is seeded\n"
+    "  members[].seeding_bytes              the size that it will receive; 0: complete\n"
+    "  members[].version                    its version. This and the next seven may be null\n"
+    "  members[].disk                       ok, low or full\n"
+    "  members[].disk_free_bytes            the free space of its disk\n"
+    "  members[].disk_total_bytes           the size of its disk\n"
+    "  members[].certificate_expires_s      the end of its certificate, in seconds since 1970\n"
+    "  members[].appended_bytes             a counter of appended bytes\n"
+    "  members[].append_buckets             counters of appends, by latency\n"
+    "  members[].sync_buckets               counters of syncs, by latency\n"
+    "  latency_bounds_us                    upper bounds of these buckets; the last has none\n"
     "  truncation.safe_seq                  truncation is possible up to here\n"
     "  truncation.drop_upto                 truncation is requested up to here\n"
     "  truncation.held_by[].id              a member that holds truncation back; 0 for a\n"
     "                                       consumer\n"
     "  truncation.held_by[].checkpoint_seq  the last record that it no longer needs\n"
     "  truncation.held_by[].consumer        the name, if it is a consumer\n"
+    "  truncation.held_by[].reason          a text\n"
+    "  waiting[].id, waiting[].address      a directory that waits to become a member\n"
     "  disagree[].endpoint                  an endpoint that fails or contradicts the others\n"
     "  disagree[].reason                    a text\n";
 
@@ -80,52 +94,6 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
 }
 
 /* ---- Status ---------------------------------------------------------------------------------- */
-
-static void member_json(struct buffer *b, const replog_member_status *m) {
-    buffer_u8(b, '{');
-    json_number_member(b, "id", m->id);
-    json_text_member(b, "address", m->address);
-    json_text_member(b, "role", m->role);
-    json_text_member(b, "state", m->state);
-    json_member(b, "online");
-    buffer_printf(b, "%s", m->online ? "true" : "false");
-    json_number_member(b, "match_seq", m->match_seq);
-    json_number_member(b, "commit_seq", m->commit_seq);
-    json_number_member(b, "applied_seq", m->applied_seq);
-    json_number_member(b, "checkpoint_seq", m->checkpoint_seq);
-    json_number_member(b, "lag_bytes", m->lag_bytes);
-    json_number_member(b, "chain_seq", m->chain_seq);
-    json_member(b, "chain");
-    buffer_printf(b, "\"%016" PRIx64 "\"", m->chain);
-    json_text_member(b, "problem", m->problem);
-    json_text_member(b, "member_address", m->member_address[0] ? m->member_address : m->address);
-    buffer_u8(b, '}');
-}
-
-static void status_json(struct buffer *b, const replog_cluster_status *s) {
-    buffer_u8(b, '{');
-    json_number_member(b, "leader", s->leader);
-    json_number_member(b, "term", s->term);
-    json_number_member(b, "first_seq", s->first_seq);
-    json_number_member(b, "commit_seq", s->commit_seq);
-    json_number_member(b, "last_seq", s->last_seq);
-    buffer_printf(b, ",\"cluster_id\":\"%016" PRIx64 "\"", s->cluster_id);
-    status_health_json(b, &s->health);
-    json_member(b, "members");
-    buffer_u8(b, '[');
-    for (uint32_t i = 0; i < s->n_members; i++) {
-        if (i) buffer_u8(b, ',');
-        member_json(b, &s->members[i]);
-    }
-    buffer_u8(b, ']');
-    json_member(b, "truncation");
-    buffer_u8(b, '{');
-    json_number_member(b, "safe_seq", s->safe_seq);
-    json_number_member(b, "drop_upto", s->drop_upto);
-    json_member(b, "held_by");
-    cli_json_holders(b, s->held_by, s->n_held_by);
-    buffer_printf(b, "}}");
-}
 
 static void status_text(struct buffer *b, const replog_cluster_status *s) {
     if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
@@ -195,8 +163,8 @@ int cmd_status(struct cli *cli, int argc, char **argv) {
     if (status) return status;
     struct buffer b = {0};
     if (cli->json) {
-        status_json(&b, &s);
-        b.size_bytes--; /* the closing brace */
+        buffer_u8(&b, '{');
+        status_json_fields(&b, &s, NULL);
         json_member(&b, "disagree");
         if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);
         buffer_printf(&b, "%s]}", others.text.size_bytes ? "" : "[");
