@@ -226,8 +226,7 @@ run_long_release() {
     suite torture 1500 "${pytest[@]}" tests/torture -n 2
     section "simulator: new seeds, and deliberate bugs that it must find"
     suite sim-fresh 900 "${call[@]}" fresh_seeds 200
-    # Bugs that need more seeds take minutes each: run tests/sim/mutants.py without --within.
-    suite mutants 1500 "$python" -u tests/sim/mutants.py --build build-mutants --jobs 2 --within 1500
+    suite mutants 1500 "$python" -u tests/sim/mutants.py --build build-mutants --jobs 2
     suite sim-shrink 900 "${call[@]}" unit_tests build -R '^sim_shrink$'
 }
 

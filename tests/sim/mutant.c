@@ -6,6 +6,14 @@
 
 enum mutant replog_mutant;
 
+/* NULL in programs without cmocka. */
+void cmocka_set_test_filter(const char *pattern) __attribute__((weak));
+
+__attribute__((constructor)) static void select_scenario(void) {
+    const char *test = getenv("REPLOG_SCENARIO");
+    if (test && cmocka_set_test_filter) cmocka_set_test_filter(test);
+}
+
 __attribute__((constructor)) static void select_mutant(void) {
     static const char *const names[] = {
 #define MUTANT_NAME(name) #name,

@@ -1,7 +1,8 @@
 /* mutant.h: selects a deliberate bug of mutants.txt. mutant_build.py copies this file, mutant.c and
  * the edited sources to a directory of their own; the product does not contain them.
  *
- * The environment variable REPLOG_MUTANT names the bug. Without it, none is active. */
+ * The environment variable REPLOG_MUTANT names the bug. Without it, none is active.
+ * REPLOG_SCENARIO names the only test that a program of tests/unit runs. */
 #ifndef BASE_MUTANT_H
 #define BASE_MUTANT_H
 

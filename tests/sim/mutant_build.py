@@ -3,7 +3,7 @@
 REPLOG_MUTANT=NAME activates one of them.
 
 usage: tests/sim/mutant_build.py DIR [TARGET...]    builds in DIR; default target: replog-sim
-       tests/sim/mutant_build.py --check            only checks that every edit still applies
+       tests/sim/mutant_build.py --check            only checks that edits apply and scenarios exist
 
 DIR/source gets the edited copies of src/, server/ and client/, and links to everything else.
 """
@@ -23,18 +23,19 @@ LINKED = ("CMakeLists.txt", "README.md", "CHANGELOG.md", "cmake", "deploy", "doc
           "proto", "tests")
 
 Edit = collections.namedtuple("Edit", "mutant file old new")
+Scenario = collections.namedtuple("Scenario", "program test")
 
 
 def read_list():
-    """Returns ({name: number of seeds}, [Edit])."""
-    limits, edits, name, file, old, new = {}, [], None, None, [], []
+    """Returns ({name: Scenario or None}, [Edit])."""
+    bugs, edits, name, file, old, new = {}, [], None, None, [], []
 
     def end_edit():
         if file:
             edits.append(Edit(name, file, "".join(old), "".join(new)))
 
     for number, line in enumerate(LIST.read_text().splitlines(keepends=True), 1):
-        header = re.fullmatch(r"([A-Z][A-Z0-9_]*) +(\d+)\n", line)
+        header = re.fullmatch(r"([A-Z][A-Z0-9_]*)(?: (test_\w+) (\w+))?\n", line)
         if file and line[0] in " -+":
             if line[0] != "+":
                 old.append(line[1:])
@@ -45,13 +46,13 @@ def read_list():
             file, old, new = None, [], []
             if header:
                 name = header[1]
-                limits[name] = int(header[2])
+                bugs[name] = Scenario(header[2], header[3]) if header[2] else None
             elif line[0] == "@":
                 file = line[2:].strip()
         elif not line.startswith("    "):
             sys.exit(f"{LIST}:{number}: neither a name, a sentence nor an edit")
     end_edit()
-    return limits, edits
+    return bugs, edits
 
 
 def apply(edits):
@@ -72,6 +73,11 @@ def apply(edits):
     return {file: text[1:] for file, text in edited.items()}, errors
 
 
+def exists(scenario):
+    source = ROOT / "tests" / "unit" / f"{scenario.program}.c"
+    return source.is_file() and f"void {scenario.test}(" in source.read_text()
+
+
 def write(path, text):
     """Writes a file only if it changes, so that little is built again."""
     if not path.is_file() or path.read_text() != text:
@@ -79,11 +85,11 @@ def write(path, text):
         path.write_text(text)
 
 
-def make_source(source, limits, edits):
+def make_source(source, bugs, edits):
     edited, errors = apply(edits)
     if errors:
         sys.exit("\n".join(errors))
-    table = " \\\n".join(f"    X({name})" for name in limits)
+    table = " \\\n".join(f"    X({name})" for name in bugs)
     generated = {"src/base/mutant.h": (HERE / "mutant.h").read_text(),
                  "src/base/mutant.c": (HERE / "mutant.c").read_text(),
                  "src/base/mutant_table.h": f"#define MUTANT_TABLE(X) \\\n{table}\n"}
@@ -129,10 +135,12 @@ def main():
     parser.add_argument("targets", nargs="*")
     args = parser.parse_args()
     if args.check:
-        limits, edits = read_list()
+        bugs, edits = read_list()
         errors = apply(edits)[1]
-        errors += [f"{name}: no edit" for name in limits if name not in {e.mutant for e in edits}]
-        print("\n".join(errors) or f"{len(limits)} deliberate bugs, {len(edits)} edits apply")
+        errors += [f"{name}: no edit" for name in bugs if name not in {e.mutant for e in edits}]
+        errors += [f"{name}: tests/unit/{s.program}.c has no test {s.test}"
+                   for name, s in bugs.items() if s and not exists(s)]
+        print("\n".join(errors) or f"{len(bugs)} deliberate bugs, {len(edits)} edits apply")
         return 1 if errors else 0
     if not args.directory:
         parser.error("DIR is missing")

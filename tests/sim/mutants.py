@@ -1,21 +1,18 @@
 #!/usr/bin/env python3
-"""Proves that the simulator can fail: replog-sim must find every deliberate bug of mutants.txt
-within the number of seeds stated there, and the seed that found it must pass without the bug.
+"""Proves that the tests can fail: they must find every deliberate bug of mutants.txt. A bug with a
+scenario must make that test fail. replog-sim must find each other bug within one common number of
+seeds. The scenario, or the seed that found the bug, must pass without the bug.
 
-usage: tests/sim/mutants.py [--build DIR] [--jobs N] [--within N] [--update] [--shrink] [NAME...]
+usage: tests/sim/mutants.py [--build DIR] [--jobs N] [--shrink] [NAME...]
   --build DIR  where the programs with the bugs are built (mutant_build.py); default: build-mutants
-  --within N   only the bugs whose stated number of seeds is at most N: a shorter run
-  --limit N    tries N seeds instead of the stated number
-  --update     writes new numbers of seeds to mutants.txt
   --shrink     also finds a smaller run for each seed, which must break the same rule
 
 Prints "ok mutant NAME ... by [RULE]" or "FAILED mutant NAME: why" for each, and a table. The table
-counts the bugs that ended the process instead of breaking a rule of the simulator: by a failed
-CHECK, by the time limit of a seed, or in another way.
+counts the bugs that ended the process instead of breaking a rule of the simulator or an assertion
+of a scenario: by a failed CHECK, by the time limit of a seed, or in another way.
 """
 import argparse
 import concurrent.futures
-import math
 import os
 import pathlib
 import re
@@ -25,25 +22,19 @@ import subprocess
 import sys
 import threading
 
-from mutant_build import LIST, ROOT, build, read_list
+from mutant_build import ROOT, build, read_list
 
-SEED_SECONDS = 60  # real time for one seed: far more than any takes
+# A change of the traffic gives other runs to the same seeds. A bug that one run in 30 finds then
+# escapes all of these with a chance below one in a million. A rarer bug needs a scenario.
+SEEDS = 500
+SEED_SECONDS = 60  # real time for one seed or scenario: far more than any takes
 SHRINK_SECONDS = 300
-SLACK = 4  # --update states so many times the seeds that were needed
-LEAST = 40  # and not less than this: a new draw, or a default, makes other runs of the same seeds
 CRASHES = CHECKED, ENDED, ALARM = "[crash: CHECK]", "[crash: other end]", "[crash: alarm]"
 
 
-def limit_of(seeds):
-    return max(LEAST, SLACK * seeds)
-
-
-def write_limits(needed):
-    """Replaces the numbers in mutants.txt, and nothing else of it."""
-    text = LIST.read_text()
-    for name, seeds in needed.items():
-        text = re.sub(rf"^{name} +\d+$", f"{name} {limit_of(seeds)}", text, flags=re.M)
-    LIST.write_text(text)
+def run(command, seconds, **environment):
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                          errors="replace", timeout=seconds, env={**os.environ, **environment})
 
 
 def manner(what, out):
@@ -59,6 +50,30 @@ def manner(what, out):
     return (ALARM if alarm else ENDED), what
 
 
+def play(directory, mutant, scenario):
+    """Runs a scenario without and with the bug. Returns the same as Simulator.hunt, with
+    "scenario" for the seed."""
+    try:
+        sound, broken = (run([directory / scenario.program], SEED_SECONDS, REPLOG_MUTANT=bug,
+                             REPLOG_SCENARIO=scenario.test, CMOCKA_MESSAGE_OUTPUT="stdout")
+                         for bug in ("", mutant))
+    except subprocess.TimeoutExpired:
+        return None, "", f"{scenario.test} takes more than {SEED_SECONDS} s"
+    if sound.returncode != 0 or re.findall(r"OK \] (\w+)", sound.stdout) != [scenario.test]:
+        return None, "", f"{scenario.test} does not pass without the bug: {sound.stdout[-300:]}"
+    if broken.returncode == 0:
+        return None, "", f"{scenario.test} passes with the bug"
+    rule = re.search(r"^seed \d+: (\[.*)", broken.stdout, re.M)  # from replica_world.c
+    if rule:
+        return "scenario", *manner(rule.group(1), broken.stdout)
+    place = re.search(r"(\w+\.[ch]:\d+): error: Failure", broken.stdout)
+    if place:
+        return "scenario", "[assertion]", f"{place.group(1)} in {scenario.test}"
+    kind = "signal" if broken.returncode < 0 else "status"
+    return "scenario", *manner(f"the process ended with {kind} {abs(broken.returncode)}",
+                               broken.stdout)
+
+
 class Simulator:
     def __init__(self, program):
         self.program = str(program)
@@ -66,9 +81,7 @@ class Simulator:
         self.lock = threading.Lock()
 
     def run(self, *options, seconds, mutant=""):
-        return subprocess.run([self.program, *options], stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, errors="replace",
-                              timeout=seconds, env={**os.environ, "REPLOG_MUTANT": mutant})
+        return run([self.program, *options], seconds, REPLOG_MUTANT=mutant)
 
     def is_sound(self, seed):
         with self.lock:
@@ -79,17 +92,17 @@ class Simulator:
                 self.sound[seed] = known
         return known
 
-    def hunt(self, mutant, limit):
+    def hunt(self, mutant):
         """(seeds that were needed or None, by which rule or crash, the sentence or why it does not
         count)"""
         try:
-            out = self.run("--seeds", f"1..{limit}", "--max-failures", "1",
-                           seconds=limit * SEED_SECONDS, mutant=mutant).stdout
+            out = self.run("--seeds", f"1..{SEEDS}", "--max-failures", "1",
+                           seconds=SEEDS * SEED_SECONDS, mutant=mutant).stdout
         except subprocess.TimeoutExpired:
-            return None, "", f"{limit} seeds take more than {limit * SEED_SECONDS} s"
+            return None, "", f"{SEEDS} seeds take more than {SEEDS * SEED_SECONDS} s"
         failure = re.search(r"^FAILED seed (\d+) ?(?:at [\d.]+ s)?: (.*)", out, re.M)
         if not failure:
-            return None, "", f"not found by {limit} seeds" if " seeds passed" in out else out[-300:]
+            return None, "", f"not found by {SEEDS} seeds" if " seeds passed" in out else out[-300:]
         seed = int(failure.group(1))
         if not self.is_sound(seed):
             return None, "", f"seed {seed} fails without the bug as well"
@@ -118,36 +131,36 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__.split("usage: ")[1])
     parser.add_argument("--build", type=pathlib.Path, default=ROOT / "build-mutants")
     parser.add_argument("--jobs", type=int, default=2)
-    parser.add_argument("--limit", type=int)
-    parser.add_argument("--update", action="store_true")
-    parser.add_argument("--within", type=int)
     parser.add_argument("--shrink", action="store_true")
     parser.add_argument("names", nargs="*")
     args = parser.parse_args()
 
-    limits = read_list()[0]
-    unknown = set(args.names) - set(limits)
+    scenarios = read_list()[0]
+    unknown = set(args.names) - set(scenarios)
     if unknown:
         parser.error(f"not in mutants.txt: {' '.join(sorted(unknown))}")
-    names = [name for name in args.names or limits if limits[name] <= (args.within or math.inf)]
-    simulator = Simulator(build(args.build, jobs=args.jobs) / "replog-sim")
+    names = args.names or list(scenarios)
+    programs = {scenarios[name].program if scenarios[name] else "replog-sim" for name in names}
+    binaries = build(args.build, sorted(programs), args.jobs)
+    simulator = Simulator(binaries / "replog-sim")
     failed = 0
 
-    rows, needed = [], {}
+    def find(name):
+        if scenarios[name]:
+            return play(binaries.parent / "tests", name, scenarios[name])
+        return simulator.hunt(name)
+
+    rows = []
     with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
-        runs = {name: pool.submit(simulator.hunt, name, args.limit or limits[name])
-                for name in names}
-        for name, run in runs.items():
-            seeds, rule, what = run.result()
+        for name, (seeds, rule, what) in zip(names, pool.map(find, names)):
             rows.append((name, seeds, rule, what))
             if seeds is None:
                 failed += 1
                 print(f"FAILED mutant {name}: {what}", flush=True)
             else:
-                needed[name] = seeds
-                print(f"ok mutant {name} ({seeds} of {args.limit or limits[name]} seeds) by {rule}",
-                      flush=True)
-            if seeds is None or not args.shrink:
+                how = scenarios[name].test if scenarios[name] else f"{seeds} of {SEEDS} seeds"
+                print(f"ok mutant {name} ({how}) by {rule}", flush=True)
+            if seeds is None or scenarios[name] or not args.shrink:
                 continue
             try:
                 print(f"ok shrink {name}: {simulator.shrink(name, seeds, rule)}", flush=True)
@@ -155,15 +168,14 @@ def main():
                 failed += 1
                 print(f"FAILED shrink {name}: {error}", flush=True)
 
-    print(f"\n{'deliberate bug':28} {'seeds':>5}  found by")
+    print(f"\n{'deliberate bug':31} {'seeds':>8}  found by")
     for name, seeds, rule, what in rows:
         text = what if what.startswith(rule) else f"{rule} {what}"
-        print(f"{name:28} {seeds or '-':>5}  {text[:100]}")
-    if args.update:
-        write_limits(needed)
+        print(f"{name:31} {seeds or '-':>8}  {text[:100]}")
+    n_found = sum(seeds is not None for _, seeds, _, _ in rows)
     crashes = [rule for _, _, rule, _ in rows if rule in CRASHES]
     kinds = ", ".join(f"{crashes.count(kind)} {kind}" for kind in CRASHES)
-    print(f"\n{len(needed)} of {len(names)} found, {len(needed) - len(crashes)} by a rule, "
+    print(f"\n{n_found} of {len(names)} found, {n_found - len(crashes)} by a rule or an assertion, "
           f"{len(crashes)} by a crash ({kinds})")
     return 1 if failed else 0
 

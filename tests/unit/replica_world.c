@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -281,6 +282,19 @@ uint64_t world_append_if(struct world *w, uint64_t id, const struct world_condit
                                         .conditions = condition,
                                         .n_conditions = 1};
     return post_append(w, id, &event, append->key, "value", 1, append->deadline_ms);
+}
+
+void world_fill(struct world *w, unsigned n_keys, size_t value_bytes) {
+    char key[32], *value = calloc(1, value_bytes + 1);
+    CHECK(value != NULL);
+    memset(value, 'x', value_bytes);
+    for (unsigned i = 0; i < n_keys; i++) {
+        snprintf(key, sizeof key, "key %u", i);
+        uint64_t t = world_append(w, world_leader(w, 10000), key, value, 1, ACK_QUORUM, 0, 0, 0);
+        CHECK(world_wait(w, t, 10000) == REPLOG_OK);
+    }
+    free(value);
+    CHECK(world_settle(w, 10000));
 }
 
 uint64_t world_post(struct world *w, uint64_t id, struct core_event event) {

@@ -63,6 +63,9 @@ struct world_conditional {
     uint64_t session, sequence, deadline_ms;
 };
 uint64_t world_append_if(struct world *w, uint64_t id, const struct world_conditional *append);
+/* Appends records with the keys "key 0", "key 1", ... and runs until all nodes have applied
+ * them. */
+void world_fill(struct world *w, unsigned n_keys, size_t value_bytes);
 /* Posts any other request, whose pointers must stay valid until the reply. Returns its token. */
 uint64_t world_post(struct world *w, uint64_t id, struct core_event event);
 uint64_t world_ask(struct world *w, uint64_t id, enum core_event_type type, uint64_t upto,

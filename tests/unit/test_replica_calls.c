@@ -1,0 +1,252 @@
+/* Tests calls of a client during which something else happens in the cluster. Each test is the
+ * scenario of a deliberate bug in tests/sim/mutants.txt. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "replica_world.h"
+#include "sim_net.h"
+#include "sim_rpc.h"
+#include "wire/append.h"
+#include "wire/scan.h"
+
+#define APPEND "/replog.v1.Log/Append"
+
+enum { MAX_SESSIONS = 2 };
+
+static struct world *w;
+static uint64_t leader, follower;
+static struct rpc_channel *channel; /* to the follower */
+
+static struct answer {
+    bool is_over;
+    replog_status status;
+    char text[300], outcome[20];
+    uint64_t as_of_seq, newest_seq; /* of a scan, and of its pairs */
+    unsigned n_pairs;
+} answer;
+
+static int start(void **state) {
+    static const struct sim_process client = {.who = SIM_WHO_CLIENT};
+    (void)state;
+    w = world_new(3, 1);
+    w->sim->max_sessions = MAX_SESSIONS;
+    world_start_all(w);
+    leader = world_leader(w, 10000);
+    follower = leader % 3 + 1;
+    const struct rpc_channel_options options = {.address = sim_rpc_client_address(follower)};
+    struct sim_clock before = sim_clock_enter((struct sim_clock){.process = &client});
+    replog_status status = rpc_channel_open(&options, &channel, NULL);
+    sim_clock_enter(before);
+    return status == REPLOG_OK && world_settle(w, 5000) ? 0 : -1;
+}
+
+static int finish(void **state) {
+    (void)state;
+    rpc_channel_close(channel);
+    world_free(w);
+    return 0;
+}
+
+static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
+    const char *outcome = rpc_call_metadata(call, "replog-outcome");
+    answer.is_over = true;
+    answer.status = status;
+    snprintf(answer.text, sizeof answer.text, "%s", text);
+    snprintf(answer.outcome, sizeof answer.outcome, "%s", outcome ? outcome : "");
+    rpc_call_unref(call);
+}
+
+/* Sends the request and frees it. The call is valid until it is over. */
+static struct rpc_call *call_follower(const char *path, struct buffer *request,
+                                      const struct rpc_handlers *handlers) {
+    answer = (struct answer){0};
+    struct rpc_call *call = rpc_start(channel, path, 0, handlers, NULL);
+    const struct rpc_piece piece = {request->data, request->size_bytes, NULL};
+    assert_int_equal(rpc_send(call, &piece, 1), REPLOG_OK);
+    rpc_end(call);
+    buffer_free(request);
+    return call;
+}
+
+static replog_status await_answer(void) {
+    for (int i = 0; i < 20000 && !answer.is_over; i++) world_run(w, 1);
+    assert_true(answer.is_over);
+    return answer.status;
+}
+
+static const struct replica_reply *succeeds(uint64_t token) {
+    assert_int_equal(world_wait(w, token, 10000), REPLOG_OK);
+    return &world_request(w, token)->reply;
+}
+
+/* ---- Forwarded appends */
+
+static void ignore_reply(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    (void)call;
+    (void)bytes;
+    (void)size_bytes;
+}
+
+static void append(const char *key, uint64_t session) {
+    static const struct rpc_handlers handlers = {.message = ignore_reply, .closed = on_closed};
+    const struct append_request head = {
+        .ack = REPLOG_ACK_QUORUM, .session = session, .sequence = session ? 1 : 0};
+    struct buffer request = {0};
+    append_encode_request(&request, &head);
+    append_encode_record(&request, REPLOG_OP_PUT, (struct slice){(const uint8_t *)key, strlen(key)},
+                         (struct slice){0});
+    call_follower(APPEND, &request, &handlers);
+}
+
+static void count_unanswered(const replog_record *r, void *n) {
+    *(unsigned *)n += r->key_bytes == 10 && memcmp(r->key, "unanswered", 10) == 0;
+}
+
+static unsigned times_committed(void) {
+    unsigned n = 0;
+    world_each_record(w, leader, count_unanswered, &n);
+    return n;
+}
+
+/* Lets the leader commit a forwarded append, and holds back its reply to the follower. */
+static void commit_without_reply(uint64_t session) {
+    append("opens the connections", 0);
+    assert_int_equal(await_answer(), REPLOG_OK);
+    sim_net_block(w->sim, (unsigned)leader, (unsigned)follower, SIM_CLOG);
+    append("unanswered", session);
+    world_run(w, 100);
+    assert_int_equal(times_committed(), 1);
+    assert_false(answer.is_over);
+}
+
+static struct sim_conn *forwarding_connection(void) {
+    for (struct sim_link *link = sim_rpc_links(); link; link = link->all_next) {
+        if (link->server || link->clock.node != follower) continue;
+        for (struct rpc_call *call = link->calls; call; call = call->next)
+            if (strcmp(call->path, APPEND) == 0) return link->conn;
+    }
+    return NULL;
+}
+
+static void lose_the_reply(void) {
+    struct sim_conn *conn = forwarding_connection();
+    assert_non_null(conn);
+    sim_conn_drop(conn);
+    sim_net_unblock(w->sim, (unsigned)leader, (unsigned)follower);
+    await_answer();
+    assert_true(world_settle(w, 5000));
+}
+
+static uint64_t open_session(void) {
+    return succeeds(world_ask(w, leader, CORE_EV_OPEN_SESSION, 0, false))->append.first_seq;
+}
+
+static void an_append_without_a_session_is_forwarded_once(void **state) {
+    (void)state;
+    commit_without_reply(0);
+    lose_the_reply();
+    assert_int_equal(times_committed(), 1);
+    assert_int_equal(answer.status, REPLOG_UNAVAILABLE);
+    assert_string_equal(answer.outcome, "unknown");
+}
+
+static void a_refused_second_attempt_leaves_the_outcome_unknown(void **state) {
+    (void)state;
+    commit_without_reply(open_session());
+    for (int i = 0; i <= MAX_SESSIONS; i++) open_session(); /* evicts the first one */
+    lose_the_reply();
+    assert_int_equal(times_committed(), 1);
+    assert_non_null(strstr(answer.text, "session"));
+    assert_int_equal(answer.status, REPLOG_UNAVAILABLE);
+    assert_string_equal(answer.outcome, "unknown");
+}
+
+/* ---- Conditions */
+
+static uint64_t put(const char *key, unsigned count) {
+    return succeeds(world_append(w, leader, key, "", count, ACK_QUORUM, 0, 0, 0))->append.first_seq;
+}
+
+/* The key's last record is then neither in the store nor in the leader's index of recent keys. */
+static void a_condition_sees_a_record_that_the_index_has_forgotten(void **state) {
+    (void)state;
+    struct sim_member *m = sim_member(w->sim, leader);
+    struct core_event small_index = {.type = CORE_EV_LIMITS, .limits.tail_bytes = 2048};
+    sim_node_post(w->sim, leader, &small_index);
+    world_run(w, 3000); /* until the cluster permits conditions */
+    const struct world_conditional append = {.key = "a", .if_key = "key", .if_seq = put("key", 1)};
+    assert_true(world_settle(w, 5000));
+    sim_io_hold(m, WORKER_READ, true);
+    sim_io_hold(m, WORKER_APPLY, true);
+    uint64_t token = world_append_if(w, leader, &append);
+    world_run(w, 100);
+    uint64_t last_seq = put("key", 1);
+    for (int i = 0; i < 20; i++) put("other", 20);
+    sim_io_hold(m, WORKER_READ, false);
+    world_run(w, 100);
+    sim_io_hold(m, WORKER_APPLY, false);
+    const struct replica_reply *reply = succeeds(token);
+    assert_int_equal(reply->append.rejected.condition, 1);
+    assert_int_equal(reply->append.rejected.actual_seq, last_seq);
+}
+
+/* ---- Readers that take their time */
+
+/* Stops reading after the first reply. */
+static void on_pairs(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct scan_reply reply;
+    struct get_reply pair;
+    assert_true(scan_decode_reply(bytes, size_bytes, &reply));
+    if (answer.as_of_seq == 0) rpc_pause(call);
+    answer.as_of_seq = reply.as_of_seq;
+    for (; scan_decode_pair(&reply, &pair); answer.n_pairs++)
+        if (pair.seq > answer.newest_seq) answer.newest_seq = pair.seq;
+}
+
+static void a_scan_does_not_show_later_appends(void **state) {
+    static const struct rpc_handlers handlers = {.message = on_pairs, .closed = on_closed};
+    enum { N_KEYS = 200 };
+    struct buffer request = {0};
+    (void)state;
+    world_fill(w, N_KEYS, 30000); /* more than flow control lets the member send ahead */
+    scan_encode_request(&request, &(struct scan_request){0});
+    struct rpc_call *call = call_follower("/replog.v1.Log/Scan", &request, &handlers);
+    world_run(w, 500);
+    assert_in_range(answer.n_pairs, 1, N_KEYS - 1);
+    succeeds(world_append(w, leader, "the last key", "value", 1, ACK_ALL, 0, 0, 0));
+    assert_true(world_settle(w, 5000));
+    rpc_resume(call);
+    assert_int_equal(await_answer(), REPLOG_OK);
+    assert_int_equal(answer.n_pairs, N_KEYS);
+    assert_in_range(answer.newest_seq, 1, answer.as_of_seq);
+}
+
+/* Backups and scans take such a hold. */
+static void truncation_waits_for_a_hold(void **state) {
+    (void)state;
+    world_fill(w, 10, 100);
+    succeeds(world_post(w, follower, (struct core_event){.type = CORE_EV_HOLD, .hold.id = 1}));
+    uint64_t seq = world_snapshot(w, leader).commit_seq;
+    world_ask(w, leader, CORE_EV_TRUNCATE, seq, false);
+    world_run(w, 3000);
+    assert_int_equal(world_snapshot(w, follower).first_seq, 1);
+    replica_end_hold(sim_member(w->sim, follower)->replica, 1, false);
+    world_run(w, 3000);
+    assert_true(world_snapshot(w, follower).first_seq > seq);
+}
+
+int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
+    const struct CMUnitTest tests[] = {
+        TEST(an_append_without_a_session_is_forwarded_once),
+        TEST(a_refused_second_attempt_leaves_the_outcome_unknown),
+        TEST(a_condition_sees_a_record_that_the_index_has_forgotten),
+        TEST(a_scan_does_not_show_later_appends),
+        TEST(truncation_waits_for_a_hold),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
