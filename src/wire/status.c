@@ -1,6 +1,5 @@
 #include "wire/status.h"
 
-#include "base/json.h"
 #include "peer.pb-c.h"
 #include "wire/message.h"
 #include "wire/unary.h"
@@ -78,18 +77,6 @@ static Replog__V1__ClusterHealth *put_health(Replog__V1__ClusterHealth *to,
 static void take_health(replog_cluster_health *to, const Replog__V1__ClusterHealth *from) {
     if (!from) return;
     TAKE(HEALTH);
-}
-
-void status_health_json(struct buffer *b, const replog_cluster_health *health) {
-    json_member(b, "health");
-    buffer_u8(b, '{');
-    json_text_member(b, "state", health->state);
-    json_text_member(b, "level", health->level);
-    json_text_member(b, "sentence", health->sentence);
-    json_text_member(b, "advice", health->advice);
-    json_number_member(b, "available", health->available);
-    json_number_member(b, "can_lose", health->can_lose);
-    buffer_u8(b, '}');
 }
 
 /* ---- StatusReply */

@@ -21,8 +21,6 @@ struct status_reply {
 };
 void status_encode_reply(struct buffer *out, const struct status_reply *reply);
 bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply);
-/* Writes the member "health" of a JSON object. */
-void status_health_json(struct buffer *b, const replog_cluster_health *health);
 
 /* ---- Inspect */
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "base/json.h"
-#include "wire/status.h"
 
 static void put_literal(struct buffer *b, const char *name, const char *literal) {
     json_member(b, name);
@@ -116,6 +115,18 @@ void status_json_truncation(struct buffer *b, const replog_cluster_status *c,
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');
+}
+
+void status_health_json(struct buffer *b, const replog_cluster_health *health) {
+    json_member(b, "health");
+    buffer_u8(b, '{');
+    json_text_member(b, "state", health->state);
+    json_text_member(b, "level", health->level);
+    json_text_member(b, "sentence", health->sentence);
+    json_text_member(b, "advice", health->advice);
+    json_number_member(b, "available", health->available);
+    json_number_member(b, "can_lose", health->can_lose);
+    buffer_u8(b, '}');
 }
 
 void status_json_fields(struct buffer *b, const replog_cluster_status *c,

@@ -25,5 +25,7 @@ void status_json_fields(struct buffer *b, const replog_cluster_status *c,
  * "truncation". consumers_have_id: a consumer in held_by has the id 0, instead of no id. */
 void status_json_truncation(struct buffer *b, const replog_cluster_status *c,
                             bool consumers_have_id);
+/* Writes the member "health" of a JSON object. */
+void status_health_json(struct buffer *b, const replog_cluster_health *health);
 
 #endif

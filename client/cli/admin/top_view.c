@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "wire/status.h"
+#include "wire/status_json.h"
 
 #define UNKNOWN UINT64_MAX
 
