@@ -1,8 +1,7 @@
 /* test_raft_members.c: scripted scenarios in which the members of the cluster change. raft_world.c
  * ends each change when the core requests it.
  *
- * The simulator does not change members, so tests/sim/mutants.txt cannot prove that these rules are
- * tested. Break the rule in the core, and the named test must fail. "random" is random_changes in
+ * Break one of these rules in the core, and the named test must fail. "random" is random_changes in
  * test_raft_random.c.
  *   both sets of voters commit, elect and confirm reads    both_sets_decide, random
  *   a CONFIG waits until the last one is committed         refused_changes, random
