@@ -224,8 +224,16 @@ static void close_verify(void *user, bool is_whole) {
 
 /* ---- The call */
 
+/* Without an outcome, a member that has forwarded the call would take the error for a lost call. */
+static void fail_verify(struct rpc_call *call, const replog_error *err) {
+    const struct failure why = {
+        .status = err->status, .text = err->text, .outcome = REPLOG_OUTCOME_UNKNOWN};
+    server_fail(call, &why, true);
+}
+
 static void verify_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    static const struct transfer_source source = {.next = next, .close = close_verify};
+    static const struct transfer_source source = {
+        .next = next, .close = close_verify, .fail = fail_verify};
     struct server *s = forward_server(call); /* a second attempt finds no user */
     struct replica_view view;
     uint64_t seq;

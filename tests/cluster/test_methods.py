@@ -2,10 +2,9 @@
 
 import concurrent.futures
 
-from harness import SLOW, check, equal, wait
-from test_forward import trailers_of
-from test_grpc import Stub, fails
-from test_members import join, waits_at
+from harness import SLOW, check, checkpoint_of, equal, wait
+from operations import join, waits_at
+from stock_grpc import Stub, fails, trailers_of
 
 T = 20 * SLOW
 
@@ -122,3 +121,15 @@ def test_verify_waits_for_the_next_leader(t):
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for reply in pool.map(lambda call: call("Verify", seq=1), callers):
             equal([m.id for m in reply.members if m.error], [leader.id], "members without a hash")
+
+
+def test_a_verify_that_fails_after_it_has_begun_has_an_outcome(t):
+    """A member that forwards a call takes an error without an outcome for a lost call."""
+    c = t.cluster(3)
+    last_seq = c.append_lines([f"k{i}\tv" for i in range(10)], batch=1)[-1]["last_seq"]
+    checkpoint_of(c, last_seq)
+    c.cli("truncate", "--upto", str(last_seq)).ok()
+    leader = c.leader()
+    wait(lambda: c.status()["first_seq"] > last_seq, T, "the log is truncated")
+    error = fails(lambda: Caller(t, leader)("Verify", seq=1), "OUT_OF_RANGE")
+    equal(trailers_of(error).get("replog-outcome"), "unknown", "the outcome")

@@ -101,7 +101,10 @@ static enum run_result send_next(struct transfer *t) {
         state = TRANSFER_FAILED;
     }
     if (state == TRANSFER_FAILED) {
-        rpc_finish(t->call, err.status, err.text);
+        if (t->source->fail)
+            t->source->fail(t->call, &err);
+        else
+            rpc_finish(t->call, err.status, err.text);
         return ENDED;
     }
     replog_status status =

@@ -22,6 +22,8 @@ struct transfer_source {
     enum transfer_state (*next)(void *user, struct buffer *message, replog_error *err);
     /* Called once, after the end of the call. Any thread. is_whole: the last message was sent. */
     void (*close)(void *user, bool is_whole);
+    /* Ends the call after TRANSFER_FAILED. NULL: it ends without trailers. */
+    void (*fail)(struct rpc_call *call, const replog_error *err);
 };
 
 /* Begins a transfer, and takes over `user`. The handlers of the call must include the two functions
