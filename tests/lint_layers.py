@@ -3,7 +3,8 @@
 
 - A file includes only the folders that the table in docs/internals/architecture.md permits.
 - A private header is included only below its folder.
-- Each part of the core's state is written by one file. Assignments and mutable pointers count.
+- Each part of the core's state is written by one file. This is a search in the text: it finds
+  assignments, memcpy and its relatives, and mutable pointers, but no writes inside a callee.
 """
 import collections
 import re
@@ -16,8 +17,11 @@ PRIVATE = [(r"src/core/(?!core\.h|common/ages\.h)", "src/core/"),
            (r"src/raft/raft_impl\.h", "src/raft/"),
            (r"src/rpc/\w+_impl\.h", "src/rpc/")]
 SHARED_FIELDS = {"c->publish"}
-FIELD = r"\b([cp]->\w+)[]\w.[]*"
-WRITE = re.compile(rf"{FIELD} *(?:[-+|&]?=(?!=)|\+\+|--)|(?<!const )struct \w+ \*\w+ = &{FIELD};")
+FIELD = r"\b([cp]->\w+)[\w.]*"
+WRITES = [rf"{FIELD} *(?:(?:[-+*/%|&^]|<<|>>)?=(?!=)|\+\+|--)",
+          rf"(?:\+\+|--){FIELD}",
+          rf"\bmem(?:set|cpy|move)\(&?{FIELD}",
+          rf"(?<!const )struct \w+ \*\w+ = &{FIELD};"]
 
 
 def read_table(root):
@@ -46,10 +50,10 @@ def check_includes(root):
         if str(path.parent) not in allowed:
             yield f"{path}: add its folder to the table in {TABLE}"
             continue
-        for name in re.findall(r'^#include "(.*)"', text, re.M):
+        for name in re.findall(r'^# *include *["<](.*?)[">]', text, re.M):
             places = (path.parent / name, Path("src", name), Path(name))
             header = next((place for place in places if (root / place).is_file()), None)
-            if not header:  # public or generated
+            if not header:  # of the system, public or generated
                 continue
             if str(header.parent) not in allowed[str(path.parent)]:
                 yield f"{path}: includes {name}, but {path.parent} may not use {header.parent}"
@@ -64,8 +68,9 @@ def check_writers(root):
     peer_parts = {"p->" + name for name in re.findall(r"struct \w+ (\w+);", peer)}
     writers = collections.defaultdict(set)
     for path, text in sources(root, "src/core"):
-        for match in WRITE.finditer(text):
-            field = match[1] or match[2]
+        text = re.sub(r"\[[^][]*\]", "", text)  # an element counts as its array
+        text = re.sub(r"\bc->peers\.|\bpeer->", "p->", text)
+        for field in [field for write in WRITES for field in re.findall(write, text)]:
             if field in peer_parts or (field.startswith("c->") and field != "c->peers"):
                 writers[field].add(str(path))
     for field, paths in sorted(writers.items()):
