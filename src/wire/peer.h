@@ -57,8 +57,8 @@ struct peer_msg {
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */
     struct peer_read_index read_index; /* PEER_READ_ANSWER */
-    uint64_t chain;                    /* a probe: at raft.seq; 0: not in this message */
-    struct wal_pos base;               /* PEER_ADMIT: the receiver's log begins after this */
+    uint64_t chain;           /* a probe: at raft.seq; a reply: at raft.match_seq; 0: none */
+    struct wal_pos base;      /* PEER_ADMIT: the receiver's log begins after this */
     uint64_t data_seq;        /* PEER_ADMIT: the last PUT or DELETE up to the base; 0: unknown */
     struct blob_slice blocks; /* whole blocks; blob NULL: none */
 };

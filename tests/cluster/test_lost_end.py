@@ -214,6 +214,14 @@ def test_other_records_of_the_same_term_count_for_no_acknowledgement(t):
     wait_until_member_1_has_diverged(c)
 
 
+def test_other_committed_records_of_the_same_term_are_noticed_inside_a_longer_log(t):
+    """The commit seq of member 1 lies inside a batch of the leader, so no block can follow it."""
+    c = diverge_in_one_term(t)
+    c.append_lines([f"newer{i}" for i in range(3000)], batch=3000)
+    c[1].start()
+    check_diverged(c)
+
+
 def test_a_leader_with_other_records_of_the_same_term_is_replaced(t):
     c = diverge_in_one_term(t)
     c[2].kill()

@@ -111,6 +111,14 @@ static uint64_t probe_chain(const struct core *c, struct replication *r, const s
     return pos.chain;
 }
 
+/* Returns the chain value for a follower's reply, or 0. A follower reports its committed records as
+ * matching, although no probe may have reached them. The leader therefore compares their chain. */
+static uint64_t committed_chain(const struct core *c, const struct raft_msg *m) {
+    struct wal_pos pos;
+    bool is_claim = m->ok && m->match_seq == m->commit_seq;
+    return is_claim && local_log_find(c, m->match_seq, &pos) ? pos.chain : 0;
+}
+
 void replication_send(struct core *c, const struct raft_msg *msg, struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, msg->to);
     if (!p) return;
@@ -125,6 +133,7 @@ void replication_send(struct core *c, const struct raft_msg *msg, struct core_ef
     }
     struct peer_msg out = {.kind = PEER_RAFT, .raft = *msg};
     if (msg->type == RAFT_APPEND) out.chain = probe_chain(c, r, msg);
+    if (msg->type == RAFT_APPEND_REPLY) out.chain = committed_chain(c, msg);
     fx_send(c, fx, p, &out);
 }
 

@@ -36,8 +36,8 @@ __attribute__((format(printf, 2, 3))) static bool invalid(struct violation *viol
 
 /* ---- Messages. All functions return true if they find no violation. */
 
-static bool check_append_reply(const struct core *c, const struct peer_msg *msg,
-                               struct violation *violation) {
+static bool check_append_reply(const struct core *c, const struct core_peer *p,
+                               const struct peer_msg *msg, struct violation *violation) {
     const struct raft_msg *m = &msg->raft;
     uint64_t last_seq = raft_last(c->raft), reported_seq = m->commit_seq;
     if (!core_is_leader(c) || m->term != raft_term(c->raft)) return true;
@@ -53,6 +53,14 @@ static bool check_append_reply(const struct core *c, const struct peer_msg *msg,
                        "applied seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
                        " seq %" PRIu64,
                        msg->applied_seq, m->term, last_seq);
+    struct wal_pos pos;
+    bool starts_stream = m->ok && !p->replication.streaming;
+    if (starts_stream && msg->chain && m->match_seq > c->log.base.seq &&
+        local_log_find(c, m->match_seq, &pos) && pos.chain != msg->chain)
+        return invalid(violation,
+                       "committed seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
+                       " other records up to there",
+                       m->match_seq, m->term);
     return true;
 }
 
@@ -124,7 +132,7 @@ bool validate_message(const struct core *c, const struct core_peer *p, const str
                        "campaigns for term %" PRIu64 " with a log that ends in term %" PRIu64,
                        m->term, m->seq_term);
     if (m->type == RAFT_APPEND) return check_append(c, p, msg, violation);
-    return m->type != RAFT_APPEND_REPLY || check_append_reply(c, msg, violation);
+    return m->type != RAFT_APPEND_REPLY || check_append_reply(c, p, msg, violation);
 }
 
 /* ---- Blocks, and the position that they follow */

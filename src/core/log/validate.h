@@ -4,7 +4,7 @@
 
 #include "core/common/state.h"
 
-/* Part of the text with which a leader refuses a member that has more than its own log. Versions
+/* Part of the text with which a leader refuses a member with records that it lacks. Versions
  * from 0.1 on send it. */
 #define VALIDATE_LEADER_LACKS "whose leader has only written"
 
