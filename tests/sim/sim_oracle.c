@@ -53,8 +53,8 @@ uint64_t sim_oracle_floor(struct sim *sim) {
     return oracle_of(sim)->floor;
 }
 
-uint64_t sim_oracle_safe_seq(struct sim *sim) {
-    return oracle_of(sim)->safe_seq;
+uint64_t sim_oracle_released_seq(struct sim *sim) {
+    return oracle_of(sim)->released_seq;
 }
 
 uint64_t sim_oracle_log_end(struct sim *sim) {

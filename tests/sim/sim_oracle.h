@@ -131,8 +131,8 @@ void sim_oracle_read_ended(struct sim *sim, const struct sim_read *read, replog_
 void sim_oracle_truncate_asked(struct sim *sim, uint64_t upto);
 void sim_oracle_truncate_answered(struct sim *sim, const replog_truncate_result *result);
 uint64_t sim_oracle_log_end(struct sim *sim); /* the last committed seq that is known */
-/* Returns the seq that all stores have, except those of released members. */
-uint64_t sim_oracle_safe_seq(struct sim *sim);
+/* Returns the seq since which no member is released; UINT64_MAX while one is. */
+uint64_t sim_oracle_released_seq(struct sim *sim);
 
 /* ---- Replies of members, when they are sent (sim_rpc_service.c) */
 

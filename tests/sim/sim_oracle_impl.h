@@ -94,6 +94,7 @@ struct oracle {
     size_t n_consumers, consumers_capacity;
     uint64_t safe_seq, drop_upto; /* of the last CHECKPOINT record */
     uint64_t dropped_seq;
+    uint64_t released_seq;  /* see sim_oracle_released_seq */
     uint64_t last_data_seq; /* of the last PUT or DELETE */
     struct oracle_key keys[ORACLE_MAX_KEYS];
     unsigned n_keys;

@@ -145,11 +145,20 @@ static void note_checkpoint(struct oracle *o, const replog_record *r) {
     drop(o);
 }
 
+static void note_config(struct oracle *o, const replog_record *r) {
+    struct config config;
+    CHECK(config_decode((struct slice){r->value, r->value_bytes}, &config, NULL) == REPLOG_OK);
+    if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
+    for (uint32_t i = 0; i < config.n_members; i++)
+        if (config.members[i].is_released) o->released_seq = UINT64_MAX;
+}
+
 void oracle_note_control(struct oracle *o, const struct block_header *h, const replog_record *r) {
     if (r->op == REPLOG_OP_SESSION) note_session(o, r);
     if (r->op == REPLOG_OP_REJECTED && h->session) note_rejected(o, h);
     if (r->op == REPLOG_OP_CONSUMER) note_consumer(o, r);
     if (r->op == REPLOG_OP_CHECKPOINT) note_checkpoint(o, r);
+    if (r->op == REPLOG_OP_CONFIG) note_config(o, r);
 }
 
 void sim_oracle_trimmed(struct sim *sim, uint64_t id, uint64_t base_seq) {

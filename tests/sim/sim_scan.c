@@ -28,10 +28,10 @@ bool sim_scan_is_drawn(void) {
 
 /* ---- The promise to keep the log */
 
-/* A member keeps the log for some time after a scan, by its own clock, unless it ends. A released
- * member cannot make the others keep records that they were already free to drop. */
+/* A member keeps the log for some time after a scan, by its own clock, unless it ends. The others do
+ * not wait for a released member, which can still serve a stale scan. */
 struct promise {
-    uint64_t lowest_seq; /* of the states for which it holds */
+    bool is_stale;
     uint64_t life[SIM_MAX_NODES + 1], clock_ms[SIM_MAX_NODES + 1];
 };
 
@@ -148,7 +148,8 @@ static void follow(struct sim_client *c, uint64_t as_of_seq, const struct promis
     }
     replog_reader_close(reader);
     if (status == REPLOG_OUT_OF_RANGE && !c->process.dead && !sim_has_lost(c->sim) &&
-        as_of_seq >= promise->lowest_seq && is_due(c->sim, promise))
+        !(promise->is_stale && as_of_seq < sim_oracle_released_seq(c->sim)) &&
+        is_due(c->sim, promise))
         sim_fail(c->sim,
                  "[held] client %u cannot follow the log after its scan as of %" PRIu64 ": %s",
                  c->process.who, as_of_seq, err.text);
@@ -166,7 +167,7 @@ void sim_scanner(void *arg) {
         replog_error err = {.text = ""};
         uint64_t as_of_seq = 0, slow_us = rng_between(&rng, 0, 2) ? 0 : SLOW_US;
         struct promise promise = promise_now(c->sim);
-        if (scan.stale) promise.lowest_seq = sim_oracle_safe_seq(c->sim);
+        promise.is_stale = scan.stale;
         draw_range(c->sim, &scan, &options, &bytes);
         replog_status status = scan_store(c, &scan, &options, slow_us, &as_of_seq, &err);
         buffer_free(&bytes);
