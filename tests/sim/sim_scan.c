@@ -28,8 +28,8 @@ bool sim_scan_is_drawn(void) {
 
 /* ---- The promise to keep the log */
 
-/* A member keeps the log for some time after a scan, by its own clock, unless it ends. The others do
- * not wait for a released member, which can still serve a stale scan. */
+/* A member keeps the log for some time after a scan, by its own clock, unless it ends. The others
+ * do not wait for a released member, which can still serve a stale scan. */
 struct promise {
     bool is_stale;
     uint64_t life[SIM_MAX_NODES + 1], clock_ms[SIM_MAX_NODES + 1];
