@@ -21,10 +21,10 @@ struct pb_field {
     struct slice bytes;         /* PB_BYTES */
 };
 
-/* Returns a reader at the first field of a message. */
+/* Returns a reader at the first field of a message. An empty one may be NULL. */
 static inline struct pb_reader pb_read(const void *message, size_t size_bytes) {
     const uint8_t *data = message;
-    return (struct pb_reader){data, data + size_bytes, false};
+    return (struct pb_reader){data, size_bytes ? data + size_bytes : data, false};
 }
 /* Reads the next field. Returns false at the end, or if the message is malformed (sets
  * `failed`). */
