@@ -84,7 +84,8 @@ def test_a_deleted_segment_is_repaired_and_casts_no_vote(t):
 def test_a_single_member_starts_with_a_shorter_log_only_if_the_operator_accepts_that(t):
     t.nodes_may_end = True
     c = t.cluster(1)
-    wait_for_evidence(c[1], c.append_lines(LINES, batch=20)[-1]["last_seq"])
+    c.append_lines(LINES[:100], batch=20)  # a write of their own, which the cut leaves whole
+    wait_for_evidence(c[1], c.append_lines(LINES[100:], batch=20)[-1]["last_seq"])
     c[1].kill()
     lose_end(c[1].dir, "cut")
     t.run(*c[1].argv()).fails("DATA_LOSS|END: offset", "durable up to seq", "recovery.md")
