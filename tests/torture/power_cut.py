@@ -30,10 +30,9 @@ NONE_SYNCS_US = 200000 + 100000 + 500000
 SETTLES_S = 3  # longer than that in any case
 # For --sync none, after a power failure of all members: log lines of a member that has committed
 # more than the current leader and followers, and of the others about it.
-WILL_NOT_FOLLOW = r"peer_message_rejected .*(is committed here|, and committed)"
-KEPT_MORE = WILL_NOT_FOLLOW + (r"|(re(jected|fused)|peer_disconnected|logs_diverged).*"
-                               r"(holds seq \d+ of term|is committed here"
-                               r"|, and committed|leader has only written seq)")
+WILL_NOT_FOLLOW = r" ERROR member=\d+ term=\d+ logs_diverged "
+KEPT_MORE = (r"(re(jected|fused)|peer_disconnected|logs_diverged).*"
+             r"(holds seq \d+ of term|is committed here|, and committed|leader has only written)")
 
 
 # ---- Test of the simulated power failure
