@@ -5,7 +5,7 @@
 # usage: tests/run.sh [--long | --fast] [--no-install]
 #   (default)     unit tests, simulator, and real clusters; within 10 minutes on two processors
 #   --long        all other tests: sanitizers, slow cluster tests, earlier releases, packages,
-#                 deliberate bugs, torture, fuzzers and lint; about half an hour
+#                 deliberate bugs, torture, fuzzers and lint; about 35 minutes
 #   --fast        the unit tests only, one build (AddressSanitizer and UBSan)
 #   --no-install  install no packages
 set -u -o pipefail
