@@ -97,9 +97,10 @@ replog_status rejected_record_decode(struct slice value, struct rejected_record 
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
     record->condition = cursor_u32(&c);
     record->actual_seq = cursor_u64(&c);
-    record->content = c.offset < c.size_bytes ? cursor_u64(&c) : 0;
+    bool has_content = c.offset < c.size_bytes;
+    record->content = has_content ? cursor_u64(&c) : 0;
     bool is_sound = !c.failed && c.offset == c.size_bytes && record->condition > 0 &&
-                    record->condition <= REPLOG_MAX_CONDITIONS;
+                    record->condition <= REPLOG_MAX_CONDITIONS && (record->content || !has_content);
     return is_sound ? REPLOG_OK : malformed(err, REPLOG_OP_REJECTED, value);
 }
 
