@@ -189,14 +189,17 @@ def diverge_in_one_term(t, args=()):
         old = t.copy(c[2], f"old{attempt}")
         c[1].start()
         c[2].start()
-        term = c.append_lines(LINES, batch=20)[-1]["term"]
-        time.sleep(1)  # for the evidence, if the mode has any
+        last = c.append_lines(LINES, batch=20)[-1]
+        if "none" in args:
+            time.sleep(1)  # with --sync none, the evidence has no commit seq
+        else:
+            wait_for_evidence(c[1], last["last_seq"])
         c[1].kill()
         c[2].kill()
         t.run("cp", "-a", old + "/.", c[2].dir).ok()
         c[2].start()
         c[3].start()
-        if c.append_lines(["newer"])[-1]["term"] == term:
+        if c.append_lines(["newer"])[-1]["term"] == last["term"]:
             return c
         c[2].kill()
         c[3].kill()

@@ -1,17 +1,27 @@
 """Tests the commands that root runs on a directory that belongs to the user of the service."""
 
 import os
+import re
 from pathlib import Path
 
 from harness import check, equal, needs
 
 USER = 7400
+CAP_DAC_READ_SEARCH = 2
+
+
+def can_pass_closed_directories():
+    """False in a container without privileges."""
+    mask = re.search(r"CapEff:\s*(\w+)", Path("/proc/self/status").read_text("ascii"))[1]
+    return bool(int(mask, 16) >> CAP_DAC_READ_SEARCH & 1)
 
 
 def service_directories(t):
     """Returns the arguments of each command, by the directory that it changes."""
     needs(os.geteuid() == 0, "not root")
     c, top = t.cluster(1), Path(t.dir)
+    if not can_pass_closed_directories():
+        top.parent.chmod(top.parent.stat().st_mode | 0o111)
     c.append("key", "value")
     c.cli("backup", top / "backup").ok()
     c.stop()
