@@ -66,8 +66,8 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     if (!call->closed) keep_end_locked(call, rpc, status, text);
     if (call->lane || call->kind == CALL_COMMIT) {
         client_wake_locked(c);
-    } else {
-        cond_broadcast(&c->changed);
+    } else if (call->waiter) {
+        cond_signal(&call->waiter->cond);
     }
     unref_locked(call);
     mutex_unlock(&c->mu);
@@ -116,14 +116,22 @@ void client_leave_locked(replog_client *c) {
 
 /* Waits until a call has ended. Cancels it if the client closes. */
 static void wait_closed_locked(replog_client *c, struct client_call *call) {
+    struct client_waiter waiter = {.next = c->waiters, .at = &c->waiters};
     bool cancelled = false;
+    cond_init(&waiter.cond);
+    if (waiter.next) waiter.next->at = &waiter.next;
+    c->waiters = call->waiter = &waiter;
     while (!call->closed) {
         if (c->stopping && !cancelled) {
             cancelled = true;
             rpc_cancel(call->rpc);
         }
-        cond_wait(&c->changed, &c->mu);
+        cond_wait(&waiter.cond, &c->mu);
     }
+    call->waiter = NULL;
+    *waiter.at = waiter.next;
+    if (waiter.next) waiter.next->at = waiter.at;
+    cond_destroy(&waiter.cond);
 }
 
 static replog_status take_reply(struct client_call *call, struct client_reply *reply,

@@ -149,6 +149,7 @@ void replog_client_close(replog_client *c) {
     cond_broadcast(&c->work);
     cond_broadcast(&c->room);
     cond_broadcast(&c->changed);
+    for (struct client_waiter *w = c->waiters; w; w = w->next) cond_signal(&w->cond);
     mutex_unlock(&c->mu);
     thread_join(c->worker);
     mutex_lock(&c->mu);

@@ -43,6 +43,7 @@ enum {
     CLIENT_WINDOW_BYTES = 16 * 1024 * 1024,
     CLIENT_SEND_QUEUE_BYTES = 4 * 1024 * 1024, /* limit of the send queue of one call */
     CLIENT_KEEPALIVE_MS = 1000,                /* a dead member is detected after twice this time */
+    CLIENT_READ_SILENCE_MS = 2500, /* a member sends a waiting reader something every 2 s */
     CLIENT_CONNECT_MS = 1000,
     /* Time for which other endpoints are preferred to an unreachable one. It doubles with each
      * failure, because the member may have moved for good. */
@@ -94,6 +95,11 @@ enum client_call_kind {
     CALL_COMMIT    /* CommitPosition, made by the worker */
 };
 struct client_lane;
+/* A thread that waits for the end of its call. */
+struct client_waiter {
+    struct cond cond;
+    struct client_waiter *next, **at;
+};
 struct client_call {
     replog_client *client;
     struct client_lane *lane; /* NULL for CALL_UNARY */
@@ -101,9 +107,10 @@ struct client_call {
     unsigned refs; /* one for the owner, one for rpc/ until it has called `closed` */
     int endpoint;
     struct rpc_call *rpc;
-    bool blocked;  /* the send queue is full */
-    bool forwards; /* members may forward it to the leader */
-    bool is_used;  /* an append was sent */
+    struct client_waiter *waiter; /* for CALL_UNARY; NULL: no thread waits yet */
+    bool blocked;                 /* the send queue is full */
+    bool forwards;                /* members may forward it to the leader */
+    bool is_used;                 /* an append was sent */
     bool closed;
     struct blob *reply; /* the last message, except for CALL_STREAM */
     bool no_memory;     /* a reply was dropped for lack of memory */
@@ -191,7 +198,8 @@ struct replog_client {
     struct mutex mu;
     struct cond work;    /* wakes the worker */
     struct cond room;    /* there is space in the window */
-    struct cond changed; /* a call has ended, no append is pending, or the client closes */
+    struct cond changed; /* the session has changed, no append is pending, or the client closes */
+    struct client_waiter *waiters;
     struct thread worker;
     bool woken; /* new work has arrived since the worker last checked */
     bool stopping;

@@ -49,6 +49,7 @@ static void on_message(struct rpc_call *rpc, const uint8_t *bytes, size_t size_b
         chunk->size_bytes = size_bytes;
         memcpy(chunk->data, bytes, size_bytes);
     }
+    rpc_allow_silence(rpc, CLIENT_READ_SILENCE_MS);
     mutex_lock(&c->mu);
     struct client_receiver *r = call->receiver;
     if (!r || call->closed) {

@@ -82,6 +82,7 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
         client_wake_locked(c);
         return;
     }
+    if (lane->reply == lane->tail) rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
     bool sure = c->leader_confirmed && c->leader == call->endpoint;
     if (!sure) client_leader_found_locked(c, call->endpoint);
     client_lane_pop_waits_locked(lane);
@@ -129,6 +130,7 @@ static bool send_locked(struct client_lane *lane, struct client_append *a) {
         encode_header_locked(lane, a),
         {.data = a->records->data, .size_bytes = a->records->size_bytes, .owner = a->records}};
     if (lane->client->header.failed) return false;
+    rpc_allow_silence(lane->call->rpc, 0);
     replog_status status = rpc_send(lane->call->rpc, pieces, 2);
     if (status == REPLOG_CANCELLED) return false; /* the `closed` callback follows */
     if (status == REPLOG_RESOURCE_EXHAUSTED) lane->call->blocked = true;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "record/levels.h"
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
@@ -256,8 +257,10 @@ void forward_begin(struct passage *p) {
     mutex_lock(&f->lock);
     p->phase = PHASE_WAITS;
     p->give_up_ms = give_up_ms(p->call, now_ms);
-    bool has_room = f->n_passages < FORWARD_MAX_CALLS &&
-                    (!p->entry->is_stream || f->n_streams < FORWARD_MAX_STREAMS);
+    bool is_old = f->target.kind == TARGET_OTHER && f->target.level < LEVEL_PROOFS;
+    unsigned max_streams = is_old ? FORWARD_MAX_OLD_STREAMS : FORWARD_MAX_STREAMS;
+    bool has_room =
+        f->n_passages < FORWARD_MAX_CALLS && (!p->entry->is_stream || f->n_streams < max_streams);
     if (!has_room) {
         static const struct failure full = {
             .status = REPLOG_RESOURCE_EXHAUSTED,

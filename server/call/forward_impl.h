@@ -9,8 +9,11 @@
 #include "server/call/forward.h"
 
 enum {
-    FORWARD_MAX_CALLS = 4096, /* limit of calls that wait or were sent to the leader */
-    FORWARD_MAX_STREAMS = 256 /* of these */
+    FORWARD_MAX_CALLS =
+        RPC_MAX_PRIVILEGED_CALLS, /* limit of calls that wait or were sent to the leader */
+    FORWARD_MAX_STREAMS = FORWARD_MAX_CALLS / 2, /* of these */
+    /* The same for a leader before version 0.4, which permits only RPC_MAX_CALLS. */
+    FORWARD_MAX_OLD_STREAMS = 256
 };
 #define FORWARD_MAX_BYTES                                                                          \
     (UINT64_C(32) << 20) /* limit of stored requests, and of those that were

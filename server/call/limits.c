@@ -2,11 +2,6 @@
 
 #include <sys/resource.h>
 
-#include "rpc/admission.h"
-
-/* Files of the log and the store, and connections to other members and of the HTTP port. */
-enum { OTHER_FILES = 1024 };
-
 struct rpc_client_limits limits_of_clients(const struct options *o) {
     return (struct rpc_client_limits){.max_connections = (uint32_t)o->max_connections,
                                       .max_calls = (uint32_t)o->max_calls,
@@ -22,8 +17,7 @@ bool limits_is_privileged(const struct method *method, bool is_forwarded) {
 
 void limits_raise_files(struct server *s) {
     struct rlimit files;
-    rlim_t needed = (rlim_t)s->options.max_connections + ADMISSION_MAX_NEW +
-                    ADMISSION_MAX_PRIVILEGED + OTHER_FILES;
+    rlim_t needed = options_needed_files(&s->options);
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= needed) return;
     files.rlim_cur = needed < files.rlim_max ? needed : files.rlim_max;
     (void)setrlimit(RLIMIT_NOFILE, &files);

@@ -21,7 +21,9 @@ enum method_flag {
     METHOD_NAMES_CALLER = 1 << 4,
     /* Its request is an AppendRequest, or an OpenSessionRequest (forward_check.c). */
     METHOD_APPENDS = 1 << 5,
-    METHOD_OPENS_SESSION = 1 << 6
+    METHOD_OPENS_SESSION = 1 << 6,
+    /* Its calls read, and may stay open for ever. They leave some connections to others. */
+    METHOD_FOLLOWS = 1 << 7
 };
 
 struct method {

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "base/address.h"
 #include "base/check.h"
@@ -113,12 +114,14 @@ static const struct spec specs[] = {
      "16M", "write buffer of the store; there are two at most"},
     {"store_block_cache_bytes", KIND_SIZE, AT(store_block_cache_bytes), 0, MIB, 64 * GIB, "SIZE",
      "16M", "cache for reads of the store"},
-    {"max_connections", KIND_NUMBER, AT(max_connections), 0, 8, 65536, "N", "256",
-     "connections of clients; beyond it, the longest idle one is closed for a new one"},
+    {"max_connections", KIND_NUMBER, AT(max_connections), 0, 8, 65536, "N", NULL,
+     "connections of clients; beyond it, the longest idle one is closed for a new\n"
+     "                              one. Default: 256 to 16384, as the limit of open files permits"},
     {"max_calls", KIND_NUMBER, AT(max_calls), 0, 16, 65536, "N", "1024",
      "concurrent calls of one connection; clients wait before they open more"},
-    {"max_readers", KIND_NUMBER, AT(max_readers), 0, 1, 4096, "N", "256",
-     "concurrent reads of the log, such as 'replog read'"},
+    {"max_readers", KIND_NUMBER, AT(max_readers), 0, 1, 65536, "N", NULL,
+     "concurrent reads of the log, such as 'replog read'; default: three quarters\n"
+     "                              of max_connections, at least 256"},
     {"max_message_bytes", KIND_SIZE, AT(max_message_bytes), 0, 64 * KIB, 4160 * KIB, "SIZE",
      "4160K", "size of one message of a client"},
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
@@ -335,6 +338,27 @@ static replog_status set_option(const struct spec *spec, struct options *o, cons
 /* Returns the reserve of disk space for two write buffers of the store and two log files. */
 static uint64_t default_reserve(const struct options *o) {
     return 2 * o->store_write_buffer_bytes + 2 * o->segment_bytes;
+}
+
+/* Besides the connections of clients, a member has new ones (rpc/admission.h), those of members and
+ * of the HTTP port, and the files of the log and the store. */
+enum { OTHER_FILES = 1536, FEWEST_CLIENTS = 256, MOST_CLIENTS = 16384 };
+
+uint64_t options_needed_files(const struct options *o) {
+    return o->max_connections + o->max_connections / 16 + OTHER_FILES;
+}
+
+static uint64_t default_connections(void) {
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_max < OTHER_FILES)
+        return FEWEST_CLIENTS;
+    uint64_t n = (files.rlim_max - OTHER_FILES) / 17 * 16;
+    return n < FEWEST_CLIENTS ? FEWEST_CLIENTS : n > MOST_CLIENTS ? MOST_CLIENTS : n;
+}
+
+static uint64_t default_readers(const struct options *o) {
+    uint64_t n = o->max_connections / 4 * 3;
+    return n > FEWEST_CLIENTS ? n : FEWEST_CLIENTS;
 }
 
 static void set_defaults(struct options *o) {
@@ -582,6 +606,8 @@ static replog_status check_together(struct options *o, replog_error *err) {
                          "%" PRIu32,
                          o->feature_level, level_newest());
     if (o->reserve_bytes == 0) o->reserve_bytes = default_reserve(o);
+    if (o->max_connections == 0) o->max_connections = default_connections();
+    if (o->max_readers == 0) o->max_readers = default_readers(o);
     return REPLOG_OK;
 }
 

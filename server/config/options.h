@@ -84,5 +84,7 @@ bool options_is_loopback(const char *address);
 
 /* Prints the help text. */
 void options_usage(FILE *out);
+/* Returns the number of open files that a member with these options needs. */
+uint64_t options_needed_files(const struct options *o);
 
 #endif

@@ -31,7 +31,7 @@ static const struct method table[] = {
     {LOG "AppendStream", ROLE_APPEND,
      METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS, &append_stream_handlers,
      append_is_repeatable},
-    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT, &read_handlers, NULL},
+    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS, &read_handlers, NULL},
     {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT, &scan_handlers, NULL},
     {LOG "Status", ROLE_READ, METHOD_PRIVILEGED, &status_handlers, NULL},
     {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,

@@ -44,20 +44,33 @@ void admission_remove(struct admission *a, struct admission_entry *entry) {
     entry->state = ADMISSION_NONE;
 }
 
+uint32_t admission_max_new(const struct admission *a) {
+    uint32_t n = a->members[false].limit / 16;
+    if (n < ADMISSION_FEWEST_NEW) return ADMISSION_FEWEST_NEW;
+    return n < ADMISSION_MOST_NEW ? n : ADMISSION_MOST_NEW;
+}
+
+uint32_t admission_max_busy(const struct admission *a, enum admission_kind kind) {
+    uint32_t limit = a->members[false].limit;
+    return kind == ADMISSION_READER ? limit - limit / 8 : limit;
+}
+
 struct admission_entry *admission_add(struct admission *a, struct admission_entry *entry,
                                       uint64_t now_ms) {
     struct admission_entry *replaced =
-        a->fresh.n >= ADMISSION_MAX_NEW ? take_first(&a->fresh) : NULL;
+        a->fresh.n >= admission_max_new(a) ? take_first(&a->fresh) : NULL;
     entry->state = ADMISSION_NEW;
-    a->added_ms[a->n_added++ % ADMISSION_MAX_NEW] = now_ms;
+    entry->added_ms = now_ms;
+    a->paid_until_ms = (a->paid_until_ms > now_ms ? a->paid_until_ms : now_ms) + 1;
     append(&a->fresh, entry);
     return replaced;
 }
 
 uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms) {
-    if (a->n_added < ADMISSION_MAX_NEW) return 0;
-    uint64_t until_ms = a->added_ms[a->n_added % ADMISSION_MAX_NEW] + ADMISSION_NEW_MS;
-    return now_ms < until_ms ? (uint32_t)(until_ms - now_ms) + ADMISSION_BATCH_MS : 0;
+    uint32_t max_new = admission_max_new(a);
+    uint64_t until_ms = a->fresh.n >= max_new ? a->fresh.first->added_ms + ADMISSION_NEW_MS : 0;
+    if (now_ms < until_ms) return (uint32_t)(until_ms - now_ms) + ADMISSION_BATCH_MS;
+    return a->paid_until_ms >= now_ms + max_new ? ADMISSION_BATCH_MS : 0;
 }
 
 /* Returns true if the group has room for one more, after closing *replaced. */
@@ -67,16 +80,20 @@ static bool has_room(struct admission_group *group, struct admission_entry **rep
     return *replaced != NULL;
 }
 
-bool admission_begin(struct admission *a, struct admission_entry *entry, bool is_privileged,
+bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,
                      struct admission_entry **replaced) {
-    bool was_privileged = entry->is_privileged;
+    bool was_privileged = entry->is_privileged, is_privileged = kind == ADMISSION_PRIVILEGED;
     *replaced = NULL;
     if (entry->state == ADMISSION_NONE) return false;
     if (!was_privileged && is_privileged) is_privileged = has_room(&a->members[true], replaced);
     is_privileged |= was_privileged;
+    if (kind == ADMISSION_READER && !is_privileged &&
+        a->members[false].n_busy >= admission_max_busy(a, kind))
+        return false;
     /* Only a new connection is not counted yet. */
     if (entry->state == ADMISSION_NEW && !is_privileged && !has_room(&a->members[false], replaced))
         return false;
+    if (entry->state == ADMISSION_NEW) a->paid_until_ms--;
     admission_remove(a, entry);
     entry->is_privileged = is_privileged;
     entry->state = ADMISSION_BUSY;

@@ -15,13 +15,15 @@
 #include <stdint.h>
 
 enum {
-    ADMISSION_MAX_NEW = 256,
+    /* The limit of new connections is a sixteenth of that for clients, within these bounds. */
+    ADMISSION_FEWEST_NEW = 256,
+    ADMISSION_MOST_NEW = 1024,
     ADMISSION_MAX_PRIVILEGED = 256,
-    /* A server accepts ADMISSION_MAX_NEW connections in this time. This limits the processor time
-     * that hostile clients can use up, and leaves each new one this time for its first call. */
-    ADMISSION_NEW_MS = 250,
+    ADMISSION_NEW_MS = 250, /* each new connection has this time for its first call */
     ADMISSION_BATCH_MS = 20 /* a pause is this much longer, so that it serves for several ones */
 };
+
+enum admission_kind { ADMISSION_CLIENT, ADMISSION_PRIVILEGED, ADMISSION_READER };
 
 enum admission_state {
     ADMISSION_NONE, /* not added, removed, or replaced by another one */
@@ -34,6 +36,7 @@ enum admission_state {
 struct admission_entry {
     enum admission_state state;
     bool is_privileged;
+    uint64_t added_ms;
     struct admission_entry *prev, *next;
 };
 
@@ -48,12 +51,18 @@ struct admission_group {
 };
 
 struct admission {
-    struct admission_list fresh;          /* new connections */
-    struct admission_group members[2];    /* indexed by is_privileged */
-    uint64_t added_ms[ADMISSION_MAX_NEW]; /* times of the latest calls of admission_add */
-    uint32_t n_added;
+    struct admission_list fresh;       /* new connections */
+    struct admission_group members[2]; /* indexed by is_privileged */
+    /* Each connection adds a millisecond to this time, which its first call takes back. So about
+     * 1000 a second are accepted that make no call, which limits the processor time that hostile
+     * clients can use up. */
+    uint64_t paid_until_ms;
 };
 
+/* Returns the limit of new connections. */
+uint32_t admission_max_new(const struct admission *a);
+/* Returns the number of clients with open calls at which a call of that kind finds no place. */
+uint32_t admission_max_busy(const struct admission *a, enum admission_kind kind);
 /* Adds a new connection. Returns the one that the caller must close for it, or NULL. */
 struct admission_entry *admission_add(struct admission *a, struct admission_entry *entry,
                                       uint64_t now_ms);
@@ -61,9 +70,9 @@ struct admission_entry *admission_add(struct admission *a, struct admission_entr
 uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms);
 /* Begins a call. A connection that was privileged once remains so; if there are too many of these,
  * it counts as an ordinary one. *replaced is the connection that the caller must close, or NULL.
- * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if all
- * connections up to the limit have open calls. */
-bool admission_begin(struct admission *a, struct admission_entry *entry, bool is_privileged,
+ * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if 
+ * admission_max_busy others have open calls. */
+bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,
                      struct admission_entry **replaced);
 /* Reports that the last open call has ended. */
 void admission_end(struct admission *a, struct admission_entry *entry);

@@ -17,6 +17,7 @@ struct rpc_call *call_new(struct rpc_conn *conn, bool is_server) {
     conn_ref(conn);
     call->is_server = is_server;
     call->deadline_ms = UINT64_MAX;
+    atomic_init(&call->queue_limit_bytes, conn->limits.send_queue_bytes);
     atomic_store(&call->open, true);
     call->next = conn->calls;
     if (conn->calls) conn->calls->prev = call;
@@ -42,7 +43,6 @@ static void metadata_free(struct rpc_metadata *entries, uint32_t n) {
 void rpc_call_unref(struct rpc_call *call) {
     if (!call || atomic_fetch_sub(&call->refs, 1) != 1) return;
     struct rpc_conn *conn = call->conn;
-    call_drop_queue(call);
     input_drop(call);
     metadata_free(call->metadata, call->n_metadata);
     metadata_free(call->trailers, call->n_trailers);
@@ -57,6 +57,7 @@ void call_unlist_if_done(struct rpc_call *call) {
     struct rpc_conn *conn = call->conn;
     if (!call->listed || call->stream_open || !call->closed_called) return;
     call->listed = false;
+    call_drop_queue(call);
     if (call->prev)
         call->prev->next = call->next;
     else
@@ -101,6 +102,13 @@ const char *rpc_call_peer(const struct rpc_call *call) {
 size_t rpc_queued_bytes(struct rpc_call *call) {
     return atomic_load(&call->queued_bytes);
 }
+void rpc_limit_queue(struct rpc_call *call, size_t limit_bytes) {
+    size_t most_bytes = call->conn->limits.send_queue_bytes;
+    atomic_store(&call->queue_limit_bytes, limit_bytes < most_bytes ? limit_bytes : most_bytes);
+}
+void rpc_allow_silence(struct rpc_call *call, uint32_t silence_ms) {
+    atomic_store_explicit(&call->silence_ms, silence_ms, memory_order_relaxed);
+}
 
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     for (uint32_t i = 0; i < call->n_metadata; i++)
@@ -134,6 +142,7 @@ bool call_keep_metadata(struct rpc_call *call, const uint8_t *name, size_t name_
 
 void call_queue(struct rpc_call *call, struct out_message *out) {
     atomic_fetch_add(&call->queued_bytes, out->left_bytes);
+    call->conn->queued_bytes += out->left_bytes;
     if (call->out_head)
         call->out_tail->next = out;
     else
@@ -148,13 +157,14 @@ void call_drop_queue(struct rpc_call *call) {
         out_free(out);
     }
     call->out_tail = NULL;
-    atomic_store(&call->queued_bytes, 0);
+    call->conn->queued_bytes -= atomic_exchange(&call->queued_bytes, 0);
 }
 
 void call_sent(struct rpc_call *call, size_t size_bytes) {
     struct rpc_conn *conn = call->conn;
     size_t left = atomic_fetch_sub(&call->queued_bytes, size_bytes) - size_bytes;
-    if (left > conn->limits.send_queue_bytes / 2) return;
+    conn->queued_bytes -= size_bytes;
+    if (left > atomic_load(&call->queue_limit_bytes) / 2) return;
     uint8_t flags = 0;
     if (call->was_full) flags |= READY_WRITABLE;
     if (call->stalled) flags |= READY_RESUME;
@@ -164,11 +174,9 @@ void call_sent(struct rpc_call *call, size_t size_bytes) {
 
 /* The connections to which rpc_batch_end writes, because this thread has queued output for them
  * since rpc_batch_begin. Holds a reference to each one. */
-enum { BATCH_CONNS = 64 };
 static _Thread_local struct {
     bool on, ending;
-    size_t n;
-    struct rpc_conn *conns[BATCH_CONNS];
+    struct rpc_conn *first, *last;
 } batch;
 
 bool call_batch_ends(void) {
@@ -184,26 +192,29 @@ void rpc_batch_end(void) {
     CHECK(batch.on);
     batch.on = false;
     batch.ending = true;
-    for (size_t i = 0; i < batch.n; i++) {
-        struct rpc_conn *conn = batch.conns[i];
+    while (batch.first) {
+        struct rpc_conn *conn = batch.first;
+        batch.first = conn->batch_next;
         mutex_lock(&conn->mu);
+        conn->is_in_batch = false;
         conn_flush(conn);
         mutex_unlock(&conn->mu);
         conn_unref(conn);
     }
-    batch.n = 0;
     batch.ending = false;
 }
 
-/* Writes the connection's output now, or at the end of this thread's batch. */
+/* Writes the connection's output now, or at the end of a batch, which may be that of another
+ * thread. */
 static void flush_or_batch(struct rpc_conn *conn) {
-    for (size_t i = 0; batch.on && i < batch.n; i++)
-        if (batch.conns[i] == conn) return;
-    if (batch.on && batch.n < BATCH_CONNS) {
-        conn_ref(conn);
-        batch.conns[batch.n++] = conn;
-    } else {
+    if (!batch.on) {
         conn_flush(conn);
+    } else if (!conn->is_in_batch) {
+        conn_ref(conn);
+        conn->is_in_batch = true;
+        conn->batch_next = NULL;
+        *(batch.first ? &batch.last->batch_next : &batch.first) = conn;
+        batch.last = conn;
     }
 }
 
@@ -236,7 +247,7 @@ static replog_status send_out(struct rpc_call *call, struct out_message *out) {
             session_send_queue(call);
             flush_or_batch(conn);
         }
-        if (atomic_load(&call->queued_bytes) >= conn->limits.send_queue_bytes) {
+        if (atomic_load(&call->queued_bytes) >= atomic_load(&call->queue_limit_bytes)) {
             call->was_full = true;
             status = REPLOG_RESOURCE_EXHAUSTED;
         }

@@ -8,12 +8,13 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/logger.h"
+#include "rpc/buffers.h"
 #include "rpc/rpc_impl.h"
 #include "rpc/tls_impl.h"
 
 enum {
-    RX_BYTES_FIRST = 16 * 1024, /* the receive buffer doubles when a read fills it */
-    RX_BYTES_MAX = 256 * 1024,
+    KEPT_INPUTS = 512,     /* longer lists of inputs are freed after their delivery */
+    TIMER_STEP_MS = 16,    /* the keepalive timers of all connections are due at such steps */
     RECEIVES_AT_ONCE = 16, /* limit of successive reads, after which the thread serves other
                               connections */
     TX_TIMEOUT_MS = 20000, /* time after which a peer that does not read is disconnected */
@@ -39,16 +40,12 @@ static void free_session(struct rpc_conn *conn) {
     if (conn->session) nghttp2_session_del(conn->session);
     conn->session = NULL;
     send_buffer_clear(&conn->sending);
-    free(conn->sending.bytes);
-    free(conn->rx_bytes);
-    conn->sending.bytes = conn->rx_bytes = NULL;
 }
 
 /* Creates the HTTP/2 session. A server does this when the first bytes arrive, because many hostile
  * connections never send any. Returns false if out of memory. */
 static bool begin_session(struct rpc_conn *conn) {
-    conn->sending.bytes = malloc(SEND_BUFFER_BYTES);
-    if (conn->sending.bytes) conn->session = session_new(conn, conn->server != NULL);
+    conn->session = session_new(conn, conn->server != NULL);
     return conn->session != NULL;
 }
 
@@ -57,6 +54,7 @@ struct rpc_conn *conn_new(bool is_server, const struct rpc_conn_limits *limits) 
     if (!conn) return NULL;
     conn->refs = 2;
     conn->limits = *limits;
+    if (!limits->window_bytes) conn->limits.window_bytes = WINDOW_MAX_BYTES;
     atomic_store(&conn->due_ms, UINT64_MAX);
     conn->last_rx_ms = conn->flood_at_ms = clock_mono_ms();
     conn->flood_tokens = FLOOD_BURST;
@@ -64,9 +62,7 @@ struct rpc_conn *conn_new(bool is_server, const struct rpc_conn_limits *limits) 
     conn->close_at_ms = conn->blocked_since_ms = UINT64_MAX;
     mutex_init(&conn->mu);
     cond_init(&conn->idle);
-    conn->rx_capacity = RX_BYTES_FIRST;
-    conn->rx_bytes = malloc(conn->rx_capacity);
-    if (conn->rx_bytes && (is_server || begin_session(conn))) return conn;
+    if (is_server || begin_session(conn)) return conn;
     conn_discard(conn);
     return NULL;
 }
@@ -146,8 +142,24 @@ static bool has_work(const struct rpc_conn *conn) {
     return conn->n_inputs || conn->ready;
 }
 
+/* Lets a client send less ahead while the paused calls of all clients use much of their memory, and
+ * more again afterwards. Otherwise a few paused streams would fill it, and calls would fail. */
+static void fit_window(struct rpc_conn *conn, const struct rpc_call *call) {
+    const struct rpc_conn_limits *limits = &conn->limits;
+    if (!conn->server || conn->is_privileged || conn->state == CONN_DEAD) return;
+    uint64_t total = atomic_load(limits->total);
+    if (call->blocked && total > limits->max_total / WINDOW_SHRINKS_AT) {
+        session_set_window(conn, WINDOW_MIN_BYTES);
+    } else if (!call->blocked && total < limits->max_total / WINDOW_SHRINKS_AT / 2) {
+        conn->window_used_bytes += call->credit_bytes;
+        if (conn->window_used_bytes >= limits->window_bytes)
+            session_set_window(conn, 2 * limits->window_bytes);
+    }
+}
+
 /* Returns delivered bytes to the flow-control window of the call's stream. */
 static void give_credit(struct rpc_conn *conn, struct rpc_call *call) {
+    if (call->blocked || conn->limits.window_bytes < WINDOW_MAX_BYTES) fit_window(conn, call);
     if (call->credit_bytes && call->stream_open && conn->state != CONN_DEAD)
         nghttp2_session_consume_stream(conn->session, call->stream_id, call->credit_bytes);
     call->credit_bytes = 0;
@@ -167,6 +179,10 @@ static void deliver_inputs(struct rpc_conn *conn) {
     for (size_t i = 0; i < n; i++) {
         give_credit(conn, inputs[i].call);
         rpc_call_unref(inputs[i].call);
+    }
+    if (capacity > KEPT_INPUTS) {
+        free(inputs);
+        return;
     }
     conn->inputs_spare = inputs;
     conn->inputs_spare_capacity = capacity;
@@ -189,15 +205,6 @@ static void deliver_ready(struct rpc_conn *conn) {
 }
 
 /* ---- Receiving */
-
-static void grow_receive(struct rpc_conn *conn) {
-    if (!conn->rx_full || conn->rx_capacity >= RX_BYTES_MAX) return;
-    uint8_t *bytes = malloc(2 * conn->rx_capacity);
-    if (!bytes) return;
-    free(conn->rx_bytes);
-    conn->rx_bytes = bytes;
-    conn->rx_capacity *= 2;
-}
 
 /* Ends a client's connection because one side does not accept the certificate of the other one, or
  * only one uses TLS. The server has not processed any call. Locked. */
@@ -231,7 +238,6 @@ static void note_encryption(struct rpc_conn *conn) {
 static void take_received(struct rpc_conn *conn, size_t n) {
     conn->last_rx_ms = clock_mono_ms();
     conn->ping_out = false;
-    conn->rx_full = n == conn->rx_capacity;
     conn->reason[0] = 0;
     if (conn->server) server_count(conn->server, COUNT_IN, n);
     if (!atomic_load(&conn->greeted) && conn->channel && n == TLS_REQUIRED_BYTES &&
@@ -273,6 +279,7 @@ static bool write_out(struct rpc_conn *conn) {
         ssize_t n = stream->ops->writev(stream, tx->iov, tx->n_iov);
         if (n == STREAM_AGAIN) {
             set_blocked(conn);
+            send_buffer_shrink(tx);
             return false;
         }
         if (n < 0) {
@@ -308,24 +315,29 @@ static void check_finished(struct rpc_conn *conn) {
 
 /* Lets nghttp2 fill the send buffer. Returns false if the buffer stays empty. */
 static bool fill_send_buffer(struct rpc_conn *conn) {
-    int rv = conn->submit_failed ? NGHTTP2_ERR_NOMEM : nghttp2_session_send(conn->session);
+    bool has_memory = !conn->submit_failed && send_buffer_begin(&conn->sending);
+    int rv = has_memory ? nghttp2_session_send(conn->session) : NGHTTP2_ERR_NOMEM;
     if (rv != 0) {
         conn_fail(conn, REPLOG_UNAVAILABLE, nghttp2_strerror(rv));
         return false;
     }
     if (conn->sending.n_iov > 0) return true;
+    send_buffer_clear(&conn->sending);
     check_finished(conn);
     return false;
 }
 
 static void write_output(struct rpc_conn *conn) {
     while (conn->session && !conn->write_waits && conn->state == CONN_OPEN) {
-        if (conn->sending.n_iov == 0 && !fill_send_buffer(conn)) return;
+        if (conn->sending.n_iov == 0 && !fill_send_buffer(conn)) break;
         conn->write_waits = !has_gathered(conn);
         if (!write_out(conn)) conn->write_waits = true;
         if (conn->write_waits && conn->state == CONN_OPEN)
             conn->stream->ops->wait(conn->stream, STREAM_WRITABLE);
     }
+    bool has_unsent = conn->queued_bytes || conn->sending.n_iov || atomic_load(&conn->unsent_bytes);
+    if (has_unsent && conn->server && conn->state == CONN_OPEN)
+        server_count_unsent(conn->server, conn);
 }
 
 /* Begins the session of a server, and sends its SETTINGS. These must be sent even if the client's
@@ -342,8 +354,12 @@ static bool greet(struct rpc_conn *conn) {
 /* Reads available data. Returns false if there was none. */
 static bool read_some(struct rpc_conn *conn) {
     if (conn->state != CONN_OPEN) return false;
-    grow_receive(conn);
-    ssize_t n = conn->stream->ops->read(conn->stream, conn->rx_bytes, conn->rx_capacity);
+    if (!conn->rx_bytes) conn->rx_bytes = buffers_borrow();
+    if (!conn->rx_bytes) {
+        conn_fail(conn, REPLOG_UNAVAILABLE, "out of memory");
+        return true;
+    }
+    ssize_t n = conn->stream->ops->read(conn->stream, conn->rx_bytes, BUFFERS_BYTES);
     if (n == STREAM_AGAIN) return false;
     if (n < 0) {
         stream_failed(conn);
@@ -370,6 +386,7 @@ void conn_run(struct rpc_conn *conn) {
         write_output(conn);
     } while (has_work(conn) || (receives++ < RECEIVES_AT_ONCE && read_some(conn)));
     conn->delivering = false;
+    buffers_return(&conn->rx_bytes);
     if (conn->state == CONN_OPEN && (conn->stream->has_more || atomic_load(&conn->replaced)))
         loop_schedule(conn);
     else if (conn->state == CONN_OPEN)
@@ -451,9 +468,7 @@ void conn_start_dialling(struct rpc_conn *conn) {
 /* ---- Timers */
 
 void conn_due(struct rpc_conn *conn, uint64_t at_ms) {
-    if (at_ms >= atomic_load(&conn->due_ms)) return;
-    atomic_store(&conn->due_ms, at_ms);
-    loop_wake_at(at_ms);
+    if (at_ms < atomic_load(&conn->due_ms)) loop_set_timer(conn, at_ms);
 }
 
 static void expire_call(struct rpc_call *call) {
@@ -477,15 +492,28 @@ static void check_calls(struct rpc_conn *conn, uint64_t now) {
     }
 }
 
+/* Returns the silence after which the connection needs a PING. */
+static uint32_t allowed_silence_ms(const struct rpc_conn *conn) {
+    uint32_t period_ms = conn->limits.keepalive_ms, least_ms = RPC_IDLE_SILENCE_MS;
+    if (conn->server) return period_ms;
+    for (const struct rpc_call *call = conn->calls; call; call = call->next) {
+        uint32_t silence_ms = atomic_load(&call->silence_ms);
+        if (silence_ms < least_ms) least_ms = silence_ms;
+    }
+    return least_ms > period_ms ? least_ms : period_ms;
+}
+
 /* Sends a PING after a period of silence, and ends the connection after another one. This detects
  * peers that were stopped or lost their network, which TCP does not report. If the timer is late,
  * this process itself may have been stopped, so the peer gets another period. */
 static void check_silence(struct rpc_conn *conn, uint64_t now, uint64_t late_ms) {
     uint32_t period_ms = conn->limits.keepalive_ms;
     if (conn->ping_out && late_ms > period_ms / 2) conn->ping_at_ms = now;
-    uint64_t due_ms = (conn->ping_out ? conn->ping_at_ms : conn->last_rx_ms) + period_ms;
+    uint64_t due_ms =
+        conn->ping_out ? conn->ping_at_ms + period_ms : conn->last_rx_ms + allowed_silence_ms(conn);
     if (now < due_ms) {
-        conn_due(conn, due_ms);
+        if (due_ms > now + period_ms) due_ms = now + period_ms; /* the calls may change */
+        conn_due(conn, due_ms | (TIMER_STEP_MS - 1));
     } else if (conn->delivering) { /* unread bytes may have arrived during the delivery */
         conn_due(conn, now + period_ms);
     } else if (conn->ping_out) {
@@ -514,6 +542,9 @@ static void check_handshake(struct rpc_conn *conn, uint64_t now) {
 
 /* Ends the connection if the peer has not read for TX_TIMEOUT_MS, even if it still sends. */
 static void check_blocked(struct rpc_conn *conn, uint64_t now) {
+    if (atomic_load(&conn->is_too_slow))
+        conn_fail(conn, REPLOG_UNAVAILABLE,
+                  "the peer reads too slowly, and others need the memory");
     if (conn->blocked_since_ms == UINT64_MAX) return;
     if (now < conn->blocked_since_ms + TX_TIMEOUT_MS)
         conn_due(conn, conn->blocked_since_ms + TX_TIMEOUT_MS);

@@ -14,7 +14,6 @@
 #include "rpc/rpc_impl.h"
 
 enum {
-    PENDING_KEEP_BYTES = 16 * 1024,
     PENDING_FIRST_BYTES = 512,
     CONNECTION_RESERVE_BYTES = 64 * 1024 /* available to each connection, even if the total limit is
                                             reached */
@@ -131,7 +130,7 @@ static size_t message_size(const uint8_t *p) {
 static bool is_blocked(const struct rpc_call *call) {
     return atomic_load(&call->paused) > 0 ||
            (call->is_server &&
-            atomic_load(&call->queued_bytes) >= call->conn->limits.send_queue_bytes);
+            atomic_load(&call->queued_bytes) >= atomic_load(&call->queue_limit_bytes));
 }
 
 /* Returns true if the call is still blocked. Checks with the lock held, so that rpc_resume and
@@ -253,10 +252,7 @@ static void deliver_pending(struct rpc_call *call) {
         return;
     }
     call->pending_at += used;
-    if (pending_bytes(call) == 0) {
-        call->pending_at = call->pending_size = 0;
-        if (call->pending_capacity > PENDING_KEEP_BYTES) input_drop(call);
-    }
+    if (pending_bytes(call) == 0) input_drop(call);
 }
 
 /* Checks the beginning of a message that waits until the client has ended its side of the call, so

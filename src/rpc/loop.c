@@ -8,13 +8,19 @@
 #include "rpc/fork.h"
 #include "rpc/rpc_impl.h"
 
+/* The timers are a wheel: a connection is listed in the slot of the millisecond at which it is due.
+ * So a timer costs the same with any number of connections. */
+enum { SLOTS = 1024 };
+enum { RUNS_AT_ONCE = 64 };
+
 static struct {
     struct mutex mu;
     struct cond work, reap_work;
-    struct rpc_conn *conns; /* each one is referenced */
+    struct rpc_conn *slots[SLOTS];
+    uint64_t turned_ms; /* the slots of all earlier times were visited */
     struct rpc_conn *scheduled, *scheduled_tail;
     struct rpc_conn *to_reap;
-    _Atomic uint64_t wake_ms; /* time at which the first thread wakes without a signal */
+    uint64_t wake_ms; /* time at which the first thread wakes without a signal */
     bool started;
 } loop = {.mu = MUTEX_INITIALIZER, .work = COND_INITIALIZER, .reap_work = COND_INITIALIZER};
 
@@ -22,7 +28,8 @@ static struct {
 static void after_fork_in_child(void) {
     mutex_init(&loop.mu);
     loop.work = loop.reap_work = (struct cond)COND_INITIALIZER;
-    loop.conns = loop.scheduled = loop.to_reap = NULL;
+    loop.scheduled = loop.to_reap = NULL;
+    for (int i = 0; i < SLOTS; i++) loop.slots[i] = NULL;
     loop.started = false;
 }
 
@@ -30,29 +37,49 @@ AT_LOAD static void watch_forks(void) {
     CHECK(thread_at_fork(NULL, NULL, after_fork_in_child));
 }
 
+static void unlist_timer_locked(struct rpc_conn *conn) {
+    if (!conn->timer_at) return;
+    *conn->timer_at = conn->timer_next;
+    if (conn->timer_next) conn->timer_next->timer_at = conn->timer_at;
+    conn->timer_at = NULL;
+}
+
+static void list_timer_locked(struct rpc_conn *conn) {
+    uint64_t at_ms = atomic_load(&conn->due_ms);
+    unlist_timer_locked(conn);
+    if (!conn->has_timers || at_ms == UINT64_MAX) return;
+    conn->timer_at = &loop.slots[(at_ms > loop.turned_ms ? at_ms : loop.turned_ms) % SLOTS];
+    conn->timer_next = *conn->timer_at;
+    if (conn->timer_next) conn->timer_next->timer_at = &conn->timer_next;
+    *conn->timer_at = conn;
+    if (at_ms >= loop.wake_ms) return;
+    loop.wake_ms = at_ms;
+    cond_signal(&loop.work);
+}
+
 /* Returns the connections whose timers are due, adds a reference to each, and sets wake_ms. */
 static struct rpc_conn *take_due(uint64_t now) {
     struct rpc_conn *due = NULL;
-    uint64_t next = UINT64_MAX;
-    /* Must precede the loop, which reads due_ms of each connection. A thread that sets an earlier
-     * time during the loop sees this high wake_ms, waits for the lock, and lowers it. */
-    atomic_store(&loop.wake_ms, UINT64_MAX);
-    for (struct rpc_conn *conn = loop.conns; conn; conn = conn->loop_next) {
-        uint64_t at = atomic_load(&conn->due_ms);
-        if (at <= now) {
+    for (uint64_t i = 0; i < SLOTS && i <= now - loop.turned_ms; i++) {
+        for (struct rpc_conn *conn = loop.slots[(now - i) % SLOTS], *next; conn; conn = next) {
+            next = conn->timer_next;
+            if (atomic_load(&conn->due_ms) > now) continue;
+            unlist_timer_locked(conn);
             conn_ref(conn);
             conn->loop_visit = due;
             due = conn;
-        } else if (at < next) {
-            next = at;
         }
     }
-    atomic_store(&loop.wake_ms, next);
+    loop.turned_ms = now;
+    loop.wake_ms = UINT64_MAX;
+    for (uint64_t i = 1; i <= SLOTS && loop.wake_ms == UINT64_MAX; i++)
+        if (loop.slots[(now + i) % SLOTS]) loop.wake_ms = now + i;
     return due;
 }
 
+/* Runs a limited number of connections, because they may schedule themselves again. */
 static void run_scheduled(void) {
-    while (loop.scheduled) {
+    for (int i = 0; loop.scheduled && i < RUNS_AT_ONCE; i++) {
         struct rpc_conn *conn = loop.scheduled;
         loop.scheduled = conn->scheduled_next;
         mutex_unlock(&loop.mu);
@@ -72,7 +99,7 @@ static bool turn_locked(void) {
     bool scheduled = loop.scheduled != NULL;
     run_scheduled();
     uint64_t now = clock_mono_ms();
-    if (now < atomic_load(&loop.wake_ms)) return scheduled;
+    if (now < loop.wake_ms) return scheduled;
     struct rpc_conn *due = take_due(now);
     mutex_unlock(&loop.mu);
     while (due) {
@@ -109,7 +136,7 @@ static void *loop_main(void *unused) {
     (void)unused;
     mutex_lock(&loop.mu);
     for (;;)
-        if (!turn_locked()) cond_wait_until(&loop.work, &loop.mu, atomic_load(&loop.wake_ms));
+        if (!turn_locked()) cond_wait_until(&loop.work, &loop.mu, loop.wake_ms);
     return NULL;
 }
 
@@ -143,31 +170,24 @@ bool loop_start(void) {
 void loop_add(struct rpc_conn *conn) {
     conn_ref(conn);
     mutex_lock(&loop.mu);
-    conn->loop_prev = NULL;
-    conn->loop_next = loop.conns;
-    if (loop.conns) loop.conns->loop_prev = conn;
-    loop.conns = conn;
+    conn->has_timers = true;
+    list_timer_locked(conn);
     mutex_unlock(&loop.mu);
-    loop_wake_at(atomic_load(&conn->due_ms));
 }
 
 void loop_remove(struct rpc_conn *conn) {
     mutex_lock(&loop.mu);
-    if (conn->loop_prev)
-        conn->loop_prev->loop_next = conn->loop_next;
-    else
-        loop.conns = conn->loop_next;
-    if (conn->loop_next) conn->loop_next->loop_prev = conn->loop_prev;
+    conn->has_timers = false;
+    unlist_timer_locked(conn);
     mutex_unlock(&loop.mu);
     conn_unref(conn);
 }
 
-void loop_wake_at(uint64_t at_ms) {
-    if (at_ms >= atomic_load(&loop.wake_ms)) return;
+void loop_set_timer(struct rpc_conn *conn, uint64_t at_ms) {
     mutex_lock(&loop.mu);
-    if (at_ms < atomic_load(&loop.wake_ms)) {
-        atomic_store(&loop.wake_ms, at_ms);
-        cond_signal(&loop.work);
+    if (at_ms < atomic_load(&conn->due_ms)) {
+        atomic_store(&conn->due_ms, at_ms);
+        list_timer_locked(conn);
     }
     mutex_unlock(&loop.mu);
 }

@@ -32,7 +32,9 @@ enum {
     RPC_MAX_MESSAGE_BYTES = 4 * 1024 * 1024 + 65536, /* larger messages fail with
                                                         RESOURCE_EXHAUSTED */
     RPC_MAX_METADATA_BYTES = 16 * 1024, /* of all headers of a call, each with 32 bytes more */
-    RPC_MAX_CALLS = 1024                /* concurrent calls of one connection */
+    RPC_MAX_CALLS = 1024,               /* concurrent calls of one connection */
+    RPC_MAX_PRIVILEGED_CALLS = 32768,   /* the same for members, which forward those of clients */
+    RPC_IDLE_SILENCE_MS = 15000 /* a channel without calls sends a PING after this silence */
 };
 
 /* ---- Calls, both sides ---------------------------------------------------------------------- */
@@ -106,6 +108,12 @@ replog_status rpc_send(struct rpc_call *call, const struct rpc_piece *pieces, si
 replog_status rpc_send_message(struct rpc_call *call, const ProtobufCMessage *message);
 /* Returns the number of queued bytes that have not reached the connection's send buffer. */
 size_t rpc_queued_bytes(struct rpc_call *call);
+/* Sets the size at which the call's send queue is full, at most that of the options. Must not be
+ * called while the caller waits for `writable`. */
+void rpc_limit_queue(struct rpc_call *call, size_t limit_bytes);
+/* Declares that a client's call expects no message within silence_ms, at most RPC_IDLE_SILENCE_MS.
+ * Its channel then needs no PING for it after keepalive_ms. 0: it expects one. */
+void rpc_allow_silence(struct rpc_call *call, uint32_t silence_ms);
 
 /* Begins a batch: messages and trailers of this thread are only queued. rpc_batch_end then writes
  * once to each connection. For threads that answer many calls in a row. Batches cannot be nested,
@@ -168,6 +176,9 @@ struct rpc_permission {
     /* Anybody may make this call. It does not give its connection a place among those of clients:
      * the connection is closed if others need the room, even while the call is open. */
     bool is_public;
+    /* The call may last for ever, and only reads. It must leave an eighth of max_connections to
+     * others. */
+    bool is_reader;
     /* Limit of each message of this call, also after its decompression; 0: only that of the
      * connection applies. */
     uint32_t max_message_bytes;
@@ -187,9 +198,12 @@ struct rpc_server_options {
     struct rpc_client_limits limits; /* can be changed with rpc_server_set_limits */
     uint64_t max_connection_bytes; /* undelivered request bytes of one connection; 0 means 16 MiB */
     uint64_t max_total_bytes;      /* the same for all connections together; 0 means 32 MiB */
-    size_t send_queue_bytes;       /* limit of one call's send queue; 0 means 1 MiB */
-    uint32_t handshake_ms;         /* timeout for the client's preface and SETTINGS; 0 means 3000 */
-    uint32_t keepalive_ms;         /* time without received data before a PING, and then before
+    uint64_t max_unsent_bytes;     /* replies that wait for all clients; 0 means 512 MiB */
+    uint32_t max_total_calls; /* open calls beyond which a client may have only a few, and twice
+                                      as many for privileged ones; 0 means 262144 */
+    size_t send_queue_bytes;  /* limit of one call's send queue; 0 means 1 MiB */
+    uint32_t handshake_ms;    /* timeout for the client's preface and SETTINGS; 0 means 3000 */
+    uint32_t keepalive_ms;    /* time without received data before a PING, and then before
                                       closing; 0 means 10000 */
     /* Called after the handlers of all messages that one read from a connection has delivered, on
      * the same thread. May call rpc_send and rpc_finish; must not block. May be NULL. */

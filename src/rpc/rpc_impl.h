@@ -36,6 +36,11 @@
 enum {
     METADATA_MAX = 8, /* limit of stored headers of one call */
     LINGER_MS = 500,  /* time for the peer to hang up after the last call of a drained connection */
+    /* The flow-control window of a stream. That of a client shrinks if undelivered bytes use more
+     * than this part of their limit. */
+    WINDOW_MAX_BYTES = 4 * 1024 * 1024,
+    WINDOW_MIN_BYTES = 64 * 1024,
+    WINDOW_SHRINKS_AT = 4,
     FLOOD_BURST = 10000,
     FLOOD_PER_S = 2000 /* limits of useless frames: see session_take_token */
 };
@@ -60,6 +65,7 @@ struct rpc_conn_limits {
     _Atomic uint64_t *total; /* counter of the undelivered bytes of all connections; NULL: none */
     uint64_t max_total;      /* limit of that counter */
     uint32_t max_streams;    /* limit of concurrent calls */
+    uint32_t window_bytes;   /* what the peer may send ahead on each call; 0: WINDOW_MAX_BYTES */
     uint32_t max_message_bytes, max_metadata_bytes; /* limits of what the peer sends */
     uint32_t handshake_ms; /* timeout for connecting, and then the same for the peer's SETTINGS */
     uint32_t keepalive_ms;
@@ -112,9 +118,9 @@ struct rpc_conn {
     nghttp2_session *session;
     struct rpc_frames frames; /* only used by a server */
 
-    uint8_t *rx_bytes; /* the receive buffer */
-    size_t rx_capacity;
-    bool rx_full; /* the last read filled the buffer */
+    uint8_t *rx_bytes;        /* the receive buffer; borrowed within conn_run */
+    size_t window_used_bytes; /* delivered since limits.window_bytes was set */
+    size_t queued_bytes;      /* in the send queues of its calls */
     struct send_buffer sending;
     bool write_waits;          /* no writes until `ready` reports STREAM_WRITABLE */
     uint64_t written_ns;       /* time of the last write */
@@ -150,13 +156,20 @@ struct rpc_conn {
     _Atomic uint64_t due_ms;   /* when loop.c has to call conn_tick */
 
     /* Only for a server. */
-    struct admission_entry admission;                       /* guarded by the server's lock */
-    bool has_place;                                         /* a call may begin without that lock */
-    bool is_privileged;                                     /* limits of clients do not apply */
-    _Atomic bool replaced;                                  /* loop.c calls conn_make_room */
+    struct admission_entry admission; /* guarded by the server's lock */
+    bool has_place;                   /* a call may begin without that lock */
+    bool is_privileged;               /* limits of clients do not apply */
+    _Atomic bool replaced;            /* loop.c calls conn_make_room */
+    _Atomic uint64_t unsent_bytes;    /* its part of the server's count */
+    _Atomic uint64_t unsent_since_ms; /* since then, these bytes have not become fewer */
+    atomic_bool is_too_slow;          /* conn_tick ends it, because others need the memory */
+
     struct rpc_conn *owner_prev, *owner_next, *owner_visit; /* lists of the server or channel */
-    struct rpc_conn *loop_prev, *loop_next, *loop_visit;    /* lists of loop.c */
-    struct rpc_conn *scheduled_next, *reap_next;
+    /* The lists of loop.c, guarded by its lock. */
+    struct rpc_conn *timer_next, **timer_at, *loop_visit, *scheduled_next, *reap_next;
+    bool has_timers;  /* from loop_add to loop_remove */
+    bool is_in_batch; /* some thread will write its output in rpc_batch_end */
+    struct rpc_conn *batch_next;
 };
 
 /* Returns a connection with two references, one for loop.c and one for the caller, or NULL if out
@@ -226,6 +239,8 @@ int session_request(struct rpc_call *call, const char *path, uint32_t timeout_ms
 void session_send_queue(struct rpc_call *call);
 /* Permits the peer to open this number of concurrent calls. Locked. */
 void session_allow_calls(struct rpc_conn *conn, uint32_t n);
+/* Permits the peer to send this number of bytes ahead on each call. Locked. */
+void session_set_window(struct rpc_conn *conn, uint32_t size_bytes);
 /* Submits RST_STREAM. Locked. */
 void session_reset(struct rpc_call *call, uint32_t error_code);
 /* Counts a useless frame: PING, SETTINGS, RST_STREAM, empty DATA and unknown types. Returns false,
@@ -258,7 +273,8 @@ struct rpc_call {
     _Atomic bool open;       /* rpc_send and rpc_finish have an effect */
     _Atomic bool drop_input; /* no more messages are delivered, only `closed` */
     _Atomic uint32_t paused;
-    _Atomic size_t queued_bytes;
+    _Atomic size_t queued_bytes, queue_limit_bytes;
+    _Atomic uint32_t silence_ms; /* of rpc_allow_silence */
 
     /* Accessed with the connection's lock held. */
     struct rpc_call *prev, *next;
@@ -357,8 +373,8 @@ bool loop_turn(void);
 /* Adds a connection, whose conn_tick is then called when it is due. */
 void loop_add(struct rpc_conn *conn);
 void loop_remove(struct rpc_conn *conn);
-/* Wakes the timer thread at at_ms, or earlier. */
-void loop_wake_at(uint64_t at_ms);
+/* Does the same as conn_due, and does not need the connection's lock. */
+void loop_set_timer(struct rpc_conn *conn, uint64_t at_ms);
 /* Schedules a call of conn_run on the timer thread, or of conn_make_room if `replaced` is set. */
 void loop_schedule(struct rpc_conn *conn);
 /* Schedules a call of conn_reap, which takes over the caller's reference. */
@@ -377,6 +393,9 @@ const struct rpc_routes *server_routes(const struct rpc_server *server);
 bool server_permits(struct rpc_server *server, struct rpc_call *call, const char *path);
 /* Reports that the last call of the connection has ended. Locked. */
 void server_conn_idle(struct rpc_server *server, struct rpc_conn *conn);
+/* Counts the output that waits for a client. If that of all clients exceeds its limit, ends the
+ * connections that have not moved for the longest time. Locked. */
+void server_count_unsent(struct rpc_server *server, struct rpc_conn *conn);
 enum server_count { COUNT_CALL_OPEN, COUNT_IN, COUNT_OUT, COUNT_PROTOCOL_ERROR };
 void server_count(struct rpc_server *server, enum server_count what, uint64_t n);
 /* Counts a call that has ended, by method and status. Locked. */

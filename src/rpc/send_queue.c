@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "rpc/buffers.h"
 #include "rpc/send_queue.h"
 
 enum {
@@ -143,6 +144,12 @@ struct frame_plan out_plan(const struct out_message *head, size_t limit_bytes) {
 
 /* ---- The send buffer */
 
+bool send_buffer_begin(struct send_buffer *buffer) {
+    _Static_assert((int)SEND_BUFFER_BYTES <= BUFFERS_BYTES, "a borrowed buffer is large enough");
+    buffer->bytes = buffers_borrow();
+    return buffer->bytes != NULL;
+}
+
 static bool continues_last(const struct send_buffer *buffer, const void *data) {
     if (!buffer->n_iov) return false;
     const struct iovec *last = &buffer->iov[buffer->n_iov - 1];
@@ -211,6 +218,32 @@ void send_buffer_clear(struct send_buffer *buffer) {
     for (uint32_t i = 0; i < buffer->n_owners; i++) blob_unref(buffer->owners[i]);
     buffer->n_owners = buffer->n_iov = 0;
     buffer->size_bytes = 0;
+    if (buffer->is_shrunk)
+        free(buffer->bytes);
+    else
+        buffers_return(&buffer->bytes);
+    buffer->bytes = NULL;
+    buffer->is_shrunk = false;
+}
+
+size_t send_buffer_left(const struct send_buffer *buffer) {
+    size_t left_bytes = 0;
+    for (uint32_t i = 0; i < buffer->n_iov; i++) left_bytes += buffer->iov[i].iov_len;
+    return left_bytes;
+}
+
+void send_buffer_shrink(struct send_buffer *buffer) {
+    if (buffer->is_shrunk || buffer->size_bytes > SEND_BUFFER_BYTES / 2) return;
+    uint8_t *copy = malloc(buffer->size_bytes + 1);
+    if (!copy) return;
+    memcpy(copy, buffer->bytes, buffer->size_bytes);
+    for (uint32_t i = 0; i < buffer->n_iov; i++) {
+        size_t offset = (uintptr_t)buffer->iov[i].iov_base - (uintptr_t)buffer->bytes;
+        if (offset < buffer->size_bytes) buffer->iov[i].iov_base = copy + offset;
+    }
+    buffers_return(&buffer->bytes);
+    buffer->bytes = copy;
+    buffer->is_shrunk = true;
 }
 
 void send_buffer_advance(struct send_buffer *buffer, size_t n) {

@@ -43,12 +43,15 @@ struct frame_plan out_plan(const struct out_message *head, size_t limit_bytes);
 /* The bytes to be written next: small parts are copied to `bytes`, large parts stay in blobs that
  * are referenced. */
 struct send_buffer {
-    uint8_t *bytes; /* SEND_BUFFER_BYTES, allocated by the owner */
+    uint8_t *bytes; /* NULL, except from send_buffer_begin until all is written */
     size_t size_bytes;
+    bool is_shrunk; /* `bytes` is not borrowed, and has only size_bytes */
     struct iovec iov[STREAM_IOV_MAX];
     uint32_t n_iov, n_owners; /* n_iov is 0 when everything has been written */
     struct blob *owners[STREAM_IOV_MAX];
 };
+/* Prepares an empty buffer for the next four functions. Returns false if out of memory. */
+bool send_buffer_begin(struct send_buffer *buffer);
 /* Copies n bytes. Returns false, and copies nothing, if they do not fit. */
 bool send_buffer_copy(struct send_buffer *buffer, const void *data, size_t n);
 /* Returns the number of bytes that send_buffer_copy accepts. */
@@ -60,6 +63,12 @@ bool send_buffer_fits(const struct send_buffer *buffer, const struct frame_plan 
 void send_buffer_take(struct send_buffer *buffer, struct out_message **head, size_t size_bytes);
 /* Drops n bytes that have been written. */
 void send_buffer_advance(struct send_buffer *buffer, size_t n);
+/* Returns the number of bytes that are not written yet. */
+size_t send_buffer_left(const struct send_buffer *buffer);
+/* Gives up the memory that the unwritten bytes do not need. Nothing can be added until they are
+ * written. */
+void send_buffer_shrink(struct send_buffer *buffer);
+/* Drops all bytes, and gives up the memory. */
 void send_buffer_clear(struct send_buffer *buffer);
 
 #endif

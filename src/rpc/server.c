@@ -16,6 +16,8 @@ static const size_t MIB = (size_t)1 << 20;
 
 /* While more connections than this wait to be closed, no others are accepted for CLOSING_MS. */
 enum { MAX_CLOSING = 256, CLOSING_MS = 5 };
+/* A connection may have this number of calls, even if all together have max_total_calls. */
+enum { RESERVED_CALLS = 8 };
 
 /* Undelivered bytes are limited separately for each kind of connection. */
 enum pool { POOL_NEW, POOL_CLIENTS, POOL_PRIVILEGED, N_POOLS };
@@ -51,6 +53,8 @@ struct rpc_server {
     struct admission admission;
     bool stopping;
 
+    uint64_t max_unsent_bytes, max_total_calls;
+    _Atomic uint64_t unsent_bytes;      /* sum of those of the connections */
     _Atomic uint64_t buffered[N_POOLS]; /* undelivered bytes */
     _Atomic uint64_t refused, replaced, calls_open, calls_total, bytes_in, bytes_out,
         protocol_errors, accepted;
@@ -119,22 +123,23 @@ static void lift_limits(struct rpc_server *server, struct rpc_conn *conn) {
     move_to_pool(server, conn, POOL_PRIVILEGED);
     conn->limits.max_message_bytes = RPC_MAX_MESSAGE_BYTES;
     conn->limits.max_metadata_bytes = RPC_MAX_METADATA_BYTES;
-    if (conn->limits.max_streams < RPC_MAX_CALLS) session_allow_calls(conn, RPC_MAX_CALLS);
+    if (conn->limits.max_streams < RPC_MAX_PRIVILEGED_CALLS)
+        session_allow_calls(conn, RPC_MAX_PRIVILEGED_CALLS);
+    session_set_window(conn, WINDOW_MAX_BYTES);
     conn->is_privileged = true;
 }
 
 /* Finds a place for the connection of a call. Returns false, after ending the call, if there is
  * none. */
-static bool find_place(struct rpc_server *server, struct rpc_call *call, bool is_privileged) {
+static bool find_place(struct rpc_server *server, struct rpc_call *call, enum admission_kind kind) {
     struct rpc_conn *conn = call->conn;
     struct admission_entry *replaced;
-    if (conn->has_place && (conn->is_privileged || !is_privileged)) return true;
+    if (conn->has_place && (conn->is_privileged || kind != ADMISSION_PRIVILEGED)) return true;
     mutex_lock(&server->mu);
-    conn->has_place =
-        admission_begin(&server->admission, &conn->admission, is_privileged, &replaced);
+    conn->has_place = admission_begin(&server->admission, &conn->admission, kind, &replaced);
     bool is_closing = conn->admission.state == ADMISSION_NONE;
     bool becomes_privileged = conn->admission.is_privileged && !conn->is_privileged;
-    uint32_t limit = server->admission.members[false].limit;
+    uint32_t limit = admission_max_busy(&server->admission, ADMISSION_CLIENT);
     if (replaced) replace_locked(server, replaced);
     mutex_unlock(&server->mu);
     if (becomes_privileged)
@@ -146,10 +151,24 @@ static bool find_place(struct rpc_server *server, struct rpc_call *call, bool is
         call_refuse(call);
         return false;
     }
-    char text[120];
-    snprintf(text, sizeof text, "too many connections with open calls: limit %u (max_connections)",
-             limit);
+    char text[160];
+    snprintf(text, sizeof text,
+             "too many connections with open calls: limit %u (max_connections)%s", limit,
+             kind == ADMISSION_READER ? ", of which readers leave an eighth to others" : "");
     log_limit(NULL, "max_connections", limit, conn->peer);
+    call_reject(call, REPLOG_RESOURCE_EXHAUSTED, text);
+    return false;
+}
+
+/* Returns false, after ending the call, if all connections together have too many calls. */
+static bool has_room_for_call(struct rpc_server *server, struct rpc_call *call) {
+    const struct rpc_conn *conn = call->conn;
+    uint64_t limit = server->max_total_calls * (conn->is_privileged ? 2 : 1);
+    if (conn->n_calls <= RESERVED_CALLS || atomic_load(&server->calls_open) <= limit) return true;
+    char text[120];
+    snprintf(text, sizeof text, "all clients together have %llu open calls: retry later",
+             (unsigned long long)limit);
+    log_limit(NULL, "open_calls", limit, conn->peer);
     call_reject(call, REPLOG_RESOURCE_EXHAUSTED, text);
     return false;
 }
@@ -158,8 +177,12 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
     struct rpc_permission permission = {0};
     if (server->permit) server->permit(server->user, call, path, &permission);
     call->max_message_bytes = permission.max_message_bytes;
+    enum admission_kind kind = permission.is_privileged ? ADMISSION_PRIVILEGED
+                               : permission.is_reader   ? ADMISSION_READER
+                                                        : ADMISSION_CLIENT;
     if (permission.status == REPLOG_OK)
-        return permission.is_public || find_place(server, call, permission.is_privileged);
+        return has_room_for_call(server, call) &&
+               (permission.is_public || find_place(server, call, kind));
     call_reject(call, permission.status, permission.text);
     return false;
 }
@@ -170,6 +193,43 @@ void server_conn_idle(struct rpc_server *server, struct rpc_conn *conn) {
     mutex_lock(&server->mu);
     admission_end(&server->admission, &conn->admission);
     mutex_unlock(&server->mu);
+}
+
+static void set_unsent(struct rpc_server *server, struct rpc_conn *conn, uint64_t bytes) {
+    atomic_fetch_add(&server->unsent_bytes, bytes - atomic_exchange(&conn->unsent_bytes, bytes));
+}
+
+/* Has the connection closed whose output has not moved for the longest time. Returns false if no
+ * output waits. */
+static bool end_slowest(struct rpc_server *server) {
+    struct rpc_conn *slowest = NULL;
+    mutex_lock(&server->mu);
+    for (struct rpc_conn *conn = server->conns; conn; conn = conn->owner_next)
+        if (conn->unsent_bytes && (!slowest || conn->unsent_since_ms < slowest->unsent_since_ms))
+            slowest = conn;
+    if (slowest) {
+        atomic_store(&slowest->is_too_slow, true);
+        set_unsent(server, slowest, 0);
+        loop_set_timer(slowest, 0);
+        conn_ref(slowest);
+    }
+    mutex_unlock(&server->mu);
+    if (!slowest) return false;
+    log_limit(NULL, "reply_memory", server->max_unsent_bytes, slowest->peer);
+    conn_unref(slowest);
+    return true;
+}
+
+void server_count_unsent(struct rpc_server *server, struct rpc_conn *conn) {
+    uint64_t before = conn->unsent_bytes, bytes = 0;
+    if (!conn->is_privileged && !conn->is_too_slow)
+        bytes = conn->queued_bytes + send_buffer_left(&conn->sending);
+    if (bytes == before) return;
+    if (bytes > 0 && (before == 0 || bytes < before)) conn->unsent_since_ms = clock_mono_ms();
+    set_unsent(server, conn, bytes);
+    /* The sum is signed, because its two steps in set_unsent may overlap with those of others. */
+    while ((int64_t)server->unsent_bytes > (int64_t)server->max_unsent_bytes && end_slowest(server))
+        continue;
 }
 
 /* Adds a connection, and sets *pause_ms to the time until the next one may be accepted. Returns
@@ -191,8 +251,9 @@ static bool add_conn(struct rpc_server *server, struct rpc_conn *conn, uint32_t 
             *pause_ms < CLOSING_MS)
             *pause_ms = CLOSING_MS;
     }
+    uint32_t max_new = admission_max_new(&server->admission);
     mutex_unlock(&server->mu);
-    if (replaced) log_limit(NULL, "new_connections", ADMISSION_MAX_NEW, conn->peer);
+    if (replaced) log_limit(NULL, "new_connections", max_new, conn->peer);
     return ok;
 }
 
@@ -204,6 +265,7 @@ void server_conn_gone(struct rpc_server *server, struct rpc_conn *conn) {
         server->conns = conn->owner_next;
     if (conn->owner_next) conn->owner_next->owner_prev = conn->owner_prev;
     admission_remove(&server->admission, &conn->admission);
+    set_unsent(server, conn, 0);
     server->n_conns--;
     cond_broadcast(&server->gone);
     mutex_unlock(&server->mu);
@@ -215,6 +277,8 @@ static uint32_t on_accepted(void *user, struct byte_stream *stream) {
     mutex_lock(&server->mu);
     struct rpc_conn_limits limits = server->limits;
     mutex_unlock(&server->mu);
+    if (server->buffered[POOL_CLIENTS] > limits.max_total / WINDOW_SHRINKS_AT)
+        limits.window_bytes = WINDOW_MIN_BYTES;
     struct rpc_conn *conn = conn_new(true, &limits);
     if (conn) {
         conn->server = server;
@@ -245,6 +309,8 @@ static void set_limits(struct rpc_server *server, const struct rpc_server_option
     }
     server->inflate = o->inflate;
     server->user = o->user;
+    server->max_unsent_bytes = o->max_unsent_bytes ? o->max_unsent_bytes : 512 * MIB;
+    server->max_total_calls = o->max_total_calls ? o->max_total_calls : 256 * RPC_MAX_CALLS;
     server->limits = (struct rpc_conn_limits){
         .send_queue_bytes = o->send_queue_bytes ? o->send_queue_bytes : MIB,
         .max_bytes = o->max_connection_bytes ? o->max_connection_bytes : 16 * MIB,

@@ -11,7 +11,6 @@
 #include "rpc/rpc_impl.h"
 
 enum {
-    STREAM_WINDOW_BYTES = 4 * 1024 * 1024,
     CONNECTION_WINDOW_BYTES = 16 * 1024 * 1024,
     FRAME_BYTES_MAX = 1024 * 1024,
     TRAILERS_MAX = 2 + RPC_MAX_TRAILERS,
@@ -515,6 +514,14 @@ void session_allow_calls(struct rpc_conn *conn, uint32_t n) {
     check_submitted(conn, nghttp2_submit_settings(conn->session, NGHTTP2_FLAG_NONE, &setting, 1));
 }
 
+void session_set_window(struct rpc_conn *conn, uint32_t size_bytes) {
+    nghttp2_settings_entry setting = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, size_bytes};
+    conn->window_used_bytes = 0;
+    if (size_bytes == conn->limits.window_bytes) return;
+    conn->limits.window_bytes = size_bytes;
+    check_submitted(conn, nghttp2_submit_settings(conn->session, NGHTTP2_FLAG_NONE, &setting, 1));
+}
+
 int session_request(struct rpc_call *call, const char *path, uint32_t timeout_ms,
                     const struct rpc_header *headers, size_t n_headers) {
     char timeout[TIMEOUT_TEXT_BYTES];
@@ -568,7 +575,7 @@ static bool send_settings(struct rpc_conn *conn, nghttp2_session *session, bool 
     /* A server does not announce max_metadata_bytes: some clients would fail a call beyond it with
      * INTERNAL. The server replies with RESOURCE_EXHAUSTED. */
     nghttp2_settings_entry settings[] = {
-        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, conn->limits.window_bytes},
         {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, FRAME_BYTES_MAX},
         {is_server ? NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS : NGHTTP2_SETTINGS_ENABLE_PUSH,
          is_server ? conn->limits.max_streams : 0},

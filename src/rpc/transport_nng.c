@@ -43,6 +43,7 @@ enum {
     POLL_THREADS = 2,
     MAX_FDS = 65536,
     ACCEPT_RETRY_MS = 50,
+    LISTEN_QUEUE = 1024, /* connections that wait to be accepted: about those of one second */
     FIRST_TRY_MS = 250,
     SILENT_MS = 3000, /* a dialled connection ends if sent bytes are not acknowledged for this
                          time */
@@ -84,6 +85,7 @@ static struct {
     struct mutex mu;
     struct cond left; /* signalled when no thread reports events of a closing stream any more */
     int epoll;
+    int found_fd; /* the last result of find_fd */
     unsigned n_threads;
 } poller = {.mu = MUTEX_INITIALIZER, .left = COND_INITIALIZER, .epoll = -1};
 
@@ -199,17 +201,17 @@ static bool has_addresses(int fd, const nng_sockaddr *local, const nng_sockaddr 
            same_address(local, &name);
 }
 
-/* Looks for a descriptor with these addresses. Ends after n_closed descriptors that are not open:
- * the system always opens the lowest one that is free, so that few below the new one are closed.
- * Called with poller.mu held. */
-static int search_fds(const nng_sockaddr *local, const nng_sockaddr *remote, bool skips_files,
-                      unsigned n_closed) {
-    for (int fd = 0; fd < MAX_FDS && n_closed > 0; fd++) {
+/* Looks for a descriptor with these addresses, from `first` on. Ends after n_misses descriptors that
+ * are not open: the system always opens the lowest one that is free, so that few below the new one
+ * are closed. If `first` is not 0, other sockets are misses, too. Called with poller.mu held. */
+static int search_fds(const nng_sockaddr *local, const nng_sockaddr *remote, int first,
+                      bool skips_files, unsigned n_misses) {
+    for (int fd = first; fd < MAX_FDS && n_misses > 0; fd++) {
         if (by_fd[fd] || (skips_files && is_file[fd])) continue;
         errno = 0;
         if (has_addresses(fd, local, remote)) return fd;
         is_file[fd] = errno == ENOTSOCK;
-        if (errno == EBADF) n_closed--;
+        if (errno == EBADF || first > 0) n_misses--;
     }
     return -1;
 }
@@ -217,8 +219,27 @@ static int search_fds(const nng_sockaddr *local, const nng_sockaddr *remote, boo
 /* Returns the socket with these addresses; no other socket of the process has both. Returns -1 if
  * there is none, because the peer has reset the connection. Called with poller.mu held. */
 static int find_fd(const nng_sockaddr *local, const nng_sockaddr *remote) {
-    int fd = search_fds(local, remote, true, 32);
-    return fd >= 0 ? fd : search_fds(local, remote, false, 1024);
+    /* If many connections are made at once, it mostly follows the last one. */
+    int fd = search_fds(local, remote, poller.found_fd + 1, true, 4);
+    if (fd < 0) fd = search_fds(local, remote, 0, true, 32);
+    if (fd < 0) fd = search_fds(local, remote, 0, false, 1024);
+    if (fd >= 0) poller.found_fd = fd;
+    return fd;
+}
+
+/* Lengthens the queue of the socket that listens on this port. nng permits 128 connections, and a
+ * client that finds the queue full loses a second. */
+static void lengthen_queue(uint16_t port) {
+    for (int fd = 0, n_closed = 0; fd < MAX_FDS && n_closed < 32; fd++) {
+        struct sockaddr_in6 name = {0}; /* has the port where a sockaddr_in has it */
+        int listens = 0;
+        socklen_t name_bytes = sizeof name, listens_bytes = sizeof listens;
+        if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &listens_bytes) != 0)
+            n_closed += errno == EBADF;
+        if (listens && getsockname(fd, (struct sockaddr *)&name, &name_bytes) == 0 &&
+            name.sin6_family != AF_UNIX && ntohs(name.sin6_port) == port)
+            (void)listen(fd, LISTEN_QUEUE);
+    }
 }
 
 static void format_address(const nng_sockaddr *sa, char *text, size_t size_bytes) {
@@ -628,6 +649,7 @@ static replog_status listen_on_name(struct listener *l, const char *address, uin
     int bound = 0;
     nng_stream_listener_get_int(l->nng, NNG_OPT_TCP_BOUND_PORT, &bound);
     *port = (uint16_t)bound;
+    lengthen_queue(*port);
     if (nng_aio_alloc(&l->accept, on_accepted, l) != 0 ||
         nng_aio_alloc(&l->retry, on_retry, l) != 0)
         return error_no_memory(err, "a listener");

@@ -14,12 +14,12 @@
 
 #include "base/address.h"
 #include "base/logger.h"
+#include "rpc/buffers.h"
 #include "rpc/tls_impl.h"
 
 enum {
     RECORD_BYTES = 16384, /* of plaintext: the limit of TLS */
     RECORDS_AT_ONCE = 16,
-    IN_BYTES = 262144,
     OUT_BYTES = RECORDS_AT_ONCE * (RECORD_BYTES + 256) + 8192, /* also for a handshake */
     HOST_BYTES = 256,
     /* New keys for received data are permitted after each of these numbers of records, and a few
@@ -34,6 +34,8 @@ enum {
     TYPE_HANDSHAKE = 22
 };
 
+_Static_assert((int)OUT_BYTES <= BUFFERS_BYTES, "a borrowed buffer is large enough");
+
 struct tls_stream {
     struct byte_stream base; /* must be the first field */
     const struct tls_transport *transport;
@@ -43,7 +45,8 @@ struct tls_stream {
     bool is_plain;           /* the client does not use TLS, which is permitted */
     bool is_refused;         /* the handshake has failed; see discard */
     bool has_type;           /* the first byte has arrived */
-    uint8_t *in, *out;       /* ciphertext: [in_at, in_bytes) and [out_at, out_bytes) */
+    uint8_t *in,
+        *out; /* ciphertext: [in_at, in_bytes) and [out_at, out_bytes); borrowed while they have some */
     size_t in_at, in_bytes, out_at, out_bytes;
     size_t owed_bytes;          /* encrypted, and not reported as written yet */
     uint64_t n_records, n_keys; /* received */
@@ -73,6 +76,7 @@ static ssize_t flush(struct tls_stream *s) {
         s->out_at += (size_t)n;
     }
     s->out_at = s->out_bytes = 0;
+    buffers_return(&s->out);
     return 0;
 }
 
@@ -92,6 +96,8 @@ static ssize_t discard(struct tls_stream *s) {
 static ssize_t refuse(struct tls_stream *s, const char *text) {
     (void)snprintf(s->text, sizeof s->text, "%s", text);
     s->is_refused = true;
+    s->in_at = s->in_bytes;
+    buffers_return(&s->in);
     log_problem(tls_log(s->transport->tls), LOG_WARN, "tls_handshake_failed",
                 log_object(log_client("address", s->base.peer)), log_text("error", s->text));
     return discard(s);
@@ -189,6 +195,11 @@ static int bio_write(BIO *bio, const char *bytes, size_t n, size_t *written) {
         BIO_set_retry_write(bio);
         return 0;
     }
+    if (!s->out) s->out = buffers_borrow();
+    if (!s->out) {
+        (void)fail(s, "out of memory");
+        return 0;
+    }
     memcpy(s->out + s->out_bytes, bytes, n);
     s->out_bytes += n;
     *written = n;
@@ -200,7 +211,10 @@ static int bio_write(BIO *bio, const char *bytes, size_t n, size_t *written) {
  * with this buffer and larger writes, 78 %. Returns 0, STREAM_AGAIN or STREAM_FAILED. */
 static ssize_t fill(struct tls_stream *s) {
     if (s->in_at < s->in_bytes) return 0;
-    ssize_t n = s->inner->ops->read(s->inner, s->in, IN_BYTES);
+    s->in = buffers_borrow();
+    if (!s->in) return fail(s, "out of memory");
+    ssize_t n = s->inner->ops->read(s->inner, s->in, BUFFERS_BYTES);
+    if (n < 0) buffers_return(&s->in);
     if (n == STREAM_FAILED) return fail(s, s->inner->error);
     if (n < 0) return n;
     s->in_at = 0;
@@ -214,6 +228,7 @@ static size_t take(struct tls_stream *s, void *bytes, size_t capacity) {
     if (n > capacity) n = capacity;
     memcpy(bytes, s->in + s->in_at, n);
     s->in_at += n;
+    if (s->in_at == s->in_bytes) buffers_return(&s->in);
     return n;
 }
 
@@ -463,8 +478,8 @@ static void tls_close(struct byte_stream *stream) {
         SSL_free(s->ssl);
         tls_leave();
     }
-    free(s->in);
-    free(s->out);
+    buffers_return(&s->in);
+    buffers_return(&s->out);
     free(s);
 }
 
@@ -499,11 +514,9 @@ static struct tls_stream *stream_new(const struct tls_transport *transport, bool
     s->transport = transport;
     s->is_server = is_server;
     atomic_store(&s->is_busy, true);
-    s->in = malloc(IN_BYTES);
-    s->out = malloc(OUT_BYTES);
     s->ssl = tls_connection(transport->tls, is_server);
     BIO *bio = BIO_new(bio_method);
-    if (s->in && s->out && s->ssl && bio) {
+    if (s->ssl && bio) {
         BIO_set_data(bio, s);
         BIO_set_init(bio, 1);
         SSL_set_bio(s->ssl, bio, bio); /* owns it */

@@ -219,7 +219,7 @@ static void test_silent(void **state) {
 
 static void test_idle_connections_make_room(void **state) {
     (void)state;
-    enum { N = ADMISSION_MAX_NEW + 20 };
+    enum { N = ADMISSION_FEWEST_NEW + 20 };
     int fds[N];
     char address[64];
     struct rpc_server_options patient = {0}; /* closes no connection for its silence */
