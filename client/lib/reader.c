@@ -100,7 +100,7 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
     r->cluster_id = o->cluster_id;
     r->records.next_seq = o->from_seq;
     r->records.to_seq = o->to_seq;
-    r->records.markers = o->markers;
+    r->records.has_all = o->markers && !o->key_prefix_bytes && !o->since_us;
     if (o->key_prefix_bytes) buffer_append(&r->key_prefix, o->key_prefix, o->key_prefix_bytes);
     r->options.key_prefix = NULL;
     if (r->key_prefix.failed) {

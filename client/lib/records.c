@@ -32,7 +32,7 @@ static replog_status malformed(replog_error *err) {
 static replog_status take(struct client_records *r, struct read_record *record, replog_entry *entry,
                           replog_error *err) {
     replog_entry *e = &record->entry;
-    if (r->markers && r->next_seq && e->seq != r->next_seq) {
+    if (r->has_all && r->next_seq && e->seq != r->next_seq) {
         return error_set(err, REPLOG_DATA_LOSS,
                          "a member sent record %" PRIu64 " instead of %" PRIu64, e->seq,
                          r->next_seq);

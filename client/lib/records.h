@@ -9,7 +9,7 @@
 struct client_records {
     uint64_t next_seq; /* of the next record; 0: start with the first record of the log */
     uint64_t to_seq;   /* later records are skipped; 0: none */
-    bool markers;      /* control records are returned too, so a missing seq is an error */
+    bool has_all;      /* all records are returned, so a missing seq is an error */
     struct read_reply reply;
     struct buffer members;    /* text of the last CONFIG record */
     replog_consumer consumer; /* of the last CONSUMER record */

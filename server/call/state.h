@@ -27,7 +27,7 @@ enum user_kind { USER_SERVER, USER_OF_CALL };
 
 struct server_stats {
     uint64_t started_us; /* time of day at server_start */
-    _Atomic uint64_t reads_open, read_bytes, scans_open;
+    _Atomic uint64_t reads_open, read_bytes, read_replies, read_searched_bytes, scans_open;
     _Atomic uint64_t requests, requests_refused; /* of Read calls; the replica counts all other
                                                     requests */
 };

@@ -188,6 +188,10 @@ static void put_traffic(struct buffer *out, struct server *s) {
     gauge(out, "reads_open", "Open Read streams.", stats_get(&own->reads_open));
     gauge(out, "scans_open", "Open Scan streams.", stats_get(&own->scans_open));
     counter(out, "read_bytes_total", "Bytes sent on Read streams.", stats_get(&own->read_bytes));
+    counter(out, "read_replies_total", "Messages sent on Read streams.",
+            stats_get(&own->read_replies));
+    counter(out, "read_searched_bytes_total", "Bytes of the log that were read for Read streams.",
+            stats_get(&own->read_searched_bytes));
     counter(out, "feeds_total", "Reads from log files for followers that lag.",
             stats_get(&t->feeds));
     counter(out, "feed_bytes_total", "Bytes read for them.", stats_get(&t->feed_bytes));

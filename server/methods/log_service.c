@@ -57,7 +57,7 @@ static void get_run(struct task *task) {
 
 static void get_from_store(struct unary *u) {
     u->task.run = get_run;
-    if (read_workers_offer(replica_read_workers(u->s->replica), &u->task)) return;
+    if (read_workers_offer(replica_read_workers(u->s->replica, READ_KEYS), &u->task)) return;
     unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
                  "too many reads are waiting on this member; try again later");
 }

@@ -1,26 +1,25 @@
 /* The method Read, which returns committed records in the order of the log. Each stream is a task
- * of the read workers. It runs while there is something to send. Otherwise it is parked until more
- * records are committed, the client has received the sent records, or the call ends. */
+ * of the read workers. It runs while there is something to send, and is parked while its client
+ * has to receive the sent records. At the end of the log, live_reads.h continues the stream. */
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/methods/live_reads.h"
 #include "server/methods/services.h"
-#include "wire/read.h"
 
 enum {
-    CHUNK_BYTES = 256 << 10,
-    CHUNKS_A_RUN = 4,
-    /* Limit of the blocks for one chunk. A filter may match nothing, and other tasks wait for the
+    /* Limit of the blocks for one run. A filter may match nothing, and other tasks wait for the
      * worker meanwhile. */
     SEARCHED_BYTES = 1 << 20,
-    LARGE_BYTES = 1 << 20,        /* a reply with large records; see send_chunk */
-    QUEUED_BYTES_MAX = 256 << 20, /* limit of the replies that wait for all clients together */
+    LARGE_BYTES = 1 << 20, /* a reply with large records; see send_chunk */
+    /* If more streams read by themselves, they give up their buffers after each run. */
+    MAX_BUFFERED = 256,
+    MAX_PREFIX_BYTES = 256 << 20, /* of all streams together */
     CHECK_QUEUES_MS = 100,
-    ENDED_AT_ONCE = 64,
-    QUIET_MS = 2000 /* a waiting client then gets an empty reply; checked about once a second */
+    ENDED_AT_ONCE = 64
 };
 
 enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
@@ -30,19 +29,17 @@ struct read {
     enum user_kind kind; /* must be the first field; USER_OF_CALL */
     struct task task;
     struct server *s;
-    struct rpc_call *call;
-    struct read *next; /* in reads.all, under its lock */
-    struct read_request ask;
+    struct live_reader live;
+    struct read *next, **at;                  /* in reads.all, under its lock */
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
     char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
 
     struct mutex lock; /* guards the fields up to `index_text` */
     enum run_state state;
     unsigned refs; /* one for the call, and one while a read index is requested */
-    bool blocked;  /* the send queue is full: waits for `writable` */
     bool closed, indexed;
     replog_status index_status; /* not OK: the request for a read index failed */
-    uint64_t index_leader;
+    uint64_t index_seq, index_leader;
     char index_text[240];
     struct consumer position; /* of the consumer; name empty: there is none */
 
@@ -50,12 +47,8 @@ struct read {
     struct wal_reader *reader;
     bool needs_index; /* constant */
     bool started, over;
-    bool has_told_cluster; /* the first reply has the cluster's id */
-    uint64_t next_seq;     /* the next record to send */
-    uint64_t to_seq;       /* the last one; UINT64_MAX: no end */
-    uint64_t sent_seq;     /* next_seq in the last message to the client; 0: it knows no position */
-    _Atomic uint64_t sent_ms; /* time of the last message; read by all threads */
-    uint64_t moved_ms;        /* time at which the last block was read */
+    bool has_joined;   /* live_reads.h may have the stream */
+    uint64_t moved_ms; /* time at which the last block was read */
     struct buffer chunk;
 };
 
@@ -69,16 +62,25 @@ struct reads {
     struct mutex lock; /* taken before the lock of a read */
     struct read *all;
     unsigned n;
+    size_t prefix_bytes;
+    struct live *live;
     atomic_uint max;             /* the option max_readers */
     _Atomic uint64_t checked_ms; /* time of the last look at the send queues */
 };
 
 replog_status reads_start(struct server *s, replog_error *err) {
     s->reads = calloc(1, sizeof *s->reads);
-    if (!s->reads) return error_no_memory(err, "the reads");
+    if (s->reads) s->reads->live = live_new(s);
+    if (!s->reads || !s->reads->live) return error_no_memory(err, "the reads");
     mutex_init(&s->reads->lock);
     reads_set_limit(s);
     return REPLOG_OK;
+}
+
+void reads_end(struct server *s) {
+    if (s->reads) live_free(s->reads->live);
+    free(s->reads);
+    s->reads = NULL;
 }
 
 void reads_set_limit(struct server *s) {
@@ -90,7 +92,7 @@ void reads_set_limit(struct server *s) {
 static void wake_locked(struct read *r) {
     if (r->state == PARKED) {
         r->state = QUEUED;
-        read_workers_push(replica_read_workers(r->s->replica), &r->task);
+        read_workers_push(replica_read_workers(r->s->replica, READ_BULK), &r->task);
     } else if (r->state == RUNNING) {
         r->state = RUNNING_AGAIN;
     }
@@ -102,19 +104,12 @@ static void wake(struct read *r) {
     mutex_unlock(&r->lock);
 }
 
-static void wake_all(struct server *s) {
-    struct reads *all = s->reads;
-    mutex_lock(&all->lock);
-    for (struct read *r = all->all; r; r = r->next) {
-        mutex_lock(&r->lock);
-        if (!r->blocked) wake_locked(r);
-        mutex_unlock(&r->lock);
-    }
-    mutex_unlock(&all->lock);
+static void handed_back(struct live_reader *reader) {
+    wake((struct read *)(void *)((char *)reader - offsetof(struct read, live)));
 }
 
 void reads_wake(struct server *s) {
-    if (stats_get(&s->stats.reads_open) > 0) wake_all(s);
+    live_wake(s->reads->live);
 }
 
 /* If the replies that wait for all clients need too much memory, ends the call whose client has
@@ -125,17 +120,17 @@ static bool end_slowest(struct server *s) {
     struct rpc_call *slowest = NULL;
     mutex_lock(&all->lock);
     for (const struct read *r = all->all; r; r = r->next) {
-        size_t queued_bytes = rpc_queued_bytes(r->call);
+        size_t queued_bytes = rpc_queued_bytes(r->live.out.call);
         total_bytes += queued_bytes;
-        if (queued_bytes == 0 || r->sent_ms >= oldest_ms) continue;
-        oldest_ms = r->sent_ms;
-        slowest = r->call;
+        if (queued_bytes == 0 || r->live.out.sent_ms >= oldest_ms) continue;
+        oldest_ms = r->live.out.sent_ms;
+        slowest = r->live.out.call;
     }
-    if (total_bytes <= QUEUED_BYTES_MAX) slowest = NULL;
+    if (total_bytes <= READ_QUEUED_BYTES) slowest = NULL;
     if (slowest) (void)rpc_call_ref(slowest);
     mutex_unlock(&all->lock);
     if (!slowest) return false;
-    log_limit(&s->log, "reader_memory", QUEUED_BYTES_MAX, rpc_call_peer(slowest));
+    log_limit(&s->log, "reader_memory", READ_QUEUED_BYTES, rpc_call_peer(slowest));
     rpc_abort(
         slowest, REPLOG_UNAVAILABLE,
         "the client reads too slowly, and others need the memory; continue at another member");
@@ -151,17 +146,23 @@ static void limit_queues(struct server *s) {
     for (int i = 0; i < ENDED_AT_ONCE && end_slowest(s); i++) continue;
 }
 
-void reads_idle(struct server *s) {
+static void wake_all(struct server *s, bool also_live) {
     struct reads *all = s->reads;
-    if (stats_get(&s->stats.reads_open) == 0) return;
     mutex_lock(&all->lock);
-    for (struct read *r = all->all; r; r = r->next) wake(r);
+    for (struct read *r = all->all; r; r = r->next)
+        if (also_live || !r->live.group) wake(r);
     mutex_unlock(&all->lock);
+}
+
+void reads_idle(struct server *s) {
+    live_idle(s->reads->live);
+    if (stats_get(&s->stats.reads_open) == live_count(s->reads->live)) return;
+    wake_all(s, false);
     limit_queues(s);
 }
 
 void reads_drain(struct server *s) {
-    reads_idle(s);
+    wake_all(s, true);
 }
 
 static void read_release(struct read *r) {
@@ -169,35 +170,36 @@ static void read_release(struct read *r) {
     bool last = --r->refs == 0;
     mutex_unlock(&r->lock);
     if (!last) return;
-    rpc_call_unref(r->call);
+    rpc_call_unref(r->live.out.call);
     buffer_free(&r->chunk);
     buffer_free(&r->key_prefix);
     mutex_destroy(&r->lock);
     free(r);
 }
 
+static void close_reader(struct read *r) {
+    wal_reader_close(r->reader);
+    r->reader = NULL;
+}
+
 static void leave(struct read *r) {
     struct reads *all = r->s->reads;
     mutex_lock(&all->lock);
-    for (struct read **at = &all->all; *at; at = &(*at)->next) {
-        if (*at != r) continue;
-        *at = r->next;
-        all->n--;
-        break;
-    }
+    *r->at = r->next;
+    if (r->next) r->next->at = r->at;
+    all->n--;
+    all->prefix_bytes -= r->key_prefix.size_bytes;
     mutex_unlock(&all->lock);
     atomic_fetch_sub(&r->s->stats.reads_open, 1);
-    wal_reader_close(r->reader);
-    r->reader = NULL;
+    close_reader(r);
 }
 
 /* ---- One run */
 
 static enum run_result finish(struct read *r, replog_status status, const char *text) {
     r->over = true;
-    wal_reader_close(r->reader);
-    r->reader = NULL;
-    server_refuse(r->s, r->call, status, text, 0);
+    close_reader(r);
+    server_refuse(r->s, r->live.out.call, status, text, 0);
     return RUN_PARK; /* parked until the call ends */
 }
 
@@ -211,13 +213,14 @@ static enum run_result out_of_range(struct read *r, const char *what, uint64_t a
 /* Returns the seq at which the read begins. The log's timestamps never decrease, so that all blocks
  * before it are older than since_us. */
 static uint64_t find_begin(const struct read *r, uint64_t first_seq, uint64_t index) {
+    const struct read_outlet *o = &r->live.out;
     const struct wal *wal = replica_log(r->s->replica);
     if (r->consumer[0]) return wal_skip_control(wal, r->position.next_seq);
-    if (r->ask.from_seq)
-        return r->ask.markers ? r->ask.from_seq : wal_skip_control(wal, r->ask.from_seq);
-    if (r->ask.from_end) return index + 1;
-    if (!r->ask.since_us) return first_seq;
-    struct wal_retention older = {.before_us = r->ask.since_us};
+    if (o->ask.from_seq)
+        return o->ask.markers ? o->ask.from_seq : wal_skip_control(wal, o->ask.from_seq);
+    if (o->ask.from_end) return index + 1;
+    if (!o->ask.since_us) return first_seq;
+    struct wal_retention older = {.before_us = o->ask.since_us};
     uint64_t older_seq = wal_retention_seq(replica_log(r->s->replica), &older);
     return older_seq >= first_seq ? older_seq + 1 : first_seq;
 }
@@ -251,106 +254,97 @@ static bool check_consumer(struct read *r) {
 
 /* Checks the requested range against the log. Returns false if the stream was ended. */
 static bool start(struct read *r, uint64_t readable) {
+    struct read_outlet *o = &r->live.out;
     uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
-    uint64_t index = r->needs_index ? r->to_seq : readable;
+    uint64_t index = r->needs_index ? r->index_seq : readable;
     r->started = true;
-    r->next_seq = find_begin(r, first_seq, index);
-    r->sent_seq = r->ask.from_seq ? r->next_seq : 0;
+    o->next_seq = find_begin(r, first_seq, index);
+    o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
     if (!check_consumer(r)) return false;
-    r->to_seq = r->ask.to_seq ? r->ask.to_seq : UINT64_MAX;
-    if (r->next_seq < first_seq) {
-        (void)out_of_range(r, "from_seq", r->next_seq, "below the first seq of the log,",
+    o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
+    if (o->next_seq < first_seq) {
+        (void)out_of_range(r, "from_seq", o->next_seq, "below the first seq of the log,",
                            first_seq);
         return false;
     }
-    if (r->next_seq > index + 1 && !(r->ask.follow && r->ask.local)) {
-        (void)out_of_range(r, "from_seq", r->next_seq, "above what is committed, up to", index);
+    if (o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
+        (void)out_of_range(r, "from_seq", o->next_seq, "above what is committed, up to", index);
         return false;
     }
-    if (r->ask.follow) return true;
-    if (r->ask.to_seq > index) {
-        (void)out_of_range(r, "to_seq", r->ask.to_seq, "above what is committed, up to", index);
+    if (o->ask.follow) return true;
+    if (o->ask.to_seq > index) {
+        (void)out_of_range(r, "to_seq", o->ask.to_seq, "above what is committed, up to", index);
         return false;
     }
-    if (!r->ask.to_seq) r->to_seq = index;
+    if (!o->ask.to_seq) o->to_seq = index;
     return true;
 }
 
 static replog_status open_reader(struct read *r, replog_error *err) {
     if (r->reader) return REPLOG_OK;
-    return wal_reader_open(replica_log(r->s->replica), r->next_seq, &r->reader, err);
+    return wal_reader_open(replica_log(r->s->replica), r->live.out.next_seq, &r->reader, err);
 }
 
-/* Adds whole blocks to r->chunk, or skips some that have nothing for the client. Returns NOT_FOUND
- * at the end of the readable log. */
-static replog_status gather(struct read *r, uint64_t readable, size_t *records, replog_error *err) {
+/* The work of one run. */
+struct run {
+    size_t share_bytes;               /* size of a reply */
+    size_t searched_bytes, n_records; /* n_records: in the chunk */
+};
+
+/* Adds whole blocks up to `readable` to r->chunk, or skips some that have nothing for the client.
+ * Returns NOT_FOUND after the last one. */
+static replog_status gather(struct read *r, uint64_t readable, struct run *run, replog_error *err) {
+    struct read_outlet *o = &r->live.out;
     replog_status st = open_reader(r, err);
-    size_t searched_bytes = 0;
-    while (st == REPLOG_OK && r->next_seq <= r->to_seq && r->chunk.size_bytes < CHUNK_BYTES &&
-           searched_bytes < SEARCHED_BYTES) {
+    size_t before_bytes = run->searched_bytes;
+    while (st == REPLOG_OK && o->next_seq <= o->to_seq && r->chunk.size_bytes < run->share_bytes &&
+           run->searched_bytes < SEARCHED_BYTES) {
         struct block_header header;
         const uint8_t *block;
         st = wal_reader_next(r->reader, readable, &header, &block, err);
         if (st != REPLOG_OK) break;
-        searched_bytes += header.length;
-        bool is_older = header.timestamp_us < r->ask.since_us;
-        if (is_older) {
-            r->next_seq = block_last_seq(&header) + 1;
+        run->searched_bytes += header.length;
+        uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
+        if (header.timestamp_us < o->ask.since_us) {
+            o->next_seq = last_seq + 1;
             continue;
         }
-        r->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
-        *records += read_encode_block(&r->chunk, block, &header, &r->ask, r->next_seq, r->to_seq);
-        uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
-        r->next_seq = (last_seq < r->to_seq ? last_seq : r->to_seq) + 1;
-        r->moved_ms = clock_mono_ms();
-        if (*records > 0 && r->chunk.size_bytes >= CHUNK_BYTES) break;
+        o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
+        run->n_records +=
+            read_encode_block(&r->chunk, block, &header, &o->ask, o->next_seq, o->to_seq);
+        o->next_seq = (last_seq < o->to_seq ? last_seq : o->to_seq) + 1;
     }
+    r->moved_ms = clock_mono_ms();
+    stats_add(&o->s->stats.read_searched_bytes, run->searched_bytes - before_bytes);
     return st;
+}
+
+/* Releases the segment and the memory. */
+static void drop_buffers(struct read *r) {
+    close_reader(r);
+    buffer_free(&r->chunk);
 }
 
 /* Sends the chunk with the position of the reader. Returns false if the send queue is full or the
  * call has ended. */
-static bool send_chunk(struct read *r, uint64_t readable) {
-    uint64_t cluster_id = 0;
-    if (!r->has_told_cluster) cluster_id = wal_identity(replica_log(r->s->replica)).cluster_id;
-    r->has_told_cluster = true;
-    read_encode_position(&r->chunk, readable, r->next_seq, cluster_id);
-    if (r->chunk.failed) {
-        (void)finish(r, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-        return false;
-    }
-    mutex_lock(&r->lock);
-    r->blocked = true; /* set before rpc_send, because read_writable may run before that returns */
-    mutex_unlock(&r->lock);
-    size_t bytes = r->chunk.size_bytes;
-    replog_status st = rpc_send(r->call, &(struct rpc_piece){r->chunk.data, bytes, NULL}, 1);
-    stats_add(&r->s->stats.read_bytes, bytes);
-    buffer_clear(&r->chunk);
-    if (r->chunk.capacity > 4 * (size_t)CHUNK_BYTES)
-        buffer_free(&r->chunk); /* large chunks are rare */
-    r->sent_seq = r->next_seq;
-    r->sent_ms = clock_mono_ms();
-    if (st == REPLOG_RESOURCE_EXHAUSTED) limit_queues(r->s);
-    if (st != REPLOG_OK && bytes > LARGE_BYTES) { /* the reader has a buffer of that size, too */
-        wal_reader_close(r->reader);
-        r->reader = NULL;
-    }
-    if (st != REPLOG_OK) return false;
-    mutex_lock(&r->lock);
-    r->blocked = false;
-    mutex_unlock(&r->lock);
-    return true;
+static bool send_chunk(struct read *r, size_t share_bytes) {
+    bool is_large = r->chunk.size_bytes > LARGE_BYTES;
+    bool has_room = read_outlet_send(&r->live.out, NULL, &r->chunk, share_bytes);
+    if (is_large) buffer_free(&r->chunk);
+    if (is_large && !has_room) close_reader(r); /* it has a buffer of that size, too */
+    if (!has_room) limit_queues(r->s);
+    return has_room;
 }
 
 static enum run_result failed(struct read *r, replog_status st, const replog_error *err) {
     if (st == REPLOG_ABORTED) { /* the log was trimmed or truncated: open a new reader */
-        wal_reader_close(r->reader);
-        r->reader = NULL;
+        close_reader(r);
         return RUN_AGAIN;
     }
     uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
-    if (st == REPLOG_OUT_OF_RANGE && r->next_seq < first_seq) {
-        return out_of_range(r, "seq", r->next_seq, "below the first seq of the log,", first_seq);
+    if (st == REPLOG_OUT_OF_RANGE && r->live.out.next_seq < first_seq) {
+        return out_of_range(r, "seq", r->live.out.next_seq, "below the first seq of the log,",
+                            first_seq);
     }
     if (st == REPLOG_DATA_LOSS) {
         replica_report_damage(r->s->replica, err->text);
@@ -358,88 +352,95 @@ static enum run_result failed(struct read *r, replog_status st, const replog_err
     return finish(r, st, err->text);
 }
 
-/* Sends an empty reply to a client that has received nothing for some time. */
-static void keep_open(struct read *r) {
-    if (clock_mono_ms() - r->sent_ms >= QUIET_MS)
-        (void)send_chunk(r, replica_readable_seq(r->s->replica));
-}
-
-static enum run_result wait_for_more(struct read *r) {
-    if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) { /* release the segment and the memory */
-        wal_reader_close(r->reader);
-        r->reader = NULL;
-        buffer_free(&r->chunk);
-    }
-    return RUN_PARK;
-}
-
 /* Called at the end of this member's log. If this member is cut off from the cluster, ends the
  * stream so that the client continues at another member. A `local` read is not ended. */
 static enum run_result caught_up(struct read *r) {
-    if (r->ask.local || !replica_is_cut_off(r->s->replica)) {
-        keep_open(r);
-        return wait_for_more(r);
-    }
-    return finish(
-        r, REPLOG_UNAVAILABLE,
-        "this member knows no leader, or its cluster is not bootstrapped yet; continue at "
-        "another member");
+    if (!r->live.out.ask.local && replica_is_cut_off(r->s->replica))
+        return finish(
+            r, REPLOG_UNAVAILABLE,
+            "this member knows no leader, or its cluster is not bootstrapped yet; continue at "
+            "another member");
+    replog_status st = live_join(r->s->reads->live, &r->live);
+    if (st == REPLOG_ABORTED) return RUN_AGAIN;
+    if (st != REPLOG_OK) return finish(r, st, "out of memory");
+    r->has_joined = true;
+    drop_buffers(r);
+    return RUN_PARK;
 }
 
-static enum run_result send_more(struct read *r) {
-    for (unsigned chunks = 0; chunks < CHUNKS_A_RUN; chunks++) {
-        uint64_t readable = replica_readable_seq(r->s->replica);
+/* Returns the last seq that the stream reads by itself now. */
+static uint64_t own_last_seq(const struct read *r) {
+    uint64_t readable = replica_readable_seq(r->s->replica);
+    uint64_t live_seq = r->live.out.ask.follow ? live_last_seq(r->s->reads->live) : UINT64_MAX;
+    return live_seq < readable ? live_seq : readable;
+}
+
+static enum run_result send_more(struct read *r, size_t share_bytes) {
+    const struct read_outlet *o = &r->live.out;
+    struct run run = {.share_bytes = share_bytes};
+    while (run.searched_bytes < SEARCHED_BYTES) {
+        uint64_t readable = own_last_seq(r);
         replog_status st = REPLOG_NOT_FOUND;
         replog_error err = {.text = ""};
-        size_t records = 0;
-        if (r->next_seq <= r->to_seq && r->next_seq <= readable) {
-            st = gather(r, readable, &records, &err);
-        }
-        bool at_end = st == REPLOG_NOT_FOUND || r->next_seq > r->to_seq;
+        run.n_records = 0;
+        if (o->next_seq <= o->to_seq && o->next_seq <= readable)
+            st = gather(r, readable, &run, &err);
+        bool at_end = st == REPLOG_NOT_FOUND || o->next_seq > o->to_seq;
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
-        bool is_due = records > 0 || (at_end && r->sent_seq != r->next_seq);
-        if (is_due && !send_chunk(r, readable)) return RUN_PARK;
-        if (r->next_seq > r->to_seq) return finish(r, REPLOG_OK, NULL);
+        bool is_due = run.n_records > 0 || (at_end && o->sent_seq != o->next_seq);
+        if (is_due && !send_chunk(r, share_bytes)) return RUN_PARK;
+        if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
         if (st == REPLOG_NOT_FOUND) return caught_up(r);
         if (st != REPLOG_OK) return failed(r, st, &err);
-        if (records == 0) break; /* the filter matches little: lets other tasks run */
     }
     return RUN_AGAIN;
 }
 
-static enum run_result run_once(struct read *r, bool blocked, bool indexed) {
-    if (r->over) return RUN_PARK;
-    if (replica_is_draining(r->s->replica)) {
+static enum run_result run_once(struct read *r, bool indexed) {
+    struct read_outlet *o = &r->live.out;
+    struct server *s = r->s;
+    if (r->over || !rpc_call_is_open(o->call)) return RUN_PARK;
+    if (replica_is_draining(s->replica)) {
+        if (o->sent_seq != o->next_seq) (void)send_chunk(r, READ_CHUNK_BYTES);
         return finish(r, REPLOG_UNAVAILABLE, "this member is stopping; continue at another one");
     }
     if (!indexed) return RUN_PARK;
     if (r->index_status != REPLOG_OK) {
         r->over = true;
-        server_refuse(r->s, r->call, r->index_status, r->index_text, r->index_leader);
+        server_refuse(s, o->call, r->index_status, r->index_text, r->index_leader);
         return RUN_PARK;
     }
-    if (blocked) return wait_for_more(r);
-    if (!r->started && !start(r, replica_readable_seq(r->s->replica))) return RUN_PARK;
-    return send_more(r);
+    if (read_outlet_is_full(&r->live.out)) {
+        if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
+        return RUN_PARK;
+    }
+    if (!r->started && !start(r, replica_readable_seq(s->replica))) return RUN_PARK;
+    uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
+    uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
+    enum run_result result = send_more(r, read_outlet_share(n_own));
+    if (n_own > MAX_BUFFERED) drop_buffers(r);
+    return result;
 }
 
 static void read_run(struct task *task) {
     struct read *r = (struct read *)(void *)((char *)task - offsetof(struct read, task));
+    if (r->has_joined) live_leave(r->s->reads->live, &r->live);
+    r->has_joined = false;
     mutex_lock(&r->lock);
     r->state = RUNNING;
-    bool closed = r->closed, blocked = r->blocked, indexed = r->indexed;
+    bool closed = r->closed, indexed = r->indexed;
     mutex_unlock(&r->lock);
     if (closed) {
         leave(r);
         read_release(r);
         return;
     }
-    enum run_result result = run_once(r, blocked, indexed);
+    enum run_result result = run_once(r, indexed);
     mutex_lock(&r->lock);
     bool again = result == RUN_AGAIN || r->state == RUNNING_AGAIN;
     r->state = again ? QUEUED : PARKED;
-    if (again) read_workers_push(replica_read_workers(r->s->replica), &r->task);
+    if (again) read_workers_push(replica_read_workers(r->s->replica, READ_BULK), &r->task);
     mutex_unlock(&r->lock);
 }
 
@@ -453,9 +454,8 @@ static void index_done(struct replica_request *request, const struct replica_rep
     r->indexed = true;
     r->index_status = reply->status;
     if (reply->status == REPLOG_OK) {
-        /* The read index, until start() replaces it with the end of the range. The position of a
-         * consumer is that of commit_seq, and may lie above the index. */
-        r->to_seq = r->consumer[0] ? reply->read_index.commit_seq : reply->read_index.seq;
+        /* The position of a consumer is that of commit_seq, and may lie above the index. */
+        r->index_seq = r->consumer[0] ? reply->read_index.commit_seq : reply->read_index.seq;
         const struct consumer *consumer =
             consumer_table_find(reply->read_index.consumers, r->consumer);
         if (consumer) r->position = *consumer;
@@ -472,17 +472,17 @@ static void ask_index(struct read *r) {
     replog_error err;
     struct index_request *q = malloc(sizeof *q);
     if (!q) {
-        rpc_finish(r->call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+        rpc_finish(r->live.out.call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
     q->request.done = index_done;
     q->read = r;
     r->refs++; /* needs no lock: no other thread can access the read yet */
     struct core_event ev = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = r->consumer[0]};
-    replog_status st = server_ask(r->s, &q->request, &ev, r->call, &err);
+    replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);
-    server_refuse(r->s, r->call, st, err.text, 0);
+    server_refuse(r->s, r->live.out.call, st, err.text, 0);
     read_release(r);
 }
 
@@ -492,25 +492,30 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     if (!r) return NULL;
     r->kind = USER_OF_CALL;
     r->task.run = read_run;
-    r->s = s;
-    r->ask = *ask;
+    r->live.handed_back = handed_back;
+    r->s = r->live.out.s = s;
+    r->live.out.ask = *ask;
     r->refs = 1;
     r->moved_ms = clock_mono_ms();
-    r->sent_ms = r->moved_ms;
+    r->live.out.sent_ms = r->moved_ms;
     r->needs_index = needs_index(s, ask);
     r->indexed = !r->needs_index;
     buffer_append(&r->key_prefix, ask->key_prefix.data, ask->key_prefix.size_bytes);
-    r->ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
+    r->live.out.ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
     if (ask->consumer.size_bytes) /* at most REPLOG_MAX_NAME_BYTES */
         memcpy(r->consumer, ask->consumer.data, ask->consumer.size_bytes);
     mutex_init(&r->lock);
     struct reads *all = s->reads;
     mutex_lock(&all->lock);
-    bool fits = all->n < atomic_load(&all->max) && !r->key_prefix.failed;
+    bool fits = all->n < atomic_load(&all->max) && !r->key_prefix.failed &&
+                all->prefix_bytes + r->key_prefix.size_bytes <= MAX_PREFIX_BYTES;
     if (fits) {
-        r->call = rpc_call_ref(call);
+        r->live.out.call = rpc_call_ref(call);
         r->next = all->all;
+        r->at = &all->all;
+        if (r->next) r->next->at = &r->next;
         all->all = r;
+        all->prefix_bytes += r->key_prefix.size_bytes;
         all->n++;
     }
     mutex_unlock(&all->lock);
@@ -528,7 +533,7 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
 /* Rejects a read for which read_new had no room. */
 static void refuse_read(struct server *s, struct rpc_call *call) {
     unsigned max = atomic_load(&s->reads->max);
-    char text[120] = "out of memory";
+    char text[120] = "no memory for another reader and its key prefix; try another member";
     stats_add(&s->stats.requests_refused, 1);
     if (stats_get(&s->stats.reads_open) >= max) {
         (void)snprintf(text, sizeof text,
@@ -579,10 +584,8 @@ static struct read *read_of(struct rpc_call *call) {
 static void read_writable(struct rpc_call *call) {
     struct read *r = read_of(call);
     if (!r) return;
-    mutex_lock(&r->lock);
-    r->blocked = false;
-    wake_locked(r);
-    mutex_unlock(&r->lock);
+    r->live.out.n_writable++;
+    wake(r);
 }
 
 static void read_closed(struct rpc_call *call, replog_status status, const char *text) {

@@ -42,11 +42,10 @@ replog_status services_list(struct server *s, struct service_list *list, replog_
 
 void services_free(struct server *s) {
     free(s->appends);
-    free(s->reads);
+    reads_end(s);
     free(s->scans);
     forwards_free(s);
     access_free(s);
     s->appends = NULL;
-    s->reads = NULL;
     s->scans = NULL;
 }

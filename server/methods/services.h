@@ -43,13 +43,14 @@ bool consumer_is_lost(struct server *s, const struct consumer *consumer);
 /* ---- read_service.c */
 
 replog_status reads_start(struct server *s, replog_error *err);
+void reads_end(struct server *s);
 /* Applies the option max_readers. Open reads beyond it continue. */
 void reads_set_limit(struct server *s);
 /* Wakes streams that wait for new records, or for a change of the leader. Called within a turn of
  * the replica's loop. */
 void reads_wake(struct server *s);
-/* Closes files that waiting streams hold open, and ends these streams if this member is cut off.
- * Called about once a second. */
+/* Sends waiting streams their position, closes files that they hold open, and ends them if this
+ * member is cut off. Called about once a second. */
 void reads_idle(struct server *s);
 void reads_drain(struct server *s);
 extern const struct rpc_handlers read_handlers;

@@ -250,7 +250,7 @@ static void status_step(struct status_op *op) {
         op->task.run = chains_run; /* a task, because this member's chain value may have to be read
                                       from disk */
         if (op->chain_seq != 0 &&
-            read_workers_offer(replica_read_workers(op->s->replica), &op->task))
+            read_workers_offer(replica_read_workers(op->s->replica, READ_KEYS), &op->task))
             return;
     }
     answer(op);

@@ -37,7 +37,7 @@ struct replica {
     struct fill_worker *fill;
     struct write_worker *writer;
     struct store_worker *applying;
-    struct read_workers *readers;
+    struct read_workers *readers[READ_KINDS];
     struct feed_worker *feeds;
     struct lookup_worker lookups;
     struct seed_target *seed;
@@ -342,11 +342,14 @@ static bool make_workers(struct replica *r) {
                                                                   .can_repair = &r->can_repair,
                                                                   .store_damaged = store_damaged,
                                                                   .reopen = reopen_store});
-    r->readers = read_workers_new(r->io, sweep, r);
-    if (!r->writer || !r->applying || !r->readers) return false;
-    r->feeds = feed_worker_new(r->wal, r->readers, &r->inbox, &r->stats, &r->damaged);
+    for (int kind = 0; kind < READ_KINDS; kind++) {
+        r->readers[kind] = read_workers_new(r->io, kind == READ_BULK ? sweep : NULL, r);
+        if (!r->readers[kind]) return false;
+    }
+    if (!r->writer || !r->applying) return false;
+    r->feeds = feed_worker_new(r->wal, r->readers[READ_FEEDS], &r->inbox, &r->stats, &r->damaged);
     if (!r->feeds) return false;
-    r->lookups = (struct lookup_worker){.workers = r->readers,
+    r->lookups = (struct lookup_worker){.workers = r->readers[READ_KEYS],
                                         .inbox = &r->inbox,
                                         .store = r->store,
                                         .store_damaged = report_store_damage,
@@ -405,7 +408,8 @@ replog_status replica_run(struct replica *r, replog_error *err) {
     replog_status status = r->fill ? fill_worker_start(r->fill, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = write_worker_start(r->writer, err);
     if (status == REPLOG_OK) status = store_worker_start(r->applying, err);
-    if (status == REPLOG_OK) status = read_workers_start(r->readers, err);
+    for (int kind = 0; kind < READ_KINDS && status == REPLOG_OK; kind++)
+        status = read_workers_start(r->readers[kind], err);
     if (status == REPLOG_OK) status = run_loop_start(r->loop, err);
     if (status == REPLOG_OK && r->scrub) status = scrub_worker_start(r->scrub, err);
     return status;
@@ -432,10 +436,22 @@ void replica_drain(struct replica *r, uint64_t timeout_ms) {
     streams_drain(r->streams);
 }
 
-/* Runs the tasks that are still queued: they may use the store. Returns false if some remain. */
-static bool run_left_tasks(struct replica *r) {
-    for (int i = 0; i < 10 * READ_MAX_TASKS; i++)
-        if (!read_workers_run_one(r->readers)) return true;
+/* Runs a queued task of each kind. Returns false if there was none. */
+static bool run_some_tasks(struct replica *r) {
+    bool any = false;
+    for (int kind = 0; kind < READ_KINDS; kind++)
+        any |= r->readers[kind] && read_workers_run_one(r->readers[kind]);
+    return any;
+}
+
+/* Stops the read workers, and runs the tasks that are still queued: they may use the store. Returns
+ * false if some remain. */
+static bool stop_readers(struct replica *r, uint64_t timeout_ms) {
+    bool have_ended = true;
+    for (int kind = 0; kind < READ_KINDS; kind++)
+        have_ended &= read_workers_stop(r->readers[kind], timeout_ms);
+    for (int i = 0; have_ended && i < 4 * READ_MAX_TASKS; i++)
+        if (!run_some_tasks(r)) return true;
     return false;
 }
 
@@ -453,7 +469,7 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
         all = false;
     }
     if (all) (void)scrub_worker_save_end(r->scrub);
-    if (!read_workers_stop(r->readers, timeout_ms) || !run_left_tasks(r)) all = false;
+    if (!stop_readers(r, timeout_ms)) all = false;
     if (!store_worker_stop(r->applying, flush_ms)) {
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "store"),
                   log_text("effect", "the next start replays more"));
@@ -474,7 +490,7 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
 void replica_free(struct replica *r) {
     if (!r) return;
     streams_free(r->streams);
-    while (r->readers && read_workers_run_one(r->readers)) continue;
+    while (run_some_tasks(r)) continue;
     run_loop_free(r->loop);
     scrub_worker_free(r->scrub);
     age_file_free(r->ages);
@@ -483,7 +499,7 @@ void replica_free(struct replica *r) {
     store_worker_free(r->applying);
     seed_target_free(r->seed);
     feed_worker_free(r->feeds);
-    read_workers_free(r->readers);
+    for (int kind = 0; kind < READ_KINDS; kind++) read_workers_free(r->readers[kind]);
     core_close(r->core);
     apply_close(r->applier);
     snapshots_free(r->snapshots);
@@ -651,8 +667,8 @@ struct store *replica_store(struct replica *r) {
     return atomic_load(&r->is_seeding) ? NULL : r->store;
 }
 
-struct read_workers *replica_read_workers(struct replica *r) {
-    return r->readers;
+struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind) {
+    return r->readers[kind];
 }
 
 struct logger *replica_logger(const struct replica *r) {

@@ -175,7 +175,7 @@ replog_status replica_get(struct replica *r, struct slice key, struct buffer *va
                           replog_error *err);
 /* Returns the store for reading; NULL after replica_stop, or while it is being filled. */
 struct store *replica_store(struct replica *r);
-struct read_workers *replica_read_workers(struct replica *r);
+struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind);
 struct snapshots *replica_snapshots(struct replica *r);
 struct logger *replica_logger(const struct replica *r);
 

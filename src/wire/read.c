@@ -170,20 +170,16 @@ static void encode_control(struct buffer *out, const replog_record *r, uint64_t 
     pb_end(out, record);
 }
 
-static bool is_plain(const replog_record *r) {
-    return r->op == REPLOG_OP_PUT || r->op == REPLOG_OP_DELETE;
-}
-
 static bool is_wanted(const struct read_request *request, const replog_record *r) {
     const struct slice *prefix = &request->key_prefix;
-    if (!is_plain(r)) return request->markers;
+    if (!read_is_plain(r)) return request->markers;
     return r->key_bytes >= prefix->size_bytes &&
            (prefix->size_bytes == 0 || memcmp(r->key, prefix->data, prefix->size_bytes) == 0);
 }
 
-static void encode_record(struct buffer *out, const replog_record *r, uint64_t time_us,
-                          bool ends_batch) {
-    if (is_plain(r) || r->op == REPLOG_OP_COMMIT)
+void read_encode_record(struct buffer *out, const replog_record *r, uint64_t time_us,
+                        bool ends_batch) {
+    if (read_is_plain(r) || r->op == REPLOG_OP_COMMIT)
         encode_plain(out, r, time_us, ends_batch);
     else
         encode_control(out, r, time_us, ends_batch);
@@ -201,10 +197,10 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
         if (record.seq < from_seq || !is_wanted(request, &record)) continue;
         is_cut = record.seq > to_seq;
         if (is_cut) break;
-        if (n++ > 0) encode_record(out, &last, header->timestamp_us, false);
+        if (n++ > 0) read_encode_record(out, &last, header->timestamp_us, false);
         last = record;
     }
-    if (n > 0) encode_record(out, &last, header->timestamp_us, !is_cut);
+    if (n > 0) read_encode_record(out, &last, header->timestamp_us, !is_cut);
     return n;
 }
 

@@ -26,6 +26,13 @@ replog_status read_decode_request(const uint8_t *bytes, size_t size_bytes,
 
 /* ---- ReadReply: records in order of seq, then the position after them */
 
+/* Returns true for the records to which a key prefix applies. All others are control records. */
+static inline bool read_is_plain(const replog_record *r) {
+    return r->op == REPLOG_OP_PUT || r->op == REPLOG_OP_DELETE;
+}
+/* Appends one record. ends_batch: the reader gets no later record of its block. */
+void read_encode_record(struct buffer *out, const replog_record *r, uint64_t time_us,
+                        bool ends_batch);
 /* Appends the records of a checked block with a seq in [from_seq, to_seq], and the key prefix of
  * the request. Includes control records only if request->markers is set. Returns the number of
  * records. */

@@ -11,18 +11,9 @@ import time
 
 from harness import PATIENCE, check, equal, needs, wait
 from raw_http2 import (CONTINUATION, DATA, HEADERS, HELLO, PING, PREFACE, RST_STREAM, SETTINGS,
-                       WINDOW_UPDATE, Traffic, closed_within, connect, frame)
+                       WINDOW_UPDATE, Traffic, closed_within, connect, frame, literal,
+                       request_headers)
 from stock_grpc import grpc, messages_of
-
-
-def literal(name, value):
-    return b"\x00" + bytes([len(name)]) + name + bytes([len(value)]) + value
-
-
-def request_headers(path=b"/replog.v1.Log/AppendStream"):
-    return b"".join(literal(n, v) for n, v in (
-        (b":method", b"POST"), (b":scheme", b"http"), (b":path", path), (b":authority", b"x"),
-        (b"content-type", b"application/grpc"), (b"te", b"trailers")))
 
 
 def test_garbage(t):

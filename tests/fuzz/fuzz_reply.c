@@ -143,7 +143,7 @@ static void print(const replog_entry *e) {
 static void records(struct fuzz *f) {
     uint8_t kind = fuzz_u8(f);
     struct client_records r = {
-        .markers = kind & 1, .to_seq = kind & 2 ? 1000 : 0, .next_seq = kind & 4 ? 10 : 0};
+        .has_all = kind & 1, .to_seq = kind & 2 ? 1000 : 0, .next_seq = kind & 4 ? 10 : 0};
     replog_status status = REPLOG_NOT_FOUND;
     while (f->left > 0 && status == REPLOG_NOT_FOUND) {
         struct slice bytes = fuzz_bytes(f, fuzz_u16(f) % 1024);
@@ -155,7 +155,7 @@ static void records(struct fuzz *f) {
              (status = client_records_next(&r, &e, &err)) == REPLOG_OK; before = r.next_seq) {
             CHECK(e.seq >= before && e.seq > 0 && r.next_seq == e.seq + 1);
             CHECK(!r.to_seq || e.seq <= r.to_seq);
-            CHECK(!r.markers || before == 0 || e.seq == before);
+            CHECK(!r.has_all || before == 0 || e.seq == before);
             print(&e);
         }
         CHECK(status == REPLOG_NOT_FOUND || err.text[0]);

@@ -20,6 +20,16 @@ def frame(kind, flags, stream, payload=b""):
 HELLO = PREFACE + frame(SETTINGS, 0, 0)
 
 
+def literal(name, value):
+    return b"\x00" + bytes([len(name)]) + name + bytes([len(value)]) + value
+
+
+def request_headers(path=b"/replog.v1.Log/AppendStream"):
+    return b"".join(literal(n, v) for n, v in (
+        (b":method", b"POST"), (b":scheme", b"http"), (b":path", path), (b":authority", b"x"),
+        (b"content-type", b"application/grpc"), (b"te", b"trailers")))
+
+
 def connect(node, timeout=10):
     s = socket.create_connection(("127.0.0.1", node.port), timeout)
     s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -294,6 +294,10 @@ static void draw_read(struct sim_client *c, struct sim_read *read, replog_read_o
                               .markers = o->markers,
                               .local = o->only_endpoint != NULL,
                               .floor = sim_oracle_floor(c->sim)};
+    if (pick(c, 0, 2) > 0) return;
+    struct slice key = sim_oracle_key(c->sim, (unsigned)pick(c, 0, sim_oracle_n_keys(c->sim) - 1));
+    o->key_prefix_bytes = (uint32_t)pick(c, 1, sizeof read->prefix - 1);
+    o->key_prefix = memcpy(read->prefix, key.data, o->key_prefix_bytes);
 }
 
 void sim_reader(void *arg) {
@@ -310,9 +314,9 @@ void sim_reader(void *arg) {
                 sim_fail(c->sim, "[client] client %u: replog_reader_open failed: %s",
                          c->process.who, err.text);
         } else {
-            sim_trace(c->sim, c->process.who, "reads %" PRIu64 "..%" PRIu64 "%s%s%s", read.from,
+            sim_trace(c->sim, c->process.who, "reads %" PRIu64 "..%" PRIu64 "%s%s%s %s", read.from,
                       read.to, read.follow ? " follow" : "", read.markers ? " markers" : "",
-                      read.local ? " local" : "");
+                      read.local ? " local" : "", read.prefix);
             (void)read_all(c, reader, &read, NEXT_MS, READ_RECORDS, &err);
             replog_reader_close(reader);
         }

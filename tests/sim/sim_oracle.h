@@ -116,6 +116,7 @@ struct sim_read {
     unsigned who;
     uint64_t from, to; /* as requested; 0: the first, the end */
     bool follow, markers, local;
+    char prefix[4]; /* of the keys; empty: all records */
     uint64_t floor;
     uint64_t last; /* the last record that was returned; 0: none */
     size_t hint;

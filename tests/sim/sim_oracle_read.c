@@ -269,19 +269,26 @@ void sim_oracle_scan_ended(struct sim *sim, const struct sim_scan *scan, uint64_
 
 /* ---- Reads of the log */
 
-/* Returns true if a read returns that record: any with markers, otherwise those of users. */
-static bool shown(struct oracle *o, const struct oracle_block *b, uint64_t seq, bool markers) {
-    if (markers) return true;
-    if (b->append == ORACLE_NO_APPEND) return false;
-    if (b->append == ORACLE_PROBE) return true;
-    return seq < b->first_seq + o->appends[b->append].plan.n_records;
+/* Returns true if a read returns that record: those of users with its prefix, and with markers all
+ * others. */
+static bool shown(struct oracle *o, const struct oracle_block *b, uint64_t seq,
+                  const struct sim_read *read) {
+    size_t prefix_bytes = strlen(read->prefix);
+    struct oracle_record r;
+    if (b->append == ORACLE_PROBE) return prefix_bytes == 0;
+    if (b->append == ORACLE_NO_APPEND || seq >= b->first_seq + o->appends[b->append].plan.n_records)
+        return read->markers;
+    if (prefix_bytes == 0) return true;
+    oracle_record(o, b->append, (uint32_t)(seq - b->first_seq), &r);
+    return r.key.size_bytes >= prefix_bytes && memcmp(r.key.data, read->prefix, prefix_bytes) == 0;
 }
 
 /* Returns the next seq after `seq` that a read returns, or 0 if there is none. */
-static uint64_t next_shown(struct oracle *o, uint64_t seq, bool markers, size_t *hint) {
+static uint64_t next_shown(struct oracle *o, uint64_t seq, const struct sim_read *read,
+                           size_t *hint) {
     for (uint64_t at = seq + 1; at <= o->end_seq; at++) {
         const struct oracle_block *b = oracle_block_at(o, at, hint);
-        if (shown(o, b, at, markers)) return at;
+        if (shown(o, b, at, read)) return at;
         /* the rest of the block is not shown either */
         if (b->append == ORACLE_NO_APPEND) at = b->last_seq;
     }
@@ -290,7 +297,7 @@ static uint64_t next_shown(struct oracle *o, uint64_t seq, bool markers, size_t 
 
 uint64_t oracle_next_data(struct oracle *o, uint64_t seq) {
     size_t hint = 0;
-    return next_shown(o, seq, false, &hint);
+    return next_shown(o, seq, &(struct sim_read){0}, &hint);
 }
 
 void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actual_seq) {
@@ -332,7 +339,7 @@ static uint64_t position_of(struct oracle *o, const struct sim_read *read) {
 
 static void check_record(struct oracle *o, struct sim_read *read, uint64_t seq, uint64_t term,
                          uint64_t hash) {
-    uint64_t after = position_of(o, read), due = next_shown(o, after, read->markers, &read->hint);
+    uint64_t after = position_of(o, read), due = next_shown(o, after, read, &read->hint);
     if (starts_at_head(read) ? due && seq > due : due != seq)
         sim_fail(o->sim,
                  "[read] client %u reads after %" PRIu64 " and gets %" PRIu64 ", but %" PRIu64 " "
@@ -432,7 +439,7 @@ static void end_of_read(struct oracle *o, const struct sim_read *read) {
     if (read->follow && !read->to)
         sim_fail(o->sim, "[read] client %u follows the log, but its read ended", read->who);
     if (upto > o->end_seq) return;
-    uint64_t due = next_shown(o, after, read->markers, &hint);
+    uint64_t due = next_shown(o, after, read, &hint);
     if (due && due <= upto)
         sim_fail(o->sim,
                  "[read] the read of client %u ended after %" PRIu64 "; %" PRIu64 " was missing, "

@@ -91,7 +91,7 @@ static void test_malformed_member(void **state) {
     (void)state;
     /* a CONFIG record at seq 5 with one member, whose id is encoded as bytes */
     static const uint8_t reply[] = "\x0a\x09\x08\x05\x18\x13\x42\x03\x0a\x01x";
-    struct client_records r = {.markers = true};
+    struct client_records r = {.has_all = true};
     replog_entry entry;
     replog_error err;
     client_records_begin(&r, reply, sizeof reply - 1);

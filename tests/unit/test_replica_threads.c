@@ -271,7 +271,7 @@ static void ask(struct asker *a) {
     atomic_fetch_add(&f->asked, 1);
     if (draw(&a->rng, 8) == 0) {
         q->task.run = task_done;
-        if (!read_workers_offer(replica_read_workers(f->replica), &q->task)) answered(q);
+        if (!read_workers_offer(replica_read_workers(f->replica, READ_KEYS), &q->task)) answered(q);
         return;
     }
     struct core_event ev = {.type = types[draw(&a->rng, 5)]};
@@ -489,7 +489,7 @@ static void reads_left_by_a_stop_are_ended_without_the_store(void **state) {
     start_replica(&f);
     struct late_get get = {.task.run = get_late, .fixture = &f};
     assert_true(replica_stop(f.replica, LOST_MS, LOST_MS));
-    read_workers_push(replica_read_workers(f.replica), &get.task);
+    read_workers_push(replica_read_workers(f.replica, READ_KEYS), &get.task);
     replica_free(f.replica);
     assert_int_equal(get.status, REPLOG_UNAVAILABLE);
     fixture_close(&f);

@@ -7,7 +7,7 @@
 
 #include "rpc/admission.h"
 
-enum { LIMIT = 3, MANY = ADMISSION_MAX_PRIVILEGED + ADMISSION_MAX_NEW + 100 };
+enum { LIMIT = 3, MANY = ADMISSION_MAX_PRIVILEGED + ADMISSION_FEWEST_NEW + 100 };
 
 static struct admission a;
 static struct admission_entry entries[MANY];
@@ -26,7 +26,8 @@ static int set_up(void **state) {
 /* Adds a connection, and begins a call on it. */
 static bool enter(int i, bool is_privileged) {
     assert_null(admission_add(&a, &entries[i], 1000));
-    return admission_begin(&a, &entries[i], is_privileged, &replaced);
+    return admission_begin(&a, &entries[i], is_privileged ? ADMISSION_PRIVILEGED : ADMISSION_CLIENT,
+                           &replaced);
 }
 
 static void test_the_longest_idle_client_makes_room(void **state) {
@@ -36,9 +37,11 @@ static void test_the_longest_idle_client_makes_room(void **state) {
     admission_end(&a, &entries[0]);
     assert_true(enter(LIMIT, false));
     assert_ptr_equal(replaced, &entries[1]);
-    assert_false(admission_begin(&a, &entries[1], false, &replaced)); /* it is being closed */
+    assert_false(
+        admission_begin(&a, &entries[1], ADMISSION_CLIENT, &replaced)); /* it is being closed */
     assert_int_equal(entries[1].state, ADMISSION_NONE);
-    assert_true(admission_begin(&a, &entries[0], false, &replaced)); /* keeps its own place */
+    assert_true(
+        admission_begin(&a, &entries[0], ADMISSION_CLIENT, &replaced)); /* keeps its own place */
     assert_null(replaced);
     assert_int_equal(admission_count(&a), LIMIT);
 }
@@ -50,18 +53,19 @@ static void test_busy_clients_stay(void **state) {
     assert_null(replaced);
     assert_int_equal(entries[LIMIT].state, ADMISSION_NEW); /* it may try again */
     admission_remove(&a, &entries[0]);
-    assert_true(admission_begin(&a, &entries[LIMIT], false, &replaced));
+    assert_true(admission_begin(&a, &entries[LIMIT], ADMISSION_CLIENT, &replaced));
 }
 
 static void test_members_do_not_count(void **state) {
     (void)state;
     for (int i = 0; i < LIMIT; i++) assert_true(enter(i, false));
     assert_true(enter(LIMIT, true));
-    assert_true(admission_begin(&a, &entries[0], true, &replaced)); /* a client becomes one */
+    assert_true(admission_begin(&a, &entries[0], ADMISSION_PRIVILEGED,
+                                &replaced)); /* a client becomes one */
     assert_true(enter(LIMIT + 1, false));
     assert_null(replaced);
     admission_end(&a, &entries[0]);
-    assert_true(admission_begin(&a, &entries[0], false, &replaced));
+    assert_true(admission_begin(&a, &entries[0], ADMISSION_CLIENT, &replaced));
     assert_true(entries[0].is_privileged);
     assert_int_equal(admission_privileged(&a), 2);
 }
@@ -78,18 +82,41 @@ static void test_too_many_members_count_as_clients(void **state) {
 
 static void test_new_connections_are_paced(void **state) {
     (void)state;
-    for (int i = 0; i < ADMISSION_MAX_NEW; i++) {
+    for (int i = 0; i < ADMISSION_FEWEST_NEW; i++) {
         assert_int_equal(admission_pause_ms(&a, 1000), 0);
         assert_null(admission_add(&a, &entries[i], 1000));
     }
     assert_in_range(admission_pause_ms(&a, 1100), ADMISSION_NEW_MS - 100, ADMISSION_NEW_MS);
     assert_int_equal(admission_pause_ms(&a, 1000 + ADMISSION_NEW_MS), 0);
-    assert_ptr_equal(admission_add(&a, &entries[ADMISSION_MAX_NEW], 2000), &entries[0]);
+    assert_ptr_equal(admission_add(&a, &entries[ADMISSION_FEWEST_NEW], 2000), &entries[0]);
     /* connections that have ended count, too */
-    for (int i = 1; i <= ADMISSION_MAX_NEW; i++) admission_remove(&a, &entries[i]);
+    for (int i = 1; i <= ADMISSION_FEWEST_NEW; i++) admission_remove(&a, &entries[i]);
     assert_int_equal(admission_count(&a), 0);
-    for (int i = 1; i < ADMISSION_MAX_NEW; i++) (void)admission_add(&a, &entries[i], 2000);
+    for (int i = 1; i < ADMISSION_FEWEST_NEW; i++) (void)admission_add(&a, &entries[i], 2000);
     assert_true(admission_pause_ms(&a, 2000) > 0);
+}
+
+static void test_connections_that_make_a_call_are_not_paced(void **state) {
+    (void)state;
+    a.members[false].limit = MANY;
+    for (int i = 0; i < MANY; i++) {
+        assert_true(enter(i, false));
+        assert_int_equal(admission_pause_ms(&a, 1000), 0);
+    }
+}
+
+static void test_readers_leave_room_for_others(void **state) {
+    (void)state;
+    a.members[false].limit = 16;
+    for (int i = 0; i < 16; i++) {
+        assert_null(admission_add(&a, &entries[i], 1000));
+        assert_int_equal(admission_begin(&a, &entries[i], ADMISSION_READER, &replaced), i < 14);
+    }
+    assert_true(admission_begin(&a, &entries[14], ADMISSION_CLIENT, &replaced));
+    admission_end(&a, &entries[14]);
+    assert_false(admission_begin(&a, &entries[14], ADMISSION_READER, &replaced));
+    assert_true(enter(16, true));
+    assert_true(admission_begin(&a, &entries[16], ADMISSION_READER, &replaced));
 }
 
 static void test_a_lower_limit_closes_idle_clients(void **state) {
@@ -109,6 +136,8 @@ int main(void) {
                                               T(test_members_do_not_count),
                                               T(test_too_many_members_count_as_clients),
                                               T(test_new_connections_are_paced),
+                                              T(test_connections_that_make_a_call_are_not_paced),
+                                              T(test_readers_leave_room_for_others),
                                               T(test_a_lower_limit_closes_idle_clients)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

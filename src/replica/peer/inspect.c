@@ -161,7 +161,7 @@ static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t 
                               .replica = replica,
                               .call = rpc_call_ref(call),
                               .request = request};
-        if (read_workers_offer(replica_read_workers(replica), &i->task)) return;
+        if (read_workers_offer(replica_read_workers(replica, READ_KEYS), &i->task)) return;
         rpc_call_unref(i->call);
         free(i);
     }

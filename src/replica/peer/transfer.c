@@ -52,12 +52,12 @@ static void wake(struct transfer *t, enum wake_reason reason) {
     bool runs = t->state == PARKED || (t->state == OVER && reason == CLOSED);
     if (runs) t->state = QUEUED;
     mutex_unlock(&t->lock);
-    if (runs) read_workers_push(replica_read_workers(t->replica), &t->task);
+    if (runs) read_workers_push(replica_read_workers(t->replica, READ_BULK), &t->task);
 }
 
 /* Queues the next run. Leaves most of the time to appends, if there are any. */
 static void go_on(struct transfer *t) {
-    struct read_workers *workers = replica_read_workers(t->replica);
+    struct read_workers *workers = replica_read_workers(t->replica, READ_BULK);
     uint64_t commit_seq = replica_readable_seq(t->replica);
     bool is_busy = commit_seq != t->commit_seq;
     t->commit_seq = commit_seq;
@@ -83,7 +83,7 @@ static void rest(struct transfer *t, enum run_result result) {
     else if (again)
         go_on(t);
     else if (result == HAS_NOTHING_YET)
-        read_workers_push_later(replica_read_workers(t->replica), &t->task, WAIT_MS);
+        read_workers_push_later(replica_read_workers(t->replica, READ_BULK), &t->task, WAIT_MS);
 }
 
 /* ---- One run */
@@ -141,7 +141,7 @@ bool transfer_start(struct replica *r, struct rpc_call *call, const struct trans
     t->state = QUEUED;
     mutex_init(&t->lock);
     rpc_call_set_user(call, t);
-    read_workers_push(replica_read_workers(r), &t->task);
+    read_workers_push(replica_read_workers(r, READ_BULK), &t->task);
     return true;
 }
 

@@ -73,7 +73,7 @@ static uint64_t step(void *user) {
         task->run(task);
         return 0;
     }
-    if (wait_ms == IDLE_EVERY_MS) w->idle(w->user);
+    if (wait_ms == IDLE_EVERY_MS && w->idle) w->idle(w->user);
     return wait_ms;
 }
 

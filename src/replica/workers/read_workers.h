@@ -1,14 +1,21 @@
-/* read_workers.h: workers for everything that reads from the disk and is not urgent: blocks for
- * followers that lag, Read and Get calls, chain values. A task does one bounded slice of work and
- * queues itself again if there is more. */
+/* read_workers.h: a pool of workers that read from the disk. A task does one bounded slice of work
+ * and queues itself again if there is more. */
 #ifndef REPLICA_WORKERS_READ_WORKERS_H
 #define REPLICA_WORKERS_READ_WORKERS_H
 
 #include "replica/workers/io.h"
 
+/* A replica has a pool for each kind of work, so that none waits for another kind. */
+enum read_kind {
+    READ_KEYS,  /* gets, the keys of conditions, and chain values */
+    READ_FEEDS, /* blocks for followers that lag, and new records for readers that wait */
+    READ_BULK,  /* older records, scans, backups, and copies for other members */
+    READ_KINDS
+};
+
 enum {
-    READ_WORKERS = 2,
-    READ_MAX_TASKS = 4096, /* limit of queued tasks; then new work is rejected */
+    READ_WORKERS = 2,       /* of a pool */
+    READ_MAX_TASKS = 32768, /* limit of queued tasks; then new work is rejected */
     READ_IDLE_MS = 5000 /* a log reader unused for this long is closed, so that its segment can be
                               recycled */
 };
@@ -23,7 +30,7 @@ struct task {
 
 struct read_workers;
 
-/* Creates the workers. While there are no tasks, one of them calls `idle` about once a second.
+/* Creates the workers. While there are no tasks, one of them calls `idle` (may be NULL) about once a second.
  * Returns NULL if out of memory. */
 struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),
                                       void *user);

@@ -1,0 +1,368 @@
+/* The task works in rounds. A round reads the new blocks, adds their records to the groups that
+ * they concern, and sends each group's bytes to its readers. The position of all other readers is
+ * `next_seq`, which they learn when they leave. */
+#include "server/methods/live_reads.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/prefix_set.h"
+#include "record/control_record.h"
+
+enum {
+    QUIET_MS = 1400, /* with a look each second, this gives a reply every 2 s */
+    TOLD_AT_ONCE = 64,
+    /* Limit of the bytes of all groups in a round. A record may have thousands of prefixes. */
+    ROUND_BYTES = 32 << 20,
+    /* At the end of the log the task pauses, so that the next round covers more commits: as long as
+     * the round took, or USELESS_MS if it concerned nobody. */
+    LONGEST_PAUSE_MS = 20,
+    USELESS_MS = 4
+};
+
+/* The readers with the same prefix and the same choice of control records. */
+struct live_group {
+    struct slice prefix; /* must be the first field; points after this object */
+    bool markers;
+    struct live_reader *readers;
+    /* The state in a round. `last` is encoded when it is known whether it ends its batch. */
+    struct buffer records;
+    replog_record last;
+    bool is_in_round, is_in_block;
+    struct live_group *next_in_round, *next_in_block;
+};
+
+struct live {
+    struct task task; /* must be the first field */
+    struct server *s;
+    atomic_uint wakes; /* not 0: the task is queued or runs */
+    _Atomic uint64_t n_readers, last_seq;
+    _Atomic uint64_t quiet_ms; /* readers whose last reply is older get their position */
+
+    struct mutex lock;           /* guards all fields below */
+    struct prefix_set groups[2]; /* indexed by `markers` */
+    struct live_reader *oldest, *newest;
+    uint64_t next_seq;    /* all readers have the records below it */
+    uint64_t least_to;    /* no reader has a lower to_seq */
+    uint64_t dropped_seq; /* a CHECKPOINT permits to drop the log up to here */
+    struct wal_reader *log;
+    uint64_t read_ms; /* time at which the last block was read */
+    struct buffer position;
+};
+
+struct round {
+    struct live_group *groups, *of_block;
+    uint64_t end_seq; /* the first record after the round */
+    uint64_t time_us; /* the highest timestamp */
+    size_t size_bytes;
+};
+
+/* ---- Readers */
+
+static void remove_if_empty_locked(struct live *l, struct live_group *g) {
+    if (g->readers || g->is_in_round) return;
+    prefix_set_remove(&l->groups[g->markers], &g->prefix);
+    free(g);
+}
+
+static struct live_group *group_for_locked(struct live *l, const struct read_request *ask) {
+    struct prefix_set *set = &l->groups[ask->markers];
+    struct slice prefix = ask->key_prefix;
+    struct live_group *g = (struct live_group *)(void *)prefix_set_find(set, prefix);
+    if (g) return g;
+    g = calloc(1, sizeof *g + prefix.size_bytes);
+    if (!g) return NULL;
+    if (prefix.size_bytes) memcpy(g + 1, prefix.data, prefix.size_bytes);
+    g->prefix = (struct slice){(const uint8_t *)(g + 1), prefix.size_bytes};
+    g->markers = ask->markers;
+    if (prefix_set_add(set, &g->prefix)) return g;
+    free(g);
+    return NULL;
+}
+
+static void list_locked(struct live *l, struct live_reader *r) {
+    r->older = l->newest;
+    r->newer = NULL;
+    *(l->newest ? &l->newest->newer : &l->oldest) = r;
+    l->newest = r;
+}
+
+static void unlist_locked(struct live *l, struct live_reader *r) {
+    *(r->older ? &r->older->newer : &l->oldest) = r->newer;
+    *(r->newer ? &r->newer->older : &l->newest) = r->older;
+}
+
+static void close_log_locked(struct live *l) {
+    wal_reader_close(l->log);
+    l->log = NULL;
+}
+
+static void leave_locked(struct live *l, struct live_reader *r) {
+    struct live_group *g = r->group;
+    if (r->out.next_seq < l->next_seq) r->out.next_seq = l->next_seq;
+    unlist_locked(l, r);
+    *r->at = r->next;
+    if (r->next) r->next->at = r->at;
+    r->group = NULL;
+    remove_if_empty_locked(l, g);
+    if (--l->n_readers > 0) return;
+    l->last_seq = UINT64_MAX;
+    close_log_locked(l);
+}
+
+static void hand_back_locked(struct live *l, struct live_reader *r) {
+    leave_locked(l, r);
+    r->handed_back(r);
+}
+
+replog_status live_join(struct live *l, struct live_reader *r) {
+    const struct replica *replica = l->s->replica;
+    mutex_lock(&l->lock);
+    if (l->n_readers == 0) {
+        uint64_t end_seq = replica_readable_seq(replica) + 1;
+        l->next_seq = r->out.next_seq < end_seq ? r->out.next_seq : end_seq;
+        l->least_to = UINT64_MAX;
+    }
+    bool is_behind = r->out.next_seq < l->next_seq;
+    struct live_group *g = is_behind ? NULL : group_for_locked(l, &r->out.ask);
+    if (g) {
+        r->group = g;
+        r->at = &g->readers;
+        r->next = g->readers;
+        if (r->next) r->next->at = &r->next;
+        g->readers = r;
+        list_locked(l, r);
+        if (r->out.to_seq < l->least_to) l->least_to = r->out.to_seq;
+        l->last_seq = l->next_seq - 1;
+        l->n_readers++;
+    }
+    bool has_work = g && replica_readable_seq(replica) >= l->next_seq;
+    mutex_unlock(&l->lock);
+    if (has_work) live_wake(l);
+    return g ? REPLOG_OK : is_behind ? REPLOG_ABORTED : REPLOG_RESOURCE_EXHAUSTED;
+}
+
+void live_leave(struct live *l, struct live_reader *r) {
+    mutex_lock(&l->lock);
+    if (r->group) leave_locked(l, r);
+    mutex_unlock(&l->lock);
+}
+
+uint64_t live_last_seq(const struct live *l) {
+    return l->last_seq;
+}
+
+uint64_t live_count(const struct live *l) {
+    return l->n_readers;
+}
+
+/* ---- Finding the records of a round */
+
+static void encode_last(struct round *round, struct live_group *g, uint64_t time_us,
+                        bool ends_batch) {
+    size_t before_bytes = g->records.size_bytes;
+    if (round->size_bytes > ROUND_BYTES) g->records.failed = true;
+    if (g->records.failed) return;
+    read_encode_record(&g->records, &g->last, time_us, ends_batch);
+    round->size_bytes += g->records.size_bytes - before_bytes;
+}
+
+static void add_record(struct round *round, struct slice *prefix, const replog_record *record,
+                       uint64_t time_us) {
+    struct live_group *g = (struct live_group *)(void *)prefix;
+    if (!g->is_in_round) {
+        g->is_in_round = true;
+        g->next_in_round = round->groups;
+        round->groups = g;
+    }
+    if (g->is_in_block) {
+        encode_last(round, g, time_us, false);
+    } else {
+        g->is_in_block = true;
+        g->next_in_block = round->of_block;
+        round->of_block = g;
+    }
+    g->last = *record;
+}
+
+static void add_control_locked(struct live *l, struct round *round, const replog_record *record,
+                               uint64_t time_us) {
+    const struct prefix_set *set = &l->groups[true];
+    struct slice value = {record->value, record->value_bytes};
+    struct checkpoint_record c;
+    for (size_t i = 0; i < set->n; i++) add_record(round, set->items[i], record, time_us);
+    if (record->op == REPLOG_OP_CHECKPOINT && checkpoint_decode(value, &c, NULL) == REPLOG_OK)
+        l->dropped_seq = c.drop_upto < c.safe_seq ? c.drop_upto : c.safe_seq;
+}
+
+static void add_block_locked(struct live *l, struct round *round, const struct block_header *h,
+                             const uint8_t *block) {
+    struct block_walk walk = {0};
+    replog_record record;
+    while (block_next(block, h, &walk, &record)) {
+        if (record.seq < l->next_seq) continue;
+        if (!read_is_plain(&record)) {
+            add_control_locked(l, round, &record, h->timestamp_us);
+            continue;
+        }
+        for (const struct prefix_set *set = l->groups; set < l->groups + 2; set++) {
+            struct slice key = {record.key, record.key_bytes}, *prefix;
+            for (size_t end = set->n; end > 0 && (prefix = prefix_set_next(set, &key, &end));)
+                add_record(round, prefix, &record, h->timestamp_us);
+        }
+    }
+    for (; round->of_block; round->of_block = round->of_block->next_in_block) {
+        encode_last(round, round->of_block, h->timestamp_us, true);
+        round->of_block->is_in_block = false;
+    }
+    round->end_seq = block_last_seq(h) + 1;
+    if (h->timestamp_us > round->time_us) round->time_us = h->timestamp_us;
+}
+
+/* Reads the blocks of a round. Returns NOT_FOUND at the end of the readable log. */
+static replog_status gather_locked(struct live *l, struct round *round) {
+    uint64_t readable = replica_readable_seq(l->s->replica);
+    size_t searched_bytes = 0;
+    replog_error err;
+    replog_status status = readable < l->next_seq ? REPLOG_NOT_FOUND : REPLOG_OK;
+    if (status == REPLOG_OK && !l->log)
+        status = wal_reader_open(replica_log(l->s->replica), l->next_seq, &l->log, &err);
+    while (status == REPLOG_OK && searched_bytes < READ_CHUNK_BYTES) {
+        struct block_header h;
+        const uint8_t *block;
+        status = wal_reader_next(l->log, readable, &h, &block, &err);
+        if (status != REPLOG_OK) break;
+        searched_bytes += h.length;
+        add_block_locked(l, round, &h, block);
+    }
+    stats_add(&l->s->stats.read_searched_bytes, searched_bytes);
+    return status;
+}
+
+/* ---- Sending */
+
+static void send_locked(struct live *l, struct live_reader *r, struct blob *records,
+                        uint64_t next_seq) {
+    if (r->out.next_seq < next_seq) r->out.next_seq = next_seq;
+    unlist_locked(l, r);
+    list_locked(l, r);
+    if (!read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->n_readers)))
+        hand_back_locked(l, r);
+}
+
+/* Hands back the readers that want only a part of the group's records. */
+static void send_group_locked(struct live *l, const struct round *round, struct live_group *g) {
+    struct blob *records =
+        g->records.failed ? NULL : blob_copy(g->records.data, g->records.size_bytes);
+    buffer_free(&g->records);
+    for (struct live_reader *r = g->readers, *next; r; r = next) {
+        const struct read_outlet *o = &r->out;
+        next = r->next;
+        if (o->next_seq >= round->end_seq || o->ask.since_us > round->time_us) continue;
+        if (!records || o->next_seq > l->next_seq || o->ask.since_us)
+            hand_back_locked(l, r);
+        else
+            send_locked(l, r, records, round->end_seq);
+    }
+    blob_unref(records);
+    g->is_in_round = false;
+    remove_if_empty_locked(l, g);
+}
+
+/* Hands back the readers whose range ends below end_seq, and those that must leave a member that is
+ * cut off. */
+static void sweep_locked(struct live *l, uint64_t end_seq, bool is_cut_off) {
+    l->least_to = UINT64_MAX;
+    for (struct live_reader *r = l->oldest, *next; r; r = next) {
+        next = r->newer;
+        if (r->out.to_seq < end_seq || (is_cut_off && !r->out.ask.local))
+            hand_back_locked(l, r);
+        else if (r->out.to_seq < l->least_to)
+            l->least_to = r->out.to_seq;
+    }
+}
+
+/* Sends the position to readers that were quiet, and to those that could not continue at another
+ * member after the next truncation. Returns true if there may be more of them. */
+static bool tell_positions_locked(struct live *l) {
+    for (int i = 0; i < TOLD_AT_ONCE; i++) {
+        struct live_reader *r = l->oldest;
+        if (!r || (r->out.sent_ms >= l->quiet_ms && r->out.sent_seq > l->dropped_seq)) return false;
+        send_locked(l, r, NULL, l->next_seq);
+    }
+    return true;
+}
+
+/* ---- The task */
+
+/* Runs a round. Returns the time until the next one, or WORKER_SLEEPS. */
+static uint64_t round_locked(struct live *l) {
+    uint64_t began_ms = clock_mono_ms();
+    struct round round = {.end_seq = l->next_seq};
+    replog_status status = gather_locked(l, &round);
+    bool has_read = round.end_seq > l->next_seq, is_useless = !round.groups;
+    bool is_cut_off = replica_is_cut_off(l->s->replica);
+    l->last_seq = round.end_seq - 1;
+    if (l->least_to < round.end_seq || is_cut_off) sweep_locked(l, round.end_seq, is_cut_off);
+    for (struct live_group *g = round.groups, *next; g; g = next) {
+        next = g->next_in_round;
+        send_group_locked(l, &round, g);
+    }
+    l->next_seq = round.end_seq;
+    if (has_read) l->read_ms = began_ms;
+    /* An open reader keeps its segment from being recycled. ABORTED: the log was trimmed. */
+    if (status == REPLOG_ABORTED || began_ms - l->read_ms >= READ_IDLE_MS) close_log_locked(l);
+    bool has_more = status == REPLOG_OK || status == REPLOG_ABORTED;
+    /* Each call reports an error in its own words. */
+    while (!has_more && status != REPLOG_NOT_FOUND && l->oldest) hand_back_locked(l, l->oldest);
+    if (tell_positions_locked(l) || has_more) return 0;
+    if (!has_read) return WORKER_SLEEPS;
+    uint64_t pause_ms = is_useless ? USELESS_MS : clock_mono_ms() - began_ms;
+    if (pause_ms == 0) return WORKER_SLEEPS;
+    return pause_ms < LONGEST_PAUSE_MS ? pause_ms : LONGEST_PAUSE_MS;
+}
+
+static struct read_workers *workers_of(const struct live *l) {
+    return replica_read_workers(l->s->replica, READ_FEEDS);
+}
+
+static void run(struct task *task) {
+    struct live *l = (struct live *)(void *)task;
+    unsigned wakes = atomic_load(&l->wakes);
+    mutex_lock(&l->lock);
+    uint64_t pause_ms = l->n_readers > 0 ? round_locked(l) : WORKER_SLEEPS;
+    mutex_unlock(&l->lock);
+    if (pause_ms == WORKER_SLEEPS && atomic_fetch_sub(&l->wakes, wakes) == wakes) return;
+    if (pause_ms == WORKER_SLEEPS || pause_ms == 0)
+        read_workers_push(workers_of(l), task);
+    else
+        read_workers_push_later(workers_of(l), task, pause_ms);
+}
+
+void live_wake(struct live *l) {
+    if (l->n_readers > 0 && atomic_fetch_add(&l->wakes, 1) == 0)
+        read_workers_push(workers_of(l), &l->task);
+}
+
+void live_idle(struct live *l) {
+    uint64_t now_ms = clock_mono_ms();
+    l->quiet_ms = now_ms > QUIET_MS ? now_ms - QUIET_MS : 0;
+    live_wake(l);
+}
+
+struct live *live_new(struct server *s) {
+    struct live *l = calloc(1, sizeof *l);
+    if (!l) return NULL;
+    l->task.run = run;
+    l->s = s;
+    l->last_seq = UINT64_MAX;
+    mutex_init(&l->lock);
+    return l;
+}
+
+void live_free(struct live *l) {
+    if (!l) return;
+    buffer_free(&l->position);
+    mutex_destroy(&l->lock);
+    free(l);
+}

@@ -1,0 +1,41 @@
+/* read_outlet.h: the position of a Read call, and the sending of its replies. Used by one thread at
+ * a time: that of the call's own task, or that of live_reads.h. */
+#ifndef SERVER_METHODS_READ_OUTLET_H
+#define SERVER_METHODS_READ_OUTLET_H
+
+#include "server/call/state.h"
+#include "wire/read.h"
+
+enum {
+    READ_CHUNK_BYTES = 256 << 10, /* a reply ends with the block that reaches this size */
+    READ_QUEUED_BYTES = 256 << 20 /* limit of the replies that wait for all clients together */
+};
+
+struct read_outlet {
+    struct server *s;
+    struct rpc_call *call;
+    struct read_request ask;
+    uint64_t next_seq; /* the next record to send */
+    uint64_t to_seq;   /* the last one; UINT64_MAX: no end */
+    uint64_t sent_seq; /* next_seq in the last message to the client; 0: it knows no position */
+    _Atomic uint64_t sent_ms; /* time of the last message; read by all threads */
+    bool has_told_cluster;    /* the first reply has the cluster's id */
+    /* The handler `writable` counts its calls. The send queue is full until the number reaches
+     * needs_writable. */
+    _Atomic uint64_t n_writable;
+    uint64_t needs_writable;
+};
+
+/* Returns the size of a reply that keeps n calls with slow clients within READ_QUEUED_BYTES. */
+size_t read_outlet_share(uint64_t n);
+/* Sends a reply: the records in `shared` (NULL: none), those in `own`, and the position. Empties
+ * `own`. The send queue is full with two replies of share_bytes. Returns false if it is, or if the
+ * call has ended. */
+bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer *own,
+                      size_t share_bytes);
+/* Returns true while the client has to receive earlier replies. */
+static inline bool read_outlet_is_full(const struct read_outlet *o) {
+    return atomic_load(&o->n_writable) < o->needs_writable;
+}
+
+#endif

@@ -1,0 +1,128 @@
+"""Tests a member with thousands of clients. They count work and memory, and measure no times."""
+
+import json
+import resource
+import struct
+import subprocess
+import time
+
+from harness import check, equal, needs, spawn, wait
+from http_port import metric, scrape
+from raw_http2 import DATA, HEADERS, HELLO, connect, frame, request_headers
+from stock_grpc import Stub, fails, messages_of
+
+
+def follow(node, pb, **fields):
+    """Opens a connection whose call follows the log. The caller need not read the replies."""
+    request = pb.ReadRequest(follow=True, **fields).SerializeToString()
+    sock = connect(node)
+    sock.sendall(HELLO + frame(HEADERS, 4, 1, request_headers(b"/replog.v1.Log/Read")) +
+                 frame(DATA, 1, 1, struct.pack(">BI", 0, len(request)) + request))
+    return sock
+
+
+def receive_until(sock, wanted):
+    data = b""
+    while wanted not in data:
+        more = sock.recv(65536)
+        check(more, f"the connection ended before {wanted!r}")
+        data += more
+    return data
+
+
+def test_ten_thousand_readers_cost_little_memory_and_nothing_for_a_commit(t):
+    n, hard = 10000, resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    needs(hard >= 16384, "the limit of open files is below 16384")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    c = t.cluster(1, http=True)
+    node, pb = c[1], messages_of(t, "replog")
+    c.append("first", "record")
+    before_kib = node.memory_kib("RssAnon")
+    socks = [follow(node, pb, from_end=True, key_prefix=b"user/%d/" % i) for i in range(n)]
+    wait(lambda: metric(node, "read_replies_total") >= n, 30, "each reader has its position")
+    equal(metric(node, "reads_open"), n, "open reads")
+    each_kib = (node.memory_kib("RssAnon") - before_kib) / n
+    check(each_kib < 64, f"a connection with a reader needs {each_kib:.0f} KiB")
+
+    before, began = scrape(node), time.monotonic()
+    c.append_lines([f"other/{i}\tvalue" for i in range(200)] + ["user/77/a\tlast"])
+    check(b"other/" not in receive_until(socks[77], b"user/77/a"), "records of other keys")
+    after, seconds = scrape(node), time.monotonic() - began
+    replies, searched = (after[name] - before[name] for name in (
+        "replog_read_replies_total", "replog_read_searched_bytes_total"))
+    # Each reader gets its position every 2 s.
+    check(replies <= 1 + n * (1 + seconds / 1.4), f"{replies} replies in {seconds:.1f} s")
+    check(searched < 100000, f"{searched} bytes of the log were read for 201 small records")
+    for sock in socks:
+        sock.close()
+    wait(lambda: metric(node, "reads_open") == 0, 30, "the reads end")
+
+
+def test_readers_at_the_end_get_the_same_as_later_ones(t):
+    c = t.cluster(1, http=True)
+    stub = Stub(t, c[1])
+    first = c.append_lines(["start\tx"])[0]["last_seq"] + 1
+    asks = [dict(from_seq=first, key_prefix=prefix, markers=markers)
+            for prefix in (b"", b"a", b"a/", b"a/1", b"a/1", b"b/") for markers in (False, True)]
+    asks += [dict(from_seq=first, to_seq=first + 40), dict(from_seq=first + 42, local=True)]
+    streams = [stub.Read(stub.pb.ReadRequest(follow=True, **ask), timeout=60) for ask in asks]
+    wait(lambda: metric(c[1], "reads_open") == len(asks), 20, "all readers wait")
+    c.append_lines([f"{'ab'[i % 3 == 0]}/{i}\t{i}" for i in range(300)], batch=7)
+    for ask, stream in zip(asks, streams):
+        due = [r for reply in stub.Read(stub.pb.ReadRequest(**ask), timeout=60)
+               for r in reply.records]
+        got = []
+        while len(got) < len(due):
+            got += next(stream).records
+        check(due, f"{ask} has records")
+        equal(got[:len(due)], due, f"the records of {ask}")
+        stream.cancel()
+
+
+def test_a_reader_with_a_prefix_can_ask_for_markers(t):
+    c = t.cluster(1)
+    c.append_lines(["a\t1", "b\t2", "a\t3"], batch=3)
+    entries = c.read("--prefix", "a", "--markers")
+    equal([e["value"] for e in entries if e["op"] == "PUT"], ["1", "3"], "values")
+    equal(entries[-1]["op"], "COMMIT", "the last record")
+
+
+def test_a_reader_that_waits_for_a_time_gets_only_later_records(t):
+    c = t.cluster(1, http=True)
+    since = time.time() + 1
+    reader = spawn([t.replog, "-e", c.endpoints, "--json", "read", "--follow", "--since",
+                    f"{since:.3f}"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    while time.time() < since + 0.3:
+        c.append("key", "value")
+    c.append("key", "value")
+    due = c.read("--since", f"{since:.3f}")
+    equal([json.loads(reader.stdout.readline()) for _ in due], due, "the records")
+    reader.terminate()
+    reader.wait(60)
+
+
+def test_readers_do_not_lock_out_writers(t):
+    c = t.cluster(1, http=True, extra=["--max-connections", "16"])
+    node, pb = c[1], messages_of(t, "replog")
+    socks = [follow(node, pb)]
+    wait(lambda: metric(node, "reads_open") == 1, 20, "the first reader has a place")
+    socks += [follow(node, pb) for _ in range(40)]
+    wait(lambda: metric(node, "reads_open") == 14, 20, "readers take all places that they may")
+    stub = Stub(t, node)
+    fails(lambda: list(stub.Read(pb.ReadRequest(), timeout=20)), "RESOURCE_EXHAUSTED",
+          "max_connections", "readers")
+    c.append("still", "possible")
+    receive_until(socks[0], b"possible")
+    c.cli("status").ok()
+
+
+def test_the_default_limits_follow_the_limit_of_open_files(t):
+    c = t.cluster(1, http=True, start=False)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 2048))
+    c.start()
+    node, pb = c[1], messages_of(t, "replog")
+    socks = [follow(node, pb) for _ in range(400)]
+    wait(lambda: "limit=max_readers value=360" in node.log(), 20, "readers reach their limit")
+    c.append("still", "possible")
+    equal(metric(node, "reads_open"), 360, f"reads of {len(socks)} clients")
+    check("file_limit_low" not in node.log(), "the files are sufficient")
