@@ -1,5 +1,5 @@
-/* replog bench: measures appends (load.h) or a read of the log, and the disk alone for
- * comparison. */
+/* replog bench: measures appends (load.h), their readers (load_readers.h), the store (load_store.h)
+ * or a read of the log, and the disk alone for comparison. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -8,34 +8,48 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/load.h"
+#include "client/cli/dev/load_clients.h"
+#include "client/cli/dev/load_readers.h"
+#include "client/cli/dev/load_store.h"
 
 const char help_bench[] =
     "usage: replog bench [--size B] [--batch N] [--inflight N] [--rate R] [--seconds S]\n"
     "                    [--warmup S] [--ack LEVEL] [--keyed | --if-absent]\n"
-    "                    [--read] [--dir DIR]\n"
+    "                    [--clients N] [--readers N] [--idle-readers N]\n"
+    "                    [--fill [FROM:]N] [--get N] [--read] [--dir DIR]\n"
     "\n"
     "Measures how many appends the cluster takes: N appends are in flight, and each\n"
     "answer starts the next one. With --rate, R appends are due every second, however\n"
     "fast the answers come, and the latency of each counts from the time when it was\n"
     "due. Before that it measures this machine's disk for a second, by overwriting\n"
     "1 KiB and calling fdatasync. The exit status is 1 if an append failed; without\n"
-    "--rate the latency leaves such appends out.\n"
+    "--rate the latency leaves such appends out. Records with keys count once every\n"
+    "reachable member has applied them to its store.\n"
     "\n"
     "      --size B      bytes in the value of a record (default 1024)\n"
     "      --batch N     records in an append; more than 1 are an atomic batch\n"
-    "                    (default 1)\n"
+    "                    (default 1; with --fill: 100)\n"
     "      --inflight N  appends in flight, 1 to 1024 (default 64; with --rate: limit,\n"
-    "                    default 1024)\n"
+    "                    default 1024; with --clients: 1 each; with --fill: 16);\n"
+    "                    with --get alone: threads (default 32)\n"
     "      --rate R      appends that are due per second, 1 to 10000000\n"
     "      --seconds S   how long to measure (default 5)\n"
     "      --warmup S    how long to run before that, 0 to 3600 (default 1)\n"
     "      --ack LEVEL   leader, quorum (default), or all (one append at a time)\n"
     "      --keyed       records with keys, which the stores take in too\n"
     "      --if-absent   the same, with the condition that the key does not exist yet\n"
+    "      --clients N   clients that append, each with its own connection and session\n"
+    "      --readers N   further clients that follow the appends; each must get them all\n"
+    "      --idle-readers N  further clients that follow key prefixes without traffic\n"
+    "      --fill [FROM:]N  writes N scattered keys instead, except for the first FROM\n"
+    "      --get N       gets random ones of the first N keys of --fill instead; with\n"
+    "                    --fill, one thread does so during it, and for S seconds after it\n"
     "      --read        reads the log from its first record instead, for up to S seconds\n"
-    "      --dir DIR     where to measure the disk (default: TMPDIR, else /tmp)\n"
+    "      --dir DIR     where to measure the disk (default: TMPDIR, else /tmp). With\n"
+    "                    --clients or readers, it is only measured if DIR is given\n"
     "\n"
     "JSON:\n"
     "One object. Latencies that were not measured are left out.\n"
@@ -47,20 +61,44 @@ const char help_bench[] =
     "  count                            appends whose latency was measured\n"
     "  errors                           failed appends\n"
     "  late                             appends that were due and not sent at the end\n"
-    "  disk_p50_us, disk_p99_us         percentiles of the latency of the disk alone\n";
+    "  disk_p50_us, disk_p99_us         percentiles of the latency of the disk alone\n"
+    "\n"
+    "With keys, backlog_s is the time that the stores needed after the measured time;\n"
+    "the throughput includes it. --clients adds slowest_client_count, the appends of\n"
+    "the slowest client. Readers add readers_failed, readers_incomplete (they lack\n"
+    "records), and reader_count for the received records, with their latency from the\n"
+    "append in reader_p50_us to reader_max_us. --get reports gets in place of appends;\n"
+    "with --fill, it adds get_errors, get_count, and get_p50_us to get_max_us.\n";
 
 enum { DISK_MS = 1000, DISK_FILE_BYTES = 8 << 20, DISK_STEP_BYTES = 4096 };
+enum { MAX_CLIENTS = 100000 };
+#define MAX_KEYS UINT64_C(1000000000000)
 
 struct bench {
     struct cli *cli;
     struct bench_load load;
     uint64_t seconds, warmup_s;
     bool read;
-    const char *for_appends; /* a given option that --read does not accept; NULL: none */
-    const char *dir;
+    uint64_t n_clients, n_readers, n_idle_readers; /* 0: the option was not given */
+    struct bench_keys keys;
+    const char *dir; /* NULL: the disk is not measured */
     struct bench_figures figures;
-    uint64_t bytes; /* size of the counted values; with --read, including keys */
+    struct bench_figures gets; /* during and after --fill */
+    struct bench_reader_figures readers;
+    struct histogram disk;
 };
+
+static bool has_readers(const struct bench *b) {
+    return b->n_readers || b->n_idle_readers;
+}
+
+static bool only_gets(const struct bench *b) {
+    return b->keys.get_to && !b->keys.fill_to;
+}
+
+static bool writes_keys(const struct bench *b) {
+    return b->load.keyed || b->keys.fill_to;
+}
 
 /* ---- The disk alone -------------------------------------------------------------------------- */
 
@@ -117,7 +155,7 @@ static int count_reads(struct bench *b) {
         status = replog_reader_next(reader, 0, &e, &err);
         if (status) break;
         records++;
-        b->bytes += e.key_bytes + e.value_bytes;
+        b->figures.bytes += e.key_bytes + e.value_bytes;
         if (records % 256) continue;
         if (clock_mono_ns() >= end) break;
         if (progress_due(&progress)) progress_line("%" PRIu64 " records", records);
@@ -135,40 +173,85 @@ static double us(const struct histogram *h, unsigned per_mille) {
     return (double)histogram_at(h, per_mille) / 1000.0;
 }
 
+/* Prints the count and the percentiles as JSON members whose names begin with `prefix`. */
+static void latency_json(const char *prefix, const struct histogram *h) {
+    static const struct {
+        const char *name;
+        unsigned per_mille;
+    } fields[] = {{"p50", 500}, {"p90", 900}, {"p99", 990}, {"p999", 999}, {"max", 1000}};
+    printf(",\"%scount\":%" PRIu64, prefix, h->count);
+    for (size_t i = 0; h->count && i < sizeof fields / sizeof fields[0]; i++)
+        printf(",\"%s%s_us\":%.1f", prefix, fields[i].name, us(h, fields[i].per_mille));
+}
+
+static void latency_text(const char *before, const struct histogram *h, const char *noun,
+                         const char *after) {
+    if (!h->count) return;
+    printf("latency of %s%" PRIu64 " %s%s: p50 %.0f us, p90 %.0f us, p99 %.0f us, "
+           "p99.9 %.0f us, max %.0f us\n",
+           before, h->count, noun, after, us(h, 500), us(h, 900), us(h, 990), us(h, 999),
+           us(h, 1000));
+}
+
 /* Omits the latency and the disk if they were not measured. */
-static void report_json(const struct bench *b, double rate, double mib_s,
-                        const struct histogram *disk) {
+static void report_json(const struct bench *b, double rate, double mib_s) {
     const struct bench_figures *f = &b->figures;
-    const struct histogram *h = &f->latency;
+    const struct histogram *disk = &b->disk;
     printf("{\"records_per_s\":%.1f,\"mib_per_s\":%.3f,\"seconds\":%.3f,\"ended_early\":%s,"
-           "\"errors\":%" PRIu64 ",\"late\":%" PRIu64 ",\"count\":%" PRIu64,
+           "\"errors\":%" PRIu64 ",\"late\":%" PRIu64,
            rate, mib_s, (double)f->counted_ns / 1e9, f->ended_early ? "true" : "false", f->errors,
-           f->late, h->count);
-    if (h->count) {
-        printf(",\"p50_us\":%.1f,\"p90_us\":%.1f,\"p99_us\":%.1f,\"p999_us\":%.1f,\"max_us\":%.1f",
-               us(h, 500), us(h, 900), us(h, 990), us(h, 999), (double)h->max / 1000.0);
+           f->late);
+    latency_json("", &f->latency);
+    if (writes_keys(b)) printf(",\"backlog_s\":%.3f", (double)f->backlog_ns / 1e9);
+    if (b->n_clients) printf(",\"slowest_client_count\":%" PRIu64, f->slowest_client);
+    if (has_readers(b)) {
+        printf(",\"readers_failed\":%" PRIu64 ",\"readers_incomplete\":%" PRIu64, b->readers.failed,
+               b->readers.incomplete);
+        latency_json("reader_", &b->readers.latency);
+    }
+    if (b->keys.fill_to && b->keys.get_to) {
+        printf(",\"get_errors\":%" PRIu64, b->gets.errors);
+        latency_json("get_", &b->gets.latency);
     }
     if (disk->count)
         printf(",\"disk_p50_us\":%.1f,\"disk_p99_us\":%.1f", us(disk, 500), us(disk, 990));
     puts("}");
 }
 
-static void report_text(const struct bench *b, double rate, double mib_s,
-                        const struct histogram *disk) {
+/* Prints the lines that only some loads have. */
+static void details_text(const struct bench *b) {
     const struct bench_figures *f = &b->figures;
-    const struct histogram *h = &f->latency;
+    if (writes_keys(b))
+        printf("the stores needed %.3f s more to apply the records; the rate includes that\n",
+               (double)f->backlog_ns / 1e9);
+    if (b->n_clients)
+        printf("%" PRIu64 " clients: the slowest made %" PRIu64 " appends, the average %.0f\n",
+               b->n_clients, f->slowest_client, (double)f->latency.count / (double)b->n_clients);
+    if (has_readers(b))
+        printf("%" PRIu64 " readers: %" PRIu64 " failed, %" PRIu64 " lack records\n",
+               b->n_readers + b->n_idle_readers, b->readers.failed, b->readers.incomplete);
+    latency_text("", &b->readers.latency, "received records", ", from append to reader");
+    latency_text("", &b->gets.latency, "gets", " during and after the import");
+    if (b->gets.errors) printf("%" PRIu64 " gets failed\n", b->gets.errors);
+}
+
+static void report_text(const struct bench *b, double rate, double mib_s) {
+    const struct bench_figures *f = &b->figures;
+    const struct histogram *h = &f->latency, *disk = &b->disk;
     const struct bench_load *load = &b->load;
-    if (f->ended_early)
+    if (f->ended_early && b->keys.fill_to)
+        printf("ended after %" PRIu64 " keys: %s\n", f->records, f->ended_early);
+    else if (f->ended_early)
         printf("ended after %.1f of %" PRIu64 " s: %s\n", (double)f->counted_ns / 1e9, b->seconds,
                f->ended_early);
-    printf("%.0f records/s, %.1f MiB/s, %" PRIu64 " errors\n", rate, mib_s, f->errors);
-    if (h->count) {
-        printf("latency of %s%" PRIu64 " appends%s: p50 %.0f us, p90 %.0f us, p99 %.0f us, "
-               "p99.9 %.0f us, max %.0f us\n",
-               f->errors && !load->rate ? "the other " : "", h->count,
-               load->rate ? ", from when they were due" : "", us(h, 500), us(h, 900), us(h, 990),
-               us(h, 999), (double)h->max / 1000.0);
-    }
+    printf("%.0f %s/s, %.1f MiB/s, %" PRIu64 " errors\n", rate, only_gets(b) ? "gets" : "records",
+           mib_s, f->errors);
+    if (only_gets(b))
+        latency_text("", h, "gets", "");
+    else
+        latency_text(f->errors && !load->rate ? "the other " : "", h, "appends",
+                     load->rate ? ", from when they were due" : "");
+    details_text(b);
     if (f->late)
         printf("the cluster is too slow for %" PRIu64 " appends/s: at the end %" PRIu64
                " were due and not sent, because %" PRIu64 " were in flight\n",
@@ -177,55 +260,114 @@ static void report_text(const struct bench *b, double rate, double mib_s,
         printf("overwrite+fdatasync of 1 KiB at %s: p50 %.0f us, p99 %.0f us", b->dir,
                us(disk, 500), us(disk, 990));
         /* only a single small append can be compared with one small write */
-        if (h->count && load->inflight == 1 && load->batch == 1 && load->size_bytes <= 1024)
+        if (h->count && load->inflight * load->n_clients == 1 && load->batch == 1 &&
+            load->size_bytes <= 1024)
             printf(" (an append: %.1f times that p50)", us(h, 500) / us(disk, 500));
         puts("");
     }
 }
 
-static void report(const struct bench *b, const struct histogram *disk) {
-    double seconds = (double)b->figures.counted_ns / 1e9;
-    double rate = seconds > 0 ? (double)b->figures.records / seconds : 0;
-    double mib_s = seconds > 0 ? (double)b->bytes / (1 << 20) / seconds : 0;
-    (b->cli->json ? report_json : report_text)(b, rate, mib_s, disk);
+/* Prints the figures, and the first error. Returns the exit status. */
+static int report(const struct bench *b) {
+    const struct bench_figures *f = &b->figures;
+    double seconds = (double)(f->counted_ns + f->backlog_ns) / 1e9;
+    double rate = seconds > 0 ? (double)f->records / seconds : 0;
+    double mib_s = seconds > 0 ? (double)f->bytes / (1 << 20) / seconds : 0;
+    (b->cli->json ? report_json : report_text)(b, rate, mib_s);
+    const replog_error *first = &f->first_error;
+    if (!first->status) first = &b->readers.first_error;
+    if (!first->status) first = &b->gets.first_error;
+    return first->status ? cli_failed(first->status, first->text) : CLI_DONE;
 }
 
-static int run_appends(struct bench *b) {
-    static struct histogram disk;
+/* ---- Loads ----------------------------------------------------------------------------------- */
+
+static replog_status append_with_readers(struct bench *b, replog_error *err) {
+    struct bench_readers *readers;
+    if (b->n_readers) b->load.tag = clock_mono_ns();
+    if (bench_readers_start(b->cli, b->n_readers, b->n_idle_readers, b->load.tag, &readers, err))
+        return err->status;
+    replog_status status = bench_run(&b->load, &b->figures, err);
+    bench_readers_finish(readers, b->figures.acknowledged, &b->readers);
+    return status;
+}
+
+static replog_status run_appends(struct bench *b, const replog_client_options *o,
+                                 replog_error *err) {
+    uint64_t n = b->load.n_clients, n_all = n + b->n_readers + b->n_idle_readers;
+    if (n_all > 1 && bench_make_room(b->cli, n_all, err)) return err->status;
+    if (b->dir) disk_baseline(b->dir, &b->disk);
+    replog_status status = REPLOG_OK;
+    for (uint64_t i = 1; i < n && !status; i++)
+        status = bench_open_client(b->cli, o, &b->load.clients[i], err);
+    if (!status) status = append_with_readers(b, err);
+    for (uint64_t i = 1; i < n; i++) replog_client_close(b->load.clients[i]);
+    return status;
+}
+
+static replog_status run_fill(struct bench *b, replog_error *err) {
+    replog_client *getter = NULL; /* its gets must not queue after the appends */
+    if (b->keys.get_to && bench_open_client(b->cli, NULL, &getter, err)) return err->status;
+    replog_status status = bench_fill(&b->load, &b->keys, getter, &b->figures, &b->gets, err);
+    replog_client_close(getter);
+    return status;
+}
+
+static int run_load(struct bench *b) {
     replog_error err;
     replog_client_options o = {.window = (uint32_t)b->load.inflight,
                                .window_bytes =
                                    (16u << 20) + b->load.inflight * bench_append_bytes(&b->load)};
-    int status = cli_connect(b->cli, &o);
-    if (status) return status;
-    b->load.client = b->cli->client;
-    disk_baseline(b->dir, &disk);
-    if (bench_run(&b->load, &b->figures, &err)) {
-        status = cli_failed(err.status, err.text);
-    } else {
-        const replog_error *first = &b->figures.first_error;
-        b->bytes = b->figures.records * b->load.size_bytes;
-        report(b, &disk);
-        if (first->status) status = cli_failed(first->status, first->text);
-    }
-    replog_client_close(b->cli->client);
-    b->cli->client = NULL;
-    return status;
+    int exit_status = cli_connect(b->cli, &o);
+    if (exit_status) return exit_status;
+    b->load.clients = calloc(b->load.n_clients, sizeof(replog_client *));
+    if (!b->load.clients) return cli_failed(error_no_memory(&err, "the clients"), err.text);
+    b->load.clients[0] = b->cli->client;
+    replog_status status = b->keys.fill_to  ? run_fill(b, &err)
+                           : b->keys.get_to ? bench_get(&b->load, &b->keys, &b->figures, &err)
+                                            : run_appends(b, &o, &err);
+    free(b->load.clients);
+    return status ? cli_failed(status, err.text) : report(b);
 }
 
 static int run_reads(struct bench *b) {
-    static const struct histogram none;
     int status = cli_connect(b->cli, NULL);
     if (!status) status = count_reads(b);
     if (status) return status;
     if (b->figures.records == 0) fprintf(stderr, "replog: the log is empty\n");
-    report(b, &none);
-    return CLI_DONE;
+    return report(b);
 }
 
-static bool take_option(struct bench *b, int option, const char *name) {
+/* ---- Options --------------------------------------------------------------------------------- */
+
+static const struct option own[] = {{"size", required_argument, NULL, 's'},
+                                    {"batch", required_argument, NULL, 'b'},
+                                    {"inflight", required_argument, NULL, 'i'},
+                                    {"rate", required_argument, NULL, 'R'},
+                                    {"seconds", required_argument, NULL, 'S'},
+                                    {"warmup", required_argument, NULL, 'w'},
+                                    {"ack", required_argument, NULL, 'a'},
+                                    {"keyed", no_argument, NULL, 'k'},
+                                    {"if-absent", no_argument, NULL, 'A'},
+                                    {"read", no_argument, NULL, 'r'},
+                                    {"dir", required_argument, NULL, 'd'},
+                                    {"clients", required_argument, NULL, 'c'},
+                                    {"readers", required_argument, NULL, 'F'},
+                                    {"idle-readers", required_argument, NULL, 'I'},
+                                    {"fill", required_argument, NULL, 'f'},
+                                    {"get", required_argument, NULL, 'g'},
+                                    {0}};
+
+static bool take_fill(struct bench_keys *keys, const char *text) {
+    const char *colon = strchr(text, ':');
+    char from[32] = "0";
+    if (colon) snprintf(from, sizeof from, "%.*s", (int)(colon - text), text);
+    return cli_number("--fill", colon ? colon + 1 : text, 1, MAX_KEYS, &keys->fill_to) &&
+           cli_number("FROM of --fill", from, 0, keys->fill_to - 1, &keys->fill_from);
+}
+
+static bool take_option(struct bench *b, int option) {
     struct bench_load *load = &b->load;
-    if (option != 'r' && option != 'S' && option != '?') b->for_appends = name;
     switch (option) {
     case 's':
         return cli_number("--size", optarg, 0, REPLOG_MAX_VALUE_BYTES, &load->size_bytes);
@@ -251,39 +393,81 @@ static bool take_option(struct bench *b, int option, const char *name) {
     case 'd':
         b->dir = optarg;
         return true;
+    case 'c':
+        return cli_number("--clients", optarg, 1, MAX_CLIENTS, &b->n_clients);
+    case 'F':
+        return cli_number("--readers", optarg, 1, MAX_CLIENTS, &b->n_readers);
+    case 'I':
+        return cli_number("--idle-readers", optarg, 1, MAX_CLIENTS, &b->n_idle_readers);
+    case 'f':
+        return take_fill(&b->keys, optarg);
+    case 'g':
+        return cli_number("--get", optarg, 1, MAX_KEYS, &b->keys.get_to);
     default:
         return false;
     }
 }
 
-int cmd_bench(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {
-        {"size", required_argument, NULL, 's'},     {"batch", required_argument, NULL, 'b'},
-        {"inflight", required_argument, NULL, 'i'}, {"rate", required_argument, NULL, 'R'},
-        {"seconds", required_argument, NULL, 'S'},  {"warmup", required_argument, NULL, 'w'},
-        {"ack", required_argument, NULL, 'a'},      {"keyed", no_argument, NULL, 'k'},
-        {"if-absent", no_argument, NULL, 'A'},      {"read", no_argument, NULL, 'r'},
-        {"dir", required_argument, NULL, 'd'},      {0}};
-    static struct bench b;
+/* Returns the name of a given option whose letter is not in `accepted`, or NULL. */
+static const char *other_option(const bool *given, const char *accepted) {
+    for (const struct option *o = own; o->name; o++)
+        if (given[o->val] && !strchr(accepted, o->val)) return o->name;
+    return NULL;
+}
+
+/* Rejects options that contradict each other. `given` is indexed by their letters. */
+static int check_options(const struct bench *b, const bool *given) {
+    const char *other = other_option(given, b->read ? "rS" : b->keys.fill_to ? "fgsbiaS" : "giSw");
+    if (other && b->read)
+        return cli_usage("bench", "--%s is for %s, not for --read", other,
+                         strcmp(other, "get") ? "appends" : "the store");
+    if (other && (b->keys.fill_to || b->keys.get_to))
+        return cli_usage("bench", "--%s cannot be used with --%s", other,
+                         b->keys.fill_to ? "fill" : "get");
+    if (b->keys.fill_to && !b->keys.get_to && given['S'])
+        return cli_usage("bench", "--fill ends with its last key: omit --seconds, or add --get");
+    if (b->keys.fill_to && b->keys.get_to > b->keys.fill_to)
+        return cli_usage("bench", "--get names more keys than --fill writes");
+    if (b->n_clients > 1 && b->load.rate)
+        return cli_usage("bench", "--rate is for one client: omit it, or --clients");
+    if (b->n_readers && b->load.size_bytes < sizeof(struct bench_stamp))
+        return cli_usage("bench",
+                         "--readers needs a --size of at least %zu, for the time of the append",
+                         sizeof(struct bench_stamp));
+    return CLI_DONE;
+}
+
+/* Derives the load from the options, with the defaults that depend on other options. */
+static void complete_load(struct bench *b) {
+    struct bench_load *load = &b->load;
     const char *tmp = getenv("TMPDIR");
-    b = (struct bench){.cli = cli,
-                       .load = {.size_bytes = 1024, .batch = 1},
-                       .seconds = 5,
-                       .warmup_s = 1,
-                       .dir = tmp && *tmp ? tmp : "/tmp"};
+    if (!load->batch) load->batch = b->keys.fill_to ? 100 : 1;
+    if (!load->inflight)
+        load->inflight = b->keys.fill_to  ? 16
+                         : b->keys.get_to ? 32
+                         : load->rate     ? REPLOG_MAX_INFLIGHT
+                         : b->n_clients   ? 1
+                                          : 64;
+    load->n_clients = b->n_clients ? b->n_clients : 1;
+    load->connect_first = b->n_clients || has_readers(b);
+    load->append.single = load->batch == 1;
+    load->warmup_ms = 1000 * b->warmup_s;
+    load->count_ms = 1000 * b->seconds;
+    if (!b->dir && !load->connect_first) b->dir = tmp && *tmp ? tmp : "/tmp";
+}
+
+int cmd_bench(struct cli *cli, int argc, char **argv) {
+    static struct bench b;
+    bool given[128] = {false};
+    b = (struct bench){.cli = cli, .load = {.size_bytes = 1024}, .seconds = 5, .warmup_s = 1};
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
-        size_t at = 0;
-        while (own[at].name && own[at].val != option) at++;
-        if (!take_option(&b, option, own[at].name)) return CLI_USAGE;
+        if (!take_option(&b, option)) return CLI_USAGE;
+        given[option] = true;
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("bench", "unexpected argument '%s'", argv[optind]);
-    if (b.read && b.for_appends)
-        return cli_usage("bench", "--%s is for appends, not for --read", b.for_appends);
-    if (!b.load.inflight) b.load.inflight = b.load.rate ? REPLOG_MAX_INFLIGHT : 64;
-    b.load.append.single = b.load.batch == 1;
-    b.load.warmup_ms = 1000 * b.warmup_s;
-    b.load.count_ms = 1000 * b.seconds;
+    if (check_options(&b, given)) return CLI_USAGE;
+    complete_load(&b);
     cli_catch_signals();
-    return b.read ? run_reads(&b) : run_appends(&b);
+    return b.read ? run_reads(&b) : run_load(&b);
 }

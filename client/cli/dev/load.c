@@ -11,8 +11,9 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/dev/load_readers.h"
 
-enum { MAX_ERRORS_IN_A_ROW = 1000, LOOK_MS = 20, WAIT_MS = 100 };
+enum { MAX_ERRORS_IN_A_ROW = 1000, LOOK_MS = 20, WAIT_MS = 100, APPLY_LOOK_MS = 5, STALL_S = 60 };
 
 struct run;
 struct slot { /* one append in flight */
@@ -20,23 +21,28 @@ struct slot { /* one append in flight */
     struct slot *next; /* next free slot; only used by an open load (load.h) */
     replog_batch *batch;
     uint64_t due_ns, number;
+    uint64_t client; /* index */
 };
 
 struct run {
     const struct bench_load *load;
     struct bench_figures *figures;
     char *value;
-    replog_batch *plain; /* shared by all slots if there are no keys; never changed */
+    replog_batch *plain; /* shared by all slots without keys and stamps; never changed */
     struct slot *slots;
+    uint64_t n_slots;
+    uint64_t *counted; /* for each client: its successful appends in the measured period */
     uint64_t begin_ns, from_ns, end_ns; /* appends are measured from from_ns to end_ns */
     uint64_t first_key;                 /* seed of the keys */
     _Atomic uint64_t n_sent;            /* only for an open load */
     atomic_bool ending;
     _Atomic uint64_t records, errors; /* current totals */
-    struct mutex mu;                  /* guards the fields below, and first_error */
+    struct mutex mu;                  /* guards the fields below, `counted` and the figures */
     struct cond room;
     struct slot *free;
     _Atomic uint64_t errors_in_a_row;
+    uint64_t last_seq; /* the highest acknowledged one */
+    char *stamped;     /* a copy of `value` for stamps */
 };
 
 /* ---- Appends */
@@ -49,15 +55,27 @@ static size_t write_key(const struct run *r, uint64_t number, uint64_t i, char k
     return (size_t)snprintf(key, KEY_BYTES, "bench-%016" PRIx64, rng_next(&state));
 }
 
-static bool fill(const struct run *r, replog_batch *batch, uint64_t number, replog_error *err) {
+static bool fill(const struct run *r, replog_batch *batch, uint64_t number, const char *value,
+                 replog_error *err) {
     const struct bench_load *load = r->load;
     replog_batch_clear(batch);
     for (uint64_t i = 0; i < load->batch; i++) {
         char key[KEY_BYTES];
         size_t key_bytes = load->keyed ? write_key(r, number, i, key) : 0;
-        if (replog_batch_put(batch, key, key_bytes, r->value, load->size_bytes, err)) return false;
+        if (replog_batch_put(batch, key, key_bytes, value, load->size_bytes, err)) return false;
     }
     return true;
+}
+
+/* Fills the batch of a slot with values that begin with a stamp for the readers. */
+static bool fill_stamped(struct run *r, const struct slot *slot, replog_error *err) {
+    bool measured = slot->due_ns >= r->from_ns && slot->due_ns < r->end_ns;
+    struct bench_stamp stamp = {.tag = r->load->tag, .due_ns = measured ? slot->due_ns : 0};
+    mutex_lock(&r->mu);
+    memcpy(r->stamped, &stamp, sizeof stamp);
+    bool ok = fill(r, slot->batch, slot->number, r->stamped, err);
+    mutex_unlock(&r->mu);
+    return ok;
 }
 
 static void note_error(struct run *r, const replog_error *err) {
@@ -90,7 +108,6 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
                       const replog_error *error) {
     struct slot *slot = user;
     struct run *r = slot->run;
-    (void)result;
     uint64_t now_ns = clock_mono_ns();
     bool counted = counts(r, slot, now_ns);
     if (status) {
@@ -99,10 +116,17 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
         atomic_store_explicit(&r->errors_in_a_row, 0, memory_order_relaxed);
         if (counted) atomic_fetch_add_explicit(&r->records, r->load->batch, memory_order_relaxed);
     }
+    mutex_lock(&r->mu);
+    if (!status) {
+        r->figures->acknowledged += r->load->batch;
+        r->counted[slot->client] += counted;
+        if (result->last_seq > r->last_seq) r->last_seq = result->last_seq;
+    }
     /* An open load (at a fixed rate) also counts failed appends, because a user would have waited
      * for them, too. */
     if (counted && (!status || r->load->rate))
         histogram_add(&r->figures->latency, now_ns - slot->due_ns);
+    mutex_unlock(&r->mu);
     if (r->load->rate)
         give_back(r, slot);
     else if (!atomic_load(&r->ending))
@@ -113,8 +137,9 @@ static void start(struct slot *slot, uint64_t due_ns) {
     struct run *r = slot->run;
     replog_error err;
     slot->due_ns = due_ns;
-    slot->number += r->load->inflight;
-    bool ok = !r->load->keyed || fill(r, slot->batch, slot->number, &err);
+    slot->number += r->n_slots;
+    bool ok = r->load->tag ? fill_stamped(r, slot, &err)
+                           : !r->load->keyed || fill(r, slot->batch, slot->number, r->value, &err);
     char key[KEY_BYTES];
     replog_condition is_absent = {.key = key};
     replog_append_options options = r->load->append;
@@ -123,8 +148,8 @@ static void start(struct slot *slot, uint64_t due_ns) {
         options.conditions = &is_absent;
         options.n_conditions = 1;
     }
-    if (ok && !replog_append_async(r->load->client, slot->batch, &options, on_answer, slot, &err))
-        return;
+    replog_client *client = r->load->clients[slot->client];
+    if (ok && !replog_append_async(client, slot->batch, &options, on_answer, slot, &err)) return;
     note_error(r, &err);
     if (r->load->rate) give_back(r, slot);
 }
@@ -197,11 +222,13 @@ static void count_unsent(struct run *r, uint64_t end_ns) {
 /* ---- Running */
 
 static void discard(struct run *r) {
-    for (uint64_t i = 0; r->slots && i < r->load->inflight; i++) {
+    for (uint64_t i = 0; r->slots && i < r->n_slots; i++) {
         if (r->slots[i].batch != r->plain) replog_batch_free(r->slots[i].batch);
     }
     replog_batch_free(r->plain);
     free(r->slots);
+    free(r->counted);
+    free(r->stamped);
     free(r->value);
     cond_destroy(&r->room);
     mutex_destroy(&r->mu);
@@ -213,21 +240,26 @@ static bool prepare(struct run *r, replog_error *err) {
     cond_init(&r->room);
     error_no_memory(err, "the load");
     r->value = malloc(load->size_bytes + 1);
-    r->slots = calloc(load->inflight, sizeof *r->slots);
+    r->stamped = malloc(load->size_bytes + 1);
+    r->n_slots = load->n_clients * load->inflight;
+    r->slots = calloc(r->n_slots, sizeof *r->slots);
+    r->counted = calloc(load->n_clients, sizeof *r->counted);
     r->plain = replog_batch_new();
-    if (!r->value || !r->slots || !r->plain) return false;
+    if (!r->value || !r->stamped || !r->slots || !r->counted || !r->plain) return false;
     uint64_t state = 1;
     for (uint64_t i = 0; i < load->size_bytes; i++)
         r->value[i] = (char)('a' + rng_next(&state) % 26);
-    for (uint64_t i = 0; i < load->inflight; i++) {
+    memcpy(r->stamped, r->value, load->size_bytes);
+    for (uint64_t i = 0; i < r->n_slots; i++) {
         struct slot *slot = &r->slots[i];
         *slot = (struct slot){.run = r, .next = r->free, .batch = r->plain, .number = i};
+        slot->client = i % load->n_clients;
         r->free = slot;
-        if (!load->keyed) continue;
+        if (!load->keyed && !load->tag) continue;
         slot->batch = replog_batch_new();
         if (!slot->batch) return false;
     }
-    return fill(r, r->plain, 0, err);
+    return fill(r, r->plain, 0, r->value, err);
 }
 
 /* The state at the last progress line, for the rate since then. */
@@ -277,27 +309,95 @@ uint64_t bench_append_bytes(const struct bench_load *load) {
     return load->batch * (load->size_bytes + 128);
 }
 
-/* Waits until all appends are completed. The loop terminates, because each append has a
- * deadline. */
-static void drain(const struct run *r) {
+void bench_drain(const struct bench_load *load) {
     bool told = false;
-    while (replog_flush(r->load->client, WAIT_MS, NULL)) {
-        if (told || !cli_interrupted()) continue;
-        told = true;
-        cli_release_signals();
-        fprintf(stderr, "replog: waiting for the appends in flight; again to quit at once\n");
+    for (uint64_t i = 0; i < load->n_clients; i++) {
+        while (replog_flush(load->clients[i], WAIT_MS, NULL)) {
+            if (told || !cli_interrupted()) continue;
+            told = true;
+            cli_release_signals();
+            fprintf(stderr, "replog: waiting for the appends in flight; again to quit at once\n");
+        }
     }
 }
 
-replog_status bench_run(const struct bench_load *load, struct bench_figures *figures,
-                        replog_error *err) {
+/* Returns the seq that all reachable members have applied, or 0 if there is no answer. */
+static uint64_t applied_by_all(replog_client *client) {
+    static replog_cluster_status cluster;
+    uint64_t seq = UINT64_MAX;
+    if (replog_get_status(client, 0, &cluster, NULL)) return 0;
+    for (const replog_member_status *m = cluster.members; m < cluster.members + cluster.n_members;
+         m++)
+        if (m->online && m->applied_seq < seq) seq = m->applied_seq;
+    return seq == UINT64_MAX ? 0 : seq;
+}
+
+void bench_wait_applied(replog_client *client, uint64_t seq, uint64_t end_ns,
+                        struct bench_figures *figures) {
+    uint64_t best = 0, progress_ms = clock_mono_ms();
+    while (!cli_interrupted()) {
+        /* before the call, which may wait for an absent member */
+        figures->backlog_ns = clock_mono_ns() - end_ns;
+        uint64_t applied = applied_by_all(client);
+        if (applied >= seq) return;
+        if (applied > best) {
+            best = applied;
+            progress_ms = clock_mono_ms();
+        } else if (clock_mono_ms() - progress_ms > STALL_S * 1000ull) {
+            if (!figures->first_error.status)
+                error_set(&figures->first_error, REPLOG_DEADLINE_EXCEEDED,
+                          "a store has stayed at seq %" PRIu64 " of %" PRIu64
+                          " for %d s: see 'replog status'",
+                          best, seq, STALL_S);
+            figures->errors++;
+            return;
+        }
+        thread_sleep_ms(APPLY_LOOK_MS);
+    }
+    figures->ended_early = "interrupted";
+}
+
+static void on_first_answer(void *user, replog_status status, const replog_append_result *result,
+                            const replog_error *error) {
+    (void)result;
+    if (status) note_error(user, error);
+}
+
+/* Makes each client connect and open its session, with one append that is not measured. */
+static void connect_clients(struct run *r) {
+    for (uint64_t i = 0; i < r->load->n_clients; i++) {
+        replog_error err;
+        if (replog_append_async(r->load->clients[i], r->plain, &r->load->append, on_first_answer, r,
+                                &err))
+            note_error(r, &err);
+    }
+    bench_drain(r->load);
+}
+
+/* Completes the figures of a run that has ended at `until_ns`. */
+static void sum_up(struct run *r, uint64_t until_ns) {
+    const struct bench_load *load = r->load;
+    struct bench_figures *f = r->figures;
+    if (load->rate) count_unsent(r, until_ns);
+    f->records = r->records;
+    f->bytes = f->records * load->size_bytes;
+    f->errors += r->errors;
+    f->slowest_client = UINT64_MAX;
+    for (uint64_t i = 0; i < load->n_clients; i++)
+        if (r->counted[i] < f->slowest_client) f->slowest_client = r->counted[i];
+    if (load->keyed && r->last_seq && !f->ended_early)
+        bench_wait_applied(load->clients[0], r->last_seq, until_ns, f);
+}
+
+static replog_status run_once(const struct bench_load *load, struct bench_figures *figures,
+                              replog_error *err) {
     struct run r = {.load = load, .figures = figures};
     struct thread pacer;
-    memset(figures, 0, sizeof *figures);
     if (!prepare(&r, err)) {
         discard(&r);
         return err->status;
     }
+    if (load->connect_first) connect_clients(&r);
     r.begin_ns = clock_mono_ns();
     uint64_t seed = r.begin_ns;
     r.first_key = rng_next(&seed);
@@ -307,16 +407,24 @@ replog_status bench_run(const struct bench_load *load, struct bench_figures *fig
         discard(&r);
         return err->status;
     }
-    for (uint64_t i = 0; !load->rate && i < load->inflight; i++)
-        start(&r.slots[i], clock_mono_ns());
+    for (uint64_t i = 0; !load->rate && i < r.n_slots; i++) start(&r.slots[i], clock_mono_ns());
     uint64_t until_ns = wait_for_end(&r);
     if (!load->rate || until_ns < r.end_ns) atomic_store(&r.ending, true);
     if (load->rate) thread_join(pacer);
     atomic_store(&r.ending, true);
-    drain(&r);
-    if (load->rate) count_unsent(&r, until_ns);
-    figures->records = r.records;
-    figures->errors = r.errors;
+    bench_drain(load);
+    sum_up(&r, until_ns);
     discard(&r);
     return REPLOG_OK;
+}
+
+replog_status bench_run(const struct bench_load *load, struct bench_figures *figures,
+                        replog_error *err) {
+    if (!load->keyed || !load->warmup_ms) return run_once(load, figures, err);
+    /* The warm-up is a run of its own, so that its backlog is applied before the measurement. */
+    struct bench_load warmup = *load, measured = *load;
+    warmup.count_ms = measured.warmup_ms = 0;
+    measured.connect_first = false;
+    replog_status status = run_once(&warmup, figures, err);
+    return status || figures->ended_early ? status : run_once(&measured, figures, err);
 }
