@@ -4,9 +4,12 @@ import argparse
 import json
 import os
 import shutil
+import subprocess
 import sys
 import tempfile
 
+import crowd
+import crowd_report
 import options
 import picture
 import report
@@ -15,7 +18,11 @@ from steps import ROOT, HostShare, build_release, end_on_signals, prepare_peers,
 from systems import FLOOR_LOADS, RECORD_BYTES, SYSTEMS, WARMUP_S, Replog
 
 LIMIT_S = 2  # for each limit of the machine
-ROUNDS, SECONDS = 3, 5  # minimum for results in docs/performance.md
+ROUNDS, SECONDS = 3, 5
+WRITE_SECONDS = 3  # minimum for results in docs/performance.md
+ONE_CLIENT = "one"
+GROUPS = [ONE_CLIENT, *crowd.GROUPS]
+PAGE = os.path.join(ROOT, "docs", "performance.md")
 
 
 def parse():
@@ -26,11 +33,28 @@ def parse():
     p.add_argument("--out", help="where results.json, table.md and performance.svg go (default: "
                    "the folder of --build; there a run with --only, or with fewer rounds or "
                    "seconds than by default, has names with -partial in them)")
+    p.add_argument("--loads", metavar="GROUP,GROUP", help=f"of {', '.join(GROUPS)} (default: all); "
+                   "the others keep their last figures")
+    p.add_argument("--before", metavar="BINDIR", help="an earlier build of replog, whose servers "
+                   "run the loads that have a goal in comparison with it")
+    p.add_argument("--scale", type=float, default=1, help="multiplies the numbers of clients, "
+                   "readers and keys; checks the script itself, and gives no figures")
     options.add_shared(p)
     p.add_argument("--write", action="store_true", help="also into docs/performance.md and "
-                   "docs/performance.svg, if nothing failed")
+                   "docs/performance.svg")
     o = p.parse_args()
-    partial = options.check_rounds(p, o, ROUNDS, SECONDS, names)
+    partial = options.check_rounds(p, o, ROUNDS, SECONDS, names, write_wants_all=False)
+    o.loads = options.chosen(p, o.loads, GROUPS, GROUPS, "group of loads")
+    if not 0 < o.scale <= 1:
+        p.error("--scale must be above 0, and at most 1")
+    if o.write and (Replog.name not in o.systems or o.seconds < WRITE_SECONDS or o.scale != 1):
+        p.error(f"--write wants replog, {WRITE_SECONDS} seconds at least, and no --scale")
+    if o.write and ONE_CLIENT in o.loads and o.rounds < 2:
+        p.error(f"--write wants two rounds at least for the loads '{ONE_CLIENT}'")
+    o.before = o.before and os.path.abspath(o.before)
+    for program in ("replog", "replogd") if o.before else ():
+        if not os.access(os.path.join(o.before, program), os.X_OK):
+            p.error(f"--before: {o.before} has no {program} that can be run")
     o.suffix = "-partial" if partial and not o.out else ""  # keep the files of a complete run
     o.out = os.path.abspath(o.out or o.build)
     return o
@@ -178,8 +202,52 @@ def write_out(o, results):
         say(f"compare.sh: docs/performance.md stays as it was: {', '.join(thin)} gave figures in "
             "less than two rounds")
     elif o.write:
-        report.write_page(os.path.join(ROOT, "docs", "performance.md"), results, "performance.svg")
+        report.write_page(PAGE, results, "performance.svg")
         shutil.copyfile(drawn, os.path.join(ROOT, "docs", "performance.svg"))
+
+
+def kept_groups(path: str) -> dict:
+    """Returns the results of earlier runs of crowd.py, by group."""
+    try:
+        with open(path) as f:
+            return dict(json.load(f))
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError, TypeError):
+        return options.refuse("compare.sh", f"{path} cannot be read: move it away, or use --out")
+
+
+def compare_crowds(o: argparse.Namespace, reasons: dict[str, str], data_dir: str) -> bool:
+    """Runs the chosen groups of crowd.py, and saves the results after each. Returns false if a
+    system could not run a load."""
+    path = os.path.join(o.out, "crowd.json" if o.scale == 1 else f"crowd-{o.scale}.json")
+    groups, chosen = kept_groups(path), [name for name in crowd.GROUPS if name in o.loads]
+    names = [name for name in crowd.KINDS
+             if name in o.systems or (name == crowd.BEFORE and o.before)]
+    broken = [name for name in names if name in reasons]
+    for name in broken:
+        say(f"{name}: FAILED: {reasons[name]}")
+        names.remove(name)
+    origin = {"machine": report.machine(data_dir), "versions": report.versions(names, ROOT),
+              "commit": report.tree_version(ROOT)}
+    if o.before:
+        said = subprocess.check_output([os.path.join(o.before, "replog"), "--version"], text=True)
+        origin["versions"]["earlier build"] = said.split()[1]
+    for name in chosen:
+        groups[name] = {**origin, **crowd.run_group(o, data_dir, names, name)}
+        with open(path + ".new", "w") as f:
+            json.dump(groups, f, indent=1)
+        os.replace(path + ".new", path)
+    print(crowd_report.text(groups, o.scale))
+    unfit = [name for name, group in groups.items()
+             if not report.names_a_commit(group["commit"]) or group["seconds"] < WRITE_SECONDS]
+    if o.write and unfit:
+        say("compare.sh: docs/performance.md stays as it was: these groups are of a tree with "
+            f"changes, or too short: measure them again with --loads {','.join(unfit)}")
+        return False
+    if o.write:
+        crowd_report.write_page(PAGE, groups)
+    return not broken and not any("failed" in r for name in chosen for r in groups[name]["runs"])
 
 
 def main():
@@ -191,16 +259,21 @@ def main():
         options.refuse_changes("compare.sh")
     reasons = prepare(o)
     if o.write and reasons:
-        options.refuse("compare.sh", "--write wants all systems, and these cannot run: " +
+        options.refuse("compare.sh", "--write wants the chosen systems, and these cannot run: " +
                        "; ".join(f"{name}: {why}" for name, why in reasons.items()))
     data_dir = tempfile.mkdtemp(prefix="replog-compare-", dir=o.dir)
+    ok = True
     try:
-        comparison = Comparison(o, reasons, data_dir)
-        comparison.run()
+        if ONE_CLIENT in o.loads:
+            comparison = Comparison(o, reasons, data_dir)
+            comparison.run()
+            write_out(o, comparison.results)
+            ok = not comparison.results["failures"]
+        if set(o.loads) - {ONE_CLIENT}:
+            ok = compare_crowds(o, reasons, data_dir) and ok
     finally:
         shutil.rmtree(data_dir, ignore_errors=True)
-    write_out(o, comparison.results)
-    return 1 if comparison.results["failures"] else 0
+    return 0 if ok else 1
 
 
 if __name__ == "__main__":

@@ -27,13 +27,13 @@ def add_rounds(p, rounds, seconds, names):
                    help="where the load generators are built (default: build-bench)")
 
 
-def check_rounds(p, o, rounds, seconds, names):
+def check_rounds(p, o, rounds, seconds, names, write_wants_all=True):
     """Sets o.systems. Returns true if the run is smaller than one that may be published."""
     o.systems = chosen(p, o.only, names, names, "system")
     if o.rounds < 1 or o.seconds < 1:
         p.error("--rounds and --seconds must be at least 1")
     partial = set(o.systems) != set(names) or o.rounds < rounds or o.seconds < seconds
-    if o.write and partial:
+    if o.write and partial and write_wants_all:
         p.error(f"--write wants all systems, {rounds} rounds and {seconds} seconds at least")
     o.build, o.dir = os.path.abspath(o.build), os.path.abspath(o.dir)
     return partial

@@ -15,6 +15,7 @@ WINDOW_FULL = 0.9  # with less, the generator may have been the bottleneck
 BUSY = 0.1  # share of the processors used by others
 TAKEN = 0.05  # share of processor time taken by a virtual machine's host
 CHANGED = 1.3  # ratio of the fastest to the slowest round
+FLOOR_GOALS = {"one": 0.8, "64": 0.6, "256": 0.55, "batches": 0.85}  # of three bare processes
 BEGIN, END = "<!-- compare.sh: begin -->", "<!-- compare.sh: end -->"
 
 
@@ -157,6 +158,18 @@ def limits_table(results):
     return markdown(rows)
 
 
+def goals_table(results: dict) -> str:
+    ran, limit = cells(results), limits(results)
+    rows = [["one client", "goal: records/s of three bare processes", "measured", "met"]]
+    for load in FLOOR_LOADS:
+        floor, ours = limit.get(f"floor_{load.name}"), ran.get(("replog", load.name))
+        if floor and ours:
+            share, goal = ours["records_per_s"] / floor["records_per_s"], FLOOR_GOALS[load.name]
+            rows.append([load.title, f"{goal:.0%}", f"{share:.1%}",
+                         "yes" if share >= goal else "**no**"])
+    return markdown(rows)
+
+
 # ---- The machine
 
 def first_line(command):
@@ -244,6 +257,8 @@ def text(results):
         systems_table(results),
         limits_table(results),
     ]
+    if "replog" in o["systems"]:
+        parts.append(goals_table(results))
     if done < o["rounds"]:
         parts.insert(0, f"**Unfinished: {done} of {o['rounds']} rounds.**")
     said = notes(results)

@@ -40,6 +40,7 @@ class System:
     def __init__(self, directory, tools, replog_bin, seconds):
         self.directory, self.tools, self.replog_bin = directory, tools, replog_bin
         self.seconds = seconds
+        self.client = None  # the `replog` that makes the loads of crowd.py
         os.makedirs(directory)
         self.group = Group(directory)
 

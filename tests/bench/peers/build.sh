@@ -17,24 +17,28 @@ compile() { # NAME ARGUMENT...
     timeout 120 cc "${flags[@]}" "$peers/$name.c" "$@" -o "$state/$name"
 }
 
-# The client package of etcd 3.5 has another path than that of 3.4.
-compile_etcd() {
-    local source=/usr/share/gocode/src path=go.etcd.io/etcd/clientv3
-    [ -d "$source/$path" ] || path=go.etcd.io/etcd/client/v3
-    sed "s|go.etcd.io/etcd/clientv3|$path|" "$peers/etcd.go" >"$state/etcd_bench.go" &&
-        GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE="$state/go-cache" \
-            timeout 400 go build -o "$state/etcd" "$state/etcd_bench.go"
+compile_go() { # PROGRAM SOURCE...
+    local name=$1 file copies=() path=go.etcd.io/etcd/clientv3
+    shift
+    # The client package of etcd 3.5 has another path than that of 3.4.
+    [ -d "/usr/share/gocode/src/$path" ] || path=go.etcd.io/etcd/client/v3
+    for file in "$@"; do
+        sed "s|go.etcd.io/etcd/clientv3|$path|" "$peers/$file" >"$state/$file" || return 1
+        copies+=("$state/$file")
+    done
+    GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE="$state/go-cache" \
+        timeout 400 go build -o "$state/$name" "${copies[@]}"
 }
 
 build() {
     case $1 in
-    nats) compile nats -lnats ;;
+    nats) compile nats -lnats && compile_go crowd_nats crowd.go crowd_nats.go ;;
     redis) compile redis -lhiredis ;;
     libraft) compile libraft -lraft -luv ;;
     zookeeper) compile zookeeper -lzookeeper_mt -lpthread ;;
     rocksdb) compile rocksdb -lrocksdb -lpthread ;;
     sqlite) compile sqlite -lsqlite3 -lpthread ;;
-    etcd) compile_etcd ;;
+    etcd) compile_go etcd etcd.go && compile_go crowd_etcd crowd.go crowd_etcd.go ;;
     limits) compile limits -lxxhash -lpthread ;;
     floor) compile floor ;;
     store) compile store src/store/store_rocksdb.c src/base/*.c -lrocksdb -lxxhash -lpthread ;;

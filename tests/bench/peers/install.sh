@@ -28,7 +28,7 @@ trap 'exit 143' TERM
 packages_of() {
     case $1 in
     etcd) echo etcd-server golang-go golang-etcd-server-dev ;;
-    nats) echo nats-server libnats-dev ;;
+    nats) echo nats-server libnats-dev golang-go golang-github-nats-io-go-nats-dev ;;
     redis) echo redis-server libhiredis-dev ;;
     libraft) echo libraft-dev libuv1-dev ;;
     zookeeper) echo zookeeper libzookeeper-mt-dev default-jre-headless ;;
