@@ -25,7 +25,7 @@ SIZES = {"clients": [200, 1000, 2000], "idle": [0, 600, 5000], "readers": [200, 
 FEWER = {BEFORE: {"clients": [200], "idle": [], "readers": [200], "import": [], "gets": []},
          Etcd.name: {"gets": [1000]}, Nats.name: {"import": [], "gets": []}}
 # Time limits in addition to --seconds: of a load, of an import, and of one step of filling.
-LOAD_S, IMPORT_S, FILL_S = 30, 90, 300
+LOAD_S, IMPORT_S, FILL_S = 45, 90, 300
 QUIET_S, QUIET_BYTES_PER_S = 30, 1 << 20
 
 

@@ -130,9 +130,9 @@ void bench_readers_finish(struct bench_readers *all, uint64_t n_records,
         if (r->latency) histogram_merge(&figures->latency, r->latency);
         if (r->failed && !figures->failed++)
             error_set(&figures->first_error, r->error.status, "a reader failed: %s", r->error.text);
-        figures->incomplete += lacks_records(r, n_records);
+        figures->incomplete += lacks_records(r, n_records) && !cli_interrupted();
     }
-    if (figures->incomplete && !figures->failed && !cli_interrupted())
+    if (figures->incomplete && !figures->failed)
         error_set(&figures->first_error, REPLOG_DEADLINE_EXCEEDED,
                   "%" PRIu64 " readers lack records %" PRIu64
                   " ms after the last append: lower --rate, or raise --timeout",

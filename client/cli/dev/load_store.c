@@ -79,7 +79,7 @@ static void finish_gets(struct getters *g, struct thread *threads, uint64_t n, u
 
 replog_status bench_get(const struct bench_load *load, const struct bench_keys *keys,
                         struct bench_figures *figures, replog_error *err) {
-    struct thread threads[REPLOG_MAX_INFLIGHT];
+    struct thread threads[REPLOG_MAX_INFLIGHT] = {{0}};
     struct getters g = {.client = load->clients[0],
                         .from_ns = clock_mono_ns() + load->warmup_ms * 1000000u,
                         .n_keys = keys->get_to,
@@ -181,7 +181,7 @@ replog_status bench_fill(const struct bench_load *load, const struct bench_keys 
                         .mu = MUTEX_INITIALIZER,
                         .figures = gets};
     struct import im = {.load = load, .keys = keys, .getters = &g, .figures = figures};
-    struct thread thread;
+    struct thread thread = {0};
     if (keys->get_to && thread_start(&thread, "get", get_keys, &g, err)) return err->status;
     replog_status status = send_all(&im, err);
     uint64_t end_ns = clock_mono_ns();
