@@ -86,7 +86,7 @@ spec:
           # No limit for the processor: a throttled leader misses its heartbeats.
           resources:
             requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 1Gi}
+            limits: {memory: 2Gi}
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

@@ -5,22 +5,13 @@
 #include <sys/resource.h>
 
 #include "base/error.h"
-#include "base/thread.h"
 
 #ifndef PR_FUTEX_HASH /* Linux 6.17 */
 #define PR_FUTEX_HASH           78
 #define PR_FUTEX_HASH_SET_SLOTS 1
 #endif
 
-enum { OTHER_FILES = 64, STACK_BYTES = 512 << 10 };
-
-/* Sets the default, so that it also applies to the thread of each client. */
-static void use_small_stacks(void) {
-    pthread_attr_t attr;
-    if (pthread_attr_init(&attr)) return;
-    if (!pthread_attr_setstacksize(&attr, STACK_BYTES)) (void)pthread_setattr_default_np(&attr);
-    (void)pthread_attr_destroy(&attr);
-}
+enum { OTHER_FILES = 64 };
 
 /* Linux sizes the futex hash of a process by its processors: 16 slots for up to four. Each wake-up
  * then searches hundreds of waiting threads. Older kernels use a global hash, and refuse this. */
@@ -45,7 +36,6 @@ replog_status bench_make_room(const struct cli *cli, uint64_t n, replog_error *e
         files.rlim_cur = files.rlim_max;
         (void)setrlimit(RLIMIT_NOFILE, &files);
     }
-    use_small_stacks();
     grow_futex_hash(n);
     return REPLOG_OK;
 }
