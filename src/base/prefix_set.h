@@ -1,5 +1,5 @@
-/* prefix_set.h: a set of byte strings that finds those with which a key begins. A search costs a few
- * binary searches, and one more for each result. A zero-initialised set is empty. Not
+/* prefix_set.h: a set of byte strings that finds those with which a key begins. A search costs a
+ * few binary searches, and one more for each result. A zero-initialised set is empty. Not
  * thread-safe. */
 #ifndef BASE_PREFIX_SET_H
 #define BASE_PREFIX_SET_H

@@ -201,9 +201,10 @@ static bool has_addresses(int fd, const nng_sockaddr *local, const nng_sockaddr 
            same_address(local, &name);
 }
 
-/* Looks for a descriptor with these addresses, from `first` on. Ends after n_misses descriptors that
- * are not open: the system always opens the lowest one that is free, so that few below the new one
- * are closed. If `first` is not 0, other sockets are misses, too. Called with poller.mu held. */
+/* Looks for a descriptor with these addresses, from `first` on. Ends after n_misses descriptors
+ * that are not open: the system always opens the lowest one that is free, so that few below the new
+ * one are closed. If `first` is not 0, other sockets are misses, too. Called with poller.mu held.
+ */
 static int search_fds(const nng_sockaddr *local, const nng_sockaddr *remote, int first,
                       bool skips_files, unsigned n_misses) {
     for (int fd = first; fd < MAX_FDS && n_misses > 0; fd++) {

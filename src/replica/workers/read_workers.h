@@ -30,8 +30,8 @@ struct task {
 
 struct read_workers;
 
-/* Creates the workers. While there are no tasks, one of them calls `idle` (may be NULL) about once a second.
- * Returns NULL if out of memory. */
+/* Creates the workers. While there are no tasks, one of them calls `idle` (may be NULL) about once
+ * a second. Returns NULL if out of memory. */
 struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),
                                       void *user);
 replog_status read_workers_start(struct read_workers *w, replog_error *err);
