@@ -42,6 +42,7 @@ static void set_defaults(struct core_options *o) {
     o->heartbeat_ms = (uint32_t)or_default(o->heartbeat_ms, 100);
     o->election_ms = (uint32_t)or_default(o->election_ms, 500);
     o->stall_ms = (uint32_t)or_default(o->stall_ms, 2000);
+    o->session_use_ms = (uint32_t)or_default(o->session_use_ms, 10000);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
     o->apply_given_bytes = or_default(o->apply_given_bytes, 8u << 20);
@@ -68,6 +69,7 @@ static replog_status load(struct core *c, const struct applier *applier, replog_
     peers_load(c);
     upgrade_load(c);
     times_load(c);
+    reads_load(c);
     c->options.ages = NULL; /* only valid during core_open */
     replog_status status = local_log_load(c, applier, err);
     if (status != REPLOG_OK) return status;
@@ -290,7 +292,8 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
 void core_pump(struct core *c, struct core_effects *fx) {
     if (c->fatal) return;
     if (c->raft) {
-        replication_pump(c, fx); /* first, so that all disks write at the same time */
+        reads_pump(c, fx);
+        replication_pump(c, fx); /* before the write, so that all disks write at the same time */
         local_log_write(c, fx);
         uint64_t commit = raft_commit(c->raft), durable = raft_persisted(c->raft);
         uint64_t safe_seq = commit < durable ? commit : durable;

@@ -7,11 +7,11 @@
 #include "base/error.h"
 
 static const struct level levels[] = {
-    {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX},  /* LEVEL_MEMBERS */
-    {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX}, /* LEVEL_NAMES */
-    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX}, /* LEVEL_PROOFS */
+    {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX, REPLOG_MAX_INFLIGHT, false},  /* LEVEL_MEMBERS */
+    {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX, REPLOG_MAX_INFLIGHT, false}, /* LEVEL_NAMES */
+    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX_LARGE, 32, true},             /* LEVEL_PROOFS */
 #ifdef REPLOG_TEST_LEVEL
-    {"99.0.0", (replog_op)LEVEL_TEST_OP, 8},
+    {"99.0.0", (replog_op)LEVEL_TEST_OP, 8, REPLOG_MAX_INFLIGHT, false},
 #endif
 };
 

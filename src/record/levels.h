@@ -27,19 +27,22 @@ enum {
                           Versions up to 0.2 have level 0: the leader refuses to change the members
                           while one of them is connected */
     LEVEL_NAMES = 2,   /* consumers, conditions, and sessions with a name */
-    LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends */
+    LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends. There are more
+ of them, and those in use are not evicted */
     LEVEL_LAST = LEVEL_PROOFS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
 enum { LEVEL_TEST_OP = REPLOG_OP_REJECTED + 1 }; /* the record type that LEVEL_TEST permits */
 
-enum { SESSION_MAX = 1024 }; /* `max_sessions` of all levels so far */
+enum { SESSION_MAX = 1024, SESSION_MAX_LARGE = 32768 }; /* `max_sessions` below and at level 3 */
 
 struct level {
-    const char *since;   /* the first version of replog that supports it */
-    replog_op last_op;   /* the highest record type that it permits */
-    size_t max_sessions; /* sessions without a name that the store keeps */
+    const char *since;         /* the first version of replog that supports it */
+    replog_op last_op;         /* the highest record type that it permits */
+    size_t max_sessions;       /* sessions without a name that the store keeps */
+    size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
+    bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */
 };
 
 /* Returns the highest level that this program supports. */

@@ -6,7 +6,7 @@
  *   "config"                          the last applied CONFIG: its seq (8), then config.h
  *   "consumer/" + name                a consumer: next_seq (8), hold_limit_bytes (8), 1 if it holds
  *                                     the log, plus 2 if it was given up (1)
- *   "session/" + id (8, big-endian)   a session, in the form of session.c */
+ *   "session/" + id (8, big-endian)   a session, in the form of session_stored.c */
 #include "state/apply.h"
 
 #include <stdlib.h>
@@ -300,7 +300,7 @@ static replog_status apply_session_record(struct applier *a, const replog_record
     if (status != REPLOG_OK) return status;
     if (session_change(a->sessions, r->seq, &record) != REPLOG_OK) return no_memory(err);
     if (record.change == SESSION_OPENS && !touch(a, r->seq)) return no_memory(err);
-    session_evict(a->sessions, r->seq, evicted, a);
+    session_remove_ended(a->sessions, r->seq, evicted, a);
     return REPLOG_OK;
 }
 
@@ -327,6 +327,7 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
     if (session_append(a->sessions, h, is_rejected ? &rejected : NULL) != REPLOG_OK ||
         !touch(a, h->session))
         return no_memory(err);
+    session_remove_ended(a->sessions, block_last_seq(h), evicted, a);
     return REPLOG_OK;
 }
 

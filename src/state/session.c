@@ -1,88 +1,106 @@
 /* The sessions are in an array sorted by id. New ones have the highest id, and are added at the
- * end. Each session has the results of consecutive numbers. */
+ * end. Lists order them for eviction. Each session has the results of consecutive numbers. */
 #include "state/session.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
-#include "base/check.h"
-#include "base/error.h"
+#include "state/session_impl.h"
 
-struct rejection {
-    uint64_t number;
-    struct rejected_record why;
-};
+enum { SPARE_RESULTS = 16, SPARE_UNDOS = 4096 }; /* arrays of this size never shrink */
 
-struct session {
-    uint64_t id;
-    char *name;          /* NULL: none */
-    uint64_t previous;   /* the session from which this one has taken over its name; 0: none */
-    uint64_t before_seq; /* end of the last append of the previous sessions */
-    uint64_t ended_seq;  /* the SESSION record that has ended it; 0: it has not ended */
-    bool is_detached;    /* another cluster has opened it: only its name and numbers are left */
-    struct rejection *rejections; /* appends with a stored result that were rejected, in order */
-    size_t n_rejections, rejections_capacity;
-    uint64_t last;                  /* the last number in the log */
-    uint64_t used_seq;              /* last seq of its newest block, for eviction */
-    uint64_t first_kept;            /* first number with a stored result; the last one is `last` */
-    struct session_answer *answers; /* answers[0] belongs to first_kept */
-    struct session_answer *memory;  /* contains `answers`, after results that were dropped */
-    size_t capacity;                /* of `memory` */
-};
+/* ---- Lists */
 
-struct session_table {
-    struct session *items;
-    size_t n, capacity, max;
-    bool is_max_fixed; /* `max` does not follow the feature level */
-    bool keeps_proofs;
-    uint64_t commit_seq;
-};
-
-/* The form in the store: last, used_seq, first_kept; then for each number that is kept: first_seq,
- * last_seq, term. All have 8 bytes.
- *
- * If the session has a name, proofs or rejections, these follow: previous (8), before_seq (8),
- * flags (1), length of the name (1), name; with STORED_PROOFS, a struct session_proof for each
- * number that is kept (32); then for each rejection: number (8), actual_seq (8), condition (4). */
-enum {
-    STORED_DETACHED = 1,
-    STORED_PROOFS = 2,
-    STORED_HEADER_BYTES = 24,
-    STORED_ANSWER_BYTES = 24,
-    STORED_PROOF_BYTES = 32,
-    STORED_REJECTION_BYTES = 20,
-    SESSION_HARD_MAX = 4 * SESSION_MAX
-};
-
-static size_t kept(const struct session *s) {
-    return (size_t)(s->last + 1 - s->first_kept);
+static struct session_list *list_of(struct session_table *t, const struct session *s) {
+    if (s->ended_seq) return &t->lists[SESSIONS_ENDED];
+    if (s->name) return &t->lists[SESSIONS_NAMED];
+    return &t->lists[s->n_counted ? SESSIONS_HOLDING : SESSIONS_EMPTY];
 }
+
+static void link_newest(struct session_table *t, struct session *s) {
+    struct session_list *list = list_of(t, s);
+    s->older = list->newest;
+    s->newer = NULL;
+    *(s->older ? &s->older->newer : &list->oldest) = s;
+    list->newest = s;
+    list->n++;
+    if (list == &t->lists[SESSIONS_HOLDING]) t->n_results += s->n_counted;
+}
+
+static void unlink_session(struct session_table *t, struct session *s) {
+    struct session_list *list = list_of(t, s);
+    *(s->older ? &s->older->newer : &list->oldest) = s->newer;
+    *(s->newer ? &s->newer->older : &list->newest) = s->older;
+    list->n--;
+    if (list == &t->lists[SESSIONS_HOLDING]) t->n_results -= s->n_counted;
+}
+
+static int compare_ids(const void *a, const void *b) {
+    const struct session_slot *x = a, *y = b;
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+static uint64_t changed_seq(const struct session_slot *slot) {
+    return slot->session->ended_seq ? slot->session->ended_seq : slot->session->used_seq;
+}
+
+static int compare_changes(const void *a, const void *b) {
+    uint64_t x = changed_seq(a), y = changed_seq(b);
+    return x == y ? compare_ids(a, b) : (x > y) - (x < y);
+}
+
+/* Builds all lists again. Sorts the array itself, and back, so that it cannot fail. */
+static void sort_lists(struct session_table *t) {
+    memset(t->lists, 0, sizeof t->lists);
+    t->n_results = 0;
+    t->is_unsorted = false;
+    if (t->n == 0) return;
+    qsort(t->items, t->n, sizeof *t->items, compare_changes);
+    for (size_t i = 0; i < t->n; i++) link_newest(t, t->items[i].session);
+    qsort(t->items, t->n, sizeof *t->items, compare_ids);
+}
+
+/* ---- The table */
 
 struct session_table *session_table_new(size_t max_sessions) {
     struct session_table *t = calloc(1, sizeof *t);
     if (!t) return NULL;
-    t->max = max_sessions ? max_sessions : level_info(0)->max_sessions;
+    t->limits.sessions = max_sessions;
     t->is_max_fixed = max_sessions > 0;
     t->commit_seq = UINT64_MAX;
+    session_set_level(t, 0);
     return t;
 }
 
 void session_set_level(struct session_table *t, uint32_t level) {
-    if (!t->is_max_fixed) t->max = level_info(level)->max_sessions;
+    const struct level *info = level_info(level);
+    if (!t->is_max_fixed) t->limits.sessions = info->max_sessions;
+    t->limits.results = t->limits.sessions * info->mean_results;
+    t->spares_used = info->spares_used_sessions;
     t->keeps_proofs = level >= LEVEL_PROOFS;
 }
 
-static void free_parts(struct session *s) {
+struct session_limits session_table_limits(const struct session_table *t) {
+    return t->limits;
+}
+
+void session_free_parts(struct session *s) {
     free(s->memory);
     free(s->rejections);
     free(s->name);
 }
 
+static void free_session(struct session *s) {
+    session_free_parts(s);
+    free(s);
+}
+
 void session_table_free(struct session_table *t) {
     if (!t) return;
-    for (size_t i = 0; i < t->n; i++) free_parts(&t->items[i]);
+    for (size_t i = 0; i < t->n; i++) free_session(t->items[i].session);
     free(t->items);
+    free(t->undo);
     free(t);
 }
 
@@ -98,32 +116,33 @@ static void *copy_items(const void *items, size_t n, size_t item_bytes) {
 
 static bool copy_session(const struct session *from, struct session *to) {
     *to = *from;
-    to->capacity = kept(from);
+    to->capacity = session_kept(from);
     to->rejections_capacity = from->n_rejections;
-    to->answers = to->memory = copy_items(from->answers, kept(from), sizeof *from->answers);
+    to->answers = to->memory = copy_items(from->answers, session_kept(from), sizeof *from->answers);
     to->rejections = copy_items(from->rejections, from->n_rejections, sizeof *from->rejections);
     to->name = from->name ? strdup(from->name) : NULL;
-    if ((to->answers || !kept(from)) && (to->rejections || !from->n_rejections) &&
+    if ((to->answers || !session_kept(from)) && (to->rejections || !from->n_rejections) &&
         (to->name || !from->name))
         return true;
-    free_parts(to);
+    session_free_parts(to);
     return false;
 }
 
 struct session_table *session_table_copy(const struct session_table *t) {
-    struct session_table *copy = session_table_new(t->max);
+    struct session_table *copy = session_table_new(0);
     if (!copy) return NULL;
+    copy->limits = t->limits;
     copy->is_max_fixed = t->is_max_fixed;
     copy->keeps_proofs = t->keeps_proofs;
-    copy->items = calloc(t->n ? t->n : 1, sizeof *copy->items);
-    if (!copy->items) goto fail;
-    copy->capacity = t->n ? t->n : 1;
-    for (; copy->n < t->n; copy->n++)
-        if (!copy_session(&t->items[copy->n], &copy->items[copy->n])) goto fail;
+    copy->spares_used = t->spares_used;
+    for (size_t i = 0; i < t->n; i++) {
+        struct session s;
+        if (copy_session(t->items[i].session, &s) && session_insert(copy, &s)) continue;
+        session_table_free(copy);
+        return NULL;
+    }
+    sort_lists(copy);
     return copy;
-fail:
-    session_table_free(copy);
-    return NULL;
 }
 
 /* Returns the index of the first session whose id is at least `id`. */
@@ -139,41 +158,69 @@ static size_t lower_bound(const struct session_table *t, uint64_t id) {
     return low;
 }
 
-static struct session *find(const struct session_table *t, uint64_t id) {
+struct session *session_by_id(const struct session_table *t, uint64_t id) {
     size_t i = lower_bound(t, id);
-    return i < t->n && t->items[i].id == id ? &t->items[i] : NULL;
+    return i < t->n && t->items[i].id == id ? t->items[i].session : NULL;
+}
+
+struct session *session_insert(struct session_table *t, const struct session *from) {
+    struct session parts = *from;
+    struct session *s = ARRAY_GROW(t->items, t->n, t->capacity) ? malloc(sizeof *s) : NULL;
+    if (!s) {
+        session_free_parts(&parts);
+        return NULL;
+    }
+    *s = parts;
+    size_t i = lower_bound(t, s->id);
+    memmove(&t->items[i + 1], &t->items[i], (t->n - i) * sizeof *t->items);
+    t->items[i] = (struct session_slot){s->id, s};
+    t->n++;
+    link_newest(t, s);
+    return s;
+}
+
+static void remove_session(struct session_table *t, struct session *s) {
+    size_t i = lower_bound(t, s->id);
+    while (t->items[i].session != s) i++;
+    memmove(&t->items[i], &t->items[i + 1], (t->n - i - 1) * sizeof *t->items);
+    t->n--;
+    unlink_session(t, s);
+    free_session(s);
 }
 
 /* Returns the session that owns the name, or NULL. */
 static struct session *find_name(const struct session_table *t, struct slice name) {
-    for (size_t i = t->n; i-- > 0;) {
-        struct session *s = &t->items[i];
-        if (s->name && !s->ended_seq && strlen(s->name) == name.size_bytes &&
-            memcmp(s->name, name.data, name.size_bytes) == 0)
-            return s;
-    }
-    return NULL;
+    struct session *s = t->lists[SESSIONS_NAMED].newest;
+    while (s &&
+           (strlen(s->name) != name.size_bytes || memcmp(s->name, name.data, name.size_bytes) != 0))
+        s = s->older;
+    return s;
 }
+
+/* ---- Checks of appends */
 
 /* Returns why a session cannot append. */
 static enum session_verdict check_ended(const struct session_table *t, uint64_t session,
                                         const struct session *s, uint64_t *expected) {
     if (s && s->ended_seq) {
         *expected = s->ended_seq;
-        return SESSION_FENCED;
+        return s->is_evicted ? SESSION_UNKNOWN : SESSION_FENCED;
     }
-    for (size_t i = 0; i < t->n; i++) {
-        if (t->items[i].previous != session) continue;
-        *expected = t->items[i].id;
-        return SESSION_FENCED;
+    for (int kind = SESSIONS_NAMED; kind <= SESSIONS_ENDED; kind++) {
+        for (const struct session *next = t->lists[kind].oldest; next; next = next->newer) {
+            if (next->previous != session) continue;
+            *expected = next->id;
+            return SESSION_FENCED;
+        }
     }
+    *expected = 0;
     return SESSION_UNKNOWN;
 }
 
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,
                                    uint64_t acked_below, struct session_answer *answer,
                                    uint64_t *expected) {
-    const struct session *s = find(t, session);
+    const struct session *s = session_by_id(t, session);
     if (!s || s->ended_seq || s->is_detached) return check_ended(t, session, s, expected);
     *expected = s->last + 1;
     if (number > s->last + 1 || number == 0) return SESSION_GAP;
@@ -188,7 +235,7 @@ enum session_verdict session_check(const struct session_table *t, uint64_t sessi
 
 bool session_was_rejected(const struct session_table *t, uint64_t session, uint64_t number,
                           struct rejected_record *rejected) {
-    const struct session *s = find(t, session);
+    const struct session *s = session_by_id(t, session);
     for (size_t i = 0; s && i < s->n_rejections; i++) {
         if (s->rejections[i].number != number) continue;
         *rejected = s->rejections[i].why;
@@ -197,20 +244,62 @@ bool session_was_rejected(const struct session_table *t, uint64_t session, uint6
     return false;
 }
 
-static struct session *insert(struct session_table *t, uint64_t id) {
-    if (!ARRAY_GROW(t->items, t->n, t->capacity)) return NULL;
-    size_t i = lower_bound(t, id);
-    memmove(&t->items[i + 1], &t->items[i], (t->n - i) * sizeof *t->items);
-    t->items[i] = (struct session){.id = id, .used_seq = id, .first_kept = 1};
-    t->n++;
-    return &t->items[i];
+/* ---- Eviction */
+
+static void end_session(struct session_table *t, struct session *s, uint64_t seq) {
+    unlink_session(t, s);
+    s->ended_seq = seq;
+    link_newest(t, s);
 }
 
-static void remove_at(struct session_table *t, size_t i) {
-    free_parts(&t->items[i]);
-    memmove(&t->items[i], &t->items[i + 1], (t->n - i - 1) * sizeof *t->items);
-    t->n--;
+static void evict(struct session_table *t, struct session *s, uint64_t seq) {
+    s->is_evicted = true;
+    end_session(t, s, seq);
 }
+
+static size_t count_unnamed(const struct session_table *t) {
+    return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_HOLDING].n;
+}
+
+/* Returns the session without a name that is unused for the longest time. One must exist. */
+static struct session *longest_unused(const struct session_table *t) {
+    struct session *empty = t->lists[SESSIONS_EMPTY].oldest;
+    struct session *holding = t->lists[SESSIONS_HOLDING].oldest;
+    return !holding || (empty && empty->used_seq < holding->used_seq) ? empty : holding;
+}
+
+/* Returns n_counted after the session's next append. */
+static size_t count_after_append(const struct session *s, uint64_t acked_below) {
+    uint64_t n = acked_below > s->last ? 0 : s->last + 1 - acked_below;
+    if (n > s->n_counted) n = s->n_counted;
+    return n < SESSION_WINDOW ? (size_t)n + 1 : SESSION_WINDOW;
+}
+
+/* Returns the session that the next append of `s` evicts, or NULL. An append adds one result at
+ * most, so one victim is enough. */
+static struct session *victim_of_append(const struct session_table *t, const struct session *s,
+                                        uint64_t acked_below) {
+    if (t->n_results < t->limits.results || s->name ||
+        count_after_append(s, acked_below) <= s->n_counted)
+        return NULL;
+    struct session *oldest = t->lists[SESSIONS_HOLDING].oldest;
+    return oldest == s ? s->newer : oldest;
+}
+
+bool session_open_must_wait(const struct session_table *t, uint64_t idle_seq) {
+    return t->spares_used && count_unnamed(t) >= t->limits.sessions &&
+           longest_unused(t)->used_seq > idle_seq;
+}
+
+bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
+                              uint64_t idle_seq) {
+    if (!t->spares_used || t->n_results < t->limits.results) return false;
+    const struct session *s = session_by_id(t, session);
+    const struct session *victim = s ? victim_of_append(t, s, acked_below) : NULL;
+    return victim && victim->used_seq > idle_seq;
+}
+
+/* ---- Changes */
 
 static void forget_rejections(struct session *s) {
     size_t drop = 0;
@@ -218,13 +307,17 @@ static void forget_rejections(struct session *s) {
     if (drop == 0) return;
     s->n_rejections -= drop;
     memmove(s->rejections, s->rejections + drop, s->n_rejections * sizeof *s->rejections);
+    if (s->n_rejections > 0 || s->rejections_capacity <= SPARE_RESULTS) return;
+    free(s->rejections);
+    s->rejections = NULL;
+    s->rejections_capacity = 0;
 }
 
 /* Drops the results of numbers below acked_below, which the client has received. Keeps uncommitted
  * ones: session_truncate needs them to find the last number that is still in the log. If the
  * session has a name, also keeps the last committed one, for the next owner of the name. */
 static void forget(struct session *s, uint64_t acked_below, uint64_t commit_seq) {
-    size_t drop = 0, n = kept(s);
+    size_t drop = 0, n = session_kept(s);
     while (drop < n && s->first_kept + drop < acked_below &&
            s->answers[drop].last_seq <= commit_seq)
         drop++;
@@ -236,38 +329,58 @@ static void forget(struct session *s, uint64_t acked_below, uint64_t commit_seq)
     if (s->n_rejections > 0) forget_rejections(s);
 }
 
-/* Makes room for one more result. Moves the results only if that frees half of the memory, so that
- * an append costs the same with any number of them. */
+/* Makes room for one more result, and shrinks memory that is mostly empty. Half of it is free after
+ * each move, so that an append costs the same with any number of results. */
 static bool make_room(struct session *s) {
-    size_t n = kept(s), dropped = s->memory ? (size_t)(s->answers - s->memory) : 0;
-    if (dropped + n < s->capacity) return true;
-    if (dropped > 0 && dropped >= n) {
-        s->answers = memmove(s->memory, s->answers, n * sizeof *s->answers);
-        return true;
-    }
-    if (!ARRAY_GROW(s->memory, dropped + n, s->capacity)) return false;
-    s->answers = s->memory + dropped;
+    size_t n = session_kept(s), dropped = s->memory ? (size_t)(s->answers - s->memory) : 0;
+    size_t capacity = 2 * n + 2;
+    bool is_mostly_empty = s->capacity > 4 * n + SPARE_RESULTS;
+    if (dropped + n < s->capacity && !is_mostly_empty) return true;
+    if (dropped > 0) s->answers = memmove(s->memory, s->answers, n * sizeof *s->answers);
+    if (s->capacity >= capacity && !is_mostly_empty) return true;
+    struct session_answer *memory = realloc(s->memory, capacity * sizeof *memory);
+    if (!memory) return n < s->capacity;
+    s->answers = s->memory = memory;
+    s->capacity = capacity;
     return true;
 }
 
 static replog_status remember(struct session *s, const struct block_header *h,
                               const struct session_proof *proof, uint64_t commit_seq) {
     forget(s, h->acked_below, commit_seq);
-    if (kept(s) >= SESSION_WINDOW) forget(s, s->first_kept + 1, commit_seq);
+    if (session_kept(s) >= SESSION_WINDOW) forget(s, s->first_kept + 1, commit_seq);
     if (!make_room(s)) return REPLOG_RESOURCE_EXHAUSTED;
-    s->answers[kept(s)] = (struct session_answer){
+    s->answers[session_kept(s)] = (struct session_answer){
         .first_seq = h->first_seq, .last_seq = block_last_seq(h), .term = h->term, .proof = *proof};
     s->last = h->session_seq;
-    s->used_seq = block_last_seq(h);
     return REPLOG_OK;
+}
+
+/* Makes `s` the session that was used last, and evicts another one if its result needs space.
+ * Returns false if out of memory. */
+static bool note_use(struct session_table *t, struct session *s, const struct block_header *h) {
+    uint64_t seq = block_last_seq(h);
+    if (seq > t->commit_seq) {
+        if (!ARRAY_GROW(t->undo, t->n_undo, t->undo_capacity)) return false;
+        t->undo[t->n_undo++] = (struct session_undo){seq, s->id, s->used_seq, s->n_counted};
+    }
+    struct session *victim = victim_of_append(t, s, h->acked_below);
+    if (victim) evict(t, victim, seq);
+    unlink_session(t, s);
+    s->n_counted = count_after_append(s, h->acked_below);
+    s->used_seq = seq;
+    link_newest(t, s);
+    return true;
 }
 
 replog_status session_append(struct session_table *t, const struct block_header *h,
                              const struct rejected_record *rejected) {
     if (h->session == 0) return REPLOG_OK;
-    struct session *s = find(t, h->session);
-    /* the session may be evicted here, but not yet on the leader that accepted the append */
-    if (!s || h->session_seq != s->last + 1) return REPLOG_OK;
+    if (t->is_unsorted) sort_lists(t);
+    struct session *s = session_by_id(t, h->session);
+    /* a leader of version 0.3 or older accepts appends until their eviction is committed */
+    if (!s || s->ended_seq || h->session_seq != s->last + 1) return REPLOG_OK;
+    if (!note_use(t, s, h)) return REPLOG_RESOURCE_EXHAUSTED;
     if (rejected) {
         if (!ARRAY_GROW(s->rejections, s->n_rejections, s->rejections_capacity))
             return REPLOG_RESOURCE_EXHAUSTED;
@@ -281,104 +394,103 @@ replog_status session_append(struct session_table *t, const struct block_header 
 
 /* Returns the end of the session's last append, also under an earlier owner of its name. */
 static uint64_t last_append_seq(const struct session *s) {
-    return kept(s) ? s->answers[kept(s) - 1].last_seq : s->before_seq;
+    return session_kept(s) ? s->answers[session_kept(s) - 1].last_seq : s->before_seq;
 }
 
 /* Lets a new session continue the numbers of the one that has its name. */
-static void take_over(struct session *fresh, struct session *old) {
+static void take_over(struct session_table *t, struct session *fresh, struct session *old) {
     fresh->last = old->last;
     fresh->first_kept = old->last + 1;
     fresh->before_seq = last_append_seq(old);
     fresh->previous = old->id;
-    old->ended_seq = fresh->id;
+    end_session(t, old, fresh->id);
+}
+
+/* Returns false if out of memory. */
+static bool open_session(struct session_table *t, uint64_t seq, struct slice name) {
+    struct session fresh = {.id = seq, .used_seq = seq, .first_kept = 1}, *old = NULL;
+    if (name.size_bytes > 0) {
+        fresh.name = strndup((const char *)name.data, name.size_bytes);
+        if (!fresh.name) return false;
+        old = find_name(t, name);
+    }
+    struct session *s = session_insert(t, &fresh);
+    if (s && old) take_over(t, s, old);
+    return s != NULL;
 }
 
 replog_status session_change(struct session_table *t, uint64_t seq,
                              const struct session_record *record) {
-    struct session *s = find(t, record->change == SESSION_CLOSES ? record->session : seq);
+    if (t->is_unsorted) sort_lists(t);
+    struct session *s = session_by_id(t, record->change == SESSION_CLOSES ? record->session : seq);
     if (record->change == SESSION_CLOSES) {
-        if (s && !s->ended_seq) s->ended_seq = seq;
-        return REPLOG_OK;
-    }
-    if (s) return REPLOG_OK;
-    char *name = NULL;
-    if (record->name.size_bytes > 0) {
-        name = strndup((const char *)record->name.data, record->name.size_bytes);
-        if (!name) return REPLOG_RESOURCE_EXHAUSTED;
-    }
-    s = insert(t, seq);
-    if (!s) {
-        free(name);
+        if (s && !s->ended_seq) end_session(t, s, seq);
+    } else if (!s && !open_session(t, seq, record->name)) {
         return REPLOG_RESOURCE_EXHAUSTED;
     }
-    struct session *old = name ? find_name(t, record->name) : NULL;
-    s->name = name;
-    if (old) take_over(s, old);
+    while (count_unnamed(t) > t->limits.sessions) evict(t, longest_unused(t), seq);
     return REPLOG_OK;
 }
 
 void session_commit(struct session_table *t, uint64_t commit_seq) {
     t->commit_seq = commit_seq;
+    while (t->first_undo < t->n_undo && t->undo[t->first_undo].seq <= commit_seq) t->first_undo++;
+    size_t n_left = t->n_undo - t->first_undo;
+    if (t->first_undo <= n_left) return;
+    memmove(t->undo, t->undo + t->first_undo, n_left * sizeof *t->undo);
+    t->first_undo = 0;
+    t->n_undo = n_left;
+    if (n_left > 0 || t->undo_capacity <= SPARE_UNDOS) return;
+    free(t->undo);
+    t->undo = NULL;
+    t->undo_capacity = 0;
+}
+
+/* Leaves the lists invalid until sort_lists. */
+static void undo_uses(struct session_table *t, uint64_t keep_seq) {
+    while (t->n_undo > t->first_undo && t->undo[t->n_undo - 1].seq > keep_seq) {
+        const struct session_undo *undo = &t->undo[--t->n_undo];
+        struct session *s = session_by_id(t, undo->session);
+        if (!s) continue;
+        s->used_seq = undo->used_seq;
+        s->n_counted = undo->n_counted;
+    }
 }
 
 void session_truncate(struct session_table *t, uint64_t keep_seq) {
-    for (size_t i = t->n; i-- > 0;) {
-        struct session *s = &t->items[i];
-        if (s->id > keep_seq) {
-            remove_at(t, i);
-            continue;
+    undo_uses(t, keep_seq);
+    while (t->n > 0 && t->items[t->n - 1].id > keep_seq) free_session(t->items[--t->n].session);
+    for (size_t i = 0; i < t->n; i++) {
+        struct session *s = t->items[i].session;
+        if (s->ended_seq > keep_seq) {
+            s->ended_seq = 0;
+            s->is_evicted = false;
         }
-        if (s->ended_seq > keep_seq) s->ended_seq = 0;
-        while (kept(s) && s->answers[kept(s) - 1].last_seq > keep_seq) s->last--;
+        while (session_kept(s) && s->answers[session_kept(s) - 1].last_seq > keep_seq) s->last--;
         while (s->n_rejections && s->rejections[s->n_rejections - 1].number > s->last)
             s->n_rejections--;
-        if (s->used_seq > keep_seq) s->used_seq = keep_seq;
     }
+    sort_lists(t);
 }
 
-static void remove_ended(struct session_table *t, uint64_t commit_seq,
-                         void (*fn)(uint64_t session, void *user), void *user) {
-    for (size_t i = t->n; i-- > 0;) {
-        const struct session *s = &t->items[i];
-        if (s->ended_seq == 0 || s->ended_seq > commit_seq) continue;
-        if (fn) fn(s->id, user);
-        remove_at(t, i);
-    }
-}
-
-/* Returns how many of the first n sessions have a name. */
-static size_t count_names(const struct session_table *t, size_t n) {
-    size_t n_names = 0;
-    for (size_t i = 0; i < n; i++) n_names += t->items[i].name != NULL;
-    return n_names;
-}
-
-void session_evict(struct session_table *t, uint64_t commit_seq,
-                   void (*fn)(uint64_t session, void *user), void *user) {
-    remove_ended(t, commit_seq, fn, user);
-    size_t n = commit_seq < UINT64_MAX ? lower_bound(t, commit_seq + 1) : t->n;
-    size_t limit = t->max + count_names(t, n);
-    for (; n > limit; n--) {
-        size_t oldest = n;
-        for (size_t i = 0; i < n; i++) {
-            if (t->items[i].used_seq > commit_seq || t->items[i].name) continue;
-            if (oldest == n || t->items[i].used_seq < t->items[oldest].used_seq) oldest = i;
-        }
-        if (oldest == n) return;
-        if (fn) fn(t->items[oldest].id, user);
-        remove_at(t, oldest);
+void session_remove_ended(struct session_table *t, uint64_t commit_seq,
+                          void (*fn)(uint64_t session, void *user), void *user) {
+    const struct session_list *ended = &t->lists[SESSIONS_ENDED];
+    while (ended->oldest && ended->oldest->ended_seq <= commit_seq) {
+        if (fn) fn(ended->oldest->id, user);
+        remove_session(t, ended->oldest);
     }
 }
 
 void session_clear(struct session_table *t, void (*fn)(uint64_t session, void *user), void *user) {
     for (size_t i = t->n; i-- > 0;) {
-        struct session *s = &t->items[i];
+        struct session *s = t->items[i].session;
         if (s->name && !s->ended_seq) {
             s->is_detached = true;
             continue;
         }
         if (fn) fn(s->id, user);
-        remove_at(t, i);
+        remove_session(t, s);
     }
 }
 
@@ -393,15 +505,13 @@ static void describe(const struct session *s, struct session_info *info) {
 }
 
 size_t session_count_names(const struct session_table *t) {
-    size_t n = 0;
-    for (size_t i = 0; i < t->n; i++) n += t->items[i].name && !t->items[i].ended_seq;
-    return n;
+    return t->lists[SESSIONS_NAMED].n;
 }
 
 bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_t *at,
                        struct session_info *info) {
     for (; *at < t->n; ++*at) {
-        const struct session *s = &t->items[*at];
+        const struct session *s = t->items[*at].session;
         bool has_ended = s->ended_seq && s->ended_seq <= commit_seq;
         if (!s->name || has_ended || s->id > commit_seq) continue;
         describe(s, info);
@@ -412,7 +522,7 @@ bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_
 }
 
 bool session_find(const struct session_table *t, uint64_t session, struct session_info *info) {
-    const struct session *s = find(t, session);
+    const struct session *s = session_by_id(t, session);
     if (!s || s->ended_seq) return false;
     describe(s, info);
     return true;
@@ -423,131 +533,4 @@ bool session_find_name(const struct session_table *t, struct slice name,
     const struct session *s = find_name(t, name);
     if (s) describe(s, info);
     return s != NULL;
-}
-
-/* ---- The form in the store */
-
-static bool has_proofs(const struct session *s) {
-    for (size_t i = kept(s); i-- > 0;)
-        if (s->answers[i].proof.hash) return true;
-    return false;
-}
-
-static void encode_proofs(const struct session *s, struct buffer *out) {
-    uint8_t *at = buffer_extend(out, kept(s) * STORED_PROOF_BYTES);
-    for (size_t i = 0; at && i < kept(s); i++, at += STORED_PROOF_BYTES) {
-        const struct session_proof *proof = &s->answers[i].proof;
-        put_u64(at, proof->hash);
-        put_u64(at + 8, proof->prev_chain);
-        put_u64(at + 16, proof->timestamp_us);
-        put_u64(at + 24, proof->acked_below);
-    }
-}
-
-static void decode_proofs(struct cursor *c, struct session *s) {
-    for (size_t i = 0; i < kept(s); i++) {
-        struct session_proof *proof = &s->answers[i].proof;
-        proof->hash = cursor_u64(c);
-        proof->prev_chain = cursor_u64(c);
-        proof->timestamp_us = cursor_u64(c);
-        proof->acked_below = cursor_u64(c);
-    }
-}
-
-static void encode_more(const struct session *s, struct buffer *out) {
-    size_t name_bytes = s->name ? strlen(s->name) : 0;
-    buffer_u64(out, s->previous);
-    buffer_u64(out, s->before_seq);
-    buffer_u8(out, (s->is_detached ? STORED_DETACHED : 0) | (has_proofs(s) ? STORED_PROOFS : 0));
-    buffer_u8(out, (uint8_t)name_bytes);
-    buffer_append(out, s->name ? s->name : "", name_bytes);
-    if (has_proofs(s)) encode_proofs(s, out);
-    for (size_t i = 0; i < s->n_rejections; i++) {
-        buffer_u64(out, s->rejections[i].number);
-        buffer_u64(out, s->rejections[i].why.actual_seq);
-        buffer_u32(out, s->rejections[i].why.condition);
-    }
-}
-
-static bool decode_rejections(struct cursor *c, struct session *s) {
-    size_t n = (c->size_bytes - c->offset) / STORED_REJECTION_BYTES;
-    if (n > SESSION_WINDOW + 1) return false;
-    s->rejections = n ? calloc(n, sizeof *s->rejections) : NULL;
-    if (n && !s->rejections) return false;
-    s->n_rejections = s->rejections_capacity = n;
-    for (size_t i = 0; i < n; i++) {
-        struct rejection *r = &s->rejections[i];
-        r->number = cursor_u64(c);
-        r->why.actual_seq = cursor_u64(c);
-        r->why.condition = cursor_u32(c);
-    }
-    return true;
-}
-
-/* Decodes what encode_more has written. Returns false if it is malformed, or if out of memory. */
-static bool decode_more(struct cursor *c, struct session *s) {
-    if (c->offset == c->size_bytes) return true;
-    s->previous = cursor_u64(c);
-    s->before_seq = cursor_u64(c);
-    uint8_t flags = cursor_u8(c);
-    s->is_detached = flags & STORED_DETACHED;
-    size_t name_bytes = cursor_u8(c);
-    const uint8_t *name = cursor_bytes(c, name_bytes);
-    if (c->failed || (name_bytes && !name_is_valid((struct slice){name, name_bytes}))) return false;
-    if (name_bytes) s->name = strndup((const char *)name, name_bytes);
-    if (flags & STORED_PROOFS) decode_proofs(c, s);
-    return (s->name || !name_bytes) && !c->failed && decode_rejections(c, s) &&
-           c->offset == c->size_bytes;
-}
-
-bool session_encode(const struct session_table *t, uint64_t session, struct buffer *out) {
-    const struct session *s = find(t, session);
-    if (!s) return false;
-    buffer_u64(out, s->last);
-    buffer_u64(out, s->used_seq);
-    buffer_u64(out, s->first_kept);
-    for (size_t i = 0; i < kept(s); i++) {
-        buffer_u64(out, s->answers[i].first_seq);
-        buffer_u64(out, s->answers[i].last_seq);
-        buffer_u64(out, s->answers[i].term);
-    }
-    if (s->name || s->n_rejections || has_proofs(s)) encode_more(s, out);
-    return true;
-}
-
-static replog_status malformed(replog_error *err, uint64_t session) {
-    return error_set(err, REPLOG_DATA_LOSS, "the store's entry of session %llu is malformed",
-                     (unsigned long long)session);
-}
-
-replog_status session_decode(struct session_table *t, uint64_t session, struct slice value,
-                             replog_error *err) {
-    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
-    uint64_t last = cursor_u64(&c), used_seq = cursor_u64(&c), first_kept = cursor_u64(&c);
-    uint64_t n = last + 1 - first_kept;
-    if (c.failed || first_kept == 0 || first_kept > last + 1 || n > SESSION_WINDOW ||
-        value.size_bytes < STORED_HEADER_BYTES + n * STORED_ANSWER_BYTES ||
-        t->n >= SESSION_HARD_MAX)
-        return malformed(err, session);
-    struct session *s = insert(t, session);
-    if (!s) return error_no_memory(err, "the session table");
-    if (n) {
-        s->answers = s->memory = calloc(n, sizeof *s->answers);
-        if (!s->answers) {
-            remove_at(t, (size_t)(s - t->items));
-            return error_no_memory(err, "the session table");
-        }
-    }
-    s->capacity = n;
-    s->last = last;
-    s->used_seq = used_seq;
-    s->first_kept = first_kept;
-    for (size_t i = 0; i < n; i++) {
-        s->answers[i].first_seq = cursor_u64(&c);
-        s->answers[i].last_seq = cursor_u64(&c);
-        s->answers[i].term = cursor_u64(&c);
-    }
-    if (decode_more(&c, s)) return REPLOG_OK;
-    remove_at(t, (size_t)(s - t->items));
-    return malformed(err, session);
 }

@@ -6,6 +6,10 @@
  * continues its numbers. So of two processes with one name, only the later one can append. Sessions
  * with a name are never evicted.
  *
+ * Sessions without a name are limited, and so is the sum of their results. A record that exceeds a
+ * limit evicts the session that is unused for the longest time; for a result, the first one that
+ * has results. The victim follows from the log alone, and not from the commit seq.
+ *
  * A replica has two tables. The first one covers the whole log: a leader checks new appends with
  * it, and truncating the tail also undoes its changes. The second one covers the log up to the
  * applied seq, and is saved in the store.
@@ -43,15 +47,28 @@ struct session_table *session_table_new(size_t max_sessions);
 /* Sets the rules of the feature level that is in force from here on. */
 void session_set_level(struct session_table *t, uint32_t level);
 void session_table_free(struct session_table *t);
+/* Copies a table without uncommitted blocks. */
 struct session_table *session_table_copy(const struct session_table *t);
 size_t session_table_count(const struct session_table *t);
+
+/* The limits for all sessions without a name together. */
+struct session_limits {
+    size_t sessions, results;
+};
+struct session_limits session_table_limits(const struct session_table *t);
+/* Return true if the feature level spares sessions in use, and a new session without a name, or the
+ * next append of `session`, would evict one that was opened or appended to after idle_seq. After
+ * session_decode, they are valid only for a copy of the table. */
+bool session_open_must_wait(const struct session_table *t, uint64_t idle_seq);
+bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
+                              uint64_t idle_seq);
 
 enum session_verdict {
     SESSION_ADMIT,   /* the next number: append it */
     SESSION_REPEAT,  /* an append with that number is in the log, and *answer is its result */
     SESSION_TAKEN,   /* the same, but it has other content. The caller finds that out */
     SESSION_FENCED,  /* it was closed, or another process has taken over its name, at *expected */
-    SESSION_UNKNOWN, /* no such session, or not any more */
+    SESSION_UNKNOWN, /* no such session. If *expected is not 0, it was evicted at that seq */
     SESSION_GAP,     /* numbers are missing: the next one is *expected */
     SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
     SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
@@ -80,19 +97,14 @@ replog_status session_change(struct session_table *t, uint64_t seq,
 void session_commit(struct session_table *t, uint64_t commit_seq);
 /* Undoes all blocks above keep_seq: they were truncated. */
 void session_truncate(struct session_table *t, uint64_t keep_seq);
-/* Removes the sessions that have ended, then evicts those beyond the table's limit, the longest
- * unused first. Evicts only sessions without a name that were opened and last used up to
- * commit_seq. Calls fn (may be NULL) with the id of each removed session.
- *
- * The two tables may therefore evict different sessions. That is safe: a table contains either the
- * complete state of a session or none, so no append is accepted twice. A client whose session is
- * unknown to a new leader gets an error. */
-void session_evict(struct session_table *t, uint64_t commit_seq,
-                   void (*fn)(uint64_t session, void *user), void *user);
+/* Removes the sessions that have ended or were evicted up to commit_seq. Calls fn (may be NULL)
+ * with the id of each. */
+void session_remove_ended(struct session_table *t, uint64_t commit_seq,
+                          void (*fn)(uint64_t session, void *user), void *user);
 
 /* Removes all sessions without a name, because another cluster has opened them. Those with a name
  * stay, but have ended: whoever opens the name continues its numbers. Calls fn like
- * session_evict. */
+ * session_remove_ended. */
 void session_clear(struct session_table *t, void (*fn)(uint64_t session, void *user), void *user);
 
 /* A session with a name. */

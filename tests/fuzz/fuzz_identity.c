@@ -188,7 +188,7 @@ static bool session(struct fuzz *f) {
             .first_seq = 1 + fuzz_u8(f), .n_records = 1, .session = id, .session_seq = expected};
         if (status == REPLOG_OK) session_append(t, &h, NULL);
         session_truncate(t, fuzz_u8(f));
-        session_evict(t, UINT64_MAX, NULL, NULL);
+        session_remove_ended(t, UINT64_MAX, NULL, NULL);
     }
     struct session_table *copy = session_table_copy(t);
     CHECK(copy && session_table_count(copy) == session_table_count(t));

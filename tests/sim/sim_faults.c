@@ -188,6 +188,7 @@ static void draw_scrub(struct sim *sim) {
 static void draw_sessions(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "sessions");
     if (rng_between(&rng, 1, 100) <= 20) sim->max_sessions = rng_between(&rng, 1, 6);
+    sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
 /* Returns false for kinds of faults after which the checkers could not judge the run. */

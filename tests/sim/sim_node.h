@@ -45,6 +45,7 @@ struct sim_member {
     bool start_pending;
     uint64_t start_at_us, start_gen;
     uint64_t rng;
+    uint64_t n_read_asks, read_context; /* its requests for a read index; context of the last */
 
     /* the replica has failed: the process ends when the current call returns */
     bool dying;

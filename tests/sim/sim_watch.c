@@ -37,6 +37,7 @@ void sim_watch_free(struct sim_watch *w) {
     free(w->votes);
     free(w->model);
     sim_reuse_free(&w->reuse);
+    watch_sessions_free(w->sessions);
     free(w);
 }
 
@@ -163,6 +164,7 @@ static void truth_add(struct sim_member *m, const struct block_header *h, const 
     check_quorum(m, h);
     check_time(m, h);
     watch_model_apply(w, h, bytes);
+    watch_sessions_committed(m->sim, h, bytes);
     w->truth[w->n_truth++] = (struct truth){.end = {block_last_seq(h), h->term, h->hash},
                                             .timestamp_us = h->timestamp_us,
                                             .reported_us = m->sim->now_us,
@@ -476,6 +478,7 @@ static void check_hold(struct sim_member *m, uint64_t upto) {
 void sim_watch_effect(struct sim_member *m, const struct core_effect *fx) {
     if (m->sim->unchecked) return;
     if (fx->type == CORE_FX_TRIM_HEAD) check_hold(m, fx->trim_head.upto);
+    if (fx->type == CORE_FX_WRITE) watch_sessions_written(m->sim, fx->write.last_seq);
     if (fx->type == CORE_FX_PUBLISH) watch_record(m)->changed = true;
     if (fx->type == CORE_FX_REFUSE) check_refusal(m, fx->refuse.text);
     if (fx->type == CORE_FX_WELCOME) check_welcome(m, fx->welcome.peer, fx->welcome.stream);

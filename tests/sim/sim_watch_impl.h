@@ -75,6 +75,7 @@ struct sim_watch {
     size_t model_capacity, n_model;
     uint64_t content, rng;
     struct sim_reuse reuse;
+    struct session_watch *sessions;
     uint64_t cluster_id;        /* of the run */
     bool lost;                  /* see sim_has_lost; the truth then contains only what is certain */
     uint64_t probes, probe_seq; /* number of appends by the checkers; the seq of the one that was
@@ -98,6 +99,14 @@ void watch_model_apply(struct sim_watch *w, const struct block_header *h, const 
 void watch_check_store(struct sim_member *m);
 /* Compares all stores that have applied the same seq. For runs in which the truth is incomplete. */
 void watch_check_same_stores(struct sim *sim);
+
+/* ---- sim_watch_sessions.c */
+
+void watch_sessions_free(struct session_watch *w);
+/* Notes that a member writes its log up to `seq`. */
+void watch_sessions_written(struct sim *sim, uint64_t seq);
+/* Checks that the next committed block evicts no session in use. */
+void watch_sessions_committed(struct sim *sim, const struct block_header *h, const uint8_t *bytes);
 
 /* ---- sim_watch_versions.c */
 

@@ -34,6 +34,7 @@ static int start(void **state) {
     (void)state;
     w = world_new(3, 1);
     w->sim->max_sessions = MAX_SESSIONS;
+    w->options->session_use_ms = 1;
     world_start_all(w);
     leader = world_leader(w, 10000);
     follower = leader % 3 + 1;
@@ -157,7 +158,10 @@ static void an_append_without_a_session_is_forwarded_once(void **state) {
 static void a_refused_second_attempt_leaves_the_outcome_unknown(void **state) {
     (void)state;
     commit_without_reply(open_session());
-    for (int i = 0; i <= MAX_SESSIONS; i++) open_session(); /* evicts the first one */
+    for (int i = 0; i <= MAX_SESSIONS; i++) { /* evicts the first one */
+        world_run(w, 30);
+        open_session();
+    }
     lose_the_reply();
     assert_int_equal(times_committed(), 1);
     assert_non_null(strstr(answer.text, "session"));

@@ -491,7 +491,10 @@ static void a_read_index_from_somebody_else(void **state) {
     struct stage s;
     set_stage(&s);
     uint64_t t = world_ask(s.w, s.listener, CORE_EV_READ_INDEX, 0, false);
-    for (uint64_t context = 1; context < 40; context++) {
+    assert_int_equal(world_wait(s.w, t, 5000), REPLOG_OK);
+    uint64_t last_context = sim_member(s.w->sim, s.listener)->read_context;
+    t = world_ask(s.w, s.listener, CORE_EV_READ_INDEX, 0, false);
+    for (uint64_t context = last_context + 1; context < last_context + 40; context++) {
         struct peer_msg msg = {
             .kind = PEER_READ_ANSWER, .context = context, .read_index = {true, 1}};
         if (!liar_say(s.w, s.liar, s.listener, msg)) break;

@@ -128,10 +128,12 @@ static void count_evicted(uint64_t session, void *user) {
 static void the_longest_unused_is_evicted(void **state) {
     (void)state;
     struct session_table *t = session_table_new(0);
-    for (uint64_t i = 1; i <= SESSION_MAX + 1; i++) open_session(t, i);
-    append(t, 1, 1, SESSION_MAX + 2, 1, 1);
+    for (uint64_t i = 1; i <= SESSION_MAX; i++) open_session(t, i);
+    append(t, 1, 1, SESSION_MAX + 1, 1, 1);
+    assert_false(session_open_must_wait(t, 0)); /* not below level 3 */
+    open_session(t, SESSION_MAX + 2);
     uint64_t gone = 0;
-    session_evict(t, SESSION_MAX + 2, count_evicted, &gone);
+    session_remove_ended(t, SESSION_MAX + 2, count_evicted, &gone);
     assert_int_equal(gone, 2);
     assert_int_equal(session_table_count(t), SESSION_MAX);
     assert_int_equal(check(t, 1, 2, NULL), SESSION_ADMIT);
@@ -145,14 +147,76 @@ static void only_what_is_committed_counts(void **state) {
     struct session_table *t = session_table_new(2);
     uint64_t gone = 0;
     for (uint64_t i = 1; i <= 3; i++) open_session(t, i);
-    session_evict(t, 2, count_evicted, &gone);
+    session_remove_ended(t, 2, count_evicted, &gone);
     assert_int_equal(gone, 0);
     session_truncate(t, 2);
     assert_int_equal(session_table_count(t), 2);
-    open_session(t, 3);
-    append(t, 1, 1, 4, 1, 1);
-    session_evict(t, 3, count_evicted, &gone);
+    append(t, 1, 1, 3, 1, 1);
+    open_session(t, 4);
+    session_remove_ended(t, 3, count_evicted, &gone);
+    assert_int_equal(gone, 0);
+    assert_int_equal(check(t, 2, 1, NULL), SESSION_UNKNOWN);
+    session_remove_ended(t, 4, count_evicted, &gone);
     assert_int_equal(gone, 2);
+    session_table_free(t);
+}
+
+static struct session_table *full_table(void) {
+    struct session_table *t = session_table_new(0);
+    session_set_level(t, LEVEL_PROOFS);
+    for (uint64_t i = 1; i <= SESSION_MAX_LARGE; i++) open_session(t, i);
+    return t;
+}
+
+/* Returns the table after a restart. */
+static struct session_table *reload(const struct session_table *t, uint64_t end_seq) {
+    struct session_table *loaded = session_table_new(0);
+    for (uint64_t id = 1; id <= end_seq; id++) {
+        struct buffer value = {0};
+        replog_error err = {.text = ""};
+        if (session_encode(t, id, &value))
+            assert_int_equal(
+                session_decode(loaded, id, (struct slice){value.data, value.size_bytes}, &err),
+                REPLOG_OK);
+        buffer_free(&value);
+    }
+    return loaded;
+}
+
+static void level_3_keeps_many_sessions_in_the_order_of_use(void **state) {
+    (void)state;
+    struct session_table *t = full_table();
+    uint64_t seq = SESSION_MAX_LARGE, gone = 0;
+    for (uint64_t id = SESSION_MAX_LARGE; id > 0; id--) append(t, id, 1, ++seq, 1, 1);
+    assert_true(session_open_must_wait(t, SESSION_MAX_LARGE));
+    assert_false(session_open_must_wait(t, SESSION_MAX_LARGE + 1));
+    struct session_table *loaded = reload(t, SESSION_MAX_LARGE);
+    session_set_level(loaded, LEVEL_PROOFS);
+    for (uint64_t id = SESSION_MAX_LARGE; id > SESSION_MAX_LARGE - 1000; id--, gone = 0) {
+        open_session(loaded, ++seq);
+        session_remove_ended(loaded, seq, count_evicted, &gone);
+        assert_int_equal(gone, id);
+    }
+    assert_int_equal(session_table_count(loaded), SESSION_MAX_LARGE);
+    session_table_free(t);
+    session_table_free(loaded);
+}
+
+static void a_result_beyond_the_limit_evicts_a_session_with_results(void **state) {
+    (void)state;
+    struct session_table *t = full_table();
+    uint64_t seq = SESSION_MAX_LARGE, gone = 0;
+    assert_int_equal(session_table_limits(t).results, 1024 * SESSION_WINDOW);
+    for (uint64_t id = 101; id <= 100 + 1024; id++)
+        for (uint64_t number = 1; number <= SESSION_WINDOW; number++)
+            append(t, id, number, ++seq, 1, 1);
+    assert_true(session_append_must_wait(t, 1, 1, SESSION_MAX_LARGE));
+    assert_false(session_append_must_wait(t, 500, 2, 0)); /* it replaces a result */
+    assert_false(session_append_must_wait(t, 1, 1, SESSION_MAX_LARGE + SESSION_WINDOW));
+    append(t, 1, 1, ++seq, 1, 1);
+    session_remove_ended(t, seq, count_evicted, &gone);
+    assert_int_equal(gone, 101);
+    assert_false(session_append_must_wait(t, 2, 1, 0));
     session_table_free(t);
 }
 
@@ -245,9 +309,9 @@ static void a_fenced_session_stays_fenced_after_its_removal(void **state) {
     uint64_t gone = 0;
     open_name(t, 10, "pay");
     open_name(t, 20, "pay");
-    session_evict(t, 19, count_evicted, &gone);
+    session_remove_ended(t, 19, count_evicted, &gone);
     assert_int_equal(gone, 0); /* the second owner may still be truncated */
-    session_evict(t, 20, count_evicted, &gone);
+    session_remove_ended(t, 20, count_evicted, &gone);
     assert_int_equal(gone, 10);
     assert_int_equal(fenced_at(t, 10, 1), 20);
     session_table_free(t);
@@ -296,7 +360,7 @@ static void names_are_never_evicted(void **state) {
         open_name(t, ++seq, name);
     }
     while (seq < 7) open_session(t, ++seq);
-    session_evict(t, seq, count_evicted, &gone);
+    session_remove_ended(t, seq, count_evicted, &gone);
     assert_int_equal(gone, 5);
     assert_int_equal(session_table_count(t), 6);
     struct session_info info;
@@ -486,20 +550,12 @@ static void assert_same(struct session_table *a, struct session_table *b, uint64
 
 /* Returns the table after a restart. The store's table has no session that has ended. */
 static struct session_table *stored(const struct log *log) {
-    struct session_table *t = session_table_new(0), *loaded = session_table_new(0);
+    struct session_table *t = session_table_new(0);
     for (uint64_t seq = 1; seq <= log->end_seq; seq++) {
         fold(t, log, seq);
-        if (!log->at[seq].header.session) session_evict(t, seq, NULL, NULL);
+        if (!log->at[seq].header.session) session_remove_ended(t, seq, NULL, NULL);
     }
-    for (uint64_t id = 1; id <= log->end_seq; id++) {
-        struct buffer value = {0};
-        replog_error err = {.text = ""};
-        if (session_encode(t, id, &value))
-            assert_int_equal(
-                session_decode(loaded, id, (struct slice){value.data, value.size_bytes}, &err),
-                REPLOG_OK);
-        buffer_free(&value);
-    }
+    struct session_table *loaded = reload(t, log->end_seq);
     session_table_free(t);
     return loaded;
 }
@@ -518,7 +574,7 @@ static void truncations_leave_no_trace(void **state) {
             if (rng_next(&rng) % 4 == 0) {
                 log.commit_seq = rng_between(&rng, log.commit_seq, log.end_seq);
                 session_commit(t, log.commit_seq);
-                session_evict(t, log.commit_seq, NULL, NULL);
+                session_remove_ended(t, log.commit_seq, NULL, NULL);
             }
             if (rng_next(&rng) % 16 == 0) {
                 log.end_seq = rng_between(&rng, log.commit_seq, log.end_seq);
@@ -533,6 +589,57 @@ static void truncations_leave_no_trace(void **state) {
         session_table_free(t);
         session_table_free(fresh);
         session_table_free(loaded);
+    }
+}
+
+/* Adds a record to a log of few sessions, which seldom acknowledge their results. */
+static void add_crowded(struct log *log, struct session_table *t, uint64_t *rng) {
+    uint64_t seq = ++log->end_seq, open[MOST_RECORDS], n = 0;
+    struct session_info info;
+    memset(&log->at[seq], 0, sizeof log->at[seq]);
+    log->at[seq].change.change = SESSION_OPENS;
+    for (uint64_t id = 1; id < seq; id++)
+        if (session_find(t, id, &info)) open[n++] = id;
+    if (n == 0 || rng_next(rng) % (n < 3 ? 4 : 100) == 0) return;
+    assert_true(session_find(t, open[rng_next(rng) % n], &info));
+    uint64_t number = info.last_number + 1;
+    log->at[seq].header = (struct block_header){.first_seq = seq,
+                                                .n_records = 1,
+                                                .session = info.session,
+                                                .session_seq = number,
+                                                .acked_below = rng_next(rng) % 80 ? 1 : number};
+}
+
+static void both_tables_evict_the_same_sessions(void **state) {
+    (void)state;
+    static struct log log;
+    for (uint64_t seed = 1; seed <= 300; seed++) {
+        uint64_t rng = seed;
+        struct session_table *t = session_table_new(3), *applied = session_table_new(3);
+        session_set_level(t, LEVEL_PROOFS);
+        session_set_level(applied, LEVEL_PROOFS);
+        log.end_seq = log.commit_seq = 0;
+        session_commit(t, 0);
+        while (log.end_seq < MOST_RECORDS) {
+            add_crowded(&log, t, &rng);
+            fold(t, &log, log.end_seq);
+            if (rng_next(&rng) % 4 == 0) {
+                log.commit_seq = rng_between(&rng, log.commit_seq, log.end_seq);
+                session_commit(t, log.commit_seq);
+                session_remove_ended(t, log.commit_seq, NULL, NULL);
+            }
+            if (rng_next(&rng) % 16 == 0) {
+                log.end_seq = rng_between(&rng, log.commit_seq, log.end_seq);
+                session_truncate(t, log.end_seq);
+            }
+        }
+        for (uint64_t seq = 1; seq <= log.end_seq; seq++) {
+            fold(applied, &log, seq);
+            session_remove_ended(applied, seq, NULL, NULL);
+        }
+        assert_same(t, applied, log.end_seq);
+        session_table_free(t);
+        session_table_free(applied);
     }
 }
 
@@ -558,6 +665,9 @@ int main(void) {
         cmocka_unit_test(a_truncated_rejection_can_become_an_append),
         cmocka_unit_test(the_store_keeps_names_and_rejections),
         cmocka_unit_test(truncations_leave_no_trace),
+        cmocka_unit_test(level_3_keeps_many_sessions_in_the_order_of_use),
+        cmocka_unit_test(a_result_beyond_the_limit_evicts_a_session_with_results),
+        cmocka_unit_test(both_tables_evict_the_same_sessions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

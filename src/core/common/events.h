@@ -27,6 +27,8 @@ struct core_options {
     uint32_t election_ms;
     /* If a write takes longer, a leader lets a member with a faster disk lead. Default: 2000. */
     uint32_t stall_ms;
+    /* A session is in use for this time after its opening and each append. Default: 10000. */
+    uint32_t session_use_ms;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;

@@ -6,6 +6,7 @@
 #define CORE_COMMON_STATE_H
 
 #include "core/common/events.h"
+#include "core/common/recent_ends.h"
 #include "core/common/tail.h"
 #include "record/levels.h"
 #include "state/consumer_table.h"
@@ -184,6 +185,7 @@ struct local_log {
     uint64_t loaded_commit_seq;     /* an earlier process knew that the log is committed to here */
     uint64_t pending_bytes;         /* size of the uncommitted blocks */
     struct session_table *sessions; /* the sessions as of the end of the log */
+    struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
     struct consumer_table *consumers; /* the consumers as of the last committed record */
     uint64_t last_data_seq;           /* of the last PUT or DELETE in the log; 0: there is none */
     struct pending_record *records;
@@ -283,23 +285,22 @@ struct consumers {
 
 /* ---- reads.c */
 
-struct read_wait {
-    uint64_t context;       /* unique on this member */
-    uint64_t token;         /* token of a local client's request; 0: requested by another member */
-    struct refusal refusal; /* set if an append is rejected, which needs the same proof of
-                               leadership as a read */
-    uint64_t peer, peer_context; /* the other member, and the context of its request */
-    uint64_t deadline_ms;
-    uint64_t asked_ms; /* time of the last request for the index; 0: none yet */
-    uint64_t asked;    /* the member that received the last request; 0: this member's raft core */
-    uint64_t seq;      /* the index, if `known` */
-    bool known, wait_applied, needs_names;
+struct read_wait;
+
+struct read_queue {
+    struct read_wait *first, *last;
 };
 
+/* A read passes through these queues. Each is sorted by the position that its reads wait for. */
+enum read_stage { READS_ASKING, READS_COMMITTING, READS_APPLYING, READ_STAGES };
+
 struct read_indexes {
-    struct read_wait *items;
-    size_t n, capacity;
-    uint64_t last_context;
+    struct read_queue queues[READ_STAGES];
+    size_t n;              /* in all queues */
+    bool is_due;           /* reads_pump has to request an index */
+    uint64_t last_context; /* of the last request; each one has the next number */
+    uint64_t asked_ms;     /* time of the last request */
+    uint64_t asked;        /* the member that received it; 0: none, or this member's raft core */
 };
 
 /* ---- replay.c */

@@ -195,6 +195,7 @@ void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq) {
     struct local_log *l = &c->log;
     if (base.seq == 0) return;
     l->base = base;
+    recent_ends_truncate(&l->ends, 0);
     tail_free(&l->tail);
     tail_init(&l->tail, base);
     l->write_next = base.seq + 1;
@@ -355,7 +356,9 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
     if (l->synced_seq > keep_seq) l->synced_seq = keep_seq;
     if (l->sync_requested_seq > keep_seq) l->sync_requested_seq = keep_seq;
     session_truncate(l->sessions, keep_seq);
+    recent_ends_truncate(&l->ends, keep_seq);
     members_truncated(c, keep_seq);
+    session_set_level(l->sessions, c->members.current.config.level);
     if (l->last_data_seq > keep_seq) {
         l->last_data_seq = tail_last_data_seq(&l->tail);
         if (!l->last_data_seq) l->last_data_seq = wal_last_data_seq(c->wal, l->tail.base.seq);
@@ -378,7 +381,6 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
 static void commit_record(struct core *c, const struct pending_record *r,
                           consumer_changed *on_consumer) {
     struct local_log *l = &c->log;
-    if (r->op == REPLOG_OP_SESSION) session_evict(l->sessions, r->block_end_seq, NULL, NULL);
     if (r->op == REPLOG_OP_CHECKPOINT) {
         l->committed = r->checkpoint;
         consumer_table_checkpoint(l->consumers, &r->checkpoint);
@@ -397,6 +399,7 @@ bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consume
     struct local_log *l = &c->log;
     size_t n_done = 0;
     session_commit(l->sessions, seq);
+    session_remove_ended(l->sessions, seq, NULL, NULL);
     while (n_done < l->n_records && l->records[n_done].block_end_seq <= seq) {
         const struct pending_record *r = &l->records[n_done++];
         commit_record(c, r, on_consumer);
@@ -477,6 +480,7 @@ static void log_slow_write(struct core *c, uint64_t busy_ms) {
 
 void local_log_tick(struct core *c, struct core_effects *fx) {
     struct local_log *l = &c->log;
+    recent_ends_note(&l->ends, c->now_ms, tail_end(&l->tail).seq, c->options.session_use_ms);
     if (l->write_since_ms == 0) return;
     uint64_t busy_ms = c->now_ms - l->write_since_ms;
     log_slow_write(c, busy_ms);

@@ -328,6 +328,21 @@ static bool wait_for(struct core *c, enum ack_level ack, const struct pending *p
     return false;
 }
 
+/* Refuses an append whose result would evict a session in use. Returns true if it did. */
+static bool lacks_result_space(struct core *c, const struct core_event *event,
+                               struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    if (!session_append_must_wait(c->log.sessions, a->session, a->acked_below, c->log.ends.old_seq))
+        return false;
+    size_t limit = session_table_limits(c->log.sessions).results;
+    log_limit(c->options.log, "session_results", limit, "");
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "sessions in use hold %zu unacknowledged results, which is the limit: retry later, "
+              "with fewer appends in flight",
+              limit);
+    return true;
+}
+
 /* A cluster that was restored or recovered gives the numbers of lost sessions to new ones. */
 static bool is_for_another(struct core *c, const struct core_event *event,
                            struct core_effects *fx) {
@@ -404,6 +419,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
             reads_refuse(c, event, &why, fx);
             return;
         }
+        if (lacks_result_space(c, event, fx)) return;
     }
     if (!admission_has_space(c, event->token, a->block->size_bytes, fx)) return;
     c->admission.busy_ms = c->now_ms;
@@ -468,6 +484,16 @@ void admission_open_session(struct core *c, const struct core_event *event,
         fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
                   "there are %u sessions with a name, which is the limit: delete some",
                   REPLOG_MAX_NAMES);
+        return;
+    }
+    if (record.name.size_bytes == 0 &&
+        session_open_must_wait(c->log.sessions, c->log.ends.old_seq)) {
+        size_t limit = session_table_limits(c->log.sessions).sessions;
+        log_limit(c->options.log, "sessions", limit, "");
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%zu sessions were used within the last %" PRIu32
+                  " ms, which is the limit: retry later, or share clients",
+                  limit, c->options.session_use_ms);
         return;
     }
     change_session(c, event, &record, fx);

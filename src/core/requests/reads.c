@@ -4,6 +4,10 @@
  * reached the index. Appends with a wrong session or number are rejected only after the same proof
  * of leadership, because a newer leader might accept them.
  *
+ * All reads of one turn share one request. Requests are numbered, and the answer to one serves
+ * every read that arrived before it was made. So a retry serves all waiting reads, and a slow
+ * answer still counts after a retry.
+ *
  * Error messages describe one request. Only the client library may claim that nothing was appended,
  * because only the library keeps track of earlier attempts. */
 #include "core/requests/reads.h"
@@ -11,7 +15,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "core/common/effects.h"
 #include "core/common/presence.h"
 #include "core/common/queries.h"
@@ -19,88 +22,143 @@
 #include "core/requests/admission.h"
 
 enum {
-    MAX_READS = 4096,
+    MAX_READS = 32768,
     ASK_AGAIN_MS = 150,
     LEADERLESS_ELECTIONS = 4 /* time without a leader after which reads fail, in units of
                                 election_ms; a follower campaigns after one to two of them */
 };
 
-void reads_free(struct core *c) {
-    free(c->reads.items);
+struct read_wait {
+    struct read_wait *next;
+    /* In READS_ASKING, the context of the first request after its arrival. Later, its index. */
+    uint64_t position;
+    uint64_t token;         /* token of a local client's request; 0: requested by another member */
+    struct refusal refusal; /* set if an append is rejected, which needs the same proof of
+                               leadership as a read */
+    uint64_t term;          /* in which it was rejected */
+    uint64_t peer, peer_context; /* the other member, and the context of its request */
+    uint64_t deadline_ms;
+    bool wait_applied, needs_names;
+};
+
+/* ---- Queues */
+
+static void enqueue(struct core *c, enum read_stage stage, struct read_wait *r) {
+    struct read_queue *q = &c->reads.queues[stage];
+    bool is_last = q->last && q->last->position <= r->position;
+    struct read_wait **at = is_last ? &q->last->next : &q->first;
+    while (*at && (*at)->position <= r->position) at = &(*at)->next;
+    r->next = *at;
+    *at = r;
+    if (!r->next) q->last = r;
 }
 
-static void drop(struct core *c, size_t i) {
-    c->reads.items[i] = c->reads.items[--c->reads.n];
-}
-
-static struct read_wait *add(struct core *c) {
-    if (c->reads.n >= MAX_READS) return NULL;
-    if (!ARRAY_GROW(c->reads.items, c->reads.n, c->reads.capacity)) return NULL;
-    struct read_wait *r = &c->reads.items[c->reads.n++];
-    *r = (struct read_wait){.context = ++c->reads.last_context};
+/* Removes and returns the first read of a queue if it waits for at most `position`, or NULL. */
+static struct read_wait *dequeue(struct core *c, enum read_stage stage, uint64_t position) {
+    struct read_queue *q = &c->reads.queues[stage];
+    struct read_wait *r = q->first;
+    if (!r || r->position > position) return NULL;
+    q->first = r->next;
+    if (!q->first) q->last = NULL;
     return r;
 }
 
-/* Requests a read index from the raft core or from the leader. The raft core may reply at once,
- * which frees `r`. */
-static void ask(struct core *c, struct read_wait *r, struct core_effects *fx) {
-    r->asked_ms = c->now_ms;
-    r->asked = 0;
+static void drop(struct core *c, struct read_wait *r) {
+    c->reads.n--;
+    free(r);
+}
+
+/* Returns true if it has answered the read. */
+typedef bool read_ender(struct core *c, enum read_stage stage, const struct read_wait *r,
+                        struct core_effects *fx);
+
+/* Calls `ends` for all reads, and drops those that it answers. */
+static void sweep(struct core *c, read_ender *ends, struct core_effects *fx) {
+    for (enum read_stage stage = READS_ASKING; stage < READ_STAGES; stage++) {
+        struct read_queue *q = &c->reads.queues[stage];
+        q->last = NULL;
+        for (struct read_wait **at = &q->first, *r; (r = *at);) {
+            if (ends(c, stage, r, fx)) {
+                *at = r->next;
+                drop(c, r);
+            } else {
+                q->last = r;
+                at = &r->next;
+            }
+        }
+    }
+}
+
+void reads_load(struct core *c) {
+    /* An answer to an earlier process may still arrive, and must not match a request. */
+    c->reads.last_context = c->process >> 1;
+}
+
+void reads_free(struct core *c) {
+    for (enum read_stage stage = READS_ASKING; stage < READ_STAGES; stage++)
+        for (struct read_wait *r; (r = dequeue(c, stage, UINT64_MAX));) drop(c, r);
+}
+
+/* ---- Requests */
+
+/* Adds a read that waits for the next request. deadline_ms 0: the default. */
+static struct read_wait *add(struct core *c, uint64_t token, uint64_t deadline_ms) {
+    struct read_wait *r = c->reads.n < MAX_READS ? malloc(sizeof *r) : NULL;
+    if (!r) return NULL;
+    if (deadline_ms == 0) deadline_ms = c->now_ms + CORE_DEFAULT_DEADLINE_MS;
+    *r = (struct read_wait){.token = token, .deadline_ms = deadline_ms};
+    r->position = c->reads.last_context + 1;
+    enqueue(c, READS_ASKING, r);
+    c->reads.n++;
+    c->reads.is_due = true;
+    return r;
+}
+
+void reads_pump(struct core *c, struct core_effects *fx) {
+    struct read_indexes *reads = &c->reads;
+    if (!reads->is_due) return;
+    reads->is_due = false;
+    reads->asked_ms = c->now_ms;
+    reads->asked = 0;
+    uint64_t context = ++reads->last_context;
     if (core_is_leader(c)) {
         if (!raft_ready(c->raft)) return; /* reads_tick retries */
-        consensus_step(c, (struct raft_event){.type = RAFT_EV_READ, .read.context = r->context},
-                       fx);
+        consensus_step(c, (struct raft_event){.type = RAFT_EV_READ, .read.context = context}, fx);
         return;
     }
     struct core_peer *p = c->leader ? core_find_peer(c, c->leader) : NULL;
-    if (!p || r->token == 0) return;
-    r->asked = p->incarnation;
-    struct peer_msg msg = {.kind = PEER_READ_ASK, .context = r->context};
+    if (!p) return;
+    reads->asked = p->incarnation;
+    struct peer_msg msg = {.kind = PEER_READ_ASK, .context = context};
     fx_send(c, fx, p, &msg);
 }
 
 void reads_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
-    struct read_wait *r = c->raft ? add(c) : NULL;
+    struct read_wait *r = c->raft ? add(c, event->token, event->deadline_ms) : NULL;
     if (!r) {
         fx_fail(c, fx, event->token, c->raft ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_UNAVAILABLE,
                 c->raft ? "too many reads wait for their index: retry later" : CORE_NO_CLUSTER);
         return;
     }
-    r->token = event->token;
     r->wait_applied = event->read_index.wait_applied;
     r->needs_names = event->read_index.needs_names;
-    r->deadline_ms = event->deadline_ms ? event->deadline_ms : c->now_ms + CORE_DEFAULT_DEADLINE_MS;
-    ask(c, r, fx);
 }
 
 void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
                   struct core_effects *fx) {
-    struct read_wait *r = add(c);
+    struct read_wait *r = add(c, event->token, event->deadline_ms);
     if (!r) {
         fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE,
                 "too many requests wait until this member confirms that it leads; this one was not "
                 "accepted, retry with the same sequence");
         return;
     }
-    r->token = event->token;
     r->refusal = *why;
-    r->deadline_ms = event->deadline_ms ? event->deadline_ms : c->now_ms + CORE_DEFAULT_DEADLINE_MS;
-    ask(c, r, fx);
-}
-
-void reads_leader_lost(struct core *c, struct core_effects *fx) {
-    for (size_t i = 0; i < c->reads.n;) {
-        if (c->reads.items[i].refusal.verdict == SESSION_ADMIT) {
-            i++;
-            continue;
-        }
-        core_not_leader(c, fx, c->reads.items[i].token);
-        drop(c, i);
-    }
+    r->term = raft_term(c->raft);
 }
 
 void reads_asked(struct core *c, struct core_peer *p, uint64_t context, struct core_effects *fx) {
-    struct read_wait *r = core_is_leader(c) && raft_ready(c->raft) ? add(c) : NULL;
+    struct read_wait *r = core_is_leader(c) && raft_ready(c->raft) ? add(c, 0, 0) : NULL;
     if (!r) {
         struct peer_msg no = {.kind = PEER_READ_ANSWER, .context = context};
         fx_send(c, fx, p, &no);
@@ -108,75 +166,92 @@ void reads_asked(struct core *c, struct core_peer *p, uint64_t context, struct c
     }
     r->peer = p->incarnation;
     r->peer_context = context;
-    r->deadline_ms = c->now_ms + CORE_DEFAULT_DEADLINE_MS;
-    ask(c, r, fx);
+}
+
+/* ---- Answers */
+
+static bool is_refusal(const struct read_wait *r) {
+    return r->refusal.verdict != SESSION_ADMIT;
+}
+
+static void answer_peer(struct core *c, const struct read_wait *r, bool ok, uint64_t seq,
+                        struct core_effects *fx) {
+    struct core_peer *p = core_find_peer(c, r->peer);
+    struct peer_msg msg = {
+        .kind = PEER_READ_ANSWER, .context = r->peer_context, .read_index = {ok, seq}};
+    if (p) fx_send(c, fx, p, &msg);
+}
+
+static bool end_without_leadership(struct core *c, enum read_stage stage, const struct read_wait *r,
+                                   struct core_effects *fx) {
+    (void)stage;
+    if (r->token == 0) answer_peer(c, r, false, 0, fx);
+    if (is_refusal(r)) core_not_leader(c, fx, r->token);
+    return r->token == 0 || is_refusal(r);
+}
+
+void reads_leader_lost(struct core *c, struct core_effects *fx) {
+    sweep(c, end_without_leadership, fx);
 }
 
 /* Ignores replies, except from the member that received the last request. */
 void reads_answered(struct core *c, const struct core_peer *p, const struct peer_msg *msg,
                     struct core_effects *fx) {
-    for (size_t i = 0; i < c->reads.n; i++) {
-        const struct read_wait *r = &c->reads.items[i];
-        if (r->context != msg->context) continue;
-        if (r->asked == p->incarnation)
-            reads_known(c, msg->context, msg->read_index.ok, msg->read_index.seq, fx);
-        return;
-    }
+    if (c->reads.asked == p->incarnation && msg->context <= c->reads.last_context)
+        reads_known(c, msg->context, msg->read_index.ok, msg->read_index.seq, fx);
+}
+
+/* Returns the seq that must be committed before a refusal is sent: the record that has ended the
+ * session may still be lost. */
+static uint64_t final_seq(const struct refusal *why) {
+    return why->verdict == SESSION_FENCED || why->verdict == SESSION_UNKNOWN ? why->expected : 0;
 }
 
 void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct core_effects *fx) {
-    size_t i = 0;
-    while (i < c->reads.n && c->reads.items[i].context != context) i++;
-    if (i == c->reads.n || c->reads.items[i].known) return;
-    struct read_wait *r = &c->reads.items[i];
-    if (r->token == 0) {
-        struct core_peer *p = core_find_peer(c, r->peer);
-        struct peer_msg msg = {
-            .kind = PEER_READ_ANSWER, .context = r->peer_context, .read_index = {ok, seq}};
-        if (p) fx_send(c, fx, p, &msg);
-        drop(c, i);
-        return;
-    }
     if (!ok) return; /* reads_tick retries */
-    /* The SESSION record that has ended the session may still be lost. */
-    if (r->refusal.verdict == SESSION_FENCED && r->refusal.expected > raft_commit(c->raft)) return;
-    if (r->refusal.verdict != SESSION_ADMIT) {
-        admission_refuse(c, r->token, &r->refusal, fx);
-        drop(c, i);
-        return;
+    for (struct read_wait *r; (r = dequeue(c, READS_ASKING, context));) {
+        if (r->token == 0) {
+            answer_peer(c, r, true, seq, fx);
+            drop(c, r);
+            continue;
+        }
+        r->position = is_refusal(r) ? final_seq(&r->refusal) : seq;
+        enqueue(c, READS_COMMITTING, r);
     }
-    r->known = true;
-    r->seq = seq;
     reads_settle(c, fx);
 }
 
-void reads_settle(struct core *c, struct core_effects *fx) {
-    for (size_t i = 0; i < c->reads.n;) {
-        struct read_wait *r = &c->reads.items[i];
-        if (!r->known || r->seq > raft_commit(c->raft) ||
-            (r->wait_applied && r->seq > c->replay.applied_seq)) {
-            i++;
-            continue;
-        }
-        if (r->needs_names && c->seeding.is_needed) {
-            fx_refuse(c, fx, r->token, REPLOG_UNAVAILABLE,
-                      "the store of this member is being filled: ask another member");
-            drop(c, i);
-            continue;
-        }
+static void complete(struct core *c, struct read_wait *r, struct core_effects *fx) {
+    if (is_refusal(r) && r->term != raft_term(c->raft)) {
+        core_not_leader(c, fx, r->token);
+    } else if (is_refusal(r)) {
+        admission_refuse(c, r->token, &r->refusal, fx);
+    } else if (r->needs_names && c->seeding.is_needed) {
+        fx_refuse(c, fx, r->token, REPLOG_UNAVAILABLE,
+                  "the store of this member is being filled: ask another member");
+    } else {
         struct replica_reply *reply = fx_reply(fx, r->token);
-        reply->read_index.seq = r->seq;
+        reply->read_index.seq = r->position;
         reply->read_index.commit_seq = raft_commit(c->raft);
         reply->read_index.consumers = c->log.consumers;
         reply->read_index.sessions = c->log.sessions;
-        drop(c, i);
     }
+    drop(c, r);
 }
 
-/* Returns true for reads of local clients that have no index yet. */
-static bool waits_for_its_index(const struct read_wait *r) {
-    return r->token != 0 && !r->known && r->refusal.verdict == SESSION_ADMIT;
+void reads_settle(struct core *c, struct core_effects *fx) {
+    struct read_wait *r;
+    if (c->reads.n == 0) return;
+    while ((r = dequeue(c, READS_COMMITTING, raft_commit(c->raft)))) {
+        if (r->wait_applied)
+            enqueue(c, READS_APPLYING, r);
+        else
+            complete(c, r, fx);
+    }
+    while ((r = dequeue(c, READS_APPLYING, c->replay.applied_seq))) complete(c, r, fx);
 }
+
+/* ---- Time */
 
 bool reads_cut_off(const struct core *c) {
     if (!c->raft) return true;
@@ -185,45 +260,34 @@ bool reads_cut_off(const struct core *c) {
            (uint64_t)LEADERLESS_ELECTIONS * c->options.election_ms;
 }
 
-/* Fails reads before their deadline if there is no leader, so that clients can try another
+/* Fails a read before its deadline if there is no leader, so that the client can try another
  * member. */
-static void refuse_leaderless(struct core *c, struct core_effects *fx) {
-    if (!reads_cut_off(c)) return;
-    uint64_t without_ms = c->now_ms - c->consensus.leader_known_ms;
-    for (size_t i = 0; i < c->reads.n;) {
-        if (!waits_for_its_index(&c->reads.items[i])) {
-            i++;
-            continue;
-        }
-        fx_fail(c, fx, c->reads.items[i].token, REPLOG_UNAVAILABLE,
-                "this member has known no leader for %" PRIu64
-                " ms%s: ask another member, or retry later",
-                without_ms, presence_explain_no_leader(c));
-        drop(c, i);
-    }
+static bool end_leaderless(struct core *c, enum read_stage stage, const struct read_wait *r,
+                           struct core_effects *fx) {
+    if (stage != READS_ASKING || r->token == 0 || is_refusal(r)) return false;
+    fx_fail(c, fx, r->token, REPLOG_UNAVAILABLE,
+            "this member has known no leader for %" PRIu64
+            " ms%s: ask another member, or retry later",
+            c->now_ms - c->consensus.leader_known_ms, presence_explain_no_leader(c));
+    return true;
+}
+
+static bool end_late(struct core *c, enum read_stage stage, const struct read_wait *r,
+                     struct core_effects *fx) {
+    if (r->deadline_ms > c->now_ms) return false;
+    fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
+            is_refusal(r) ? "this member could not confirm in time that it leads; the request "
+                            "was not accepted, retry with the same sequence"
+            : stage != READS_ASKING ? "this member did not catch up in time"
+            : c->leader             ? "the leader did not confirm the read in time"
+                                    : "no leader is known",
+            c->space.full);
+    return true;
 }
 
 void reads_tick(struct core *c, struct core_effects *fx) {
-    refuse_leaderless(c, fx);
-    for (size_t i = 0; i < c->reads.n;) {
-        struct read_wait *r = &c->reads.items[i];
-        if (r->deadline_ms <= c->now_ms) {
-            fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
-                    r->refusal.verdict != SESSION_ADMIT
-                        ? "this member could not confirm in time that it leads; the request "
-                          "was not accepted, retry with the same sequence"
-                    : r->known  ? "this member did not catch up in time"
-                    : c->leader ? "the leader did not confirm the read in time"
-                                : "no leader is known",
-                    c->space.full);
-            drop(c, i);
-            continue;
-        }
-        i++;
-        if (!r->known && c->now_ms - r->asked_ms >= ASK_AGAIN_MS) {
-            size_t before = c->reads.n;
-            ask(c, r, fx);
-            if (c->reads.n < before) i--;
-        }
-    }
+    if (reads_cut_off(c)) sweep(c, end_leaderless, fx);
+    sweep(c, end_late, fx);
+    if (c->reads.queues[READS_ASKING].first && c->now_ms - c->reads.asked_ms >= ASK_AGAIN_MS)
+        c->reads.is_due = true;
 }

@@ -4,7 +4,10 @@
 
 #include "core/common/state.h"
 
+void reads_load(struct core *c);
 void reads_free(struct core *c);
+/* Requests one index for all reads that have arrived since the last call, or need a retry. */
+void reads_pump(struct core *c, struct core_effects *fx);
 void reads_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Rejects an append after a proof that this member still leads, because the log of a newer leader
  * may contain other sessions and numbers. If there is no proof, the append fails with

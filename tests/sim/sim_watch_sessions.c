@@ -1,0 +1,100 @@
+/* sim_watch_sessions.c: checks that no committed block evicts a session in use. Only runs with few
+ * sessions evict any. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+#include "sim_watch_impl.h"
+#include "state/session.h"
+
+/* The clocks of all members when a log first reached a seq. */
+struct reach {
+    uint64_t seq, mono_ms[SIM_MAX_NODES + 1];
+};
+
+struct session_watch {
+    struct session_table *table; /* as of the last committed block */
+    uint32_t level;
+    struct reach *reaches;
+    size_t n_reaches, capacity;
+};
+
+static struct session_watch *watch_of(struct sim *sim) {
+    if (sim->watch->sessions) return sim->watch->sessions;
+    struct session_watch *w = sim->watch->sessions = calloc(1, sizeof *w);
+    CHECK(w && (w->table = session_table_new(sim->max_sessions)));
+    return w;
+}
+
+void watch_sessions_free(struct session_watch *w) {
+    if (!w) return;
+    session_table_free(w->table);
+    free(w->reaches);
+    free(w);
+}
+
+void watch_sessions_written(struct sim *sim, uint64_t seq) {
+    if (!sim->max_sessions) return;
+    struct session_watch *w = watch_of(sim);
+    if (w->n_reaches > 0 && w->reaches[w->n_reaches - 1].seq >= seq) return;
+    CHECK(ARRAY_GROW(w->reaches, w->n_reaches, w->capacity));
+    struct reach *r = &w->reaches[w->n_reaches++];
+    r->seq = seq;
+    for (uint64_t id = 1; id <= sim->n_nodes; id++)
+        r->mono_ms[id] = sim_member_mono_ms(sim_member(sim, id));
+}
+
+/* Returns an upper bound of the age of a block. Clocks drift and jump, so the fastest one counts. */
+static uint64_t age_ms(struct sim *sim, uint64_t seq) {
+    const struct session_watch *w = watch_of(sim);
+    size_t i = w->n_reaches;
+    while (i > 0 && w->reaches[i - 1].seq >= seq) i--;
+    CHECK(i < w->n_reaches);
+    uint64_t most_ms = 0;
+    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
+        uint64_t ms = sim_member_mono_ms(sim_member(sim, id)) - w->reaches[i].mono_ms[id];
+        if (ms > most_ms) most_ms = ms;
+    }
+    return most_ms;
+}
+
+/* Checks a session that has ended, and is still in the table. */
+static void check_ended(uint64_t session, void *user) {
+    struct sim *sim = user;
+    const struct session_watch *w = watch_of(sim);
+    struct session_answer unused;
+    struct buffer stored = {0};
+    uint64_t ended_seq;
+    if (w->level != LEVEL_PROOFS ||
+        session_check(w->table, session, 0, 0, &unused, &ended_seq) != SESSION_UNKNOWN)
+        return;
+    CHECK(session_encode(w->table, session, &stored) && !stored.failed);
+    uint64_t used_seq = get_u64(stored.data + 8), ms = age_ms(sim, used_seq);
+    buffer_free(&stored);
+    if (ms < sim->core_options.session_use_ms)
+        sim_fail(sim,
+                 "[in-use] seq %" PRIu64 " evicts session %" PRIu64 ", which was used %" PRIu64
+                 " ms ago, at seq %" PRIu64,
+                 ended_seq, session, ms, used_seq);
+}
+
+void watch_sessions_committed(struct sim *sim, const struct block_header *h, const uint8_t *bytes) {
+    if (!sim->max_sessions) return;
+    struct session_watch *w = watch_of(sim);
+    struct block_walk walk = {0};
+    struct session_record change;
+    struct config config;
+    replog_record r;
+    if (config_find_in_block(bytes, h, &config)) {
+        session_set_level(w->table, w->level = config.level);
+        if (config.is_adoption) session_clear(w->table, NULL, NULL);
+    }
+    while ((h->flags & BLOCK_CONTROL) && block_next(bytes, h, &walk, &r)) {
+        if (r.op != REPLOG_OP_SESSION) continue;
+        CHECK(!session_record_decode((struct slice){r.value, r.value_bytes}, &change, NULL));
+        CHECK(!session_change(w->table, r.seq, &change));
+    }
+    CHECK(!session_append(w->table, h, NULL));
+    session_remove_ended(w->table, block_last_seq(h), check_ended, sim);
+}
