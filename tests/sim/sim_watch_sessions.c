@@ -45,7 +45,7 @@ void watch_sessions_written(struct sim *sim, uint64_t seq) {
         r->mono_ms[id] = sim_member_mono_ms(sim_member(sim, id));
 }
 
-/* Returns an upper bound of the age of a block. Clocks drift and jump, so the fastest one counts. */
+/* Returns the age of a block by the fastest clock, because clocks drift and jump. */
 static uint64_t age_ms(struct sim *sim, uint64_t seq) {
     const struct session_watch *w = watch_of(sim);
     size_t i = w->n_reaches;

@@ -1,4 +1,4 @@
-/* Tests a cluster with many clients: the limits of sessions, and reads that share a request. */
+/* Tests a cluster with many clients: limits of sessions, conditions, and shared read indexes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,9 +15,8 @@ static struct world *w;
 static uint64_t leader, follower;
 
 static int setup(void **state) {
-    (void)state;
     w = world_new(3, 5);
-    w->sim->max_sessions = MAX_SESSIONS;
+    w->sim->max_sessions = *state ? *(size_t *)*state : MAX_SESSIONS;
     world_start_all(w);
     leader = world_leader(w, 20000);
     follower = leader % 3 + 1;
@@ -81,6 +80,29 @@ static void results_do_not_evict_a_session_in_use(void **state) {
     assert_int_equal(world_wait(w, append(a, 2), 5000), REPLOG_FAILED_PRECONDITION);
 }
 
+/* The second append of each session has no condition, and must wait for the first one. */
+static void many_sessions_wait_for_their_conditions(void **state) {
+    (void)state;
+    enum { SESSIONS = 3000 };
+    static uint64_t ids[SESSIONS];
+    for (unsigned i = 0; i < SESSIONS; i++) ids[i] = open_session();
+    for (unsigned i = 0; i < SESSIONS; i++) ids[i] = succeeds(ids[i])->open_session.session;
+    uint64_t first = 0;
+    sim_io_hold(sim_member(w->sim, leader), WORKER_READ, true);
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        const struct world_conditional create = {
+            .key = "lock", .if_key = "lock", .session = ids[i], .sequence = 1};
+        first = world_append_if(w, leader, &create) - i;
+    }
+    for (unsigned i = 0; i < SESSIONS; i++) append(ids[i], 2);
+    world_run(w, 50);
+    sim_io_hold(sim_member(w->sim, leader), WORKER_READ, false);
+    unsigned n_rejected = 0;
+    for (unsigned i = 0; i < 2 * SESSIONS; i++)
+        n_rejected += succeeds(first + i)->append.rejected.condition;
+    assert_int_equal(n_rejected, SESSIONS - 1);
+}
+
 /* ---- Reads */
 
 static uint64_t read_index(void) {
@@ -118,9 +140,12 @@ static void a_read_ignores_the_answer_to_an_earlier_request(void **state) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void) {
+    size_t many = MANY;
     const struct CMUnitTest tests[] = {
         TEST(a_new_leader_knows_which_sessions_are_in_use),
         TEST(results_do_not_evict_a_session_in_use),
+        cmocka_unit_test_prestate_setup_teardown(many_sessions_wait_for_their_conditions, setup,
+                                                 teardown, &many),
         TEST(reads_of_one_turn_share_a_request),
         TEST(a_read_ignores_the_answer_to_an_earlier_request),
     };

@@ -258,6 +258,8 @@ struct admission {
 struct delayed;
 struct recent_keys;
 
+enum { CONDITIONS_BUCKETS = 2039 }; /* a prime, because ids of sessions may have any stride */
+
 struct conditions {
     struct delayed *first, **last; /* appends whose conditions are being checked, and later ones of
                                       their sessions; `last` is valid if there are any */
@@ -265,6 +267,8 @@ struct conditions {
     uint64_t size_bytes;        /* of all of them */
     struct recent_keys *recent; /* NULL: not needed */
     uint64_t used_ms;
+    uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
+    struct delayed *buckets[CONDITIONS_BUCKETS]; /* the newest delayed append of each session */
 };
 
 /* ---- consumers.c */

@@ -24,7 +24,7 @@
 #include "core/requests/recent_keys.h"
 
 enum {
-    MAX_DELAYED = 4096,
+    MAX_DELAYED = 32768,
     RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for so long */
     INDEX_RUN_BYTES = 1 << 20,
     /* Sizes of the index. They follow from the size of the log in memory, so that tests with a
@@ -41,19 +41,22 @@ enum delayed_state {
 };
 
 struct delayed {
-    struct delayed *next;
-    struct core_event event; /* the append, with a reference to its block */
+    struct delayed *next, **at;      /* in the list of all; *at points to this one */
+    struct delayed *earlier, *later; /* delayed appends of its session */
+    struct delayed *next_in_bucket;  /* only for the newest one of a session */
+    struct core_event event;         /* the append, with a reference to its block */
     enum delayed_state state;
     uint64_t looked_seq; /* the store had applied the records up to here before it was read */
-    bool is_behind;      /* an earlier append of its session is delayed, too */
     bool is_over;        /* this member has stepped down since */
 };
 
 /* ---- The list */
 
-static struct delayed *next_of_session(struct delayed *d, uint64_t session) {
-    while (d && (session == 0 || d->event.append.session != session)) d = d->next;
-    return d;
+/* Returns the link to the newest delayed append of a session. It is NULL if none exists. */
+static struct delayed **newest_of(struct conditions *k, uint64_t session) {
+    struct delayed **at = &k->buckets[session % CONDITIONS_BUCKETS];
+    while (*at && (*at)->event.append.session != session) at = &(*at)->next_in_bucket;
+    return at;
 }
 
 /* Returns the memory that an append uses while it is delayed. */
@@ -63,12 +66,39 @@ static uint64_t size_of(const struct core_append *a) {
     return size_bytes;
 }
 
+static void link_delayed(struct conditions *k, struct delayed *d) {
+    d->at = k->first ? k->last : &k->first;
+    *d->at = d;
+    k->last = &d->next;
+    k->n++;
+    k->size_bytes += size_of(&d->event.append);
+    if (d->event.append.session == 0) return;
+    struct delayed **newest = newest_of(k, d->event.append.session);
+    d->earlier = *newest;
+    *newest = d;
+    if (!d->earlier) return;
+    d->earlier->later = d;
+    d->next_in_bucket = d->earlier->next_in_bucket;
+}
+
+static void unlink_from_session(struct conditions *k, struct delayed *d) {
+    if (d->earlier) d->earlier->later = d->later;
+    if (d->later) {
+        d->later->earlier = d->earlier;
+        return;
+    }
+    if (d->earlier) d->earlier->next_in_bucket = d->next_in_bucket;
+    *newest_of(k, d->event.append.session) = d->earlier ? d->earlier : d->next_in_bucket;
+}
+
 static void unlink_delayed(struct core *c, struct delayed *d) {
     struct conditions *k = &c->conditions;
-    struct delayed **at = &k->first;
-    while (*at != d) at = &(*at)->next;
-    *at = d->next;
-    if (k->last == &d->next) k->last = at;
+    if (d->event.append.session) unlink_from_session(k, d);
+    *d->at = d->next;
+    if (d->next)
+        d->next->at = d->at;
+    else
+        k->last = d->at;
     k->n--;
     k->size_bytes -= size_of(&d->event.append);
     k->n_waiting -= d->state == DELAYED_WAITS;
@@ -140,7 +170,7 @@ void conditions_index(struct core *c) {
         recent_keys_cover(recent, last_seq);
     }
     if (ok && recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq)
-        recent_keys_release(recent, needed_seq(c));
+        recent_keys_release(recent, c->conditions.needed_seq);
     else
         /* There were too many records. Lookups begin again when the store has caught up. */
         begin_index(c, tail_end(&c->log.tail).seq);
@@ -175,6 +205,7 @@ static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
 }
 
 void conditions_applied(struct core *c, struct core_effects *fx) {
+    c->conditions.needed_seq = needed_seq(c);
     if (c->conditions.n_waiting == 0) return;
     for (struct delayed *d = c->conditions.first; d; d = d->next)
         if (d->state == DELAYED_WAITS) look(c, d, fx);
@@ -191,7 +222,7 @@ static bool is_repeated(const struct core *c, const struct core_append *a) {
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct conditions *k = &c->conditions;
     const struct core_append *a = &event->append;
-    bool is_behind = k->first && next_of_session(k->first, a->session);
+    bool is_behind = k->first && *newest_of(k, a->session);
     if ((a->n_conditions == 0 && !is_behind) || is_repeated(c, a)) return false;
     if (a->n_conditions > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "conditions");
@@ -208,13 +239,9 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
                   k->n, k->size_bytes);
         return true;
     }
-    *d = (struct delayed){.event = *event, .state = DELAYED_READY, .is_behind = is_behind};
+    *d = (struct delayed){.event = *event, .state = DELAYED_READY};
     blob_ref(a->block);
-    if (!k->first) k->last = &k->first;
-    *k->last = d;
-    k->last = &d->next;
-    k->n++;
-    k->size_bytes += size_bytes;
+    link_delayed(k, d);
     if (a->n_conditions > 0) look(c, d, fx);
     return true;
 }
@@ -252,10 +279,8 @@ static bool is_late(const struct core *c, const struct delayed *d) {
 
 /* Removes an append from the list, and returns the next one of its session, or NULL. */
 static struct delayed *take(struct core *c, struct delayed *d) {
-    struct delayed *next = next_of_session(d->next, d->event.append.session);
-    if (next && !d->is_behind) next->is_behind = false;
     unlink_delayed(c, d);
-    return next;
+    return d->later;
 }
 
 /* Answers an append that was taken from the list without being appended. */
@@ -270,7 +295,7 @@ static void refuse(struct core *c, struct delayed *d, struct core_effects *fx) {
 
 /* Passes an append on, and later ones of its session, as far as they are ready. */
 static void advance(struct core *c, struct delayed *d, struct core_effects *fx) {
-    while (d && !d->is_behind && d->state == DELAYED_READY) {
+    while (d && !d->earlier && d->state == DELAYED_READY) {
         bool is_refused = d->is_over || is_late(c, d);
         conditions_index(c);
         if (!is_refused && !is_covered(c, d)) {
@@ -320,7 +345,7 @@ static void refuse_idle(struct core *c, struct core_effects *fx) {
 static void advance_all(struct core *c, struct core_effects *fx) {
     struct delayed *d = c->conditions.first;
     while (d) {
-        bool is_ready = d->state == DELAYED_READY && !d->is_behind;
+        bool is_ready = d->state == DELAYED_READY && !d->earlier;
         if (is_ready) advance(c, d, fx);
         d = is_ready ? c->conditions.first : d->next;
     }
@@ -329,7 +354,10 @@ static void advance_all(struct core *c, struct core_effects *fx) {
 void conditions_tick(struct core *c, struct core_effects *fx) {
     struct conditions *k = &c->conditions;
     if (k->recent && !k->first && c->now_ms - k->used_ms >= RECENT_IDLE_MS) drop_index(c);
-    if (!k->first) return;
+    if (!k->first) {
+        k->needed_seq = c->replay.applied_seq;
+        return;
+    }
     refuse_idle(c, fx);
     conditions_applied(c, fx);
     advance_all(c, fx);
