@@ -532,7 +532,11 @@ void sim_oracle_node_acked(struct sim *sim, uint64_t id, enum ack_level ack,
 void sim_oracle_node_refused(struct sim *sim, uint64_t id, uint64_t session, const char *text) {
     struct oracle *o = oracle_of(sim);
     if (!strstr(text, " is unknown")) return;
-    if (o->n_sessions > sim_max_sessions(sim)) {
+    /* The refusal may leave in the turn that commits the next session, before the oracle has it. */
+    struct replica_view view;
+    sim_node_snapshot(sim, id, &view);
+    bool has_more = view.sessions >= sim_max_sessions(sim) && sim_is_ahead(sim);
+    if (o->n_sessions > sim_max_sessions(sim) || has_more) {
         sim_counters(sim)->evicted++;
         return;
     }

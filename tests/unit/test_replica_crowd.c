@@ -17,6 +17,7 @@ static uint64_t leader, follower;
 static int setup(void **state) {
     w = world_new(3, 5);
     w->sim->max_sessions = *state ? *(size_t *)*state : MAX_SESSIONS;
+    w->options->session_use_ms = USE_MS;
     world_start_all(w);
     leader = world_leader(w, 20000);
     follower = leader % 3 + 1;
