@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "state/session.h"
+#include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "tally.h"
 #include "wal/wal.h"
@@ -527,16 +528,14 @@ void sim_oracle_node_acked(struct sim *sim, uint64_t id, enum ack_level ack,
                  id, reply->append.last_seq, holders.n_new, holders.new_voters);
 }
 
-/* A member keeps a limited number of sessions, and evicts old ones. Unless there were more, it must
- * know every session in the log. */
+/* A member keeps a limited number of sessions, and evicts old ones. Unless there were more, or too
+ * many results, it must know every session in the log. */
 void sim_oracle_node_refused(struct sim *sim, uint64_t id, uint64_t session, const char *text) {
     struct oracle *o = oracle_of(sim);
     if (!strstr(text, " is unknown")) return;
-    /* The refusal may leave in the turn that commits the next session, before the oracle has it. */
-    struct replica_view view;
-    sim_node_snapshot(sim, id, &view);
-    bool has_more = view.sessions >= sim_max_sessions(sim) && sim_is_ahead(sim);
-    if (o->n_sessions > sim_max_sessions(sim) || has_more) {
+    /* The refusal may leave in the turn that commits the eviction, before the oracle has it. */
+    bool may_be_new = sim_max_sessions(sim) < SESSION_MAX && sim_is_ahead(sim);
+    if (o->n_sessions > sim_max_sessions(sim) || sim_counters(sim)->displaced > 0 || may_be_new) {
         sim_counters(sim)->evicted++;
         return;
     }

@@ -96,5 +96,7 @@ void watch_sessions_committed(struct sim *sim, const struct block_header *h, con
         CHECK(!session_change(w->table, r.seq, &change));
     }
     CHECK(!session_append(w->table, h, NULL));
+    size_t before = session_table_count(w->table);
     session_remove_ended(w->table, block_last_seq(h), check_ended, sim);
+    if (h->session) sim->counters.displaced += before - session_table_count(w->table);
 }
