@@ -45,8 +45,8 @@ struct tls_stream {
     bool is_plain;           /* the client does not use TLS, which is permitted */
     bool is_refused;         /* the handshake has failed; see discard */
     bool has_type;           /* the first byte has arrived */
-    uint8_t *in,
-        *out; /* ciphertext: [in_at, in_bytes) and [out_at, out_bytes); borrowed while they have some */
+    /* Ciphertext: [in_at, in_bytes) and [out_at, out_bytes). Borrowed while they have some. */
+    uint8_t *in, *out;
     size_t in_at, in_bytes, out_at, out_bytes;
     size_t owed_bytes;          /* encrypted, and not reported as written yet */
     uint64_t n_records, n_keys; /* received */

@@ -299,6 +299,15 @@ bool session_append_must_wait(const struct session_table *t, uint64_t session, u
     return victim && victim->used_seq > idle_seq;
 }
 
+uint64_t session_guess_idle_seq(const struct session_table *t) {
+    const struct session_list *empty = &t->lists[SESSIONS_EMPTY];
+    const struct session_list *holding = &t->lists[SESSIONS_HOLDING];
+    const struct session *s = (empty->n > holding->n ? empty : holding)->oldest;
+    uint64_t seq = 0;
+    for (size_t n = t->limits.sessions / 16; s && n > 0; n--, s = s->newer) seq = s->used_seq;
+    return seq;
+}
+
 /* ---- Changes */
 
 static void forget_rejections(struct session *s) {

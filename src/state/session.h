@@ -62,6 +62,9 @@ struct session_limits session_table_limits(const struct session_table *t);
 bool session_open_must_wait(const struct session_table *t, uint64_t idle_seq);
 bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
                               uint64_t idle_seq);
+/* Returns an idle_seq for a member that has just started, and does not know when sessions were
+ * used: that of the oldest sixteenth of the limit. Valid like the functions above. */
+uint64_t session_guess_idle_seq(const struct session_table *t);
 
 enum session_verdict {
     SESSION_ADMIT,   /* the next number: append it */

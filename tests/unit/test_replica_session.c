@@ -190,6 +190,7 @@ static void level_3_keeps_many_sessions_in_the_order_of_use(void **state) {
     for (uint64_t id = SESSION_MAX_LARGE; id > 0; id--) append(t, id, 1, ++seq, 1, 1);
     assert_true(session_open_must_wait(t, SESSION_MAX_LARGE));
     assert_false(session_open_must_wait(t, SESSION_MAX_LARGE + 1));
+    assert_int_equal(session_guess_idle_seq(t), SESSION_MAX_LARGE + SESSION_MAX_LARGE / 16);
     struct session_table *loaded = reload(t, SESSION_MAX_LARGE);
     session_set_level(loaded, LEVEL_PROOFS);
     for (uint64_t id = SESSION_MAX_LARGE; id > SESSION_MAX_LARGE - 1000; id--, gone = 0) {

@@ -144,6 +144,7 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     uint64_t saved_seq = wal_saved_commit(c->wal), bytes;
     l->loaded_commit_seq = saved_seq > apply_seq(applier) ? saved_seq : apply_seq(applier);
     if (status == REPLOG_OK) (void)local_log_commit(c, l->loaded_commit_seq, NULL, &bytes);
+    l->ends.old_seq = session_guess_idle_seq(l->sessions);
     return status;
 }
 
