@@ -48,6 +48,11 @@ struct store_ops {
      * call in *durable_seq. RESOURCE_EXHAUSTED: the disk is full. The store keeps its state in
      * memory and recovers a few seconds after space is available. */
     replog_status (*flush)(struct store *s, uint64_t *durable_seq, replog_error *err);
+    /* Stores the applied seq of the durable state in *durable_seq. If it is below `seq`, starts a
+     * flush in the background, unless that would delay writes. Does not wait: call it again until
+     * `seq` is reached. After an error, call `flush`, which reports the cause. May be NULL. */
+    replog_status (*poll_flush)(struct store *s, uint64_t seq, uint64_t *durable_seq,
+                                replog_error *err);
     /* Returns the seq of the last applied record. After opening, this is the last record in the
      * durable state. */
     uint64_t (*applied)(const struct store *s);

@@ -29,13 +29,16 @@ enum {
     DEFAULT_BLOCK_CACHE_BYTES = 16 << 20,
     WRITE_BUFFERS = 2,
     BACKGROUND_THREADS = 2, /* one flush and one compaction */
-    OPEN_FILES = 64,
-    OPEN_BYTES = 1 << 20, /* more than RocksDB writes while it opens a store */
+    OPEN_FILES = 512,       /* of up to 64 MiB each; opening one costs several reads */
+    CACHE_SHARD_BITS = 2,   /* a block that is larger than a shard is never cached */
+    LEVEL0_SLOW_FILES = 20, /* from this number of files in level 0 on, RocksDB delays writes */
+    OPEN_BYTES = 1 << 20,   /* more than RocksDB writes while it opens a store */
     INFO_LOG_FILES = 2,
     INFO_LOG_BYTES = 1 << 20,
     MANIFEST_BYTES = 4 << 20,
     SMALL_KEY_BYTES = 512,
-    LEVEL_HEADER = 5 /* RocksDB's InfoLogLevel::HEADER_LEVEL */
+    PERSISTED_TIER = 2, /* RocksDB's ReadTier::kPersistedTier: reads skip the memtables */
+    LEVEL_HEADER = 5    /* RocksDB's InfoLogLevel::HEADER_LEVEL */
 };
 
 static const char applied_key[1] = {'a'};
@@ -45,10 +48,11 @@ struct store_rocksdb {
     rocksdb_t *db;
     rocksdb_options_t *options;
     rocksdb_writeoptions_t *write_options;
-    rocksdb_readoptions_t *read_options, *scan_options;
-    rocksdb_flushoptions_t *flush_options;
+    rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
+    rocksdb_flushoptions_t *flush_options, *start_options;
     uint64_t memory_bytes;
     _Atomic uint64_t applied;
+    _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
 };
 
 static struct store_rocksdb *rocks_of(const struct store *s) {
@@ -112,15 +116,56 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
     return REPLOG_OK;
 }
 
+static uint64_t property(const struct store_rocksdb *r, const char *name) {
+    char *text = rocksdb_property_value(r->db, name);
+    uint64_t value = text ? strtoull(text, NULL, 10) : 0;
+    rocksdb_free(text);
+    return value;
+}
+
 static replog_status rocks_flush(struct store *s, uint64_t *durable_seq, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     /* Read before the flush, which may not include concurrent writes. */
-    uint64_t sample = atomic_load(&r->applied);
+    uint64_t sample = atomic_load(&r->applied), errors = property(r, "rocksdb.background-errors");
     char *text = NULL;
     rocksdb_flush(r->db, r->flush_options, &text);
     if (text) return fail(err, text, "flush");
+    atomic_store(&r->solved_errors, errors);
     *durable_seq = sample;
     return REPLOG_OK;
+}
+
+static replog_status read_applied(struct store_rocksdb *r, const rocksdb_readoptions_t *options,
+                                  uint64_t *seq, replog_error *err) {
+    char *text = NULL;
+    size_t size_bytes = 0;
+    char *bytes = rocksdb_get(r->db, options, applied_key, sizeof applied_key, &size_bytes, &text);
+    *seq = 0;
+    if (text) return fail(err, text, "read the applied seq");
+    if (!bytes) return REPLOG_OK; /* a new store */
+    replog_status status = REPLOG_OK;
+    if (size_bytes == SEQ_BYTES)
+        *seq = get_u64((const uint8_t *)bytes);
+    else
+        status = error_set(err, REPLOG_DATA_LOSS, "store: applied seq has %zu bytes, expected %d",
+                           size_bytes, (int)SEQ_BYTES);
+    rocksdb_free(bytes);
+    return status;
+}
+
+static replog_status rocks_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
+                                      replog_error *err) {
+    struct store_rocksdb *r = rocks_of(s);
+    if (property(r, "rocksdb.background-errors") != atomic_load(&r->solved_errors))
+        return error_set(err, REPLOG_UNAVAILABLE, "store: a flush or a compaction has failed");
+    /* In these cases rocksdb_flush blocks, even if its options forbid waiting. */
+    bool would_block = property(r, "rocksdb.num-immutable-mem-table") > 0 ||
+                       property(r, "rocksdb.num-files-at-level0") + 1 >= LEVEL0_SLOW_FILES;
+    replog_status status = read_applied(r, r->durable_options, durable_seq, err);
+    if (status || *durable_seq >= seq || would_block) return status;
+    char *text = NULL;
+    rocksdb_flush(r->db, r->start_options, &text);
+    return text ? fail(err, text, "flush") : REPLOG_OK;
 }
 
 /* ---- Reading */
@@ -341,6 +386,8 @@ static void rocks_close(struct store *s) {
     struct store_rocksdb *r = rocks_of(s);
     if (r->db) rocksdb_close(r->db);
     if (r->flush_options) rocksdb_flushoptions_destroy(r->flush_options);
+    if (r->start_options) rocksdb_flushoptions_destroy(r->start_options);
+    if (r->durable_options) rocksdb_readoptions_destroy(r->durable_options);
     if (r->scan_options) rocksdb_readoptions_destroy(r->scan_options);
     if (r->read_options) rocksdb_readoptions_destroy(r->read_options);
     if (r->write_options) rocksdb_writeoptions_destroy(r->write_options);
@@ -390,11 +437,20 @@ static replog_status check_space(const char *dir, replog_error *err) {
 
 static void set_block_cache(rocksdb_options_t *options, uint64_t cache_bytes) {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
-    rocksdb_cache_t *cache = rocksdb_cache_create_lru(cache_bytes);
+    rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
+    rocksdb_lru_cache_options_set_capacity(lru, cache_bytes);
+    rocksdb_lru_cache_options_set_num_shard_bits(lru, CACHE_SHARD_BITS);
+    rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(lru);
+    rocksdb_lru_cache_options_destroy(lru);
     rocksdb_block_based_options_set_block_cache(table, cache);
     /* Stores index and filter blocks in the cache. Otherwise memory use grows with the store. */
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
+    /* Divides both into blocks of 4 KiB. Otherwise a miss in the cache reads megabytes. */
+    rocksdb_block_based_options_set_index_type(
+        table, rocksdb_block_based_table_index_type_two_level_index_search);
+    rocksdb_block_based_options_set_partition_filters(table, 1);
+    rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
     rocksdb_block_based_options_set_filter_policy(table,
                                                   rocksdb_filterpolicy_create_bloom_full(10));
     rocksdb_options_set_block_based_table_factory(options, table);
@@ -410,6 +466,8 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cac
     rocksdb_options_set_max_write_buffer_number(o, WRITE_BUFFERS);
     rocksdb_options_set_max_background_jobs(o, BACKGROUND_THREADS);
     rocksdb_options_set_max_open_files(o, OPEN_FILES);
+    rocksdb_options_set_table_cache_numshardbits(o, CACHE_SHARD_BITS);
+    rocksdb_options_set_level0_slowdown_writes_trigger(o, LEVEL0_SLOW_FILES);
     rocksdb_options_set_keep_log_file_num(o, INFO_LOG_FILES);
     rocksdb_options_set_max_log_file_size(o, INFO_LOG_BYTES);
     /* Writes nothing to the file LOG while the store is open. RocksDB ends the process if it cannot
@@ -425,20 +483,23 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cac
     return o;
 }
 
-static replog_status load_applied(struct store_rocksdb *r, replog_error *err) {
+/* Opens the database with LZ4, or without compression if the library lacks it. Level 0 is never
+ * compressed: its files are soon merged, and writes may wait for them. */
+static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_error *err) {
+    int levels[2] = {rocksdb_no_compression, rocksdb_lz4_compression};
     char *text = NULL;
-    size_t size_bytes = 0;
-    char *bytes =
-        rocksdb_get(r->db, r->read_options, applied_key, sizeof applied_key, &size_bytes, &text);
-    if (text) return fail(err, text, "read the applied seq");
-    if (!bytes) return REPLOG_OK; /* a new store */
-    replog_status status = REPLOG_OK;
-    if (size_bytes == SEQ_BYTES)
-        atomic_store(&r->applied, get_u64((const uint8_t *)bytes));
-    else
-        status = error_set(err, REPLOG_DATA_LOSS, "store: applied seq has %zu bytes, expected %d",
-                           size_bytes, (int)SEQ_BYTES);
-    rocksdb_free(bytes);
+    rocksdb_options_set_compression_per_level(r->options, levels, 2);
+    r->db = rocksdb_open(r->options, dir, &text);
+    if (text && strstr(text, "not linked")) {
+        rocksdb_free(text);
+        text = NULL;
+        rocksdb_options_set_compression_per_level(r->options, levels, 1);
+        r->db = rocksdb_open(r->options, dir, &text);
+    }
+    if (text) return fail(err, text, "open");
+    uint64_t seq;
+    replog_status status = read_applied(r, r->read_options, &seq, err);
+    atomic_store(&r->applied, seq);
     return status;
 }
 
@@ -449,6 +510,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .get = rocks_get,
         .meta_each = rocks_meta_each,
         .flush = rocks_flush,
+        .poll_flush = rocks_poll_flush,
         .applied = rocks_applied,
         .each = rocks_each,
         .scan_open = rocks_scan_open,
@@ -477,10 +539,11 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     rocksdb_readoptions_set_fill_cache(r->scan_options, 0);
     r->flush_options = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(r->flush_options, 1);
-    char *text = NULL;
-    r->db = rocksdb_open(r->options, options->dir, &text);
-    if (text) status = fail(err, text, "open");
-    if (!status) status = load_applied(r, err);
+    r->start_options = rocksdb_flushoptions_create();
+    rocksdb_flushoptions_set_wait(r->start_options, 0);
+    r->durable_options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_read_tier(r->durable_options, PERSISTED_TIER);
+    status = open_db(r, options->dir, err);
     if (status)
         rocks_close(&r->base);
     else
