@@ -70,6 +70,7 @@ static void on_idle(void *user) {
 
 static void on_tick(void *user) {
     forward_tick(user);
+    appends_tick(user);
 }
 
 static void on_serving(void *user, bool serving) {

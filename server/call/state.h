@@ -28,6 +28,7 @@ enum user_kind { USER_SERVER, USER_OF_CALL };
 struct server_stats {
     uint64_t started_us; /* time of day at server_start */
     _Atomic uint64_t reads_open, read_bytes, read_replies, read_searched_bytes, scans_open;
+    _Atomic uint64_t appends_paced; /* appends with keys that were not admitted at once */
     _Atomic uint64_t requests, requests_refused; /* of Read calls; the replica counts all other
                                                     requests */
 };
@@ -49,6 +50,7 @@ struct server {
     struct reads *reads;
     struct scans *scans;
     size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */
+    uint64_t pace_floor_ns;  /* see pace_new. Only the simulator sets it */
     struct http *http;
     struct status_cache *status_cache;
     _Atomic uint64_t retain_bytes, retain_ms; /* copies of the options, for other threads */

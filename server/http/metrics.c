@@ -53,6 +53,9 @@ static void put_node(struct buffer *out, const struct replica_view *v) {
     gauge(out, "durable_seq", "Last seq that is durable on this member.", v->durable_seq);
     gauge(out, "commit_seq", "Last seq that this member knows to be committed.", v->commit_seq);
     gauge(out, "applied_seq", "Last seq that is applied to the store.", v->applied_seq);
+    head(out, "store_lag_seconds", "gauge",
+         "Age of the oldest record that the store has to apply.");
+    buffer_printf(out, "replog_store_lag_seconds %.3f\n", (double)v->store_lag_ms / 1000);
     gauge(out, "checkpoint_seq", "Last seq that the store holds durably.", v->checkpoint_seq);
     gauge(out, "safe_seq", "Last seq that every member's store holds durably.", v->safe_seq);
     gauge(out, "drop_upto", "Last seq that may be dropped, as requested.", v->drop_upto);
@@ -185,6 +188,8 @@ static void put_traffic(struct buffer *out, struct server *s) {
           replica_write_queue_bytes(s->replica));
     gauge(out, "append_inflight_bytes", "Bytes of appends without an answer.",
           appends_inflight_bytes(s));
+    counter(out, "appends_paced_total", "Appends with keys that had to wait for the stores.",
+            stats_get(&own->appends_paced));
     gauge(out, "reads_open", "Open Read streams.", stats_get(&own->reads_open));
     gauge(out, "scans_open", "Open Scan streams.", stats_get(&own->scans_open));
     counter(out, "read_bytes_total", "Bytes sent on Read streams.", stats_get(&own->read_bytes));

@@ -1,37 +1,47 @@
 /* Append and AppendStream. Each request is decoded from the received bytes into a block and passed
- * to the replica at once. The replies of a stream have the order of its requests. */
+ * to the replica. One with keys may first wait for the stores (pace.h). The replies of a stream have
+ * the order of its requests. */
 #include <stdlib.h>
+#include <sys/queue.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "wire/append.h"
 
 enum {
     STREAM_MAX_INFLIGHT = 4096,
-    MAX_STREAMS = 1024,
-    MAX_SPARE = 256, /* limit of `spare`: completed appends that a stream keeps for reuse */
-    SPARE_BLOCK_BYTES = 4096
+    MIN_STREAMS = 1024, /* the limit of streams is at least this */
+    MAX_SPARE = 256,    /* limit of `spare`: completed appends that a stream keeps for reuse */
+    MAX_SPARE_OF_ALL = 8192,
+    SPARE_BLOCK_BYTES = 4096,
+    SWEEP_MS = 15,       /* interval between two checks of the calls of parked appends */
+    PARKED_UNTIL_MS = 50 /* a parked append is refused this long before its deadline */
 };
 
 /* Reasons to pause a stream; one is enough. GATE: a gate has too many bytes. COUNT: this stream has
- * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. */
-enum pause { PAUSE_GATE = 1, PAUSE_COUNT = 2, PAUSE_REPLIES = 4 };
+ * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. PACE: its last append is parked. */
+enum pause { PAUSE_GATE = 1, PAUSE_COUNT = 2, PAUSE_REPLIES = 4, PAUSE_PACE = 8 };
 
 struct append_stream {
     enum user_kind kind; /* must be the first field; USER_OF_CALL */
     struct server *s;
     struct rpc_call *call;
-    struct append_stream *next; /* in appends.streams; guarded by appends.lock */
-    struct gate *gate;          /* the gate that pauses the stream, or NULL; guarded by
+    LIST_ENTRY(append_stream) of_all;   /* in appends.streams; guarded by appends.lock */
+    TAILQ_ENTRY(append_stream) of_gate; /* in gate->streams; likewise */
+    struct pace_flow flow;
+    struct gate *gate; /* the gate that pauses the stream, or NULL; guarded by
                                    appends.lock */
-    bool is_cut;                /* see struct core_append */
-    struct mutex lock;          /* guards all fields below */
-    unsigned refs;              /* one for the call, and one for each request in flight */
+    bool is_closed;    /* it has left appends.streams; guarded by appends.lock */
+    bool is_cut;       /* see struct core_append */
+    struct mutex lock; /* guards all fields below */
+    unsigned refs;     /* one for the call, and one for each request in flight */
     struct append *head, **tail;
-    struct append *spare; /* completed appends, for reuse */
-    unsigned n_spare;
-    struct buffer reply; /* the buffer in which replies are encoded */
+    struct append *spare;          /* completed appends, for reuse */
+    unsigned n_spare, spare_share; /* the share is counted in appends.spare_shares */
+    struct buffer reply;           /* the buffer in which replies are encoded */
     unsigned n_inflight, paused;
     bool ended;   /* the client has closed its side */
     bool refused; /* a request was rejected: later ones are ignored */
@@ -58,11 +68,20 @@ struct append {
     struct append_reply reply;
 };
 
+/* An append that waits for the stores. */
+struct parked {
+    struct pace_entry entry; /* must be the first field */
+    struct append *a;
+    struct rpc_call *call;
+    struct core_event ev;
+};
+
 /* Limits the total size of appends in flight. */
 struct gate {
     _Atomic uint64_t limit_bytes;
     _Atomic uint64_t inflight_bytes;
-    atomic_uint n_streams; /* number of streams that the gate pauses */
+    atomic_uint n_streams;               /* number of streams that the gate pauses */
+    TAILQ_HEAD(, append_stream) streams; /* these streams, the oldest first */
 };
 
 struct appends {
@@ -70,13 +89,24 @@ struct appends {
      * that they do not delay other appends. */
     struct gate gate, gate_all;
     struct mutex lock; /* taken before the lock of a stream */
-    struct append_stream *streams;
-    unsigned n_streams;
+    LIST_HEAD(, append_stream) streams;
+    uint64_t n_streams;
+    _Atomic uint64_t max_streams, max_parked_bytes;
+    atomic_uint spare_shares; /* number of spare appends that all streams together may keep now */
+    struct pace *pace;
+    uint64_t swept_ms; /* only used by appends_tick */
 };
 
 replog_status appends_start(struct server *s, replog_error *err) {
-    s->appends = calloc(1, sizeof *s->appends);
-    if (!s->appends) return error_no_memory(err, "the appends");
+    struct appends *all = calloc(1, sizeof *all);
+    if (all) all->pace = pace_new(s->pace_floor_ns);
+    if (!all || !all->pace) {
+        free(all);
+        return error_no_memory(err, "the appends");
+    }
+    TAILQ_INIT(&all->gate.streams);
+    TAILQ_INIT(&all->gate_all.streams);
+    s->appends = all;
     appends_set_limit(s);
     mutex_init(&s->appends->lock);
     return REPLOG_OK;
@@ -87,11 +117,14 @@ void appends_set_limit(struct server *s) {
      * rejected */
     atomic_store(&s->appends->gate.limit_bytes, s->options.pending_bytes / 2);
     atomic_store(&s->appends->gate_all.limit_bytes, s->options.pending_bytes / 4);
+    atomic_store(&s->appends->max_parked_bytes, 2 * s->options.pending_bytes);
+    uint64_t streams = 2 * s->options.max_connections;
+    atomic_store(&s->appends->max_streams, streams > MIN_STREAMS ? streams : MIN_STREAMS);
 }
 
 uint64_t appends_inflight_bytes(struct server *s) {
     return atomic_load(&s->appends->gate.inflight_bytes) +
-           atomic_load(&s->appends->gate_all.inflight_bytes);
+           atomic_load(&s->appends->gate_all.inflight_bytes) + pace_parked_bytes(s->appends->pace);
 }
 
 /* ---- Replies */
@@ -156,6 +189,7 @@ static void set_pause(struct append_stream *st, unsigned why) {
 static void ungate_locked(struct append_stream *st) {
     if (!st->gate) return;
     (void)atomic_fetch_sub(&st->gate->n_streams, 1);
+    TAILQ_REMOVE(&st->gate->streams, st, of_gate);
     st->gate = NULL;
     mutex_lock(&st->lock);
     clear_pause(st, PAUSE_GATE);
@@ -168,8 +202,7 @@ static void gate_leave(struct append *a) {
     uint64_t left = atomic_fetch_sub(&gate->inflight_bytes, a->bytes) - a->bytes;
     if (left > gate->limit_bytes / 2 || atomic_load(&gate->n_streams) == 0) return;
     mutex_lock(&all->lock);
-    for (struct append_stream *st = all->streams; st; st = st->next)
-        if (st->gate == gate) ungate_locked(st);
+    while (!TAILQ_EMPTY(&gate->streams)) ungate_locked(TAILQ_FIRST(&gate->streams));
     mutex_unlock(&all->lock);
 }
 
@@ -178,8 +211,9 @@ static void gate_hold(struct append_stream *st, struct gate *gate) {
     struct appends *all = st->s->appends;
     if (atomic_load(&gate->inflight_bytes) <= gate->limit_bytes) return;
     mutex_lock(&all->lock);
-    if (!st->gate) {
+    if (!st->gate && !st->is_closed) {
         st->gate = gate;
+        TAILQ_INSERT_TAIL(&gate->streams, st, of_gate);
         (void)atomic_fetch_add(&gate->n_streams, 1);
         mutex_lock(&st->lock);
         set_pause(st, PAUSE_GATE);
@@ -231,8 +265,41 @@ static bool keep_conditions(struct append *a, const uint8_t *bytes, size_t size_
     return true;
 }
 
-/* Passes a request to the replica. If it succeeds, `a` may be freed at any time. Sets *gate to the
+/* Passes an append to the replica. If it succeeds, `a` may be freed at any time. Sets *gate to the
  * one that counts the append. */
+static inline replog_status submit(struct append *a, const struct core_event *ev,
+                                   struct rpc_call *call, struct gate **gate, replog_error *err) {
+    gate_enter(a, ev->append.ack);
+    *gate = a->gate;
+    replog_status st = server_ask(a->s, &a->request, ev, call, err);
+    if (st != REPLOG_OK) gate_leave(a);
+    return st;
+}
+
+/* Parks an append. Pauses its stream until it leaves, so that no later one overtakes it. */
+static replog_status park(struct append *a, const struct core_event *ev, struct rpc_call *call,
+                          uint64_t cost, replog_error *err) {
+    struct server *s = a->s;
+    struct append_stream *st = a->stream;
+    struct parked *p = malloc(sizeof *p);
+    if (!p) return error_no_memory(err, "an append");
+    *p = (struct parked){
+        {.cost = cost, .size_bytes = a->bytes + sizeof *a + sizeof *p}, a, call, *ev};
+    if (st) {
+        mutex_lock(&st->lock);
+        set_pause(st, PAUSE_PACE);
+        mutex_unlock(&st->lock);
+    }
+    stats_add(&s->stats.appends_paced, 1);
+    if (pace_park(s->appends->pace, st ? &st->flow : NULL, &p->entry, s->appends->max_parked_bytes))
+        return REPLOG_OK;
+    free(p); /* the stream ends with this error, and may stay paused */
+    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                     "too many appends with keys wait for the store: retry later");
+}
+
+/* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does not
+ * set *gate for a parked one. */
 static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_bytes,
                          struct rpc_call *call, struct gate **gate, replog_error *err) {
     struct append_request q;
@@ -257,11 +324,12 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .conditions = a->conditions,
                                        .n_conditions = q.n_conditions,
                                        .is_cut = a->stream ? &a->stream->is_cut : NULL}};
-    gate_enter(a, ev.append.ack);
-    *gate = a->gate;
-    st = server_ask(a->s, &a->request, &ev, call, err);
-    if (st != REPLOG_OK) gate_leave(a);
-    return st;
+    if (block.flags & BLOCK_KEYED) {
+        uint64_t cost = apply_cost_of(block.n_records, block.blob->size_bytes);
+        if (!pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
+            return park(a, &ev, call, cost, err);
+    }
+    return submit(a, &ev, call, gate, err);
 }
 
 static void append_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -296,6 +364,7 @@ static void stream_release(struct append_stream *st, unsigned n) {
     mutex_destroy(&st->lock);
     rpc_call_unref(st->call);
     buffer_free(&st->reply);
+    (void)atomic_fetch_sub(&st->s->appends->spare_shares, st->spare_share);
     for (struct append *a = st->spare, *next; a; a = next) {
         next = a->next;
         append_free(a);
@@ -328,8 +397,18 @@ static struct append *take_spare(struct append_stream *st) {
     return a;
 }
 
+/* Lets the stream keep one more spare append until it ends. Returns false at a limit. */
+static bool raise_share(struct append_stream *st) {
+    atomic_uint *shares = &st->s->appends->spare_shares;
+    if (st->spare_share == MAX_SPARE || atomic_load(shares) >= MAX_SPARE_OF_ALL) return false;
+    (void)atomic_fetch_add(shares, 1);
+    st->spare_share++;
+    return true;
+}
+
 static void put_spare(struct append_stream *st, struct append *a) {
-    if (st->n_spare == MAX_SPARE || a->text || a->conditions || a->bytes > SPARE_BLOCK_BYTES) {
+    if (a->text || a->conditions || a->bytes > SPARE_BLOCK_BYTES ||
+        (st->n_spare == st->spare_share && !raise_share(st))) {
         append_free(a);
         return;
     }
@@ -420,11 +499,10 @@ static struct append_stream *stream_new(struct server *s, struct rpc_call *call)
     mutex_init(&st->lock);
     struct appends *all = s->appends;
     mutex_lock(&all->lock);
-    bool fits = all->n_streams < MAX_STREAMS;
+    bool fits = all->n_streams < atomic_load(&all->max_streams);
     if (fits) {
         st->call = rpc_call_ref(call);
-        st->next = all->streams;
-        all->streams = st;
+        LIST_INSERT_HEAD(&all->streams, st, of_all);
         all->n_streams++;
     }
     mutex_unlock(&all->lock);
@@ -448,8 +526,9 @@ static void stream_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     if (!st) st = stream_new(rpc_call_user(call), call);
     if (!st) {
         server_refuse_write(rpc_call_user(call), call, REPLOG_RESOURCE_EXHAUSTED,
-                            "more than 1024 append streams are open, or memory is short", 0,
-                            REPLOG_OUTCOME_NOT_APPLIED);
+                            "too many append streams are open (see max_connections), or memory is "
+                            "short",
+                            0, REPLOG_OUTCOME_NOT_APPLIED);
         return;
     }
     struct append *a = stream_enqueue(st);
@@ -461,7 +540,7 @@ static void stream_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         stream_fail(st, a, status, err.text);
         return;
     }
-    gate_hold(st, gate);
+    if (gate) gate_hold(st, gate);
 }
 
 static void stream_end(struct rpc_call *call) {
@@ -492,12 +571,9 @@ static void stream_closed(struct rpc_call *call, replog_status status, const cha
     struct appends *all = st->s->appends;
     mutex_lock(&all->lock);
     ungate_locked(st);
-    for (struct append_stream **at = &all->streams; *at; at = &(*at)->next) {
-        if (*at != st) continue;
-        *at = st->next;
-        all->n_streams--;
-        break;
-    }
+    LIST_REMOVE(st, of_all);
+    all->n_streams--;
+    st->is_closed = true;
     mutex_unlock(&all->lock);
     mutex_lock(&st->lock);
     st->over = true;
@@ -510,11 +586,108 @@ const struct rpc_handlers append_stream_handlers = {.message = stream_message,
                                                     .writable = stream_writable,
                                                     .closed = stream_closed};
 
+/* ---- Parked appends */
+
+/* Submits a parked append, or refuses it if `status` is not OK. */
+static void unpark_unary(struct parked *p, replog_status status, replog_error *err) {
+    struct gate *gate;
+    if (status == REPLOG_OK) status = submit(p->a, &p->ev, p->call, &gate, err);
+    if (status == REPLOG_OK) return;
+    server_refuse_write(p->a->s, p->call, status, err->text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    append_free(p->a);
+}
+
+static void unpark_of_stream(struct parked *p, replog_status status, replog_error *err) {
+    struct append_stream *st = p->a->stream;
+    struct gate *gate = NULL;
+    mutex_lock(&st->lock);
+    st->refs++;
+    /* After an error, the client may already have used this number for other records. */
+    if (st->over) status = error_set(err, REPLOG_CANCELLED, "the stream has ended");
+    mutex_unlock(&st->lock);
+    if (status == REPLOG_OK) status = submit(p->a, &p->ev, p->call, &gate, err);
+    if (status == REPLOG_OK)
+        gate_hold(st, gate);
+    else
+        stream_fail(st, p->a, status, err->text);
+    mutex_lock(&st->lock);
+    clear_pause(st, PAUSE_PACE);
+    mutex_unlock(&st->lock);
+    stream_release(st, 1);
+}
+
+static bool cannot_wait(const struct pace_entry *entry) {
+    const struct parked *p = (const struct parked *)(const void *)entry;
+    uint64_t deadline_ms = rpc_call_deadline_ms(p->call);
+    return !rpc_call_is_open(p->call) ||
+           (deadline_ms != UINT64_MAX && deadline_ms <= clock_mono_ms() + PARKED_UNTIL_MS);
+}
+
+static void unpark(struct pace_entry *entry, replog_status status, const char *text) {
+    struct parked *p = (struct parked *)(void *)entry;
+    replog_error err;
+    if (status != REPLOG_OK)
+        (void)error_set(&err, status, "%s", text);
+    else if (!rpc_call_is_open(p->call))
+        status = error_set(&err, REPLOG_CANCELLED, "the call has ended");
+    if (p->a->stream)
+        unpark_of_stream(p, status, &err);
+    else
+        unpark_unary(p, status, &err);
+    free(p);
+}
+
+static void refuse_parked(struct pace_entry *list, replog_status status, const char *text) {
+    for (struct pace_entry *next; list; list = next) {
+        next = list->next;
+        unpark(list, status, text);
+    }
+}
+
+void appends_tick(struct server *s) {
+    struct appends *all = s->appends;
+    if (!all) return;
+    const struct replica_stats *stats = replica_stats(s->replica);
+    struct pace_sample sample = {.now_ns = clock_mono_ns(),
+                                 .cost = stats_get(&stats->store_cost),
+                                 .busy_ns = stats_get(&stats->store_busy_ns),
+                                 .lags = replica_store_lags(s->replica)};
+    if (replica_is_draining(s->replica)) sample.lags.leads = false; /* it refuses all appends */
+    pace_tick(all->pace, &sample);
+    struct pace_entry *entry;
+    /* More bytes at once could exceed the limits of the replica. */
+    for (uint64_t bytes = 0;
+         bytes <= all->gate.limit_bytes / 2 && (entry = pace_take(all->pace));) {
+        bytes += entry->size_bytes;
+        unpark(entry, REPLOG_OK, NULL);
+    }
+    if (sample.now_ns / 1000000 - all->swept_ms < SWEEP_MS) return;
+    all->swept_ms = sample.now_ns / 1000000;
+    refuse_parked(pace_remove(all->pace, cannot_wait), REPLOG_RESOURCE_EXHAUSTED,
+                  "the store is too slow for this append with keys: retry later");
+}
+
+void appends_free(struct server *s) {
+    if (!s->appends) return;
+    struct pace_entry *list = pace_remove(s->appends->pace, NULL);
+    for (struct pace_entry *next; list; list = next) {
+        struct append *a = ((struct parked *)(void *)list)->a;
+        next = list->next;
+        free(list);
+        if (a->stream)
+            stream_fail(a->stream, a, REPLOG_UNAVAILABLE, "this member has stopped");
+        else
+            append_free(a);
+    }
+    pace_free(s->appends->pace);
+    free(s->appends);
+    s->appends = NULL;
+}
+
 void appends_drain(struct server *s) {
     struct appends *all = s->appends;
     mutex_lock(&all->lock);
-    for (struct append_stream *st = all->streams, *next; st; st = next) {
-        next = st->next;
+    for (struct append_stream *st = LIST_FIRST(&all->streams); st; st = LIST_NEXT(st, of_all)) {
         struct append *a = stream_enqueue(st);
         if (a) stream_fail(st, a, REPLOG_UNAVAILABLE, "this member is stopping; try another one");
     }

@@ -41,11 +41,10 @@ replog_status services_list(struct server *s, struct service_list *list, replog_
 }
 
 void services_free(struct server *s) {
-    free(s->appends);
+    appends_free(s);
     reads_end(s);
     free(s->scans);
     forwards_free(s);
     access_free(s);
-    s->appends = NULL;
     s->scans = NULL;
 }

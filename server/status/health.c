@@ -23,6 +23,7 @@ enum finding {
     CUT_OFF,
     EXPIRED,
     LOW,
+    STORE_LAGS,
     STARTING,
     SEEDING,
     LAGGING,
@@ -59,6 +60,9 @@ static const struct {
                  "New connections fail. Renew certificates with 'replog tls init'."},
     [LOW] = {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
              "Free disk space, or shorten the log with 'replog truncate'."},
+    [STORE_LAGS] = {"store_lagging", "store_lagging", "warning", "has a store that lags",
+                    "have stores that lag",
+                    "Gets and scans wait for the store. Check the load of the disk and the CPU."},
     [STARTING] = {"starting", "seeding", "info", "is waiting for its first data",
                   "are waiting for their first data",
                   "If this lasts, check the network between the leader and the new member."},
@@ -144,6 +148,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
         with[FULL] |= bit;
     if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
     if (!strcmp(r->problem, INSPECT_DISK_STALLED)) with[STALLED] |= bit;
+    if (!strcmp(r->problem, INSPECT_STORE_LAGS)) with[STORE_LAGS] |= bit;
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;

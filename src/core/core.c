@@ -47,7 +47,6 @@ static void set_defaults(struct core_options *o) {
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
     o->apply_given_bytes = or_default(o->apply_given_bytes, 8u << 20);
     o->pending_bytes = or_default(o->pending_bytes, 16u << 20);
-    o->store_lag_bytes = or_default(o->store_lag_bytes, 256u << 20);
     o->checkpoint_bytes = or_default(o->checkpoint_bytes, 64u << 20);
     o->checkpoint_ms = or_default(o->checkpoint_ms, 60000);
 }
@@ -118,6 +117,7 @@ static void tick(struct core *c, struct core_effects *fx) {
     times_tick(c);
     consensus_tick(c, fx);
     local_log_tick(c, fx);
+    replay_tick(c);
     space_tick(c, fx);
     admission_tick(c, fx);
     conditions_tick(c, fx);
@@ -311,6 +311,11 @@ bool core_wants_pump(const struct core *c) {
     return replication_holds_back(c);
 }
 
+struct store_lags core_store_lags(const struct core *c) {
+    if (!core_is_leader(c)) return (struct store_lags){0};
+    return (struct store_lags){true, c->replay.lag_ms, replay_follower_lag_ms(c)};
+}
+
 /* ---- Snapshot */
 
 static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
@@ -423,6 +428,7 @@ void core_view(const struct core *c, struct replica_view *out) {
         out->durable_seq = raft_persisted(c->raft);
     }
     out->applied_seq = c->replay.applied_seq;
+    out->store_lag_ms = c->replay.lag_ms;
     out->checkpoint_seq = c->checkpoints.durable_seq;
     out->safe_seq = l->committed.safe_seq;
     out->drop_upto = l->committed.drop_upto;

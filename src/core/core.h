@@ -30,6 +30,15 @@ void core_pump(struct core *core, struct core_effects *fx);
  * follow within 2 ms. */
 bool core_wants_pump(const struct core *core);
 
+/* The lags of the stores, for a leader. A lag is the age of the oldest record that a store could
+ * apply and has not. All zero on other members. */
+struct store_lags {
+    bool leads;
+    uint64_t own_ms;
+    uint64_t follower_ms; /* the largest one of the followers that are online and have disk space */
+};
+struct store_lags core_store_lags(const struct core *core);
+
 /* ---- View */
 
 /* The state of one member. Only a leader has match_seq and lag_bytes of other members. */
@@ -52,6 +61,7 @@ struct replica_view {
     bool is_stalled; /* a write to the log has been running for stall_ms */
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
+    uint64_t store_lag_ms;        /* see struct store_lags */
     uint64_t safe_seq, drop_upto; /* of the last committed CHECKPOINT record */
     struct config
         config; /* the members and their addresses. Before the bootstrap, those of --cluster,

@@ -161,6 +161,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->heard_ms = c->now_ms;
     times_received(c, p, msg);
     report->space_low = msg->space_low;
+    report->store_lag_ms = msg->store_lag_ms;
     if (msg->kind == PEER_RAFT && !take_raft_message(c, p, msg, &violation, fx)) {
         refuse(c, p, &violation, fx);
         return;

@@ -593,6 +593,10 @@ bool replica_is_draining(const struct replica *r) {
     return atomic_load(&r->draining);
 }
 
+struct store_lags replica_store_lags(const struct replica *r) {
+    return core_store_lags(r->core);
+}
+
 bool replica_is_damaged(const struct replica *r) {
     return atomic_load(&r->damaged);
 }

@@ -138,6 +138,8 @@ uint64_t replica_readable_seq(const struct replica *r);
  * records. */
 bool replica_is_cut_off(const struct replica *r);
 bool replica_is_draining(const struct replica *r);
+/* Returns the lags of the stores. Only for the owner's callback `tick`. */
+struct store_lags replica_store_lags(const struct replica *r);
 /* Returns true if damage was found in the log. */
 bool replica_is_damaged(const struct replica *r);
 /* Returns true after a fatal error that a new start solves: the cluster has dropped records that

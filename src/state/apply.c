@@ -39,6 +39,7 @@ struct applier {
     struct checkpoint_record checkpoint;
     struct apply_config config;
     uint64_t applied, applied_bytes, read_bytes;
+    uint64_t cost; /* see apply_cost */
     struct wal_reader *reader;
     uint64_t reader_seq;                      /* the next seq that the reader returns */
     struct blob_slice given[APPLY_MAX_GIVEN]; /* a ring; the first element may already be applied */
@@ -486,6 +487,7 @@ replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint
         }
         reached = block_last_seq(&h);
         done_bytes += h.length;
+        if (h.flags & BLOCK_KEYED) a->cost += apply_cost_of(h.n_records, h.length);
     }
     bool is_checkpoint = a->checkpoint_touched;
     status = reached > a->applied ? write_batch(a, reached, err) : REPLOG_OK;
@@ -509,6 +511,20 @@ replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error 
     replog_status status = a->store->ops->flush(a->store, checkpoint, err);
     a->store_failed = status != REPLOG_OK;
     return status;
+}
+
+bool apply_poll_flush(struct applier *a, uint64_t seq, bool *is_durable) {
+    const struct store_ops *ops = a->store->ops;
+    uint64_t durable_seq = 0;
+    replog_error ignored;
+    if (!ops->poll_flush || ops->poll_flush(a->store, seq, &durable_seq, &ignored)) return false;
+    *is_durable = durable_seq >= seq;
+    if (*is_durable) close_reader(a); /* as in apply_flush */
+    return true;
+}
+
+uint64_t apply_cost(const struct applier *a) {
+    return a->cost;
 }
 
 bool apply_store_failed(const struct applier *a) {

@@ -40,6 +40,9 @@ replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
 /* Flushes the store, and sets *checkpoint to the seq up to which it is durable. */
 replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err);
+/* Starts or continues a flush up to `seq` in the background, and sets *is_durable once it is
+ * complete. Returns false if that is not possible: call apply_flush then. */
+bool apply_poll_flush(struct applier *a, uint64_t seq, bool *is_durable);
 
 /* Returns true if the last error of apply_run or apply_flush came from the store, not the log. */
 bool apply_store_failed(const struct applier *a);
@@ -48,6 +51,12 @@ bool apply_store_failed(const struct applier *a);
 uint64_t apply_seq(const struct applier *a);
 /* Returns the bytes of log applied since apply_open. */
 uint64_t apply_bytes(const struct applier *a);
+/* Estimates the work of the store for a block with keys, in the unit of one byte of a value. */
+static inline uint64_t apply_cost_of(uint32_t n_records, uint64_t size_bytes) {
+    return 256 * (uint64_t)n_records + size_bytes;
+}
+/* Returns the cost of the blocks with keys that were applied since apply_open. */
+uint64_t apply_cost(const struct applier *a);
 /* Returns the part of apply_bytes that was read from disk, because the blocks were not passed in
  * memory. */
 uint64_t apply_read_bytes(const struct applier *a);

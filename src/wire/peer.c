@@ -98,6 +98,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
     }
     pb_put_varint(out, PB_PEER_MESSAGE_SPACE_LOW, msg->space_low);
+    pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
     if (msg->blocks.blob) {
         pb_put_bytes_header(out, PB_PEER_MESSAGE_BLOCKS, msg->blocks.size_bytes);
     }
@@ -216,6 +217,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->age_ms);
     case PB_PEER_MESSAGE_SPACE_LOW:
         return pb_get_bool(f, &msg->space_low);
+    case PB_PEER_MESSAGE_STORE_LAG_MS:
+        return pb_get_u64(f, &msg->store_lag_ms);
     case PB_PEER_MESSAGE_DATA_SEQ:
         return pb_get_u64(f, &msg->data_seq);
     case PB_PEER_MESSAGE_CHAIN:

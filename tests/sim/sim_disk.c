@@ -72,6 +72,17 @@ static replog_status store_flush(struct store *s, uint64_t *durable_seq, replog_
     if (disk->broken || disk->full) return fail_full(disk, err);
     return inner(s)->ops->flush(inner(s), durable_seq, err);
 }
+/* Completes a flush after a few calls. Sometimes demands a flush that blocks. */
+static replog_status store_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
+                                      replog_error *err) {
+    struct sim_disk *disk = ((struct full_store *)(void *)s)->disk;
+    *durable_seq = store_mem_durable(inner(s));
+    if (disk->broken || disk->full || seq % 3 == 0)
+        return error_set(err, REPLOG_UNAVAILABLE, "a flush in the background has failed");
+    if (*durable_seq >= seq || disk->n_polls++ < seq % 4) return REPLOG_OK;
+    disk->n_polls = 0;
+    return inner(s)->ops->flush(inner(s), durable_seq, err);
+}
 static uint64_t store_applied(const struct store *s) {
     return inner(s)->ops->applied(inner(s));
 }
@@ -100,6 +111,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
                                    .get = store_get,
                                    .meta_each = store_meta_each,
                                    .flush = store_flush,
+                                   .poll_flush = store_poll_flush,
                                    .applied = store_applied,
                                    .each = store_each,
                                    .scan_open = store_scan_open,

@@ -26,6 +26,7 @@ struct sim_disk {
     unsigned breaks;         /* percentage of these failures after which the store refuses writes
                                 until the process starts again */
     bool broken;
+    unsigned n_polls;    /* of the flush in the background */
     unsigned fails_full; /* percentage of the writes that fail while the disk is full */
     uint64_t rng;
 };

@@ -170,12 +170,11 @@ static void draw_spares(struct sim *sim) {
         sim->segment_bytes = (uint32_t)rng_between(&rng, 17, 32) * 65536;
 }
 
-/* Lets some stores apply the log in small steps, so that they lag and delay acknowledgements. */
+/* Lets some stores apply the log in small steps, so that they lag. */
 static void draw_slices(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "slices");
     if (rng_between(&rng, 1, 100) > 40) return;
     sim->slice_bytes = rng_between(&rng, 500, 8000);
-    if (rng_next(&rng) & 1) sim->core_options.store_lag_bytes = rng_between(&rng, 1000, 100000);
 }
 
 /* Lets some runs read the whole log early. replogd does so after an hour. */

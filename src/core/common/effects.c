@@ -101,6 +101,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->applied_seq = c->replay.applied_seq;
     msg->hold_seq = holds_lowest(c);
     msg->space_low = c->space.is_low;
+    msg->store_lag_ms = c->replay.lag_ms;
     if (core_is_leader(c)) {
         uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;
         msg->safe_seq = safe_seq < limit ? safe_seq : limit;

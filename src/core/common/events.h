@@ -10,7 +10,8 @@
 #include "wal/wal.h"
 #include "wire/peer.h"
 
-enum { CORE_MAX_PEERS = 32 }; /* members, and directories that want to become members */
+enum { CORE_MAX_PEERS = 32 };       /* members, and directories that want to become members */
+enum { CORE_STORE_LAGS_MS = 2000 }; /* from this lag on, a store is reported as lagging */
 
 /* For numbers with a default, 0 means that default. */
 struct core_options {
@@ -40,8 +41,6 @@ struct core_options {
     uint64_t apply_given_bytes;
     /* Limit of uncommitted appends. Further ones fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
     uint64_t pending_bytes;
-    /* Acknowledgements are delayed if the leader's store lags by more. Default: 256 MiB. */
-    uint64_t store_lag_bytes;
     /* The store is flushed after this size of log. Default: 64 MiB. */
     uint64_t checkpoint_bytes;
     /* The store is flushed after this time, if it has changed. Default: 60000. */

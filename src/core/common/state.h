@@ -155,7 +155,7 @@ struct bootstrap {
 /* The state of a peer, from its own messages. */
 struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
-    uint64_t checkpoint_seq, applied_seq;
+    uint64_t checkpoint_seq, applied_seq, store_lag_ms;
     bool space_low;    /* it lacks disk space */
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
 };
@@ -235,7 +235,6 @@ enum pending_kind { PENDING_APPEND, PENDING_OPEN, PENDING_OPEN_NAME, PENDING_CLO
 struct pending {
     uint64_t token; /* 0: the client already has a reply */
     uint64_t first_seq, last_seq, term, number, deadline_ms;
-    uint64_t not_before_ms; /* the acknowledgement is delayed until then */
     enum pending_kind kind;
     struct rejected_record rejected; /* condition 0: it was not rejected */
 };
@@ -247,10 +246,8 @@ struct pending_queue { /* sorted by last_seq */
 
 struct admission {
     struct pending_queue waiting[3]; /* indexed by enum ack_level */
-    /* pace_ms: the delay of acknowledgements while the store lags too far. */
-    uint64_t pace_ms;
-    uint64_t busy_ms;    /* time of the last append */
-    bool is_disk_behind; /* the others commit more than this leader's disk can write */
+    uint64_t busy_ms;                /* time of the last append */
+    bool is_disk_behind;             /* the others commit more than this leader's disk can write */
 };
 
 /* ---- conditions.c */
@@ -309,6 +306,13 @@ struct read_indexes {
 
 /* ---- replay.c */
 
+enum { REPLAY_MARKS = 128 };
+
+/* The records after the previous mark, up to `seq`, were passed to the store at `ms` or later. */
+struct replay_mark {
+    uint64_t seq, ms;
+};
+
 struct replay {
     uint64_t applied_seq;   /* the last seq that the store has applied */
     uint64_t ordered_seq;   /* the last seq with an APPLY effect */
@@ -316,6 +320,10 @@ struct replay {
                                yet */
     uint64_t waiting_bytes; /* approximate size of the blocks committed since the last APPLY */
     uint64_t ordered_ms;
+    struct replay_mark marks[REPLAY_MARKS]; /* a ring, for the records that are not applied yet */
+    unsigned first_mark, n_marks;
+    uint64_t lag_ms; /* age of the first mark at the last tick or step of the store; 0: none */
+    bool is_lagging; /* this was logged, and the store has not caught up since */
 };
 
 /* ---- holds.c */

@@ -4,9 +4,59 @@
 #include "core/log/replay.h"
 
 #include "core/common/effects.h"
+#include "core/common/queries.h"
 #include "core/log/local_log.h"
 
 enum { STEP_BYTES = 1 << 20, STEP_MS = 15, RUN_BYTES = 1 << 20 /* limit of one APPLY */ };
+
+enum { MARK_MS = 10, CAUGHT_UP_MS = 500 };
+
+/* ---- The lag */
+
+static struct replay_mark *mark_at(struct replay *r, unsigned i) {
+    return &r->marks[(r->first_mark + i) % REPLAY_MARKS];
+}
+
+/* Notes when the records up to `seq` were passed to the store. The distance of the marks grows with
+ * the lag, so that the ring covers minutes. */
+static void add_mark(struct replay *r, uint64_t seq, uint64_t now_ms) {
+    struct replay_mark *last = r->n_marks ? mark_at(r, r->n_marks - 1) : NULL;
+    if (last && (r->n_marks == REPLAY_MARKS || now_ms - last->ms < MARK_MS + r->lag_ms / 16))
+        last->seq = seq;
+    else
+        *mark_at(r, r->n_marks++) = (struct replay_mark){seq, now_ms};
+}
+
+static void update_lag(struct replay *r, uint64_t now_ms) {
+    for (; r->n_marks > 0 && mark_at(r, 0)->seq <= r->applied_seq; r->n_marks--)
+        r->first_mark = (r->first_mark + 1) % REPLAY_MARKS;
+    r->lag_ms = r->n_marks ? now_ms - mark_at(r, 0)->ms : 0;
+}
+
+void replay_tick(struct core *c) {
+    struct replay *r = &c->replay;
+    if (c->seeding.is_needed) r->n_marks = 0;
+    update_lag(r, c->now_ms);
+    if (r->is_lagging ? r->lag_ms >= CAUGHT_UP_MS : r->lag_ms < CORE_STORE_LAGS_MS) return;
+    r->is_lagging = !r->is_lagging;
+    if (r->is_lagging)
+        log_problem(c->options.log, LOG_INFO, "store_lagging", log_u64("lag_ms", r->lag_ms),
+                    log_u64("lag_bytes", local_log_bytes_above(c, r->applied_seq)));
+    else
+        log_event(c->options.log, LOG_INFO, "store_caught_up", log_u64("lag_ms", r->lag_ms));
+}
+
+uint64_t replay_follower_lag_ms(const struct core *c) {
+    uint64_t most_ms = 0;
+    for (unsigned i = 0; i < c->n_peers; i++) {
+        const struct core_peer *p = &c->peers[i];
+        if (p->report.store_lag_ms > most_ms && !p->report.space_low && core_peer_online(c, p))
+            most_ms = p->report.store_lag_ms;
+    }
+    return most_ms;
+}
+
+/* ---- Steps */
 
 void replay_load(struct core *c, uint64_t applied_seq) {
     c->replay.applied_seq = c->replay.ordered_seq = applied_seq;
@@ -19,6 +69,7 @@ void replay_committed(struct core *c, uint64_t bytes) {
 void replay_applied(struct core *c, uint64_t seq) {
     c->replay.applied_seq = seq;
     window_acked(&c->replay.given, seq);
+    update_lag(&c->replay, c->now_ms);
 }
 
 static bool is_due(const struct core *c) {
@@ -57,6 +108,7 @@ static void order(struct core *c, uint64_t upto_seq, struct core_effects *fx) {
     if (last_seq < upto_seq) order_step(fx, upto_seq, (struct blob_slice){0});
     r->ordered_seq = upto_seq;
     r->ordered_ms = c->now_ms;
+    add_mark(r, upto_seq, c->now_ms);
     /* A member that catches up knows that blocks are committed before they are durable here. */
     bool is_ahead = upto_seq < raft_commit(c->raft);
     r->waiting_bytes = is_ahead ? tail_bytes_above(&c->log.tail, upto_seq) : 0;

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/logger.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/members.h"
@@ -18,8 +17,7 @@
 
 enum {
     MAX_PENDING = 65536,
-    UNWRITTEN_TIMES = 4, /* limit of the log that is not written yet, in pending_bytes */
-    PACE_MAX_MS = 200
+    UNWRITTEN_TIMES = 4 /* limit of the log that is not written yet, in pending_bytes */
 };
 
 /* ---- Queues */
@@ -119,8 +117,7 @@ void admission_settle(struct core *c, struct core_effects *fx) {
     reached[ACK_ALL] = all_match(c);
     for (int level = 0; level < 3; level++) {
         struct pending_queue *q = &c->admission.waiting[level];
-        while (q->n > 0 && pending_at(q, 0)->last_seq <= reached[level] &&
-               pending_at(q, 0)->not_before_ms <= c->now_ms) {
+        while (q->n > 0 && pending_at(q, 0)->last_seq <= reached[level]) {
             answer(c, pending_at(q, 0), fx);
             q->head = (q->head + 1) & (q->capacity - 1);
             q->n--;
@@ -163,28 +160,6 @@ static void expire(struct core *c, struct core_effects *fx) {
     }
 }
 
-static void set_pace(struct core *c) {
-    struct admission *a = &c->admission;
-    uint64_t limit = c->options.store_lag_bytes;
-    uint64_t lag = core_is_leader(c) ? local_log_bytes_above(c, c->replay.applied_seq) : 0;
-    uint64_t over = lag > limit ? lag - limit : 0, before_ms = a->pace_ms;
-    a->pace_ms = over >= limit ? PACE_MAX_MS : over * PACE_MAX_MS / limit;
-    if (before_ms > 0 || a->pace_ms == 0) return;
-    log_problem(c->options.log, LOG_INFO, "store_lagging", log_u64("lag_bytes", lag),
-                log_u64("max_delay_ms", PACE_MAX_MS));
-}
-
-/* Returns the time at which an append may be acknowledged. The delay is pace_ms, but at most half
- * of the time until the deadline. */
-static uint64_t not_before_ms(const struct core *c, uint64_t deadline_ms) {
-    uint64_t pace_ms = c->admission.pace_ms;
-    if (deadline_ms) {
-        uint64_t left_ms = deadline_ms > c->now_ms ? deadline_ms - c->now_ms : 0;
-        if (pace_ms > left_ms / 2) pace_ms = left_ms / 2;
-    }
-    return c->now_ms + pace_ms;
-}
-
 /* Limits the log that is not written yet, because it stays in memory. */
 static void check_disk(struct core *c) {
     uint64_t limit_bytes = UNWRITTEN_TIMES * c->options.pending_bytes;
@@ -193,7 +168,6 @@ static void check_disk(struct core *c) {
 }
 
 void admission_tick(struct core *c, struct core_effects *fx) {
-    set_pace(c);
     check_disk(c);
     admission_settle(c, fx);
     expire(c, fx);
@@ -428,7 +402,6 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
         return;
     }
-    p.not_before_ms = not_before_ms(c, event->deadline_ms);
     wait_for(c, a->ack, &p, fx);
 }
 

@@ -23,10 +23,7 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                       struct core_effects *fx);
 /* Acknowledges appends whose level has been reached. */
 void admission_settle(struct core *c, struct core_effects *fx);
-/* Fails appends whose deadline has passed, and updates pace_ms. If the store lags too far,
- * acknowledgements are delayed, which slows the clients down. Otherwise the log would fill the
- * disk, because it can only be trimmed up to the state of the stores. The delay is at most 200 ms,
- * so that a new leader with a lagging store remains usable. */
+/* Fails appends whose deadline has passed. */
 void admission_tick(struct core *c, struct core_effects *fx);
 /* Fails all waiting appends, because this member has stepped down. */
 void admission_fail_all(struct core *c, struct core_effects *fx);

@@ -19,6 +19,7 @@ static const char *problem_text(const struct replica_view *v) {
     const char *why = replica_not_serving(v);
     if (!why && v->space_low) return INSPECT_DISK_FULL;
     if (!why && v->is_stalled) return INSPECT_DISK_STALLED;
+    if (!why && v->store_lag_ms >= CORE_STORE_LAGS_MS) return INSPECT_STORE_LAGS;
     return !why ? "" : v->refused[0] && !v->has_diverged ? v->refused : why;
 }
 

@@ -2,9 +2,10 @@
 
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/logger.h"
 
-enum { SLICE_BYTES = 1 << 20, FLUSH_WITHIN_SLICES = 8 };
+enum { SLICE_BYTES = 1 << 20, FLUSH_WITHIN_SLICES = 8, BACKGROUND_MS = 10000 };
 
 /* Handles the error of a step. If the disk is full, the step is repeated until there is space,
  * however long that takes: RocksDB keeps its state in memory, and recovers a few seconds later. All
@@ -12,6 +13,7 @@ enum { SLICE_BYTES = 1 << 20, FLUSH_WITHIN_SLICES = 8 };
 static enum apply_worker_next failed(struct apply_worker *a, const char *what, replog_status st,
                                      const replog_error *err) {
     a->failed = what;
+    a->must_block = true; /* only such a flush shows whether the store has recovered */
     if (st == REPLOG_RESOURCE_EXHAUSTED) {
         log_problem(a->log, LOG_WARN, "store_disk_full", log_object(log_text("operation", what)),
                     log_text("error", err->text));
@@ -57,17 +59,39 @@ static enum apply_worker_next apply_slice(struct apply_worker *a, uint64_t targe
     return APPLY_WORKER_AGAIN;
 }
 
+static enum apply_worker_next flushed(struct apply_worker *a, uint64_t checkpoint) {
+    succeeded(a);
+    a->slices = 0;
+    a->flush = a->is_flushing = a->must_block = false;
+    log_event(a->log, LOG_DEBUG, "store_flushed", log_u64("checkpoint_seq", checkpoint));
+    a->ops->post(a->user, &(struct core_event){.type = CORE_EV_FLUSHED, .flushed.seq = checkpoint});
+    return APPLY_WORKER_AGAIN;
+}
+
 static enum apply_worker_next flush_store(struct apply_worker *a) {
     replog_error err;
     uint64_t checkpoint = 0;
     a->slices = 0;
+    a->is_flushing = false;
+    a->must_block = true;
     replog_status st = apply_flush(a->applier, &checkpoint, &err);
     if (st != REPLOG_OK) return failed(a, "making the store durable", st, &err);
-    succeeded(a);
-    a->flush = false;
-    log_event(a->log, LOG_DEBUG, "store_flushed", log_u64("checkpoint_seq", checkpoint));
-    a->ops->post(a->user, &(struct core_event){.type = CORE_EV_FLUSHED, .flushed.seq = checkpoint});
-    return APPLY_WORKER_AGAIN;
+    return flushed(a, checkpoint);
+}
+
+static enum apply_worker_next flush_in_background(struct apply_worker *a, uint64_t target_seq) {
+    uint64_t now_ms = clock_mono_ms(), applied_seq = apply_seq(a->applier);
+    bool is_durable = false;
+    if (!a->is_flushing) {
+        a->is_flushing = true;
+        a->flush_seq = applied_seq;
+        a->flush_ms = now_ms;
+    }
+    if (now_ms - a->flush_ms >= BACKGROUND_MS ||
+        !apply_poll_flush(a->applier, a->flush_seq, &is_durable))
+        return flush_store(a);
+    if (is_durable) return flushed(a, a->flush_seq);
+    return target_seq > applied_seq ? apply_slice(a, target_seq) : APPLY_WORKER_POLLS;
 }
 
 /* A flush waits for a few slices only: a store that lags behind a growing log always has more to
@@ -77,6 +101,8 @@ enum apply_worker_next apply_worker_run(struct apply_worker *a, uint64_t target_
     if (flush && !a->flush) a->slices = 0;
     if (flush) a->flush = true;
     bool is_due = a->flush && a->slices >= FLUSH_WITHIN_SLICES;
-    if (target_seq > apply_seq(a->applier) && !is_due) return apply_slice(a, target_seq);
-    return a->flush ? flush_store(a) : APPLY_WORKER_IDLE;
+    if (target_seq > apply_seq(a->applier) && !is_due && !a->is_flushing)
+        return apply_slice(a, target_seq);
+    if (!a->flush) return APPLY_WORKER_IDLE;
+    return a->must_block ? flush_store(a) : flush_in_background(a, target_seq);
 }

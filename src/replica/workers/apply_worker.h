@@ -8,7 +8,10 @@
 #include "base/logger.h"
 #include "core/core.h"
 
-enum { APPLY_WORKER_SPACE_MS = 250 /* between two attempts on a full disk */ };
+enum {
+    APPLY_WORKER_SPACE_MS = 250, /* between two attempts on a full disk */
+    APPLY_WORKER_POLL_MS = 3     /* between two checks of a flush in the background */
+};
 
 struct apply_worker_ops {
     void (*post)(void *user, const struct core_event *ev); /* receives APPLIED and FLUSHED */
@@ -29,18 +32,23 @@ struct apply_worker {
     uint64_t counted_bytes;              /* the part of apply_bytes that was already reported */
     unsigned slices;                     /* slices applied since a flush was requested or
                                             attempted */
-    const char *failed; /* the operation that has failed and is repeated; NULL: none */
-    bool flush, dead;
+    const char *failed;           /* the operation that has failed and is repeated; NULL: none */
+    uint64_t flush_seq, flush_ms; /* goal and start of the flush in the background */
+    bool flush, is_flushing;      /* a flush is requested; it runs in the background */
+    bool must_block;              /* the next flush blocks; the caller may set this */
+    bool dead;
 };
 
 enum apply_worker_next {
     APPLY_WORKER_IDLE,  /* nothing left to do */
     APPLY_WORKER_AGAIN, /* more to do */
+    APPLY_WORKER_POLLS, /* only a flush runs: call again within APPLY_WORKER_POLL_MS */
     /* the disk is full, or the log is being repaired: call again after APPLY_WORKER_SPACE_MS */
     APPLY_WORKER_FULL
 };
 /* Runs one step: applies a slice of the log up to target_seq, or flushes the store. A requested
- * flush is carried out when there is nothing to apply, or after a few slices. */
+ * flush begins when there is nothing to apply, or after a few slices. It runs in the background of
+ * further slices, unless the store has failed or the flush takes too long. */
 enum apply_worker_next apply_worker_run(struct apply_worker *a, uint64_t target_seq, bool flush);
 
 #endif

@@ -25,6 +25,8 @@ struct replica_stats {
     _Atomic uint64_t requests, requests_refused; /* refused: the event queue was full */
     _Atomic uint64_t feeds, feed_bytes;          /* from log files, for followers that lag */
     _Atomic uint64_t store_read_bytes;           /* from log files, for the store */
+    /* The cost (apply_cost_of) of the applied blocks with keys, and the time that they took. */
+    _Atomic uint64_t store_cost, store_busy_ns;
     _Atomic uint64_t peer_messages_in, peer_messages_out, peer_reconnects;
     _Atomic uint64_t scrubbed_bytes, scrub_errors;
     _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */

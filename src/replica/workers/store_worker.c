@@ -8,6 +8,8 @@
 #include "base/thread.h"
 #include "replica/workers/apply_worker.h"
 
+enum { MAX_STEP_NS = 200 * 1000 * 1000 };
+
 struct store_worker {
     struct inbox *inbox;
     struct seed_target *seed;
@@ -59,19 +61,31 @@ static void note_space(struct store_worker *s, bool is_full) {
                &(struct core_event){.type = CORE_EV_SPACE, .space = {is_full, .of_store = true}});
 }
 
+/* Counts the work for blocks with keys. A single stall must not distort the speed of the store. */
+static void count_work(struct store_worker *s, uint64_t cost, uint64_t start_ns) {
+    if (cost == 0) return;
+    uint64_t busy_ns = clock_mono_ns() - start_ns;
+    stats_add(&s->stats->store_busy_ns, busy_ns < MAX_STEP_NS ? busy_ns : MAX_STEP_NS);
+    stats_add(&s->stats->store_cost, cost);
+}
+
 static void run(struct store_worker *s, uint64_t target_seq, bool flush, uint64_t *wait_ms) {
     uint64_t read_bytes = apply_read_bytes(s->apply.applier);
+    uint64_t cost = apply_cost(s->apply.applier);
     if (flush || s->apply.flush) store_space_before_flush(s->space);
+    uint64_t start_ns = clock_mono_ns();
     enum apply_worker_next next = apply_worker_run(&s->apply, target_seq, flush);
+    if (next == APPLY_WORKER_AGAIN) count_work(s, apply_cost(s->apply.applier) - cost, start_ns);
     stats_add(&s->stats->store_read_bytes, apply_read_bytes(s->apply.applier) - read_bytes);
     bool is_full = next == APPLY_WORKER_FULL && apply_store_failed(s->apply.applier);
     bool has_flushed = next == APPLY_WORKER_AGAIN && s->apply.slices == 0;
     if (is_full || has_flushed || (s->space->is_full && next == APPLY_WORKER_AGAIN))
         note_space(s, is_full);
     s->retry_ms = next == APPLY_WORKER_FULL ? clock_mono_ms() + APPLY_WORKER_SPACE_MS : 0;
-    *wait_ms = next == APPLY_WORKER_FULL   ? APPLY_WORKER_SPACE_MS
-               : next == APPLY_WORKER_IDLE ? WORKER_SLEEPS
-                                           : 0;
+    *wait_ms = next == APPLY_WORKER_FULL    ? APPLY_WORKER_SPACE_MS
+               : next == APPLY_WORKER_POLLS ? APPLY_WORKER_POLL_MS
+               : next == APPLY_WORKER_IDLE  ? WORKER_SLEEPS
+                                            : 0;
 }
 
 /* ---- Filling the store */
@@ -150,7 +164,11 @@ static uint64_t step(void *user) {
     }
     mutex_unlock(&s->lock);
     if (waits) return s->retry_ms - now_ms;
-    if (!stop && fill(s, &wait_ms)) return wait_ms;
+    if (!stop && fill(s, &wait_ms)) {
+        s->apply.is_flushing = false; /* its goal belongs to the old content */
+        return wait_ms;
+    }
+    if (stop) s->apply.must_block = true;
     run(s, stop ? 0 : target_seq, flush || stop, &wait_ms);
     return stop ? WORKER_ENDS : wait_ms;
 }

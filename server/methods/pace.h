@@ -1,0 +1,53 @@
+/* pace.h: admits appends with keys no faster than the stores apply them.
+ *
+ * Each append adds its cost (apply_cost_of) to a debt. Ticks reduce the debt at the measured speed
+ * of the leader's store, and more slowly while a store lags. While the debt is high, appends are
+ * parked. They leave in the order of fair queueing, so that a light writer passes heavy ones.
+ *
+ * Thread-safe. Has no clock. */
+#ifndef SERVER_METHODS_PACE_H
+#define SERVER_METHODS_PACE_H
+
+#include "core/core.h"
+
+struct pace;
+
+/* The state of one stream, guarded by the pace. All zero at first. */
+struct pace_flow {
+    uint64_t tag; /* virtual time up to which the stream has used its share; 0: none */
+};
+
+/* The first field of a parked append. The caller sets cost and size_bytes. */
+struct pace_entry {
+    uint64_t cost, size_bytes;
+    uint64_t tag, number;    /* the order of leaving */
+    struct pace_entry *next; /* in the result of pace_remove */
+};
+
+struct pace_sample {
+    uint64_t now_ns;
+    uint64_t busy_ns, cost; /* counters of the work of this member's store */
+    struct store_lags lags;
+};
+
+/* floor_ns: the lowest time that a unit of cost takes; 0 means 1. Returns NULL if out of memory. */
+struct pace *pace_new(uint64_t floor_ns);
+/* No entry may be parked. Ignores NULL. */
+void pace_free(struct pace *p);
+
+/* Returns true if an append may enter the log now, and adds its cost. `flow` may be NULL. */
+bool pace_admit(struct pace *p, struct pace_flow *flow, uint64_t cost);
+/* Parks an append that was not admitted. Returns false if out of memory, or if the parked ones
+ * would exceed limit_bytes. Small ones may exceed it by half, and a single one by any amount. */
+bool pace_park(struct pace *p, struct pace_flow *flow, struct pace_entry *entry,
+               uint64_t limit_bytes);
+/* Reduces the debt for the time since the last tick. A member that does not lead has no debt. */
+void pace_tick(struct pace *p, const struct pace_sample *sample);
+/* Removes the next parked append and adds its cost. Returns NULL if none may enter the log now. */
+struct pace_entry *pace_take(struct pace *p);
+/* Removes the parked appends for which `is_over` returns true, and returns them as a list. NULL
+ * selects all. The function must not use the pace. */
+struct pace_entry *pace_remove(struct pace *p, bool (*is_over)(const struct pace_entry *entry));
+uint64_t pace_parked_bytes(struct pace *p);
+
+#endif
