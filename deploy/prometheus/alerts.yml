@@ -47,6 +47,14 @@ groups:
           summary: "Member {{ $labels.peer }} is more than a minute behind the leader."
           runbook: docs/operate/runbooks.md#a-member-lags
 
+      - alert: ReplogStoreLagging
+        expr: replog_store_lag_seconds > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.instance }} is seconds behind its log."
+          runbook: docs/operate/runbooks.md#a-store-lags
+
       - alert: ReplogMemberRestarting
         expr: changes(process_start_time_seconds{job="replog"}[1h]) > 3
         labels: {severity: warning}

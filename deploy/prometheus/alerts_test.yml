@@ -202,6 +202,23 @@ tests:
               summary: The disk of a2 is nearly full.
               runbook: docs/operate/runbooks.md#a-disk-is-full
 
+  - name: a store lags; a short lag does not count
+    interval: 1m
+    input_series:
+      - series: replog_store_lag_seconds{cluster="a",instance="a1"}
+        values: 3x30
+      - series: replog_store_lag_seconds{cluster="a",instance="a2"}
+        values: 3 0.2x30
+    alert_rule_test:
+      - {alertname: ReplogStoreLagging, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogStoreLagging
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The store of a1 is seconds behind its log.
+              runbook: docs/operate/runbooks.md#a-store-lags
+
   - name: a disk stays full
     interval: 1m
     input_series:

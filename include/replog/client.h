@@ -475,7 +475,7 @@ typedef struct replog_member_status {
     bool online;
     uint64_t match_seq, commit_seq, applied_seq, checkpoint_seq, lag_bytes, chain_seq, chain;
     uint64_t incarnation, first_seq, seeded_bytes, seeding_bytes;
-    char problem[256];        /* why the member does not serve, or accepts no records */
+    char problem[256];        /* why the member does not serve, accepts no records, or lags */
     char member_address[256]; /* where the other members reach it; empty: at `address` */
     replog_member_figures figures;
 } replog_member_status;

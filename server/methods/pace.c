@@ -23,7 +23,7 @@ struct pace {
     double busy_ns, cost; /* decaying sums of the store's work */
     double floor_ns;
     double debt, burst; /* as costs */
-    uint64_t now_tag;   /* the virtual time: the highest tag that has left */
+    uint64_t now_tag;   /* the virtual time: the cost that each waiting stream has had */
     uint64_t n_ever;    /* number of appends that were ever parked */
     uint64_t parked_bytes;
     struct pace_entry **heap; /* the next one to leave comes first */
@@ -143,6 +143,15 @@ bool pace_park(struct pace *p, struct pace_flow *flow, struct pace_entry *entry,
     return fits;
 }
 
+/* Advances the virtual time by one stream's share of an append that has left. If it jumped to the
+ * tag, a small append would wait for all the large ones with the same tag. */
+static void advance_locked(struct pace *p, const struct pace_entry *entry) {
+    uint64_t tag = p->now_tag + entry->cost / (p->n + 1);
+    if (tag < entry->tag - entry->cost) tag = entry->tag - entry->cost;
+    if (tag > entry->tag) tag = entry->tag;
+    if (tag > p->now_tag) p->now_tag = tag;
+}
+
 struct pace_entry *pace_take(struct pace *p) {
     mutex_lock(&p->lock);
     bool has_room = p->debt < p->burst || !p->last.lags.leads;
@@ -150,7 +159,7 @@ struct pace_entry *pace_take(struct pace *p) {
     if (entry) {
         p->debt += (double)entry->cost;
         p->parked_bytes -= entry->size_bytes;
-        if (entry->tag > p->now_tag) p->now_tag = entry->tag;
+        advance_locked(p, entry);
     }
     mutex_unlock(&p->lock);
     return entry;

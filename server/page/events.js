@@ -36,6 +36,7 @@ const NOTABLE = {
   settings_need_restart: "needs a restart to apply {settings}",
   settings_reloaded: "reloaded its settings",
   stopping: "is stopping",
+  store_caught_up: "has a store that has caught up with its log",
   store_disk_full: "could not write its store: the disk is full",
   store_filled: "finished copying the store",
   store_filling: "began to copy the store",

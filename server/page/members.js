@@ -12,6 +12,7 @@ const FINDINGS = {
   cut_off: ["warning", "Cut off from leader"],
   expired: ["critical", "Certificate expired"],
   disk_low: ["warning", "Disk nearly full"],
+  store_lagging: ["warning", "Store lags"],
   starting: ["info", "Waits for data"],
   seeding: ["info", "Seeding"],
   lagging: ["info", "Catching up"],

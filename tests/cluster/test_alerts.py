@@ -14,6 +14,7 @@ from certificates import Certificates
 from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
+from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
 from small_disks import SMALL, fill, small_disk
 
@@ -78,6 +79,12 @@ def slow_down_a_disk(t, c, alerts):
     tracer.kill()
 
 
+def stop_a_store(t, c, alerts):
+    with stopped_store(c[1]):
+        c.append("k", "v")
+        yield from alerts.fires("ReplogStoreLagging", instance=instance(c[1]))
+
+
 def fill_a_disk(t, c, alerts):
     disk = os.path.dirname(c[1].dir)
     os.rename(fill(disk, RESERVE_MIB * 7 // 4), os.path.join(disk, "first"))
@@ -119,7 +126,7 @@ def shorten_a_certificate(t, c, alerts):
 
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
-             damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1}
+             damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1}
 
 
 def new_cluster(t, keys, name, size):

@@ -15,8 +15,8 @@ import time
 
 from certificates import Certificates
 from harness import Appender, check, equal, needs, paused, spawn, wait
-from http_port import fetch
-from operations import change, health, join, waits_at
+from http_port import fetch, metric
+from operations import change, health, join, stopped_store, waits_at
 from proxy import Proxy
 from small_disks import fill, healthy_disk, small_cluster
 
@@ -119,6 +119,18 @@ def test_a_disk_that_hangs_is_not_healthy(t):
     shows(c[1], "Member 1 has a stalled disk: 0 of 1")
     tracer.kill()
     shows(c[1], "Healthy")
+
+
+def test_a_store_that_lags_is_not_healthy(t):
+    healthy_disk(t)
+    c = t.cluster(1, http=True)
+    with stopped_store(c[1]):
+        c.append("k", "v")
+        shows(c[1], "Member 1 has a store that lags: 1 of 1")
+        check(metric(c[1], "store_lag_seconds") >= 2, "the metric shows the lag")
+    shows(c[1], "Healthy")
+    wait(lambda: "store_caught_up" in c[1].log(), 10, "the log has the end of the lag")
+    check("store_lagging lag_ms=" in c[1].log(), "the log has the lag")
 
 
 def test_texts_of_a_member_cannot_control_the_terminal(t):

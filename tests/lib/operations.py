@@ -1,9 +1,16 @@
 """Steps of an operator that several tests take: restoring, joining and upgrading."""
 
+import contextlib
+import glob
+import os
+import pathlib
+import shutil
+import subprocess
 import urllib.error
 import urllib.request
 
-from harness import Cluster, wait
+from harness import Cluster, needs, spawn, wait
+from http_port import metric
 
 LEVEL = 3  # the highest feature level of this version (src/record/levels.h)
 
@@ -19,6 +26,23 @@ def restored(t, path, name, *options):
     c = Cluster(t, [node])
     c.ready()
     return c, got
+
+
+@contextlib.contextmanager
+def stopped_store(node):
+    """Stops the apply thread of an idle member in its sleep, where it holds no lock."""
+    needs(shutil.which("strace"), "no strace")
+    thread = next(task for task in map(pathlib.Path, glob.glob(f"/proc/{node.pid}/task/*"))
+                  if (task / "comm").read_text() == "apply\n")
+    wait(lambda: metric(node, "applied_seq") == metric(node, "last_seq") > 0, 10, "the store is idle")
+    tracer = spawn(["strace", "-o", os.devnull, "-p", thread.name, "-e", "futex",
+                    "-e", "inject=futex:delay_enter=600s"], stderr=subprocess.PIPE)
+    try:
+        needs(b"attached" in tracer.stderr.readline(), "strace cannot attach")
+        wait(lambda: "tracing stop" in (thread / "status").read_text(), 10, "the thread stops")
+        yield
+    finally:
+        tracer.kill()
 
 
 def join(c, node):

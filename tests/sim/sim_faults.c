@@ -170,9 +170,12 @@ static void draw_spares(struct sim *sim) {
         sim->segment_bytes = (uint32_t)rng_between(&rng, 17, 32) * 65536;
 }
 
-/* Lets some stores apply the log in small steps, so that they lag. */
+/* Lets some leaders take their stores for slow, so that they park appends. Lets some stores apply
+ * the log in small steps, so that they lag. */
 static void draw_slices(struct sim *sim) {
-    uint64_t rng = sim_fork_rng(sim, "slices");
+    uint64_t rng = sim_fork_rng(sim, "slices"), pace_rng = sim_fork_rng(sim, "pace");
+    if (rng_between(&pace_rng, 1, 100) <= 30)
+        sim->pace_floor_ns = rng_between(&pace_rng, 500, 20000);
     if (rng_between(&rng, 1, 100) > 40) return;
     sim->slice_bytes = rng_between(&rng, 500, 8000);
 }

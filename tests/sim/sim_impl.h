@@ -49,11 +49,12 @@ struct sim {
     enum sim_sync sync;
     struct core_options core_options; /* without self and seed */
     uint32_t segment_bytes, pool_segments;
-    size_t slice_bytes;  /* of the store worker: small steps make stores lag; 0: as in replogd */
-    size_t max_sessions; /* few: sessions are evicted; 0: as in replogd */
-    bool fills_ahead;    /* true: a worker fills spare segments, as in replogd; false: the writer */
-    uint64_t scrub_ms;   /* when the log is scrubbed first; 0: never */
-    bool has_versions;   /* members may have an older or a newer program */
+    uint64_t pace_floor_ns; /* a high one makes leaders park appends; 0: as in replogd */
+    size_t slice_bytes;     /* of the store worker: small steps make stores lag; 0: as in replogd */
+    size_t max_sessions;    /* few: sessions are evicted; 0: as in replogd */
+    bool fills_ahead;  /* true: a worker fills spare segments, as in replogd; false: the writer */
+    uint64_t scrub_ms; /* when the log is scrubbed first; 0: never */
+    bool has_versions; /* members may have an older or a newer program */
 };
 
 /* A retention time that is much longer than any run, even for a clock that is fast. */

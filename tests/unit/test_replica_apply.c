@@ -125,6 +125,44 @@ static void what_is_applied_is_flushed_at_once(void **state) {
     assert_int_equal(apply_worker_run(&f->worker, 5, false), APPLY_WORKER_IDLE);
 }
 
+static replog_status poll_status;
+
+static replog_status poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
+                                replog_error *err) {
+    (void)seq;
+    (void)err;
+    *durable_seq = store_mem_durable(s);
+    return poll_status;
+}
+
+static void slices_continue_during_a_flush(void **state) {
+    struct fixture *f = *state;
+    f->ops.poll_flush = poll_flush;
+    poll_status = REPLOG_OK;
+    while (apply_worker_run(&f->worker, 5, false) == APPLY_WORKER_AGAIN) continue;
+    assert_int_equal(apply_worker_run(&f->worker, 5, true), APPLY_WORKER_POLLS);
+    while (apply_worker_run(&f->worker, 50, false) == APPLY_WORKER_AGAIN) continue;
+    assert_int_equal(f->applied_seq, 50);
+    assert_int_equal(f->n_flushed + flushes_tried, 0);
+    assert_int_equal(plain->flush(f->store, &(uint64_t){0}, NULL), REPLOG_OK);
+    assert_int_equal(apply_worker_run(&f->worker, 50, false), APPLY_WORKER_AGAIN);
+    assert_int_equal(f->checkpoint_seq, 5);
+    assert_int_equal(apply_worker_run(&f->worker, 50, false), APPLY_WORKER_IDLE);
+}
+
+static void after_a_failure_in_the_background_flushes_block(void **state) {
+    struct fixture *f = *state;
+    f->ops.poll_flush = poll_flush;
+    poll_status = REPLOG_UNAVAILABLE;
+    flushes_to_fail = 1;
+    while (apply_worker_run(&f->worker, 5, false) == APPLY_WORKER_AGAIN) continue;
+    assert_int_equal(apply_worker_run(&f->worker, 5, true), APPLY_WORKER_FULL);
+    poll_status = REPLOG_OK;
+    assert_int_equal(apply_worker_run(&f->worker, 5, false), APPLY_WORKER_AGAIN);
+    assert_int_equal(flushes_tried, 2);
+    assert_int_equal(f->checkpoint_seq, 5);
+}
+
 /* The tail is truncated twice while the worker's reader is idle, which makes the reader invalid.
  * Committed blocks were not affected, so the worker must continue with a new reader. */
 static void cuts_above_what_is_committed_do_not_end_it(void **state) {
@@ -151,6 +189,9 @@ int main(void) {
         cmocka_unit_test_setup_teardown(on_a_full_disk_the_store_goes_on_between_two_tries, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(what_is_applied_is_flushed_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(slices_continue_during_a_flush, setup, teardown),
+        cmocka_unit_test_setup_teardown(after_a_failure_in_the_background_flushes_block, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(cuts_above_what_is_committed_do_not_end_it, setup,
                                         teardown),
     };

@@ -1,5 +1,5 @@
-/* Tests the pace of acknowledgements. The leader delays them if its own store lags far behind the
- * log, but only for a limited time, and for no other reason. */
+/* Tests the lags of the stores, from which a leader derives the pace of appends. Acknowledgements do
+ * not wait for any store. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,10 +9,11 @@
 
 #include <cmocka.h>
 
+#include "replica/inside.h"
 #include "replica_world.h"
 #include "sim_watch.h"
 
-enum { LIMIT_BYTES = 20000, VALUE_BYTES = 2000, SLOWEST_MS = 240 /* 200, and some ticks */ };
+enum { VALUE_BYTES = 2000 };
 
 static struct world *w;
 static uint64_t leader;
@@ -22,7 +23,6 @@ static int setup(void **state) {
     (void)state;
     memset(value, 'v', VALUE_BYTES);
     w = world_new(3, 11);
-    w->options->store_lag_bytes = LIMIT_BYTES;
     world_start_all(w);
     leader = world_leader(w, 20000);
     return leader ? 0 : -1;
@@ -44,9 +44,9 @@ static uint64_t now_ms(void) {
 }
 
 /* Returns how long the acknowledgement of one append takes. */
-static uint64_t append_ms(uint64_t deadline_in_ms) {
+static uint64_t append_ms(void) {
     uint64_t from_ms = now_ms();
-    uint64_t token = world_append(w, leader, "k", value, 1, ACK_QUORUM, 0, 0, deadline_in_ms);
+    uint64_t token = world_append(w, leader, "k", value, 1, ACK_QUORUM, 0, 0, 0);
     assert_int_equal(world_wait(w, token, 5000), REPLOG_OK);
     return now_ms() - from_ms;
 }
@@ -54,29 +54,49 @@ static uint64_t append_ms(uint64_t deadline_in_ms) {
 static uint64_t append_many(unsigned n) {
     uint64_t slowest_ms = 0;
     for (unsigned i = 0; i < n; i++) {
-        uint64_t ms = append_ms(0);
+        uint64_t ms = append_ms();
         if (ms > slowest_ms) slowest_ms = ms;
     }
     return slowest_ms;
 }
 
-static void acknowledgements_wait_for_a_store_that_is_far_behind(void **state) {
+static struct store_lags lags_of(uint64_t id) {
+    return core_store_lags(replica_core(sim_member(w->sim, id)->replica));
+}
+
+static void the_lag_is_the_age_of_the_oldest_record_that_is_not_applied(void **state) {
     (void)state;
-    uint64_t usual_ms = append_many(20);
-    assert_in_range(usual_ms, 0, 50);
+    append_many(20);
     assert_true(world_settle(w, 5000));
     stop_store(leader);
-    assert_in_range(append_many(8), 0, 50); /* still below the limit */
-    uint64_t slow_ms = append_many(30);
-    assert_in_range(slow_ms, 180, SLOWEST_MS); /* the maximum delay, however far the store lags */
-    assert_true(world_snapshot(w, leader).applied_seq + 30 < world_snapshot(w, leader).commit_seq);
-    /* the delay must not exceed the deadline of an append */
-    assert_in_range(append_ms(120), 50, 110);
+    world_run(w, 1000);
+    assert_int_equal(lags_of(leader).own_ms, 0); /* nothing waits */
+    uint64_t from_ms = now_ms();
+    for (int i = 0; i < 300; i++) {
+        assert_in_range(append_ms(), 0, 50);
+        world_run(w, 10);
+    }
+    assert_in_range(lags_of(leader).own_ms, now_ms() - from_ms - 80, now_ms() - from_ms);
+    assert_true(world_snapshot(w, leader).store_lag_ms >= CORE_STORE_LAGS_MS);
+    assert_in_range(lags_of(leader).follower_ms, 0, 50);
     sim_io_hold(sim_member(w->sim, leader), WORKER_APPLY, false);
-    append_many(1);
     assert_true(world_settle(w, 5000));
     world_run(w, 50);
-    assert_in_range(append_many(20), 0, 50);
+    assert_int_equal(lags_of(leader).own_ms, 0);
+}
+
+static void the_leader_knows_the_lag_of_a_follower_while_that_is_online(void **state) {
+    (void)state;
+    uint64_t follower = leader % 3 + 1;
+    stop_store(follower);
+    append_many(1);
+    world_run(w, 1000);
+    assert_in_range(lags_of(leader).follower_ms, 800, 1100);
+    assert_false(lags_of(follower).leads);
+    world_isolate(w, follower, true);
+    world_run(w, 1500);
+    assert_int_equal(lags_of(leader).follower_ms, 0);
+    sim_io_hold(sim_member(w->sim, follower), WORKER_APPLY, false);
 }
 
 static void nobody_waits_for_the_store_of_another_member(void **state) {
@@ -88,8 +108,10 @@ static void nobody_waits_for_the_store_of_another_member(void **state) {
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(acknowledgements_wait_for_a_store_that_is_far_behind, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(the_lag_is_the_age_of_the_oldest_record_that_is_not_applied,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(the_leader_knows_the_lag_of_a_follower_while_that_is_online,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(nobody_waits_for_the_store_of_another_member, setup,
                                         teardown),
     };

@@ -82,6 +82,13 @@ static void logs_that_have_diverged_are_critical(void **state) {
     expect("diverged", sentence);
 }
 
+static void a_member_whose_store_lags_still_counts(void **state) {
+    (void)state;
+    begin("vvv");
+    SET(reports[1].problem, INSPECT_STORE_LAGS);
+    expect("store_lagging", "Member 2 has a store that lags: 3 of 3 members, can lose 1");
+}
+
 static void impaired_members_do_not_count(void **state) {
     (void)state;
     begin("vvvvv");
@@ -188,6 +195,7 @@ int main(void) {
         cmocka_unit_test(only_voters_add_tolerance),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
+        cmocka_unit_test(a_member_whose_store_lags_still_counts),
         cmocka_unit_test(impaired_members_do_not_count),
         cmocka_unit_test(older_members_report_less),
         cmocka_unit_test(early_warnings_keep_the_count),

@@ -480,6 +480,67 @@ static void damage_is_data_loss(void **state) {
     assert_non_null(strstr(err.text, "orruption"));
 }
 
+static void a_flush_in_the_background_reports_only_durable_writes(void **state) {
+    struct fixture *f = *state;
+    uint64_t durable = 0;
+    write_one(f, STORE_PUT, "a", "1", 1);
+    flush(f, 1);
+    write_one(f, STORE_PUT, "b", "2", 2);
+    for (int i = 0; i < 10000 && durable < 2; i++) {
+        assert_int_equal(f->store->ops->poll_flush(f->store, 2, &durable, NULL), REPLOG_OK);
+        if (i == 0) assert_int_equal(durable, 1);
+        nanosleep(&(struct timespec){.tv_nsec = 2000000}, NULL);
+    }
+    write_one(f, STORE_PUT, "c", "3", 3);
+    assert_int_equal(f->store->ops->poll_flush(f->store, 2, &durable, NULL), REPLOG_OK);
+    assert_int_equal(durable, 2);
+    crash(f);
+    assert_int_equal(f->store->ops->applied(f->store), 2);
+}
+
+/* Returns the bytes that this thread has read from files. */
+static uint64_t thread_read_bytes(void) {
+    char line[64] = "";
+    FILE *file = fopen("/proc/thread-self/io", "r");
+    if (!file) skip();
+    assert_non_null(fgets(line, sizeof line, file));
+    fclose(file);
+    return strtoull(line + strlen("rchar:"), NULL, 10);
+}
+
+/* The filter of the file is much larger than the cache, as with millions of keys by default. */
+static void a_get_reads_little_of_a_large_store(void **state) {
+    enum { N_KEYS = 200000, BATCH = 1000, N_GETS = 500 };
+    struct fixture *f = *state;
+    static char keys[BATCH][16];
+    static struct store_op ops[BATCH];
+    char dir[TMP_PATH_BYTES];
+    data_dir(f, dir);
+    struct store_rocksdb_options options = {
+        .dir = dir, .write_buffer_bytes = 4 << 20, .block_cache_bytes = 64 << 10};
+    store_close(f->store);
+    assert_int_equal(store_rocksdb_open(&options, &f->store, NULL), REPLOG_OK);
+    for (unsigned i = 0; i < N_KEYS; i++) {
+        snprintf(keys[i % BATCH], sizeof keys[0], "key%07u", i);
+        ops[i % BATCH] = op(STORE_PUT, keys[i % BATCH], "value", 1);
+        if (i % BATCH == BATCH - 1) write_ops(f, ops, BATCH, 0);
+    }
+    /* Files in level 0 keep their filters in memory. RocksDB empties it at four files. */
+    flush(f, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        write_one(f, STORE_PUT, "zero", "", 0);
+        flush(f, 0);
+    }
+    store_close(f->store);
+    assert_int_equal(store_rocksdb_open(&options, &f->store, NULL), REPLOG_OK);
+    uint64_t before = thread_read_bytes(), seq;
+    for (unsigned i = 0; i < N_GETS; i++) {
+        snprintf(keys[0], sizeof keys[0], "key%07u", i * 7919 % N_KEYS);
+        assert_int_equal(f->store->ops->get(f->store, text(keys[0]), NULL, &seq, NULL), REPLOG_OK);
+    }
+    assert_in_range((thread_read_bytes() - before) / N_GETS, 1, 16 << 10);
+}
+
 #define ON_ROCKS(test)                                                                             \
     { "rocksdb: " #test, test, rocks_setup, teardown, NULL }
 #define ON_MEM(test)                                                                               \
@@ -500,6 +561,8 @@ int main(void) {
         ON_BOTH(a_crash_before_any_flush_leaves_nothing),
         ON_BOTH(a_crash_never_halves_a_batch),
         ON_ROCKS(an_orderly_close_keeps_everything),
+        ON_ROCKS(a_flush_in_the_background_reports_only_durable_writes),
+        ON_ROCKS(a_get_reads_little_of_a_large_store),
         ON_ROCKS(what_cannot_be_opened),
         ON_ROCKS(damage_is_data_loss),
     };
