@@ -80,7 +80,7 @@ def slow_down_a_disk(t, c, alerts):
 
 
 def stop_a_store(t, c, alerts):
-    with stopped_store(c[1]):
+    with stopped_store(c):
         c.append("k", "v")
         yield from alerts.fires("ReplogStoreLagging", instance=instance(c[1]))
 

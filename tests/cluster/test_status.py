@@ -121,13 +121,21 @@ def test_a_disk_that_hangs_is_not_healthy(t):
     shows(c[1], "Healthy")
 
 
-def test_a_store_that_lags_is_not_healthy(t):
+def test_a_store_that_lags_is_not_healthy_and_holds_back_appends_with_keys(t):
     healthy_disk(t)
     c = t.cluster(1, http=True)
-    with stopped_store(c[1]):
+    c.append("k", "v")  # measures the speed of the store
+    with stopped_store(c):
         c.append("k", "v")
         shows(c[1], "Member 1 has a store that lags: 1 of 1")
         check(metric(c[1], "store_lag_seconds") >= 2, "the metric shows the lag")
+        c.append_lines([f"k{i}\tv" for i in range(60000)], batch=60000)
+        parked = spawn([t.replog, "-e", c.endpoints, "--timeout", "60000", "append", "k", "last"],
+                       stdout=subprocess.DEVNULL)
+        wait(lambda: metric(c[1], "appends_paced_total") == 1, 10, "an append is parked")
+        c.append_lines(["without a key"])
+        equal(parked.poll(), None, "the append with a key waits")
+    equal(parked.wait(60), 0, "it succeeds once the store continues")
     shows(c[1], "Healthy")
     wait(lambda: "store_caught_up" in c[1].log(), 10, "the log has the end of the lag")
     check("store_lagging lag_ms=" in c[1].log(), "the log has the lag")

@@ -10,7 +10,6 @@ import urllib.error
 import urllib.request
 
 from harness import Cluster, needs, spawn, wait
-from http_port import metric
 
 LEVEL = 3  # the highest feature level of this version (src/record/levels.h)
 
@@ -29,12 +28,16 @@ def restored(t, path, name, *options):
 
 
 @contextlib.contextmanager
-def stopped_store(node):
-    """Stops the apply thread of an idle member in its sleep, where it holds no lock."""
+def stopped_store(c):
+    """Stops the apply thread of a single idle member in its sleep, where it holds no lock."""
+    def is_idle():
+        status = c.cli("status").ok().json[0]
+        return status["members"][0]["applied_seq"] == status["last_seq"] > 0
+
     needs(shutil.which("strace"), "no strace")
-    thread = next(task for task in map(pathlib.Path, glob.glob(f"/proc/{node.pid}/task/*"))
+    thread = next(task for task in map(pathlib.Path, glob.glob(f"/proc/{c[1].pid}/task/*"))
                   if (task / "comm").read_text() == "apply\n")
-    wait(lambda: metric(node, "applied_seq") == metric(node, "last_seq") > 0, 10, "the store is idle")
+    wait(is_idle, 10, "the store is idle")
     tracer = spawn(["strace", "-o", os.devnull, "-p", thread.name, "-e", "futex",
                     "-e", "inject=futex:delay_enter=600s"], stderr=subprocess.PIPE)
     try:
