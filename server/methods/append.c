@@ -1,6 +1,6 @@
 /* Append and AppendStream. Each request is decoded from the received bytes into a block and passed
- * to the replica. One with keys may first wait for the stores (pace.h). The replies of a stream have
- * the order of its requests. */
+ * to the replica. One with keys may first wait for the stores (pace.h). The replies of a stream
+ * have the order of its requests. */
 #include <stdlib.h>
 #include <sys/queue.h>
 
@@ -22,18 +22,17 @@ enum {
 };
 
 /* Reasons to pause a stream; one is enough. GATE: a gate has too many bytes. COUNT: this stream has
- * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. PACE: its last append is parked. */
+ * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. PACE: an append is parked. */
 enum pause { PAUSE_GATE = 1, PAUSE_COUNT = 2, PAUSE_REPLIES = 4, PAUSE_PACE = 8 };
 
 struct append_stream {
     enum user_kind kind; /* must be the first field; USER_OF_CALL */
     struct server *s;
     struct rpc_call *call;
-    LIST_ENTRY(append_stream) of_all;   /* in appends.streams; guarded by appends.lock */
+    LIST_ENTRY(append_stream) of_all;   /* in appends.streams; under appends.lock */
     TAILQ_ENTRY(append_stream) of_gate; /* in gate->streams; likewise */
     struct pace_flow flow;
-    struct gate *gate; /* the gate that pauses the stream, or NULL; guarded by
-                                   appends.lock */
+    struct gate *gate; /* the gate that pauses the stream, or NULL; likewise */
     bool is_closed;    /* it has left appends.streams; guarded by appends.lock */
     bool is_cut;       /* see struct core_append */
     struct mutex lock; /* guards all fields below */
@@ -298,8 +297,8 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
                      "too many appends with keys wait for the store: retry later");
 }
 
-/* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does not
- * set *gate for a parked one. */
+/* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does
+ * not set *gate for a parked one. */
 static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_bytes,
                          struct rpc_call *call, struct gate **gate, replog_error *err) {
     struct append_request q;

@@ -30,9 +30,9 @@ struct pace_sample {
     struct store_lags lags;
 };
 
-/* floor_ns: the lowest time that a unit of cost takes; 0 means 1. Returns NULL if out of memory. */
+/* Returns NULL if out of memory. floor_ns: the lowest time for a unit of cost; 0 means 1. */
 struct pace *pace_new(uint64_t floor_ns);
-/* No entry may be parked. Ignores NULL. */
+/* Frees a pace without parked entries. Ignores NULL. */
 void pace_free(struct pace *p);
 
 /* Returns true if an append may enter the log now, and adds its cost. `flow` may be NULL. */

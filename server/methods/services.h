@@ -27,7 +27,7 @@ replog_status appends_start(struct server *s, replog_error *err);
 void appends_set_limit(struct server *s);
 /* Lets parked appends enter the log as the stores allow. Called in each tick of the replica. */
 void appends_tick(struct server *s);
-/* The part of services_free. */
+/* Frees the appends, including parked ones, for services_free. */
 void appends_free(struct server *s);
 /* Ends every append stream once its requests in flight are answered. */
 void appends_drain(struct server *s);

@@ -1,5 +1,5 @@
-/* Tests the lags of the stores, from which a leader derives the pace of appends. Acknowledgements do
- * not wait for any store. */
+/* Tests the lags of the stores, from which a leader derives the pace of appends. Acknowledgements
+ * do not wait for any store. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
