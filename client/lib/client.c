@@ -56,14 +56,13 @@ static void *worker_main(void *arg) {
 
 static void set_options(replog_client *c, const replog_client_options *o) {
     c->timeout_ms = o && o->timeout_ms ? o->timeout_ms : CLIENT_TIMEOUT_MS;
+    c->has_timeout = o && o->timeout_ms;
     c->window = o && o->window ? o->window : CLIENT_WINDOW;
     c->window_bytes = o && o->window_bytes ? o->window_bytes : CLIENT_WINDOW_BYTES;
     c->no_session = o && o->no_session;
     if (o && o->session_name)
         snprintf(c->session_name, sizeof c->session_name, "%s", o->session_name);
     c->fixed_endpoints = o && o->fixed_endpoints;
-    c->capacity = 1;
-    while (c->capacity < c->window) c->capacity *= 2;
 }
 
 static replog_status set_credentials(replog_client *c, const replog_client_options *o,
@@ -119,16 +118,12 @@ replog_status replog_client_open(const char *endpoints, const replog_client_opti
     replog_status status = client_endpoints_parse(c, endpoints, err);
     c->n_given = c->n_endpoints;
     if (!status) status = set_credentials(c, options, err);
-    for (int i = 0; i < 2 && !status; i++) {
+    for (int i = 0; i < 2; i++) {
         struct client_lane *lane = &c->lanes[i];
         lane->client = c;
         lane->unary = i == 1;
         lane->acked_below = lane->next_number = 1;
         lane->open_ms = CLIENT_OPEN_MS;
-        lane->ring = calloc(c->capacity, sizeof *lane->ring);
-        if (!lane->ring) {
-            status = error_no_memory(err, "a client");
-        }
     }
     if (!status) {
         c->next_endpoint = (int)(c->rng % (uint64_t)c->n_endpoints);
@@ -217,9 +212,11 @@ static replog_status wait_room_locked(replog_client *c, size_t size_bytes, uint6
     return REPLOG_OK;
 }
 
-static void push_locked(replog_client *c, const struct client_append *model) {
+static replog_status push_locked(replog_client *c, const struct client_append *model,
+                                 replog_error *err) {
     struct client_lane *lane = &c->lanes[model->ack == REPLOG_ACK_ALL && !c->session_name[0]];
     struct client_append *a = client_lane_push_locked(lane);
+    if (!a) return error_no_memory(err, "an append");
     *a = *model;
     a->numbered = !c->no_session && a->ack != REPLOG_ACK_LEADER;
     c->in_flight++;
@@ -231,6 +228,7 @@ static void push_locked(replog_client *c, const struct client_append *model) {
     }
     client_lane_send_locked(lane);
     if (lane->cursor < lane->tail) client_wake_locked(c);
+    return REPLOG_OK;
 }
 
 /* Queues an append. Must be called without the lock. Returns with the lock held if it returns OK
@@ -243,6 +241,7 @@ static replog_status submit(replog_client *c, const replog_batch *batch,
     if (status) return status;
     model->timeout_ms = o && o->timeout_ms ? o->timeout_ms : c->timeout_ms;
     model->deadline_ms = clock_mono_ms() + model->timeout_ms;
+    model->is_patient = !c->has_timeout && !(o && o->timeout_ms);
     model->ack = o ? o->ack : REPLOG_ACK_QUORUM;
     model->batch = !(o && o->single);
     model->has_conditions = o && o->n_conditions > 0;
@@ -256,7 +255,7 @@ static replog_status submit(replog_client *c, const replog_batch *batch,
     if (c->is_fenced) status = client_fenced_locked(c, err);
     if (!status) status = wait_room_locked(c, model->records->size_bytes, model->deadline_ms, err);
     if (!status && c->is_halted) status = error_set(err, REPLOG_CANCELLED, "client has halted");
-    if (!status) push_locked(c, model);
+    if (!status) status = push_locked(c, model, err);
     if (status || !model->wait) {
         client_leave_locked(c);
         mutex_unlock(&c->mu);
@@ -353,7 +352,14 @@ replog_status replog_flush(replog_client *c, uint32_t timeout_ms, replog_error *
         return status;
     }
     c->callers++;
-    while (c->pending && in_time) in_time = cond_wait_until(&c->changed, &c->mu, deadline);
+    /* Other threads may keep the window full, so only as many replies count as are due now. */
+    uint64_t patient_until = timeout_ms || c->has_timeout ? 0 : c->lanes[0].tail;
+    while (c->pending && in_time) {
+        in_time = cond_wait_until(&c->changed, &c->mu, deadline);
+        if (in_time || c->lanes[0].reply >= patient_until) continue;
+        deadline = c->lanes[0].answered_ms + limit_ms;
+        in_time = clock_mono_ms() < deadline;
+    }
     uint32_t left = c->pending;
     client_leave_locked(c);
     mutex_unlock(&c->mu);

@@ -151,6 +151,7 @@ struct client_append {
     replog_outcome outcome; /* if it failed */
     uint64_t actual_seq;    /* if a condition did not hold */
     bool batch, has_conditions;
+    bool is_patient;      /* no timeout was set: it starts again with each reply of the lane */
     bool numbered;        /* belongs to the session: may be repeated */
     bool done;            /* `status`, and `reply` or `text`, are set */
     bool reported;        /* the caller has received its outcome */
@@ -163,12 +164,14 @@ struct client_append {
 struct client_lane {
     replog_client *client;
     bool unary;
-    struct client_append *ring;         /* `capacity` slots, a power of two */
+    struct client_append *ring;         /* grows up to the size of the window */
+    uint32_t capacity;                  /* of the ring: 0, or a power of two */
     uint64_t head, reply, cursor, tail; /* positions, see "Lanes" above */
     uint64_t session;                   /* 0: none */
     uint64_t cluster_id;                /* of the session */
     uint64_t acked_below;               /* all appends with a lower number are completed */
     uint64_t next_number;
+    uint64_t answered_ms;     /* time of the last reply for which later appends had to wait */
     struct client_call *call; /* NULL: none */
     struct client_backoff backoff;
     uint64_t retry_at_ms;
@@ -211,9 +214,9 @@ struct replog_client {
 
     uint32_t timeout_ms, window;
     uint64_t window_bytes;
-    bool no_session, fixed_endpoints;
-    struct rpc_tls *tls; /* NULL: no TLS */
-    char *token;         /* NULL: none */
+    bool has_timeout, no_session, fixed_endpoints; /* has_timeout: the application has set it */
+    struct rpc_tls *tls;                           /* NULL: no TLS */
+    char *token;                                   /* NULL: none */
 
     struct client_endpoint endpoints[CLIENT_MAX_KNOWN];
     int n_endpoints, next_endpoint;
@@ -241,7 +244,6 @@ struct replog_client {
         *busy_position; /* the worker uses it without the lock; NULL: none */
 
     struct client_lane lanes[2];
-    uint32_t capacity;  /* slots of each ring */
     uint32_t in_flight; /* number of appends in the window */
     uint32_t pending;   /* appends whose callback has not returned */
     uint64_t in_flight_bytes;
@@ -356,12 +358,12 @@ struct blob *client_batch_encode(const replog_batch *batch, const replog_append_
 /* ---- lane.c: the queue of appends, independent of how they are sent */
 
 static inline struct client_append *client_slot(const struct client_lane *lane, uint64_t position) {
-    return &lane->ring[position & (lane->client->capacity - 1)];
+    return &lane->ring[position & (lane->capacity - 1)];
 }
 static inline bool client_settled(const struct client_append *a) {
     return a->done || a->dropped;
 }
-/* Adds an empty append at the tail. The limit of the window guarantees a free slot. */
+/* Adds a slot at the tail, and may move the others. Returns NULL if out of memory. */
 struct client_append *client_lane_push_locked(struct client_lane *lane);
 /* Marks an append as failed. Its callback runs later, when the outcome is delivered. */
 void client_append_fail(struct client_append *a, replog_status status, replog_outcome outcome,

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 
@@ -22,10 +21,17 @@ struct completion {
 };
 
 struct client_append *client_lane_push_locked(struct client_lane *lane) {
-    CHECK(lane->tail - lane->head < lane->client->capacity);
-    struct client_append *a = client_slot(lane, lane->tail++);
-    memset(a, 0, sizeof *a);
-    return a;
+    if (lane->tail - lane->head == lane->capacity) {
+        uint32_t capacity = lane->capacity ? 2 * lane->capacity : 2;
+        struct client_append *ring = malloc(capacity * sizeof *ring);
+        if (!ring) return NULL;
+        for (uint64_t at = lane->head; at < lane->tail; at++)
+            ring[at & (capacity - 1)] = *client_slot(lane, at);
+        free(lane->ring);
+        lane->ring = ring;
+        lane->capacity = capacity;
+    }
+    return client_slot(lane, lane->tail++);
 }
 
 void client_append_fail(struct client_append *a, replog_status status, replog_outcome outcome,
@@ -212,6 +218,8 @@ bool client_expire_locked(replog_client *c, uint64_t now_ms) {
             struct client_append *a = client_slot(lane, at);
             /* The server ends a unary call at its deadline, with a more precise error text. */
             if (a->reported || (lane->unary && lane->call && at < lane->cursor)) continue;
+            if (a->is_patient && a->deadline_ms < lane->answered_ms + a->timeout_ms)
+                a->deadline_ms = lane->answered_ms + a->timeout_ms;
             if (a->deadline_ms <= now_ms) {
                 n += overdue_locked(lane, a, at, &done[n]);
             } else if (a->deadline_ms < next) {

@@ -82,7 +82,10 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
         client_wake_locked(c);
         return;
     }
-    if (lane->reply == lane->tail) rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
+    if (lane->reply == lane->tail)
+        rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
+    else
+        lane->answered_ms = clock_mono_ms();
     bool sure = c->leader_confirmed && c->leader == call->endpoint;
     if (!sure) client_leader_found_locked(c, call->endpoint);
     client_lane_pop_waits_locked(lane);

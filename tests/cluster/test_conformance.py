@@ -105,6 +105,16 @@ def a_refused_append_does_not_disturb_the_window(t, connect):
 
 
 @for_each_language
+def a_queue_that_moves_outlasts_the_default_timeout(t, connect):
+    c, proxy, address = behind_a_proxy(t)
+    proxy.bytes_per_s = 200_000
+    client = connect(address, timeout_ms=None)
+    for n in range(120):  # 12 s on this link; the timeout is 10 s
+        client.call("submit", ("put", b"n%d" % n, bytes(20_000)))
+    check_once(c, client.results(), 120)
+
+
+@for_each_language
 def a_message_beyond_the_limit_of_a_member_fails_alone(t, connect):
     c = t.cluster(1, extra=["--max-message-bytes", "64K"])
     client = connect(c.endpoints)

@@ -104,7 +104,7 @@ def main(endpoints, *words):
     files = [o.get(name) for name in ("tls_ca", "tls_cert", "tls_key")]
     client = replog.Client(
         endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
-        timeout=int(o.get("timeout_ms", 10000)) / 1000, token=o.get("token"),
+        timeout=int(o.get("timeout_ms", 0)) / 1000 or None, token=o.get("token"),
         fixed_endpoints=o.get("fixed") == "1",
         tls=replog.Tls(*files) if any(files) else None)
     commands = Commands(client)

@@ -10,6 +10,7 @@
 #include "client/lib/client_impl.h"
 #include "client/lib/records.h"
 #include "fuzz.h"
+#include "rpc/rpc_impl.h"
 #include "wire/consumer.h"
 #include "wire/scan.h"
 #include "wire/unary.h"
@@ -26,10 +27,10 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
 
 static void appends(struct fuzz *f) {
     static struct client_append ring[SLOTS];
-    replog_client c = {
-        .capacity = SLOTS, .leader = -1, .n_endpoints = 1, .in_flight = SLOTS, .pending = SLOTS};
+    static struct rpc_call rpc;
+    replog_client c = {.leader = -1, .n_endpoints = 1, .in_flight = SLOTS, .pending = SLOTS};
     struct client_lane *lane = &c.lanes[0];
-    struct client_call call = {.client = &c, .lane = lane, .kind = CALL_STREAM};
+    struct client_call call = {.client = &c, .lane = lane, .kind = CALL_STREAM, .rpc = &rpc};
     mutex_init(&c.mu);
     cond_init(&c.work);
     cond_init(&c.room);
@@ -43,6 +44,7 @@ static void appends(struct fuzz *f) {
     }
     *lane = (struct client_lane){.client = &c,
                                  .ring = ring,
+                                 .capacity = SLOTS,
                                  .cursor = SLOTS,
                                  .tail = SLOTS,
                                  .session = 9,

@@ -26,7 +26,7 @@ def decode(word):
 
 
 def settings(options):
-    return [f"{name}={encode(value)}" for name, value in options.items()]
+    return [f"{name}={encode(value)}" for name, value in options.items() if value is not None]
 
 
 class Driver:

@@ -32,6 +32,7 @@ export class Appender {
   readonly #conditions: ConditionSupport;
   #session?: Promise<Replies["OpenSession"]>;
   #firstNumber = 0n; // of the first append in the window
+  #answeredMs = -Infinity; // the time of the last reply
   #lostSessions = 0;
   #isRunning = false;
   #send?: () => void; // set while a call is open
@@ -42,9 +43,12 @@ export class Appender {
     this.#conditions = new ConditionSupport(cluster);
   }
 
-  append(body: Buffer, hasConditions: boolean, timeoutMs: number): Promise<AppendResult> {
+  /** With `isPatient`, the timeout starts again whenever an earlier append is answered. */
+  append(body: Buffer, hasConditions: boolean, timeoutMs: number,
+    isPatient: boolean): Promise<AppendResult> {
     if (this.#ended) throw this.#ended;
-    const pending = new Pending(body, hasConditions, timeoutMs, (p) => this.#expire(p));
+    const extend = () => (isPatient ? this.#answeredMs + timeoutMs : 0);
+    const pending = new Pending(body, hasConditions, timeoutMs, extend, (p) => this.#expire(p));
     this.window.add(pending);
     this.#send?.();
     if (!this.#isRunning) void this.#run();
@@ -154,6 +158,7 @@ export class Appender {
       : { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq });
     this.window.remove(first);
     this.#firstNumber++;
+    this.#answeredMs = performance.now();
     this.#lostSessions = 0;
     this.#lastFailure = undefined;
     this.#backoff.reset();

@@ -47,7 +47,9 @@ export class Client {
     checked("append", options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? this.#cluster.timeoutMs);
     const conditions = options.conditions ?? [];
-    return this.#appender.append(encodeBatch(writes, conditions), conditions.length > 0, timeoutMs);
+    const isPatient = (options.timeoutMs ?? this.#cluster.options.timeoutMs) === undefined;
+    const body = encodeBatch(writes, conditions);
+    return this.#appender.append(body, conditions.length > 0, timeoutMs, isPatient);
   }
 
   /**

@@ -19,7 +19,10 @@ export interface ClientOptions {
   window?: number;
   /** The limit of their total size, which one append may exceed. Default: 16 MiB. */
   windowBytes?: number;
-  /** The limit of each call, including its retries. Default: 10,000. */
+  /**
+   * The limit of each call, including its retries. The default is 10,000, and starts again for an
+   * append whenever an earlier one is answered.
+   */
   timeoutMs?: number;
   /** Uses only the given endpoints, such as a load balancer, instead of moving to the leader. */
   fixedEndpoints?: boolean;

@@ -5,16 +5,23 @@ import type { AppendResult } from "./types.js";
 /** An append without a reply. */
 export class Pending {
   readonly result: Promise<AppendResult>;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   /** The size of its message on the current call; 0: not sent. */
   sentBytes = 0;
   /** True if an earlier call may have appended it. Such appends precede all others. */
   isUnknown = false;
   #settle!: (result: AppendResult | ReplogError) => void;
 
+  /** `extend` returns the present deadline, which may be later than the first one. */
   constructor(readonly body: Buffer, readonly hasConditions: boolean, readonly timeoutMs: number,
-    expire: (p: Pending) => void) {
-    const timer = setTimeout(expire, timeoutMs, this);
+    extend: () => number, expire: (p: Pending) => void) {
+    const check = () => {
+      const laterMs = extend();
+      if (laterMs <= this.deadlineMs) return expire(this);
+      this.deadlineMs = laterMs;
+      timer = setTimeout(check, Math.max(0, laterMs - performance.now()));
+    };
+    let timer = setTimeout(check, timeoutMs);
     this.deadlineMs = performance.now() + timeoutMs;
     this.result = new Promise((resolve, reject) => {
       this.#settle = (result) => {

@@ -30,7 +30,8 @@ class Client:
             from then on. The first append does that, or `session`.
         window: The limit of unanswered appends, at most 1024.
         window_bytes: The limit of their total size. A larger append is sent alone.
-        timeout: The limit of a call in seconds, including its retries.
+        timeout: The limit of a call in seconds, including its retries. The default is 10, and
+            starts again for an append or a flush whenever an earlier append is answered.
         fixed_endpoints: Uses only `endpoints`, such as a load balancer, and never the address of
             the leader.
         tls: Encrypts the connections.
@@ -38,7 +39,7 @@ class Client:
     """
 
     def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
-                 window: int = 256, window_bytes: int = 16 << 20, timeout: float = 10.0,
+                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
                  fixed_endpoints: bool = False, tls: Tls | None = None,
                  token: str | None = None) -> None:
         if not 1 <= window <= 1024:
@@ -50,7 +51,8 @@ class Client:
         addresses = [address.strip() for address in addresses or ()]
         if tls and not isinstance(tls, Tls):
             raise TypeError('tls must be a Tls: pass Tls(ca="ca.crt")')
-        self._timeout_s = _checked_s(timeout)
+        self._timeout_s = 10.0 if timeout is None else _checked_s(timeout)
+        self._is_patient = timeout is None
         self._members = Members(addresses, fixed_endpoints, tls, token)
         self._window = Window(window, window_bytes)
         self._sender = Sender(self._members, self._window, session_name)
@@ -79,7 +81,8 @@ class Client:
         future has all other errors, and cannot be cancelled. Its callbacks run on a thread of the
         client and must not block. They may call `submit`, which then does not wait for space.
         """
-        return self._window.add(encode(writes, conditions), self._limit_s(timeout))
+        return self._window.add(encode(writes, conditions), self._limit_s(timeout),
+                                self._is_patient and timeout is None)
 
     def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends have succeeded or failed. Their futures have the errors.
@@ -88,7 +91,7 @@ class Client:
         """
         self._members.owner.check()
         self._window.check_may_wait("flush")
-        self._window.flush(self._limit_s(timeout))
+        self._window.flush(self._limit_s(timeout), self._is_patient and timeout is None)
 
     def session(self, *, timeout: float | None = None) -> Session:
         """Takes over `session_name` once, and returns the state in which its last owner left it."""
@@ -198,7 +201,7 @@ class Client:
         try:
             if exception_type is None and not self._members.owner.is_other():
                 self._window.check_may_wait("flush")
-                self._window.flush(self._timeout_s)
+                self._window.flush(self._timeout_s, self._is_patient)
         finally:
             self.close()
 

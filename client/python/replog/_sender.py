@@ -213,6 +213,7 @@ class Sender:
         self._in_flight -= 1
         self._acked_below += 1
         self._failures, self._window.last_failure = 0, None
+        self._window.answered = monotonic()
         if reply.failed_condition:
             key = append.request.conditions[reply.failed_condition - 1].key
             self._window.finish_locked(append, ConditionFailed(key, reply.actual_seq))

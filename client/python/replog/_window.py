@@ -23,6 +23,7 @@ class Append:
     size_bytes: int
     timeout_s: float
     deadline: float
+    is_patient: bool  # the timeout starts again whenever an earlier append is answered
     future: Future[Appended] = field(default_factory=Future)
     in_flight: bool = False  # sent on the current call
     in_doubt: bool = False  # an earlier call may have appended it
@@ -45,6 +46,7 @@ class Window:
         self.changed = threading.Condition()
         self.appends: deque[Append] = deque()
         self.last_failure: ReplogError | None = None
+        self.answered = -inf  # the time of the last reply
         self.closed = False
         self._limit, self._free_bytes = limit, limit_bytes
         self._results: list[tuple[Future[Appended], Appended | ReplogError]] = []
@@ -54,9 +56,10 @@ class Window:
         self._thread.start()
         _windows.add(self)
 
-    def add(self, request: pb.AppendRequest, timeout_s: float) -> Future[Appended]:
+    def add(self, request: pb.AppendRequest, timeout_s: float,
+            is_patient: bool) -> Future[Appended]:
         """Waits for space, except in a callback, and queues an append."""
-        append = Append(request, request.ByteSize(), timeout_s, monotonic() + timeout_s)
+        append = Append(request, request.ByteSize(), timeout_s, monotonic() + timeout_s, is_patient)
         append.future.set_running_or_notify_cancel()
 
         def fits() -> bool:
@@ -76,13 +79,17 @@ class Window:
             self.changed.notify_all()
         return append.future
 
-    def flush(self, timeout_s: float) -> None:
+    def flush(self, timeout_s: float, is_patient: bool) -> None:
         """Waits until the present appends are complete, and their callbacks have returned."""
         with self.changed:
             present = set(self._incomplete)
-            if not self.changed.wait_for(lambda: present.isdisjoint(self._incomplete), timeout_s):
-                raise ReplogError("DEADLINE_EXCEEDED", self.explain_locked(
-                    f"appends are not complete after {timeout_s:g} s, and continue"), "unknown")
+            left_s = timeout_s
+            while not self.changed.wait_for(lambda: present.isdisjoint(self._incomplete), left_s):
+                left_s = self.answered + timeout_s - monotonic()
+                is_queued = any(a.future in present for a in self.appends)
+                if not (is_patient and is_queued and left_s > 0):
+                    raise ReplogError("DEADLINE_EXCEEDED", self.explain_locked(
+                        f"appends are not complete after {timeout_s:g} s, and continue"), "unknown")
 
     def close(self) -> None:
         """Fails all appends, and waits for their callbacks."""
@@ -134,6 +141,9 @@ class Window:
         """Reports overdue appends, and removes those that cannot be in the log."""
         now = monotonic()
         is_full = self.last_failure and self.last_failure.status == "RESOURCE_EXHAUSTED"
+        for append in self.appends:
+            if append.is_patient and not append.reported:
+                append.deadline = max(append.deadline, self.answered + append.timeout_s)
         for append in [a for a in self.appends if a.deadline <= now]:
             text = self.explain_locked(f"append was not answered within {append.timeout_s:g} s")
             if append.outcome == "unknown":
