@@ -389,7 +389,9 @@ replog_status server_start(struct server *s, replog_error *err) {
     warn_if_insecure(s);
     retention_warn(s);
     log_event(&s->log, LOG_INFO, "serving", log_text("listen", s->options.listen),
-              log_text("http", s->options.http));
+              log_text("http", s->options.http),
+              log_u64("max_connections", s->options.max_connections),
+              log_u64("max_readers", s->options.max_readers));
     return REPLOG_OK;
 }
 

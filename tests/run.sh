@@ -132,7 +132,7 @@ unit_tests() {
         tee "$log" | sed -unE \
         -e "s/$test *Passed +([0-9.]+) sec.*/ok unit \1 (\2 s)/p" \
         -e "s/$test\**(Skipped|Not Run).*/skipped unit \1: \2/p" \
-        -e "s/$test\**(Failed|Timeout|Exception).*/FAILED unit \1/p"
+        -e "s/$test\**(Failed|Timeout|Exception|Subprocess).*/FAILED unit \1/p"
     status=$?
     if [ "$status" != 0 ]; then
         echo "-- ends of what failed:"

@@ -192,9 +192,15 @@ static bool has_room(const replog_client *c, size_t size_bytes) {
            (c->in_flight == 0 || c->in_flight_bytes + size_bytes <= c->window_bytes);
 }
 
+/* Returns the lane with the latest reply. */
+static const struct client_lane *latest_lane(const replog_client *c) {
+    return &c->lanes[c->lanes[1].answered_ms > c->lanes[0].answered_ms];
+}
+
 /* Waits for space in the window. */
-static replog_status wait_room_locked(replog_client *c, size_t size_bytes, uint64_t deadline_ms,
+static replog_status wait_room_locked(replog_client *c, struct client_append *a,
                                       replog_error *err) {
+    size_t size_bytes = a->records->size_bytes;
     bool in_callback = client_may_wait_locked(c, "", NULL) != REPLOG_OK;
     bool in_time = true;
     while (!c->stopping && !has_room(c, size_bytes)) {
@@ -205,7 +211,8 @@ static replog_status wait_room_locked(replog_client *c, size_t size_bytes, uint6
                              c->last_failure[0] ? "; last failure: " : "", c->last_failure);
         }
         c->room_waiters++;
-        in_time = cond_wait_until(&c->room, &c->mu, deadline_ms);
+        in_time = cond_wait_until(&c->room, &c->mu, a->deadline_ms) ||
+                  clock_mono_ms() < client_append_deadline_ms(latest_lane(c), a);
         c->room_waiters--;
     }
     if (c->stopping) return error_set(err, REPLOG_CANCELLED, "client is closing");
@@ -253,7 +260,7 @@ static replog_status submit(replog_client *c, const replog_batch *batch,
     c->callers++;
     if (model->wait) status = client_may_wait_locked(c, "replog_append", err);
     if (c->is_fenced) status = client_fenced_locked(c, err);
-    if (!status) status = wait_room_locked(c, model->records->size_bytes, model->deadline_ms, err);
+    if (!status) status = wait_room_locked(c, model, err);
     if (!status && c->is_halted) status = error_set(err, REPLOG_CANCELLED, "client has halted");
     if (!status) status = push_locked(c, model, err);
     if (status || !model->wait) {
@@ -353,11 +360,12 @@ replog_status replog_flush(replog_client *c, uint32_t timeout_ms, replog_error *
     }
     c->callers++;
     /* Other threads may keep the window full, so only as many replies count as are due now. */
-    uint64_t patient_until = timeout_ms || c->has_timeout ? 0 : c->lanes[0].tail;
+    const struct client_lane *lanes = c->lanes;
+    uint64_t patient_until = timeout_ms || c->has_timeout ? 0 : lanes[0].tail + lanes[1].tail;
     while (c->pending && in_time) {
         in_time = cond_wait_until(&c->changed, &c->mu, deadline);
-        if (in_time || c->lanes[0].reply >= patient_until) continue;
-        deadline = c->lanes[0].answered_ms + limit_ms;
+        if (in_time || lanes[0].reply + lanes[1].reply >= patient_until) continue;
+        deadline = latest_lane(c)->answered_ms + limit_ms;
         in_time = clock_mono_ms() < deadline;
     }
     uint32_t left = c->pending;

@@ -171,7 +171,7 @@ struct client_lane {
     uint64_t cluster_id;                /* of the session */
     uint64_t acked_below;               /* all appends with a lower number are completed */
     uint64_t next_number;
-    uint64_t answered_ms;     /* time of the last reply for which later appends had to wait */
+    uint64_t answered_ms;     /* time of the last reply */
     struct client_call *call; /* NULL: none */
     struct client_backoff backoff;
     uint64_t retry_at_ms;
@@ -359,6 +359,13 @@ struct blob *client_batch_encode(const replog_batch *batch, const replog_append_
 
 static inline struct client_append *client_slot(const struct client_lane *lane, uint64_t position) {
     return &lane->ring[position & (lane->capacity - 1)];
+}
+/* Returns the deadline of an append, after moving it if the append is patient. */
+static inline uint64_t client_append_deadline_ms(const struct client_lane *lane,
+                                                 struct client_append *a) {
+    if (a->is_patient && a->deadline_ms < lane->answered_ms + a->timeout_ms)
+        a->deadline_ms = lane->answered_ms + a->timeout_ms;
+    return a->deadline_ms;
 }
 static inline bool client_settled(const struct client_append *a) {
     return a->done || a->dropped;

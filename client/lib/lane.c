@@ -218,9 +218,7 @@ bool client_expire_locked(replog_client *c, uint64_t now_ms) {
             struct client_append *a = client_slot(lane, at);
             /* The server ends a unary call at its deadline, with a more precise error text. */
             if (a->reported || (lane->unary && lane->call && at < lane->cursor)) continue;
-            if (a->is_patient && a->deadline_ms < lane->answered_ms + a->timeout_ms)
-                a->deadline_ms = lane->answered_ms + a->timeout_ms;
-            if (a->deadline_ms <= now_ms) {
+            if (client_append_deadline_ms(lane, a) <= now_ms) {
                 n += overdue_locked(lane, a, at, &done[n]);
             } else if (a->deadline_ms < next) {
                 next = a->deadline_ms;

@@ -44,6 +44,7 @@ static void reject(struct client_append *a, uint32_t condition, uint64_t actual_
 static void note_answered_locked(struct client_lane *lane, const struct client_append *a) {
     lane->reply++;
     if (a->numbered) lane->acked_below++;
+    lane->answered_ms = clock_mono_ms();
     lane->backoff.ms = 0;
     lane->redirects = lane->lost_sessions = 0;
 }
@@ -82,10 +83,7 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
         client_wake_locked(c);
         return;
     }
-    if (lane->reply == lane->tail)
-        rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
-    else
-        lane->answered_ms = clock_mono_ms();
+    if (lane->reply == lane->tail) rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
     bool sure = c->leader_confirmed && c->leader == call->endpoint;
     if (!sure) client_leader_found_locked(c, call->endpoint);
     client_lane_pop_waits_locked(lane);
@@ -554,7 +552,7 @@ static void start_locked(struct client_lane *lane, enum client_call_kind kind, u
         request = &no_fields;
         timeout_ms = CLIENT_OPEN_MS;
     } else if (kind == CALL_APPEND) {
-        uint64_t deadline = client_slot(lane, lane->cursor)->deadline_ms;
+        uint64_t deadline = client_append_deadline_ms(lane, client_slot(lane, lane->cursor));
         method = "Append";
         timeout_ms = deadline > now_ms ? (uint32_t)(deadline - now_ms) : 1;
     }

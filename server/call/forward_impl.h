@@ -15,9 +15,8 @@ enum {
     /* The same for a leader before version 0.4, which permits only RPC_MAX_CALLS. */
     FORWARD_MAX_OLD_STREAMS = 256
 };
-#define FORWARD_MAX_BYTES                                                                          \
-    (UINT64_C(32) << 20) /* limit of stored requests, and of those that were
-                                                  relayed in streams and have no reply */
+/* Limit of stored requests, and of the bursts of relayed streams that wait for a reply. */
+#define FORWARD_MAX_BYTES (UINT64_C(32) << 20)
 
 #define FORWARD_UPGRADE "finish the upgrade of all members, then retry"
 

@@ -23,5 +23,6 @@ void limits_raise_files(struct server *s) {
     (void)setrlimit(RLIMIT_NOFILE, &files);
     if (files.rlim_cur < needed)
         log_event(&s->log, LOG_WARN, "file_limit_low", log_u64("limit", files.rlim_cur),
-                  log_u64("needed", needed));
+                  log_u64("needed", needed),
+                  log_u64("max_connections", s->options.max_connections));
 }

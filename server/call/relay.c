@@ -87,6 +87,10 @@ void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_byt
         r->replies_wait = true;
         rpc_pause(p->out);
     }
+    if (r->n_replied == r->n_sent) {
+        relay_free_locked(p);
+        r->n_first = r->n_sent;
+    }
     bool is_resumed = !p->is_relayed || (r->is_full && next_burst_locked(p));
     if (is_resumed) {
         p->is_relayed = true;

@@ -341,7 +341,7 @@ static uint64_t default_reserve(const struct options *o) {
 }
 
 /* Besides the connections of clients, a member has new ones (rpc/admission.h), those of members and
- * of the HTTP port, and the files of the log and the store. */
+ * of the HTTP port, and the files of the log and the store, which keeps up to 512 open. */
 enum { OTHER_FILES = 1536, FEWEST_CLIENTS = 256, MOST_CLIENTS = 16384 };
 
 uint64_t options_needed_files(const struct options *o) {

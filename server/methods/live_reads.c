@@ -10,7 +10,7 @@
 #include "record/control_record.h"
 
 enum {
-    QUIET_MS = 1400, /* with a look each second, this gives a reply every 2 s */
+    QUIET_MS = 1400, /* with a look each second, this gives a reply about every 2 s */
     TOLD_AT_ONCE = 64,
     /* Limit of the bytes of all groups in a round. A record may have thousands of prefixes. */
     ROUND_BYTES = 32 << 20,
@@ -27,6 +27,7 @@ struct live_group {
     struct live_reader *readers;
     /* The state in a round. `last` is encoded when it is known whether it ends its batch. */
     struct buffer records;
+    uint64_t first_seq;
     replog_record last;
     bool is_in_round, is_in_block;
     struct live_group *next_in_round, *next_in_block;
@@ -172,6 +173,7 @@ static void add_record(struct round *round, struct slice *prefix, const replog_r
     struct live_group *g = (struct live_group *)(void *)prefix;
     if (!g->is_in_round) {
         g->is_in_round = true;
+        g->first_seq = record->seq;
         g->next_in_round = round->groups;
         round->groups = g;
     }
@@ -227,7 +229,8 @@ static replog_status gather_locked(struct live *l, struct round *round) {
     replog_status status = readable < l->next_seq ? REPLOG_NOT_FOUND : REPLOG_OK;
     if (status == REPLOG_OK && !l->log)
         status = wal_reader_open(replica_log(l->s->replica), l->next_seq, &l->log, &err);
-    while (status == REPLOG_OK && searched_bytes < READ_CHUNK_BYTES) {
+    while (status == REPLOG_OK && searched_bytes < READ_CHUNK_BYTES &&
+           round->size_bytes < READ_CHUNK_BYTES) {
         struct block_header h;
         const uint8_t *block;
         status = wal_reader_next(l->log, readable, &h, &block, &err);
@@ -241,13 +244,16 @@ static replog_status gather_locked(struct live *l, struct round *round) {
 
 /* ---- Sending */
 
-static void send_locked(struct live *l, struct live_reader *r, struct blob *records,
+/* Returns false if the reader was handed back. */
+static bool send_locked(struct live *l, struct live_reader *r, struct blob *records,
                         uint64_t next_seq) {
     if (r->out.next_seq < next_seq) r->out.next_seq = next_seq;
     unlist_locked(l, r);
     list_locked(l, r);
-    if (!read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->n_readers)))
-        hand_back_locked(l, r);
+    if (read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->n_readers)))
+        return true;
+    hand_back_locked(l, r);
+    return false;
 }
 
 /* Hands back the readers that want only a part of the group's records. */
@@ -259,10 +265,14 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
         const struct read_outlet *o = &r->out;
         next = r->next;
         if (o->next_seq >= round->end_seq || o->ask.since_us > round->time_us) continue;
-        if (!records || o->next_seq > l->next_seq || o->ask.since_us)
+        if (!records || o->next_seq > l->next_seq || o->ask.since_us) {
             hand_back_locked(l, r);
-        else
-            send_locked(l, r, records, round->end_seq);
+            continue;
+        }
+        /* With markers, the C client of 0.3 accepts a gap only if a position has announced it. */
+        bool has_gap = g->markers && o->sent_seq && o->sent_seq < g->first_seq;
+        if (!has_gap || send_locked(l, r, NULL, g->first_seq))
+            (void)send_locked(l, r, records, round->end_seq);
     }
     blob_unref(records);
     g->is_in_round = false;
@@ -288,7 +298,7 @@ static bool tell_positions_locked(struct live *l) {
     for (int i = 0; i < TOLD_AT_ONCE; i++) {
         struct live_reader *r = l->oldest;
         if (!r || (r->out.sent_ms >= l->quiet_ms && r->out.sent_seq > l->dropped_seq)) return false;
-        send_locked(l, r, NULL, l->next_seq);
+        (void)send_locked(l, r, NULL, l->next_seq);
     }
     return true;
 }

@@ -70,7 +70,7 @@ struct admission_entry *admission_add(struct admission *a, struct admission_entr
 uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms);
 /* Begins a call. A connection that was privileged once remains so; if there are too many of these,
  * it counts as an ordinary one. *replaced is the connection that the caller must close, or NULL.
- * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if 
+ * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if
  * admission_max_busy others have open calls. */
 bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,
                      struct admission_entry **replaced);

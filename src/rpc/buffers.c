@@ -26,3 +26,7 @@ void buffers_return(uint8_t **buffer) {
     }
     free(bytes);
 }
+
+void buffers_free_spares(void) {
+    for (int i = 0; i < MAX_SPARE; i++) free(atomic_exchange(&spare[i], NULL));
+}

@@ -12,5 +12,7 @@ enum { BUFFERS_BYTES = (256 + 16) * 1024 };
 uint8_t *buffers_borrow(void);
 /* Takes *buffer back unless it is NULL, and sets it to NULL. */
 void buffers_return(uint8_t **buffer);
+/* Frees the buffers that nobody has borrowed, so that a check for leaks does not find them. */
+void buffers_free_spares(void);
 
 #endif

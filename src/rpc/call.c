@@ -100,7 +100,11 @@ const char *rpc_call_peer(const struct rpc_call *call) {
     return call->conn->peer;
 }
 size_t rpc_queued_bytes(struct rpc_call *call) {
-    return atomic_load(&call->queued_bytes);
+    if (atomic_load(&call->queued_bytes) == 0) return 0;
+    mutex_lock(&call->conn->mu);
+    size_t bytes = atomic_load(&call->queued_bytes) - out_shared_bytes(call->out_head);
+    mutex_unlock(&call->conn->mu);
+    return bytes;
 }
 void rpc_limit_queue(struct rpc_call *call, size_t limit_bytes) {
     size_t most_bytes = call->conn->limits.send_queue_bytes;

@@ -147,9 +147,10 @@ static bool has_work(const struct rpc_conn *conn) {
 static void fit_window(struct rpc_conn *conn, const struct rpc_call *call) {
     const struct rpc_conn_limits *limits = &conn->limits;
     if (!conn->server || conn->is_privileged || conn->state == CONN_DEAD) return;
-    uint64_t total = atomic_load(limits->total);
+    uint64_t total = atomic_load(&limits->pool->bytes);
     if (call->blocked && total > limits->max_total / WINDOW_SHRINKS_AT) {
-        session_set_window(conn, WINDOW_MIN_BYTES);
+        /* Before version 1.48, nghttp2 may never reopen a window that it has made smaller. */
+        if (nghttp2_version(0x013000)) session_set_window(conn, WINDOW_MIN_BYTES);
     } else if (!call->blocked && total < limits->max_total / WINDOW_SHRINKS_AT / 2) {
         conn->window_used_bytes += call->credit_bytes;
         if (conn->window_used_bytes >= limits->window_bytes)

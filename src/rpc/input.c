@@ -14,6 +14,7 @@
 #include "rpc/rpc_impl.h"
 
 enum {
+    PENDING_STEP_BYTES = 1 << 20, /* a buffer doubles up to this size, and then grows by it */
     PENDING_FIRST_BYTES = 512,
     CONNECTION_RESERVE_BYTES = 64 * 1024 /* available to each connection, even if the total limit is
                                             reached */
@@ -25,32 +26,41 @@ static size_t pending_bytes(const struct rpc_call *call) {
     return call->pending_size - call->pending_at;
 }
 
-/* Reserves `more` bytes of the memory limits of the connection and the server. Returns false, and
- * reserves nothing, if a limit would be exceeded. Only this thread changes the connection's count.
- * Other threads change the server's count concurrently, so it is checked and changed in one atomic
- * step. */
-static bool budget_take(struct rpc_call *call, size_t more) {
-    struct rpc_conn *conn = call->conn;
-    const struct rpc_conn_limits *limits = &conn->limits;
-    uint64_t conn_bytes = atomic_load(&conn->buffered) + more;
-    if (conn_bytes > limits->max_bytes) return false;
-    if (limits->total && conn_bytes <= CONNECTION_RESERVE_BYTES) {
-        atomic_fetch_add(limits->total, more);
-    } else if (limits->total) {
-        uint64_t total = atomic_load(limits->total);
-        do {
-            if (total + more > limits->max_total) return false;
-        } while (!atomic_compare_exchange_weak(limits->total, &total, total + more));
-    }
-    atomic_fetch_add(&conn->buffered, more);
-    return true;
+static uint64_t beyond_reserve(uint64_t bytes) {
+    return bytes > CONNECTION_RESERVE_BYTES ? bytes - CONNECTION_RESERVE_BYTES : 0;
+}
+
+/* Counts that a connection has to_bytes instead of from_bytes. Returns the limited bytes. */
+static uint64_t pool_change(struct input_pool *pool, uint64_t from_bytes, uint64_t to_bytes) {
+    if (!pool) return 0;
+    uint64_t more_bytes = beyond_reserve(to_bytes) - beyond_reserve(from_bytes);
+    atomic_fetch_add(&pool->bytes, to_bytes - from_bytes);
+    return more_bytes ? atomic_fetch_add(&pool->limited_bytes, more_bytes) + more_bytes : 0;
+}
+
+void input_move_to_pool(struct rpc_conn *conn, struct input_pool *pool) {
+    uint64_t bytes = atomic_load(&conn->buffered);
+    (void)pool_change(conn->limits.pool, bytes, 0);
+    conn->limits.pool = pool;
+    (void)pool_change(pool, 0, bytes);
 }
 
 static void budget_give_back(struct rpc_call *call, size_t less) {
     if (less == 0) return; /* on any thread: the last reference to a call is released */
+    uint64_t before = atomic_fetch_sub(&call->conn->buffered, less);
+    (void)pool_change(call->conn->limits.pool, before, before - less);
+}
+
+/* Reserves `more` bytes of the memory limits of the connection and the server. Returns false, and
+ * reserves nothing, if a limit would be exceeded. */
+static bool budget_take(struct rpc_call *call, size_t more) {
     struct rpc_conn *conn = call->conn;
-    atomic_fetch_sub(&conn->buffered, less);
-    if (conn->limits.total) atomic_fetch_sub(conn->limits.total, less);
+    const struct rpc_conn_limits *limits = &conn->limits;
+    if (atomic_load(&conn->buffered) + more > limits->max_bytes) return false;
+    uint64_t before = atomic_fetch_add(&conn->buffered, more);
+    if (pool_change(limits->pool, before, before + more) <= limits->max_total) return true;
+    budget_give_back(call, more);
+    return false;
 }
 
 void input_drop(struct rpc_call *call) {
@@ -74,7 +84,8 @@ static replog_status append_pending(struct rpc_call *call, const uint8_t *data, 
     if (call->pending_size + n > call->pending_capacity) compact_pending(call);
     if (need > call->pending_capacity) {
         size_t capacity = call->pending_capacity ? call->pending_capacity : PENDING_FIRST_BYTES;
-        while (capacity < need) capacity *= 2;
+        while (capacity < need)
+            capacity += capacity < PENDING_STEP_BYTES ? capacity : PENDING_STEP_BYTES;
         size_t more = capacity - call->pending_capacity;
         if (!budget_take(call, more)) return REPLOG_RESOURCE_EXHAUSTED;
         uint8_t *bytes = realloc(call->pending, capacity);

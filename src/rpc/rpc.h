@@ -106,7 +106,8 @@ struct rpc_piece {
 replog_status rpc_send(struct rpc_call *call, const struct rpc_piece *pieces, size_t n);
 /* Queues a protobuf-c message; otherwise like rpc_send. */
 replog_status rpc_send_message(struct rpc_call *call, const ProtobufCMessage *message);
-/* Returns the number of queued bytes that have not reached the connection's send buffer. */
+/* Returns the number of queued bytes that have not reached the connection's send buffer. Of a blob
+ * with several references, only a share counts. */
 size_t rpc_queued_bytes(struct rpc_call *call);
 /* Sets the size at which the call's send queue is full, at most that of the options. Must not be
  * called while the caller waits for `writable`. */

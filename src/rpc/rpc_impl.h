@@ -59,11 +59,15 @@ struct rpc_input {
 };
 
 /* Undelivered bytes belong to messages that no handler has received yet. */
+struct input_pool {
+    _Atomic uint64_t bytes;
+    _Atomic uint64_t limited_bytes; /* those beyond the reserve of each connection */
+};
 struct rpc_conn_limits {
     size_t send_queue_bytes; /* limit of the send queue of one call */
     uint64_t max_bytes;      /* limit of undelivered bytes of this connection */
-    _Atomic uint64_t *total; /* counter of the undelivered bytes of all connections; NULL: none */
-    uint64_t max_total;      /* limit of that counter */
+    struct input_pool *pool; /* the undelivered bytes of all connections; NULL: not counted */
+    uint64_t max_total;      /* limit of pool->limited_bytes */
     uint32_t max_streams;    /* limit of concurrent calls */
     uint32_t window_bytes;   /* what the peer may send ahead on each call; 0: WINDOW_MAX_BYTES */
     uint32_t max_message_bytes, max_metadata_bytes; /* limits of what the peer sends */
@@ -362,6 +366,8 @@ void input_resume(struct rpc_call *call);
 void input_closed(struct rpc_call *call);
 /* Drops undelivered bytes and returns them to the budgets. */
 void input_drop(struct rpc_call *call);
+/* Counts the undelivered bytes of a connection in another pool from now on. */
+void input_move_to_pool(struct rpc_conn *conn, struct input_pool *pool);
 
 /* ---- The threads of rpc/ (loop.c) ----------------------------------------------------------- */
 

@@ -10,7 +10,8 @@ enum {
     PIECE_LARGE_BYTES = 4096,     /* size of a large part, which is written without a copy */
     FRAME_LARGE_MAX = 3,          /* maximum number of large parts in one DATA frame */
     FRAME_COPY_BYTES = 64 * 1024, /* limit of copied bytes in one DATA frame */
-    FRAME_HEADER_BYTES = 9
+    FRAME_HEADER_BYTES = 9,
+    SHARED_MESSAGES = 8 /* out_shared_bytes looks no further */
 };
 
 static bool is_large(size_t size_bytes) {
@@ -104,6 +105,23 @@ void out_free(struct out_message *out) {
     if (!out) return;
     for (uint32_t i = 0; i < out->n_segments; i++) blob_unref(out->segments[i].owner);
     free(out);
+}
+
+static size_t share_of(const struct blob *blob) {
+    return blob->size_bytes / atomic_load(&blob->refs);
+}
+
+size_t out_shared_bytes(const struct out_message *head) {
+    size_t shared_bytes = 0, n = 0;
+    for (const struct out_message *out = head; out && n++ < SHARED_MESSAGES; out = out->next) {
+        for (uint32_t at = out->at; at < out->n_segments; at++) {
+            const struct out_segment *s = &out->segments[at];
+            size_t left_bytes = s->size_bytes - (at == out->at ? out->at_byte : 0);
+            size_t own_bytes = s->owner ? share_of(s->owner) : left_bytes;
+            if (own_bytes < left_bytes) shared_bytes += left_bytes - own_bytes;
+        }
+    }
+    return shared_bytes;
 }
 
 /* Returns the number of bytes of a segment that fit into a frame with `room` bytes left. Sets
@@ -226,10 +244,11 @@ void send_buffer_clear(struct send_buffer *buffer) {
     buffer->is_shrunk = false;
 }
 
-size_t send_buffer_left(const struct send_buffer *buffer) {
-    size_t left_bytes = 0;
+size_t send_buffer_own_bytes(const struct send_buffer *buffer) {
+    size_t left_bytes = 0, own_bytes = buffer->size_bytes;
     for (uint32_t i = 0; i < buffer->n_iov; i++) left_bytes += buffer->iov[i].iov_len;
-    return left_bytes;
+    for (uint32_t i = 0; i < buffer->n_owners; i++) own_bytes += share_of(buffer->owners[i]);
+    return own_bytes < left_bytes ? own_bytes : left_bytes;
 }
 
 void send_buffer_shrink(struct send_buffer *buffer) {

@@ -19,6 +19,10 @@ enum { MAX_CLOSING = 256, CLOSING_MS = 5 };
 /* A connection may have this number of calls, even if all together have max_total_calls. */
 enum { RESERVED_CALLS = 8 };
 
+/* More unsent bytes may be shared with other connections. The share grows as these send theirs, so
+ * it is counted again after RECOUNT_MS. */
+enum { FEW_UNSENT_BYTES = 256, RECOUNT_MS = 1000 };
+
 /* Undelivered bytes are limited separately for each kind of connection. */
 enum pool { POOL_NEW, POOL_CLIENTS, POOL_PRIVILEGED, N_POOLS };
 
@@ -54,8 +58,8 @@ struct rpc_server {
     bool stopping;
 
     uint64_t max_unsent_bytes, max_total_calls;
-    _Atomic uint64_t unsent_bytes;      /* sum of those of the connections */
-    _Atomic uint64_t buffered[N_POOLS]; /* undelivered bytes */
+    _Atomic uint64_t unsent_bytes; /* sum of those of the connections */
+    struct input_pool pools[N_POOLS];
     _Atomic uint64_t refused, replaced, calls_open, calls_total, bytes_in, bytes_out,
         protocol_errors, accepted;
 };
@@ -111,16 +115,9 @@ static void replace_locked(struct rpc_server *server, struct admission_entry *en
     loop_schedule(conn);
 }
 
-static void move_to_pool(struct rpc_server *server, struct rpc_conn *conn, enum pool pool) {
-    uint64_t bytes = atomic_load(&conn->buffered);
-    atomic_fetch_sub(conn->limits.total, bytes);
-    conn->limits.total = &server->buffered[pool];
-    atomic_fetch_add(conn->limits.total, bytes);
-}
-
 /* Moves the connection of a member or an administrator out of reach of the limits for clients. */
 static void lift_limits(struct rpc_server *server, struct rpc_conn *conn) {
-    move_to_pool(server, conn, POOL_PRIVILEGED);
+    input_move_to_pool(conn, &server->pools[POOL_PRIVILEGED]);
     conn->limits.max_message_bytes = RPC_MAX_MESSAGE_BYTES;
     conn->limits.max_metadata_bytes = RPC_MAX_METADATA_BYTES;
     if (conn->limits.max_streams < RPC_MAX_PRIVILEGED_CALLS)
@@ -144,8 +141,8 @@ static bool find_place(struct rpc_server *server, struct rpc_call *call, enum ad
     mutex_unlock(&server->mu);
     if (becomes_privileged)
         lift_limits(server, conn);
-    else if (conn->has_place && conn->limits.total == &server->buffered[POOL_NEW])
-        move_to_pool(server, conn, POOL_CLIENTS);
+    else if (conn->has_place && conn->limits.pool == &server->pools[POOL_NEW])
+        input_move_to_pool(conn, &server->pools[POOL_CLIENTS]);
     if (conn->has_place) return true;
     if (is_closing) {
         call_refuse(call);
@@ -223,7 +220,12 @@ static bool end_slowest(struct rpc_server *server) {
 void server_count_unsent(struct rpc_server *server, struct rpc_conn *conn) {
     uint64_t before = conn->unsent_bytes, bytes = 0;
     if (!conn->is_privileged && !conn->is_too_slow)
-        bytes = conn->queued_bytes + send_buffer_left(&conn->sending);
+        bytes = conn->queued_bytes + send_buffer_own_bytes(&conn->sending);
+    if (bytes > FEW_UNSENT_BYTES) {
+        for (const struct rpc_call *call = conn->calls; call; call = call->next)
+            bytes -= out_shared_bytes(call->out_head);
+        conn_due(conn, clock_mono_ms() + RECOUNT_MS);
+    }
     if (bytes == before) return;
     if (bytes > 0 && (before == 0 || bytes < before)) conn->unsent_since_ms = clock_mono_ms();
     set_unsent(server, conn, bytes);
@@ -277,7 +279,7 @@ static uint32_t on_accepted(void *user, struct byte_stream *stream) {
     mutex_lock(&server->mu);
     struct rpc_conn_limits limits = server->limits;
     mutex_unlock(&server->mu);
-    if (server->buffered[POOL_CLIENTS] > limits.max_total / WINDOW_SHRINKS_AT)
+    if (server->pools[POOL_CLIENTS].bytes > limits.max_total / WINDOW_SHRINKS_AT)
         limits.window_bytes = WINDOW_MIN_BYTES;
     struct rpc_conn *conn = conn_new(true, &limits);
     if (conn) {
@@ -314,7 +316,7 @@ static void set_limits(struct rpc_server *server, const struct rpc_server_option
     server->limits = (struct rpc_conn_limits){
         .send_queue_bytes = o->send_queue_bytes ? o->send_queue_bytes : MIB,
         .max_bytes = o->max_connection_bytes ? o->max_connection_bytes : 16 * MIB,
-        .total = &server->buffered[POOL_NEW],
+        .pool = &server->pools[POOL_NEW],
         .max_total = o->max_total_bytes ? o->max_total_bytes : 32 * MIB,
         .handshake_ms = o->handshake_ms ? o->handshake_ms : 3000,
         .keepalive_ms = o->keepalive_ms ? o->keepalive_ms : 10000};
@@ -418,7 +420,7 @@ void rpc_server_stats(struct rpc_server *server, struct rpc_stats *stats) {
     stats->bytes_in = atomic_load(&server->bytes_in);
     stats->bytes_out = atomic_load(&server->bytes_out);
     stats->buffered_bytes = 0;
-    for (int i = 0; i < N_POOLS; i++) stats->buffered_bytes += atomic_load(&server->buffered[i]);
+    for (int i = 0; i < N_POOLS; i++) stats->buffered_bytes += server->pools[i].bytes;
     stats->protocol_errors = atomic_load(&server->protocol_errors);
 }
 

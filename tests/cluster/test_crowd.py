@@ -1,6 +1,7 @@
 """Tests a member with thousands of clients. They count work and memory, and measure no times."""
 
 import json
+import queue
 import resource
 import struct
 import subprocess
@@ -126,3 +127,42 @@ def test_the_default_limits_follow_the_limit_of_open_files(t):
     c.append("still", "possible")
     equal(metric(node, "reads_open"), 360, f"reads of {len(socks)} clients")
     check("file_limit_low" not in node.log(), "the files are sufficient")
+
+
+def test_a_large_record_for_many_slow_readers_counts_once(t):
+    n, hard = 700, resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    c = t.cluster(1, http=True, extra=["--max-connections", "1000"])
+    node, pb = c[1], messages_of(t, "replog")
+    c.append("first", "record")
+    socks = [follow(node, pb, from_end=True) for _ in range(n)]  # each has a window of 64 KiB
+    wait(lambda: metric(node, "read_replies_total") >= n, 30, "each reader has its position")
+    c.append_lines(["large\t" + "x" * 1000000])
+    for sock in socks:
+        receive_until(sock, b"xxxx")
+    time.sleep(2.5)  # the member checks its queues
+    equal(metric(node, "reads_open"), n, "open reads")
+    check("_memory" not in node.log(), "no limit of memory was reached")
+
+
+def test_forwarded_streams_use_no_memory_for_answered_appends(t):
+    c = t.cluster(3)
+    leader = c.leader()
+    stub = Stub(t, next(c[i] for i in (1, 2, 3) if c[i] is not leader))
+    request = stub.pb.AppendRequest(records=[stub.pb.WriteRecord(value=bytes(400_000))])
+    queues = [queue.SimpleQueue() for _ in range(100)]  # 40 MB together; the limit is 32 MiB
+    streams = [stub.AppendStream(iter(requests.get, None), timeout=120) for requests in queues]
+    for requests, stream in zip(queues, streams):
+        for message in (stub.pb.AppendRequest(records=[stub.pb.WriteRecord(value=b"x")]), request):
+            requests.put(message)
+            check(next(stream).last_seq, "the append has a seq")
+    for requests in queues:
+        requests.put(None)
+
+
+def test_bench_ends_if_the_member_refuses_some_of_its_clients(t):
+    c = t.cluster(1, extra=["--max-connections", "8"])
+    result = c.cli("--json", "--timeout", "1000", "bench", "--clients", "20", "--seconds", "600")
+    equal(result.rc, 1, "the exit status")
+    check(json.loads(result.out)["ended_early"], "the run has ended early")
+    check("max_connections" in result.text, f"the error names the limit: {result.text}")

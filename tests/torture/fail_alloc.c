@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "malloc_fail.h"
+#include "rpc/buffers.h"
 
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t n, size_t size);
@@ -178,8 +179,11 @@ uint64_t fail_mark(void) {
 
 bool fail_leaks(uint64_t mark, uint64_t live_before, uint64_t within_ms, char *text, int room) {
     const struct timespec moment = {.tv_nsec = 1000000};
-    for (uint64_t ms = 0; fail_live() > live_before && ms < within_ms; ms++)
+    buffers_free_spares();
+    for (uint64_t ms = 0; fail_live() > live_before && ms < within_ms; ms++) {
         nanosleep(&moment, NULL);
+        buffers_free_spares();
+    }
     if (fail_live() <= live_before) return false;
     void *callers[8];
     int n = 0, used = snprintf(text, (size_t)room,

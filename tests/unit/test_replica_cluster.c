@@ -89,9 +89,16 @@ static void bootstrap_survives_crashes(void **state) {
  * member's list. */
 static void a_member_that_agreed_on_other_directories_says_what_to_do(void **state) {
     (void)state;
-    struct world *w = world_new(3, 7);
-    world_start_all(w);
-    for (int i = 0; i < 5000 && world_snapshot(w, 1).bootstrap != WAL_AGREED; i++) world_run(w, 1);
+    struct world *w = NULL;
+    for (uint64_t seed = 0; seed < 50; seed++) { /* until member 1 agrees before member 3 */
+        if (w) world_free(w);
+        w = world_new(3, seed);
+        world_start_all(w);
+        for (int i = 0; i < 5000 && world_snapshot(w, 1).bootstrap == WAL_EMPTY; i++)
+            world_run(w, 1);
+        if (world_snapshot(w, 3).bootstrap == WAL_EMPTY) break;
+    }
+    assert_int_equal(world_snapshot(w, 1).bootstrap, WAL_AGREED);
     assert_int_equal(world_snapshot(w, 3).bootstrap, WAL_EMPTY);
     world_crash(w, 3); /* so member 1 has to wait */
     struct peer_msg msg = {.kind = PEER_HELLO};

@@ -162,6 +162,35 @@ static void test_paused_streams_share_the_memory(void **state) {
     }
 }
 
+static void test_the_reserves_of_paused_streams_leave_room_for_a_large_message(void **state) {
+    (void)state;
+    enum { N = 24, HELD_BYTES = 48 << 10 }; /* together more than the limit */
+    static const uint8_t bytes[MIB / 4];
+    struct rpc_channel *channels[N + 1];
+    struct rpc_call *calls[N + 1], *held[N];
+    start(&(struct rpc_server_options){.max_total_bytes = MIB});
+    for (int i = 0; i <= N; i++) {
+        uint64_t before_bytes = stats().buffered_bytes;
+        channels[i] = open_channel(0);
+        echo_held = NULL;
+        echo_hold = i < N;
+        calls[i] = open_stream(channels[i]);
+        if (i == N) break;
+        WAIT_UNTIL(echo_held);
+        held[i] = echo_held;
+        (void)rpc_send(calls[i], &(struct rpc_piece){bytes, HELD_BYTES, NULL}, 1);
+        WAIT_UNTIL(stats().buffered_bytes >= before_bytes + HELD_BYTES);
+    }
+    (void)rpc_send(calls[N], &(struct rpc_piece){bytes, sizeof bytes, NULL}, 1);
+    WAIT_UNTIL(n_replies + n_closed == N + 2);
+    assert_int_equal(n_closed, 0);
+    for (int i = 0; i <= N; i++) {
+        rpc_channel_close(channels[i]);
+        rpc_call_unref(calls[i]);
+        if (i < N) rpc_call_unref(held[i]);
+    }
+}
+
 static void test_only_calls_that_expect_a_message_need_pings(void **state) {
     (void)state;
     start(NULL);
@@ -185,6 +214,7 @@ int main(void) {
         T(test_open_calls_are_limited_but_each_client_has_some),
         T(test_the_client_that_reads_nothing_for_longest_makes_room),
         T(test_paused_streams_share_the_memory),
+        T(test_the_reserves_of_paused_streams_leave_room_for_a_large_message),
         T(test_only_calls_that_expect_a_message_need_pings)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -129,7 +129,7 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
     mutex_unlock(&r->mu);
     if (r->load->rate)
         give_back(r, slot);
-    else if (!atomic_load(&r->ending))
+    else if (!atomic_load(&r->ending) && now_ns < r->end_ns)
         start(slot, now_ns);
 }
 
@@ -398,6 +398,12 @@ static replog_status run_once(const struct bench_load *load, struct bench_figure
         return err->status;
     }
     if (load->connect_first) connect_clients(&r);
+    if (r.errors) { /* such a client may have no room in its window for a long time */
+        figures->ended_early = "not every client could append";
+        sum_up(&r, 0);
+        discard(&r);
+        return REPLOG_OK;
+    }
     r.begin_ns = clock_mono_ns();
     uint64_t seed = r.begin_ns;
     r.first_key = rng_next(&seed);

@@ -67,9 +67,12 @@ class Window:
                 len(self.appends) < self._limit and append.size_bytes <= self._free_bytes)
 
         with self.changed:
-            if not self.changed.wait_for(fits, 0 if self._in_callback() else timeout_s):
-                raise ReplogError("RESOURCE_EXHAUSTED", self.explain_locked(
-                    f"window is full with {len(self.appends)} unanswered appends: try later"))
+            left_s = 0 if self._in_callback() else timeout_s
+            while not self.changed.wait_for(fits, left_s):
+                left_s = self.answered + timeout_s - monotonic()
+                if not is_patient or left_s <= 0 or self._in_callback():
+                    raise ReplogError("RESOURCE_EXHAUSTED", self.explain_locked(
+                        f"window is full with {len(self.appends)} unanswered appends: try later"))
             if self.closed:
                 raise closed_error()
             self.appends.append(append)

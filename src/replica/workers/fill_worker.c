@@ -11,8 +11,12 @@ enum {
     SLICE_MS = 50,               /* interval between two slices of 1 MiB */
     SLICE_LOG_BYTES = 768 << 10, /* the next slice begins earlier if the log has grown by this size,
                                     so that spares do not run out */
-    LARGE_WRITE_BYTES = 256 << 10 /* writes of this size are limited by the disk's bandwidth, so it
+    LARGE_WRITE_BYTES = 256 << 10, /* writes of this size are limited by the disk's bandwidth, so it
                                      is better not to write zeros first */
+    /* After a slice, the worker rests for this many times its duration. A disk that is short of
+     * bandwidth thus gets few zeros. */
+    REST_TIMES = 7,
+    LONGEST_REST_MS = 1000
 };
 
 enum state { STATE_IDLE, STATE_BUSY, STATE_DONE };
@@ -24,9 +28,10 @@ struct fill_worker {
     _Atomic uint64_t reserve_bytes;
     struct worker *worker;
     atomic_int state;
-    struct wal_spare spare;                 /* owned by this worker while STATE_BUSY, otherwise by
+    struct wal_spare spare; /* owned by this worker while STATE_BUSY, otherwise by
                                                the write worker */
-    uint64_t since_ms;                      /* start of the wait for the next slice */
+    uint64_t since_ms;      /* start of the wait for the next slice */
+    uint64_t rest_until_ms;
     _Atomic uint64_t log_bytes, log_writes; /* written to the log since since_ms */
     atomic_bool stop;
 };
@@ -41,6 +46,7 @@ static void restart_wait(struct fill_worker *f, uint64_t now_ms) {
 static uint64_t wait_for_slice(struct fill_worker *f) {
     uint64_t now_ms = clock_mono_ms(), waited_ms = now_ms - f->since_ms;
     uint64_t bytes = atomic_load(&f->log_bytes), writes = atomic_load(&f->log_writes);
+    if (now_ms < f->rest_until_ms) return f->rest_until_ms - now_ms;
     if (waited_ms < SLICE_MS && bytes < SLICE_LOG_BYTES) return SLICE_MS - waited_ms;
     bool is_large = writes > 0 && bytes / writes >= LARGE_WRITE_BYTES;
     restart_wait(f, now_ms);
@@ -56,6 +62,14 @@ static bool has_room(const struct fill_worker *f) {
            free_bytes > reserve_bytes + reserve_bytes / 2;
 }
 
+static replog_status fill_slice(struct fill_worker *f, replog_error *err) {
+    uint64_t began_ns = clock_mono_ns();
+    replog_status status = wal_spare_fill(f->wal, &f->spare, err);
+    uint64_t ended_ns = clock_mono_ns(), rest_ms = (ended_ns - began_ns) * REST_TIMES / 1000000;
+    f->rest_until_ms = ended_ns / 1000000 + (rest_ms < LONGEST_REST_MS ? rest_ms : LONGEST_REST_MS);
+    return status;
+}
+
 static uint64_t step(void *user) {
     struct fill_worker *f = user;
     if (atomic_load(&f->stop)) return WORKER_ENDS;
@@ -64,7 +78,7 @@ static uint64_t step(void *user) {
     if (wait_ms > 0) return wait_ms;
     replog_error err;
     bool has_failed = false, has_space = has_room(f);
-    if (has_space) has_failed = wal_spare_fill(f->wal, &f->spare, &err) != REPLOG_OK;
+    if (has_space) has_failed = fill_slice(f, &err) != REPLOG_OK;
     if (has_failed)
         log_problem(f->io->log, LOG_WARN, "spare_segment_failed", log_text("error", err.text));
     if (has_space && !has_failed && !f->spare.full) return SLICE_MS;
