@@ -238,9 +238,11 @@ static void on_call(void *user, const struct rpc_call *call, const char *path,
     permission->is_reader = method && (method->flags & METHOD_FOLLOWS);
     bool has_credentials =
         s->access && (rpc_call_identity(call) || rpc_call_metadata(call, "authorization"));
-    if (permission->status == REPLOG_OK && !has_credentials)
-        permission->is_privileged =
-            limits_is_privileged(method, rpc_call_metadata(call, "replog-forwarded") != NULL);
+    if (permission->status != REPLOG_OK || has_credentials) return;
+    permission->is_visitor = limits_is_visitor(method, path);
+    permission->is_privileged =
+        !permission->is_visitor &&
+        limits_is_privileged(method, rpc_call_metadata(call, "replog-forwarded") != NULL);
 }
 
 static replog_status start_rpc(struct server *s, replog_error *err) {

@@ -1,5 +1,6 @@
 #include "server/call/limits.h"
 
+#include <string.h>
 #include <sys/resource.h>
 
 struct rpc_client_limits limits_of_clients(const struct options *o) {
@@ -13,6 +14,11 @@ bool limits_is_privileged(const struct method *method, bool is_forwarded) {
     if (!method) return false;
     /* Methods without handlers are never forwarded. Callers without credentials may use some. */
     return (method->flags & METHOD_PRIVILEGED) || (method->handlers && is_forwarded);
+}
+
+bool limits_is_visitor(const struct method *method, const char *path) {
+    if (strcmp(path, "/grpc.health.v1.Health/Check") == 0) return true;
+    return method && (method->flags & METHOD_PRIVILEGED) && method->role < ROLE_ADMIN;
 }
 
 void limits_raise_files(struct server *s) {

@@ -11,6 +11,9 @@ struct rpc_client_limits limits_of_clients(const struct options *options);
  * those that a member forwards. Without TLS, nothing else distinguishes them from clients, and any
  * client can pretend to be one. `method` is NULL if it is unknown. */
 bool limits_is_privileged(const struct method *method, bool is_forwarded);
+/* Returns true for Status and health checks, which must work on a full member, but which clients
+ * call, too. */
+bool limits_is_visitor(const struct method *method, const char *path);
 /* Raises the soft limit of file descriptors to what the options need. If the hard limit is lower,
  * uses that, and logs a warning. */
 void limits_raise_files(struct server *s);

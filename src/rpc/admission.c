@@ -44,10 +44,17 @@ void admission_remove(struct admission *a, struct admission_entry *entry) {
     entry->state = ADMISSION_NONE;
 }
 
-uint32_t admission_max_new(const struct admission *a) {
+static uint32_t least_new(const struct admission *a) {
     uint32_t n = a->members[false].limit / 16;
     if (n < ADMISSION_FEWEST_NEW) return ADMISSION_FEWEST_NEW;
     return n < ADMISSION_MOST_NEW ? n : ADMISSION_MOST_NEW;
+}
+
+uint32_t admission_max_new(const struct admission *a) {
+    const struct admission_group *clients = &a->members[false];
+    uint32_t n_taken = clients->idle.n + clients->n_busy + ADMISSION_FEWEST_NEW;
+    uint32_t n_lent = n_taken < clients->limit ? clients->limit - n_taken : 0;
+    return least_new(a) + (n_lent < ADMISSION_MOST_LENT ? n_lent : ADMISSION_MOST_LENT);
 }
 
 uint32_t admission_max_busy(const struct admission *a, enum admission_kind kind) {
@@ -70,7 +77,7 @@ uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms) {
     uint32_t max_new = admission_max_new(a);
     uint64_t until_ms = a->fresh.n >= max_new ? a->fresh.first->added_ms + ADMISSION_NEW_MS : 0;
     if (now_ms < until_ms) return (uint32_t)(until_ms - now_ms) + ADMISSION_BATCH_MS;
-    return a->paid_until_ms >= now_ms + max_new ? ADMISSION_BATCH_MS : 0;
+    return a->paid_until_ms >= now_ms + least_new(a) ? ADMISSION_BATCH_MS : 0;
 }
 
 /* Returns true if the group has room for one more, after closing *replaced. */
@@ -82,20 +89,21 @@ static bool has_room(struct admission_group *group, struct admission_entry **rep
 
 bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,
                      struct admission_entry **replaced) {
-    bool was_privileged = entry->is_privileged, is_privileged = kind == ADMISSION_PRIVILEGED;
     *replaced = NULL;
     if (entry->state == ADMISSION_NONE) return false;
-    if (!was_privileged && is_privileged) is_privileged = has_room(&a->members[true], replaced);
-    is_privileged |= was_privileged;
-    if (kind == ADMISSION_READER && !is_privileged &&
-        a->members[false].n_busy >= admission_max_busy(a, kind))
+    bool is_client = entry->state != ADMISSION_NEW && !entry->is_privileged;
+    bool stays = kind == ADMISSION_PRIVILEGED || (entry->is_privileged && !entry->is_visitor);
+    bool is_privileged = stays || (kind == ADMISSION_VISITOR && !is_client);
+    if (is_privileged && !entry->is_privileged)
+        is_privileged = has_room(&a->members[true], replaced);
+    uint32_t n_others = a->members[false].n_busy - (is_client && entry->state == ADMISSION_BUSY);
+    if (kind == ADMISSION_READER && !is_privileged && n_others >= admission_max_busy(a, kind))
         return false;
-    /* Only a new connection is not counted yet. */
-    if (entry->state == ADMISSION_NEW && !is_privileged && !has_room(&a->members[false], replaced))
-        return false;
+    if (!is_privileged && !is_client && !has_room(&a->members[false], replaced)) return false;
     if (entry->state == ADMISSION_NEW) a->paid_until_ms--;
     admission_remove(a, entry);
     entry->is_privileged = is_privileged;
+    entry->is_visitor = is_privileged && !stays;
     entry->state = ADMISSION_BUSY;
     group_of(a, entry)->n_busy++;
     return true;

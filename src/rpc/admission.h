@@ -18,12 +18,20 @@ enum {
     /* The limit of new connections is a sixteenth of that for clients, within these bounds. */
     ADMISSION_FEWEST_NEW = 256,
     ADMISSION_MOST_NEW = 1024,
+    /* They also get this many free places of clients, except for the last ADMISSION_FEWEST_NEW.
+     * When thousands connect at once, the server may need seconds to read their first calls. */
+    ADMISSION_MOST_LENT = 3072,
     ADMISSION_MAX_PRIVILEGED = 256,
     ADMISSION_NEW_MS = 250, /* each new connection has this time for its first call */
     ADMISSION_BATCH_MS = 20 /* a pause is this much longer, so that it serves for several ones */
 };
 
-enum admission_kind { ADMISSION_CLIENT, ADMISSION_PRIVILEGED, ADMISSION_READER };
+enum admission_kind {
+    ADMISSION_CLIENT,
+    ADMISSION_PRIVILEGED,
+    ADMISSION_READER,
+    ADMISSION_VISITOR /* has a privileged place, until it makes a call of a client or reader */
+};
 
 enum admission_state {
     ADMISSION_NONE, /* not added, removed, or replaced by another one */
@@ -35,7 +43,7 @@ enum admission_state {
 /* The part of a connection that belongs to this module. Initially all zero. */
 struct admission_entry {
     enum admission_state state;
-    bool is_privileged;
+    bool is_privileged, is_visitor;
     uint64_t added_ms;
     struct admission_entry *prev, *next;
 };
@@ -68,8 +76,8 @@ struct admission_entry *admission_add(struct admission *a, struct admission_entr
                                       uint64_t now_ms);
 /* Returns the time for which the server should accept no more connections, in ms. */
 uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms);
-/* Begins a call. A connection that was privileged once remains so; if there are too many of these,
- * it counts as an ordinary one. *replaced is the connection that the caller must close, or NULL.
+/* Begins a call. After a privileged one, the connection remains privileged; if there are too many
+ * of these, it counts as an ordinary one. *replaced is the connection that the caller must close, or NULL.
  * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if
  * admission_max_busy others have open calls. */
 bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,

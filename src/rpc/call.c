@@ -102,7 +102,7 @@ const char *rpc_call_peer(const struct rpc_call *call) {
 size_t rpc_queued_bytes(struct rpc_call *call) {
     if (atomic_load(&call->queued_bytes) == 0) return 0;
     mutex_lock(&call->conn->mu);
-    size_t bytes = atomic_load(&call->queued_bytes) - out_shared_bytes(call->out_head);
+    size_t bytes = out_held_bytes(call->out_head, atomic_load(&call->queued_bytes));
     mutex_unlock(&call->conn->mu);
     return bytes;
 }

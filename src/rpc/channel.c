@@ -14,6 +14,7 @@
 enum {
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 1000,
+    CROWD_DELAY_MAX_MS = 4000,
     CLIENT_BYTES_MAX = 64 * 1024 * 1024, /* undelivered bytes of one connection */
     START_ATTEMPTS = 8
 };
@@ -43,6 +44,17 @@ static uint64_t backoff_ms(struct rpc_channel *channel) {
     return rng_between(&channel->jitter, ms / 2 + 1, ms);
 }
 
+/* Returns how much longer a new connection may take, because this process opens many at once. If
+ * they timed out while they wait for each other, their retries would add to the queue. */
+static uint32_t crowd_delay_ms(void) {
+    static _Atomic uint64_t
+        busy_until_ms; /* each connection adds 2 ms; a lost update is harmless */
+    uint64_t now_ms = clock_mono_ms(), until_ms = atomic_load(&busy_until_ms);
+    uint64_t delay_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+    if (delay_ms < CROWD_DELAY_MAX_MS) atomic_store(&busy_until_ms, now_ms + delay_ms + 2);
+    return (uint32_t)delay_ms;
+}
+
 static bool takes_calls(const struct rpc_conn *conn) {
     return atomic_load(&conn->state) != CONN_DEAD && !atomic_load(&conn->retired);
 }
@@ -55,6 +67,7 @@ static struct rpc_conn *replace_conn(struct rpc_channel *channel) {
     struct rpc_conn *conn = conn_new(false, &channel->limits);
     if (!conn) return NULL;
     conn->channel = channel;
+    conn->limits.handshake_ms += crowd_delay_ms();
     memcpy(conn->peer, channel->address, sizeof conn->peer);
     bool without_tls = old && old->is_not_tls && channel->tls_is_optional;
     conn->transport = channel->uses_tls && !without_tls ? &channel->tls.base : &transport_tcp;

@@ -106,7 +106,7 @@ struct rpc_piece {
 replog_status rpc_send(struct rpc_call *call, const struct rpc_piece *pieces, size_t n);
 /* Queues a protobuf-c message; otherwise like rpc_send. */
 replog_status rpc_send_message(struct rpc_call *call, const ProtobufCMessage *message);
-/* Returns the number of queued bytes that have not reached the connection's send buffer. Of a blob
+/* Returns the memory of the messages that have not reached the connection's send buffer. Of a blob
  * with several references, only a share counts. */
 size_t rpc_queued_bytes(struct rpc_call *call);
 /* Sets the size at which the call's send queue is full, at most that of the options. Must not be
@@ -174,6 +174,9 @@ struct rpc_permission {
     /* The connection belongs to a member or an administrator. From now on, it does not count
      * towards max_connections, and the other limits of clients do not apply to it. */
     bool is_privileged;
+    /* Both clients and administrators make this call. It needs no place among the clients, but
+     * their limits apply, and the next call of a client does need one. */
+    bool is_visitor;
     /* Anybody may make this call. It does not give its connection a place among those of clients:
      * the connection is closed if others need the room, even while the call is open. */
     bool is_public;

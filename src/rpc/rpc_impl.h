@@ -161,7 +161,8 @@ struct rpc_conn {
 
     /* Only for a server. */
     struct admission_entry admission; /* guarded by the server's lock */
-    bool has_place;                   /* a call may begin without that lock */
+    bool has_place;                   /* a call of place_kind may begin without that lock */
+    enum admission_kind place_kind;
     bool is_privileged;               /* limits of clients do not apply */
     _Atomic bool replaced;            /* loop.c calls conn_make_room */
     _Atomic uint64_t unsent_bytes;    /* its part of the server's count */

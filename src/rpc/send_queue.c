@@ -11,7 +11,7 @@ enum {
     FRAME_LARGE_MAX = 3,          /* maximum number of large parts in one DATA frame */
     FRAME_COPY_BYTES = 64 * 1024, /* limit of copied bytes in one DATA frame */
     FRAME_HEADER_BYTES = 9,
-    SHARED_MESSAGES = 8 /* out_shared_bytes looks no further */
+    SHARED_MESSAGES = 8 /* out_held_bytes looks no further */
 };
 
 static bool is_large(size_t size_bytes) {
@@ -111,17 +111,17 @@ static size_t share_of(const struct blob *blob) {
     return blob->size_bytes / atomic_load(&blob->refs);
 }
 
-size_t out_shared_bytes(const struct out_message *head) {
-    size_t shared_bytes = 0, n = 0;
+size_t out_held_bytes(const struct out_message *head, size_t left_bytes) {
+    size_t held_bytes = left_bytes, n = 0;
     for (const struct out_message *out = head; out && n++ < SHARED_MESSAGES; out = out->next) {
-        for (uint32_t at = out->at; at < out->n_segments; at++) {
+        for (uint32_t at = 0; at < out->n_segments; at++) {
             const struct out_segment *s = &out->segments[at];
-            size_t left_bytes = s->size_bytes - (at == out->at ? out->at_byte : 0);
-            size_t own_bytes = s->owner ? share_of(s->owner) : left_bytes;
-            if (own_bytes < left_bytes) shared_bytes += left_bytes - own_bytes;
+            if (!s->owner) continue;
+            held_bytes += share_of(s->owner);
+            if (at >= out->at) held_bytes -= s->size_bytes - (at == out->at ? out->at_byte : 0);
         }
     }
-    return shared_bytes;
+    return held_bytes;
 }
 
 /* Returns the number of bytes of a segment that fit into a frame with `room` bytes left. Sets
@@ -244,11 +244,10 @@ void send_buffer_clear(struct send_buffer *buffer) {
     buffer->is_shrunk = false;
 }
 
-size_t send_buffer_own_bytes(const struct send_buffer *buffer) {
-    size_t left_bytes = 0, own_bytes = buffer->size_bytes;
-    for (uint32_t i = 0; i < buffer->n_iov; i++) left_bytes += buffer->iov[i].iov_len;
-    for (uint32_t i = 0; i < buffer->n_owners; i++) own_bytes += share_of(buffer->owners[i]);
-    return own_bytes < left_bytes ? own_bytes : left_bytes;
+size_t send_buffer_held_bytes(const struct send_buffer *buffer) {
+    size_t held_bytes = buffer->size_bytes;
+    for (uint32_t i = 0; i < buffer->n_owners; i++) held_bytes += share_of(buffer->owners[i]);
+    return held_bytes;
 }
 
 void send_buffer_shrink(struct send_buffer *buffer) {

@@ -32,9 +32,9 @@ struct out_message {
 struct out_message *out_new(const struct rpc_piece *pieces, size_t n);
 struct out_message *out_new_message(const ProtobufCMessage *message);
 void out_free(struct out_message *message);
-/* Returns how many of the first bytes of a queue count for others: a blob is divided among its
- * references, because many readers get the same one. */
-size_t out_shared_bytes(const struct out_message *head);
+/* Returns the memory of a queue with left_bytes. A blob counts until all of it is sent, and is
+ * divided among its references, because many readers get the same one. */
+size_t out_held_bytes(const struct out_message *head, size_t left_bytes);
 
 /* The content of the next DATA frame. */
 struct frame_plan {
@@ -66,8 +66,8 @@ bool send_buffer_fits(const struct send_buffer *buffer, const struct frame_plan 
 void send_buffer_take(struct send_buffer *buffer, struct out_message **head, size_t size_bytes);
 /* Drops n bytes that have been written. */
 void send_buffer_advance(struct send_buffer *buffer, size_t n);
-/* Returns the number of bytes that are not written yet, without those that count for others. */
-size_t send_buffer_own_bytes(const struct send_buffer *buffer);
+/* Returns the memory of the bytes that wait, like out_held_bytes. */
+size_t send_buffer_held_bytes(const struct send_buffer *buffer);
 /* Gives up the memory that the unwritten bytes do not need. Nothing can be added until they are
  * written. */
 void send_buffer_shrink(struct send_buffer *buffer);

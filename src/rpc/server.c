@@ -131,19 +131,24 @@ static void lift_limits(struct rpc_server *server, struct rpc_conn *conn) {
 static bool find_place(struct rpc_server *server, struct rpc_call *call, enum admission_kind kind) {
     struct rpc_conn *conn = call->conn;
     struct admission_entry *replaced;
-    if (conn->has_place && (conn->is_privileged || kind != ADMISSION_PRIVILEGED)) return true;
+    if (conn->has_place && (conn->is_privileged || kind == conn->place_kind)) return true;
     mutex_lock(&server->mu);
-    conn->has_place = admission_begin(&server->admission, &conn->admission, kind, &replaced);
+    bool is_found = admission_begin(&server->admission, &conn->admission, kind, &replaced);
     bool is_closing = conn->admission.state == ADMISSION_NONE;
-    bool becomes_privileged = conn->admission.is_privileged && !conn->is_privileged;
+    bool becomes_privileged =
+        conn->admission.is_privileged && !conn->admission.is_visitor && !conn->is_privileged;
     uint32_t limit = admission_max_busy(&server->admission, ADMISSION_CLIENT);
     if (replaced) replace_locked(server, replaced);
     mutex_unlock(&server->mu);
     if (becomes_privileged)
         lift_limits(server, conn);
-    else if (conn->has_place && conn->limits.pool == &server->pools[POOL_NEW])
+    else if (is_found && conn->limits.pool == &server->pools[POOL_NEW])
         input_move_to_pool(conn, &server->pools[POOL_CLIENTS]);
-    if (conn->has_place) return true;
+    if (is_found) {
+        conn->has_place = true;
+        conn->place_kind = kind;
+        return true;
+    }
     if (is_closing) {
         call_refuse(call);
         return false;
@@ -175,6 +180,7 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
     if (server->permit) server->permit(server->user, call, path, &permission);
     call->max_message_bytes = permission.max_message_bytes;
     enum admission_kind kind = permission.is_privileged ? ADMISSION_PRIVILEGED
+                               : permission.is_visitor  ? ADMISSION_VISITOR
                                : permission.is_reader   ? ADMISSION_READER
                                                         : ADMISSION_CLIENT;
     if (permission.status == REPLOG_OK)
@@ -219,13 +225,14 @@ static bool end_slowest(struct rpc_server *server) {
 
 void server_count_unsent(struct rpc_server *server, struct rpc_conn *conn) {
     uint64_t before = conn->unsent_bytes, bytes = 0;
-    if (!conn->is_privileged && !conn->is_too_slow)
-        bytes = conn->queued_bytes + send_buffer_own_bytes(&conn->sending);
-    if (bytes > FEW_UNSENT_BYTES) {
-        for (const struct rpc_call *call = conn->calls; call; call = call->next)
-            bytes -= out_shared_bytes(call->out_head);
-        conn_due(conn, clock_mono_ms() + RECOUNT_MS);
+    if (!conn->is_privileged && !conn->is_too_slow) {
+        bytes = conn->queued_bytes;
+        for (const struct rpc_call *call = bytes > FEW_UNSENT_BYTES ? conn->calls : NULL; call;
+             call = call->next)
+            bytes = out_held_bytes(call->out_head, bytes);
+        bytes += send_buffer_held_bytes(&conn->sending);
     }
+    if (bytes > FEW_UNSENT_BYTES) conn_due(conn, clock_mono_ms() + RECOUNT_MS);
     if (bytes == before) return;
     if (bytes > 0 && (before == 0 || bytes < before)) conn->unsent_since_ms = clock_mono_ms();
     set_unsent(server, conn, bytes);

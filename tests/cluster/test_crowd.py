@@ -166,3 +166,22 @@ def test_bench_ends_if_the_member_refuses_some_of_its_clients(t):
     equal(result.rc, 1, "the exit status")
     check(json.loads(result.out)["ended_early"], "the run has ended early")
     check("max_connections" in result.text, f"the error names the limit: {result.text}")
+
+
+def test_a_status_call_does_not_free_a_client_from_its_limits(t):
+    c = t.cluster(1, http=True, extra=["--max-connections", "8", "--max-message-bytes", "128K"])
+    node, pb = c[1], messages_of(t, "replog")
+    stub = Stub(t, node)
+    stub.Status(pb.StatusRequest(), timeout=20)
+    large = pb.AppendRequest(records=[pb.WriteRecord(value=bytes(500_000))])
+    fails(lambda: stub.Append(large, timeout=20), "RESOURCE_EXHAUSTED", "max_message_bytes")
+
+    socks = [connect(node) for _ in range(8)]
+    for sock in socks:
+        sock.sendall(HELLO + frame(HEADERS, 4, 1, request_headers(b"/replog.v1.Log/AppendStream")))
+    wait(lambda: metric(node, "rpc_calls_open") == 8, 20, "the member is full")
+    c.cli("health").ok()
+    stub = Stub(t, node)
+    wait(lambda: stub.Status(pb.StatusRequest(), timeout=20, wait_for_ready=True), 20, "a status")
+    fails(lambda: list(stub.Read(pb.ReadRequest(), timeout=20)), "RESOURCE_EXHAUSTED",
+          "max_connections")

@@ -105,6 +105,15 @@ static void test_connections_that_make_a_call_are_not_paced(void **state) {
     }
 }
 
+static void test_new_connections_may_use_free_places(void **state) {
+    (void)state;
+    enum { LENT = 10, N = ADMISSION_FEWEST_NEW + LENT };
+    a.members[false].limit = N;
+    for (int i = 0; i < N; i++) assert_null(admission_add(&a, &entries[i], 1000));
+    assert_true(admission_begin(&a, &entries[0], ADMISSION_CLIENT, &replaced));
+    assert_ptr_equal(admission_add(&a, &entries[N], 2000), &entries[1]);
+}
+
 static void test_readers_leave_room_for_others(void **state) {
     (void)state;
     a.members[false].limit = 16;
@@ -137,6 +146,7 @@ int main(void) {
                                               T(test_too_many_members_count_as_clients),
                                               T(test_new_connections_are_paced),
                                               T(test_connections_that_make_a_call_are_not_paced),
+                                              T(test_new_connections_may_use_free_places),
                                               T(test_readers_leave_room_for_others),
                                               T(test_a_lower_limit_closes_idle_clients)};
     return cmocka_run_group_tests(tests, NULL, NULL);
