@@ -8,7 +8,8 @@
 #include "base/thread.h"
 
 enum {
-    SLICE_MS = 50,               /* interval between two slices of 1 MiB */
+    SLICE_MS = 50,        /* interval between two slices of 1 MiB */
+    BUSY_SLICE_MS = 1000, /* the same while the log is written, because a slice delays its syncs */
     SLICE_LOG_BYTES = 768 << 10, /* the next slice begins earlier if the log has grown by this size,
                                     so that spares do not run out */
     LARGE_WRITE_BYTES = 256 << 10, /* writes of this size are limited by the disk's bandwidth, so it
@@ -47,7 +48,8 @@ static uint64_t wait_for_slice(struct fill_worker *f) {
     uint64_t now_ms = clock_mono_ms(), waited_ms = now_ms - f->since_ms;
     uint64_t bytes = atomic_load(&f->log_bytes), writes = atomic_load(&f->log_writes);
     if (now_ms < f->rest_until_ms) return f->rest_until_ms - now_ms;
-    if (waited_ms < SLICE_MS && bytes < SLICE_LOG_BYTES) return SLICE_MS - waited_ms;
+    if (bytes < SLICE_LOG_BYTES && waited_ms < SLICE_MS) return SLICE_MS - waited_ms;
+    if (bytes < SLICE_LOG_BYTES && writes > 0 && waited_ms < BUSY_SLICE_MS) return SLICE_MS;
     bool is_large = writes > 0 && bytes / writes >= LARGE_WRITE_BYTES;
     restart_wait(f, now_ms);
     return is_large ? SLICE_MS : 0;
