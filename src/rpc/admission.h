@@ -77,8 +77,8 @@ struct admission_entry *admission_add(struct admission *a, struct admission_entr
 /* Returns the time for which the server should accept no more connections, in ms. */
 uint32_t admission_pause_ms(const struct admission *a, uint64_t now_ms);
 /* Begins a call. After a privileged one, the connection remains privileged; if there are too many
- * of these, it counts as an ordinary one. *replaced is the connection that the caller must close, or NULL.
- * Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if
+ * of these, it counts as an ordinary one. *replaced is the connection that the caller must close,
+ * or NULL. Returns false if the connection was replaced itself (its state is ADMISSION_NONE), or if
  * admission_max_busy others have open calls. */
 bool admission_begin(struct admission *a, struct admission_entry *entry, enum admission_kind kind,
                      struct admission_entry **replaced);
