@@ -211,8 +211,9 @@ static replog_status wait_room_locked(replog_client *c, struct client_append *a,
                              c->last_failure[0] ? "; last failure: " : "", c->last_failure);
         }
         c->room_waiters++;
-        in_time = cond_wait_until(&c->room, &c->mu, a->deadline_ms) ||
-                  clock_mono_ms() < client_append_deadline_ms(latest_lane(c), a);
+        uint64_t deadline_ms = a->deadline_ms;
+        in_time = cond_wait_until(&c->room, &c->mu, deadline_ms) ||
+                  client_append_deadline_ms(latest_lane(c), a) > deadline_ms;
         c->room_waiters--;
     }
     if (c->stopping) return error_set(err, REPLOG_CANCELLED, "client is closing");

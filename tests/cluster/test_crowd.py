@@ -88,6 +88,24 @@ def test_a_reader_with_a_prefix_can_ask_for_markers(t):
     equal(entries[-1]["op"], "COMMIT", "the last record")
 
 
+def test_a_position_announces_the_gap_before_a_record_with_markers(t):
+    c = t.cluster(1, http=True)
+    c.append("first", "record")
+    stub = Stub(t, c[1])
+    stream = stub.Read(stub.pb.ReadRequest(follow=True, from_end=True, key_prefix=b"a",
+                                           markers=True), timeout=60)
+    reply = next(stream)
+    for _ in range(3):
+        stub.Append(stub.pb.AppendRequest(records=[stub.pb.WriteRecord(key=b"b")]), timeout=20)
+        time.sleep(0.1)  # so that the next record is in another round
+        stub.Append(stub.pb.AppendRequest(records=[stub.pb.WriteRecord(key=b"a")]), timeout=20)
+        before, reply = reply, next(stream)
+        while not reply.records:
+            before, reply = reply, next(stream)
+        equal(reply.records[0].seq, before.next_seq, "the seq that a client of 0.3 expects")
+    stream.cancel()
+
+
 def test_a_reader_that_waits_for_a_time_gets_only_later_records(t):
     c = t.cluster(1, http=True)
     since = time.time() + 1

@@ -107,6 +107,9 @@ void rpc_cancel(struct rpc_call *call) {
     CHECK(call->refs > 0);
     call->cancelled = true;
 }
+void rpc_allow_silence(struct rpc_call *call, uint32_t silence_ms) {
+    CHECK(call->refs > 0 && silence_ms <= RPC_IDLE_SILENCE_MS);
+}
 void rpc_pause(struct rpc_call *call) {
     (void)call;
 }
