@@ -281,7 +281,10 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
     struct server *s = a->s;
     struct append_stream *st = a->stream;
     struct parked *p = malloc(sizeof *p);
-    if (!p) return error_no_memory(err, "an append");
+    if (!p) {
+        (void)error_no_memory(err, "an append");
+        return REPLOG_RESOURCE_EXHAUSTED;
+    }
     *p = (struct parked){
         {.cost = cost, .size_bytes = a->bytes + sizeof *a + sizeof *p}, a, call, *ev};
     if (st) {
@@ -293,8 +296,9 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
     if (pace_park(s->appends->pace, st ? &st->flow : NULL, &p->entry, s->appends->max_parked_bytes))
         return REPLOG_OK;
     free(p); /* the stream ends with this error, and may stay paused */
-    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
-                     "too many appends with keys wait for the store: retry later");
+    (void)error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                    "too many appends with keys wait for the store: retry later");
+    return REPLOG_RESOURCE_EXHAUSTED;
 }
 
 /* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does

@@ -27,7 +27,8 @@ static int setup(void **state) {
     (void)state;
     pace = pace_new(0);
     sample = (struct pace_sample){.lags.leads = true};
-    for (unsigned i = 0; i < N_WRITERS; i++) writers[i] = (struct writer){.entry = {100000, 20000}};
+    for (unsigned i = 0; i < N_WRITERS; i++)
+        writers[i] = (struct writer){.entry = {.cost = 100000, .size_bytes = 20000}};
     return pace ? 0 : -1;
 }
 
