@@ -14,8 +14,9 @@ enum {
     TOLD_AT_ONCE = 64,
     /* Limit of the bytes of all groups in a round. A record may have thousands of prefixes. */
     ROUND_BYTES = 32 << 20,
-    /* At the end of the log the task pauses, so that the next round covers more commits: as long as
-     * the round took, or USELESS_MS if it concerned nobody. */
+    /* At the end of the log the task pauses, so that the next round covers more commits: PAUSE_TIMES
+     * as long as the round took, or USELESS_MS if it concerned nobody. */
+    PAUSE_TIMES = 6,
     LONGEST_PAUSE_MS = 20,
     USELESS_MS = 4
 };
@@ -307,7 +308,7 @@ static bool tell_positions_locked(struct live *l) {
 
 /* Runs a round. Returns the time until the next one, or WORKER_SLEEPS. */
 static uint64_t round_locked(struct live *l) {
-    uint64_t began_ms = clock_mono_ms();
+    uint64_t began_ns = clock_mono_ns(), began_ms = began_ns / 1000000;
     struct round round = {.end_seq = l->next_seq};
     replog_status status = gather_locked(l, &round);
     bool has_read = round.end_seq > l->next_seq, is_useless = !round.groups;
@@ -327,7 +328,8 @@ static uint64_t round_locked(struct live *l) {
     while (!has_more && status != REPLOG_NOT_FOUND && l->oldest) hand_back_locked(l, l->oldest);
     if (tell_positions_locked(l) || has_more) return 0;
     if (!has_read) return WORKER_SLEEPS;
-    uint64_t pause_ms = is_useless ? USELESS_MS : clock_mono_ms() - began_ms;
+    uint64_t pause_ms =
+        is_useless ? USELESS_MS : (clock_mono_ns() - began_ns) * PAUSE_TIMES / 1000000;
     if (pause_ms == 0) return WORKER_SLEEPS;
     return pause_ms < LONGEST_PAUSE_MS ? pause_ms : LONGEST_PAUSE_MS;
 }
