@@ -14,8 +14,8 @@ enum {
     TOLD_AT_ONCE = 64,
     /* Limit of the bytes of all groups in a round. A record may have thousands of prefixes. */
     ROUND_BYTES = 32 << 20,
-    /* At the end of the log the task pauses, so that the next round covers more commits: PAUSE_TIMES
-     * as long as the round took, or USELESS_MS if it concerned nobody. */
+    /* At the end of the log the task pauses, so that the next round covers more commits: for a
+     * multiple of the round's time, or USELESS_MS if it concerned nobody. */
     PAUSE_TIMES = 6,
     LONGEST_PAUSE_MS = 20,
     USELESS_MS = 4

@@ -43,7 +43,7 @@ static void start(const struct rpc_server_options *options) {
     n_replies = n_closed = n_refused = 0;
     server = echo_start(options, address);
     assert_non_null(server);
-    /* A server cannot be freed. This tells LeakSanitizer that it is no leak. */
+    /* A server cannot be freed. LeakSanitizer accepts it while it is reachable. */
     static struct rpc_server *volatile kept[8];
     static unsigned n_kept;
     kept[n_kept++] = server;
