@@ -30,25 +30,29 @@ static uint64_t beyond_reserve(uint64_t bytes) {
     return bytes > CONNECTION_RESERVE_BYTES ? bytes - CONNECTION_RESERVE_BYTES : 0;
 }
 
-/* Counts that a connection has to_bytes instead of from_bytes. Returns the limited bytes. */
-static uint64_t pool_change(struct input_pool *pool, uint64_t from_bytes, uint64_t to_bytes) {
-    if (!pool) return 0;
+/* Counts that a connection has to_bytes instead of from_bytes. Returns the limited bytes of the
+ * pool, or 0 if they do not change. */
+static uint64_t change_limited(struct input_pool *pool, uint64_t from_bytes, uint64_t to_bytes) {
     uint64_t more_bytes = beyond_reserve(to_bytes) - beyond_reserve(from_bytes);
-    atomic_fetch_add(&pool->bytes, to_bytes - from_bytes);
-    return more_bytes ? atomic_fetch_add(&pool->limited_bytes, more_bytes) + more_bytes : 0;
+    return pool && more_bytes ? atomic_fetch_add(&pool->limited_bytes, more_bytes) + more_bytes : 0;
+}
+
+static void pool_change(struct input_pool *pool, uint64_t from_bytes, uint64_t to_bytes) {
+    if (pool) atomic_fetch_add(&pool->bytes, to_bytes - from_bytes);
+    (void)change_limited(pool, from_bytes, to_bytes);
 }
 
 void input_move_to_pool(struct rpc_conn *conn, struct input_pool *pool) {
     uint64_t bytes = atomic_load(&conn->buffered);
-    (void)pool_change(conn->limits.pool, bytes, 0);
+    pool_change(conn->limits.pool, bytes, 0);
     conn->limits.pool = pool;
-    (void)pool_change(pool, 0, bytes);
+    pool_change(pool, 0, bytes);
 }
 
 static void budget_give_back(struct rpc_call *call, size_t less) {
     if (less == 0) return; /* on any thread: the last reference to a call is released */
     uint64_t before = atomic_fetch_sub(&call->conn->buffered, less);
-    (void)pool_change(call->conn->limits.pool, before, before - less);
+    pool_change(call->conn->limits.pool, before, before - less);
 }
 
 /* Reserves `more` bytes of the memory limits of the connection and the server. Returns false, and
@@ -58,9 +62,13 @@ static bool budget_take(struct rpc_call *call, size_t more) {
     const struct rpc_conn_limits *limits = &conn->limits;
     if (atomic_load(&conn->buffered) + more > limits->max_bytes) return false;
     uint64_t before = atomic_fetch_add(&conn->buffered, more);
-    if (pool_change(limits->pool, before, before + more) <= limits->max_total) return true;
-    budget_give_back(call, more);
-    return false;
+    if (change_limited(limits->pool, before, before + more) > limits->max_total) {
+        before = atomic_fetch_sub(&conn->buffered, more);
+        (void)change_limited(limits->pool, before, before - more);
+        return false;
+    }
+    if (limits->pool) atomic_fetch_add(&limits->pool->bytes, more);
+    return true;
 }
 
 void input_drop(struct rpc_call *call) {
