@@ -40,8 +40,8 @@ def test_ten_thousand_readers_cost_little_memory_and_nothing_for_a_commit(t):
     c.append("first", "record")
     before_kib = node.memory_kib("RssAnon")
     socks = [follow(node, pb, from_end=True, key_prefix=b"user/%d/" % i) for i in range(n)]
+    wait(lambda: metric(node, "reads_open") == n, 30, "all reads are open")
     wait(lambda: metric(node, "read_replies_total") >= n, 30, "each reader has its position")
-    equal(metric(node, "reads_open"), n, "open reads")
     each_kib = (node.memory_kib("RssAnon") - before_kib) / n
     check(each_kib < 64, f"a connection with a reader needs {each_kib:.0f} KiB")
 
@@ -153,8 +153,9 @@ def test_a_large_record_for_many_slow_readers_counts_once(t):
     c = t.cluster(1, http=True, extra=["--max-connections", "1000"])
     node, pb = c[1], messages_of(t, "replog")
     c.append("first", "record")
-    socks = [follow(node, pb, from_end=True) for _ in range(n)]  # each has a window of 64 KiB
-    wait(lambda: metric(node, "read_replies_total") >= n, 30, "each reader has its position")
+    socks = [follow(node, pb) for _ in range(n)]  # each has a window of 64 KiB
+    for sock in socks:
+        receive_until(sock, b"first")
     c.append_lines(["large\t" + "x" * 1000000])
     for sock in socks:
         receive_until(sock, b"xxxx")
