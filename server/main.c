@@ -13,6 +13,7 @@
 #include "server/notify.h"
 #include "server/restore.h"
 #include "server/server.h"
+#include "server/stderr_writer.h"
 
 enum { WRONG_SETTINGS = 2 }; /* exit status */
 
@@ -42,7 +43,7 @@ static void *second_signal(void *arg) {
     stop_signals(&set);
     (void)sigwait(&set, &got);
     log_event(&server.log, LOG_ERROR, "killed", log_text("reason", "second signal"));
-    _exit(1);
+    server_exit(1);
 }
 
 /* Serves until a signal asks the process to stop, and returns that signal. */
@@ -78,6 +79,7 @@ int main(int argc, char **argv) {
     }
     log_set_level(server.options.log_level);
     log_set_format(server.options.log_format);
+    stderr_writer_start();
     server.argv = argv;
 
     server_use_system(&server);
@@ -88,11 +90,11 @@ int main(int argc, char **argv) {
                   log_text("status", replog_status_name(err.status)), log_text("error", err.text));
         /* If the settings are wrong, or do not match the directory, another start does not help,
          * and a service manager must not try again. Programs that start replogd themselves have
-         * always received 1. With _exit, because threads may be running. No append was acknowledged
+         * always received 1. No append was acknowledged
          * yet. */
         bool is_final =
             err.status == REPLOG_FAILED_PRECONDITION || err.status == REPLOG_INVALID_ARGUMENT;
-        _exit(is_final && notify_is_wanted() ? WRONG_SETTINGS : 1);
+        server_exit(is_final && notify_is_wanted() ? WRONG_SETTINGS : 1);
     }
     notify_start_end(&start);
     int got = serve(&set, argc, argv);
@@ -104,5 +106,5 @@ int main(int argc, char **argv) {
         thread_detach(watcher);
     }
     server_stop(&server);
-    _exit(0);
+    server_exit(0);
 }

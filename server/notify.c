@@ -55,9 +55,10 @@ bool notify_send(const char *lines, const char *format, ...) {
 
 /* ---- States */
 
-static void describe(const struct replica_view *view, char *text, size_t size) {
-    const char *why = replica_not_serving(view);
-    if (why)
+static void describe(const struct replica_view *view, enum ailment ailment, char *text,
+                     size_t size) {
+    const char *why = fitness_text(ailment);
+    if (why && ailment != AILMENT_SEEDING)
         (void)snprintf(text, size, "running, but cannot serve: %s",
                        view->refused[0] ? view->refused : why);
     else if (view->leader == view->self)
@@ -73,7 +74,7 @@ void notify_state(struct replica *replica, char last[NOTIFY_STATE_BYTES]) {
     char text[NOTIFY_STATE_BYTES];
     if (!notify_is_wanted()) return;
     replica_view(replica, &view);
-    describe(&view, text, sizeof text);
+    describe(&view, replica_lacks(replica, NEED_HEALTH), text, sizeof text);
     if (strcmp(text, last) != 0 && notify_send("READY=1", "%s", text))
         memcpy(last, text, sizeof text);
 }

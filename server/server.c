@@ -22,8 +22,10 @@
 #include "server/http/http.h"
 #include "server/status/health.h"
 #include "server/call/limits.h"
+#include "server/call/needs.h"
 #include "server/notify.h"
 #include "server/retention.h"
+#include "server/stderr_writer.h"
 #include "server/methods/services.h"
 #include "server/methods/table.h"
 #include "disk/reserve.h"
@@ -41,11 +43,17 @@ enum {
     FLUSH_MS = 10000
 };
 
+_Noreturn void server_exit(int status) {
+    stderr_writer_flush();
+    _exit(status);
+}
+
 /* ---- Callbacks of the replica */
 
 /* Replaces the process by a new one with the same arguments. */
 static void start_again(struct server *s, const char *text) {
     log_event(&s->log, LOG_WARN, "starting_again", log_text("reason", text));
+    stderr_writer_flush();
     /* Otherwise the new process could not open the sockets and the locks of this one. */
     (void)close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
     (void)execv("/proc/self/exe", s->argv);
@@ -56,7 +64,7 @@ static void on_fatal(void *user, const char *text) {
     if (replica_must_reopen(s->replica)) start_again(s, text);
     log_event(&s->log, LOG_ERROR, "fatal_error", log_text("error", text));
     (void)notify_send(NULL, "ended after an error: %s", text);
-    _exit(1);
+    server_exit(1);
 }
 
 static void on_progress(void *user) {
@@ -73,9 +81,8 @@ static void on_tick(void *user) {
     appends_tick(user);
 }
 
-static void on_serving(void *user, bool serving) {
-    const struct server *s = user;
-    rpc_server_set_serving(s->rpc, serving);
+static void on_fitness(void *user) {
+    needs_review(user);
 }
 
 static replog_status open_store(void *ctx, const char *dir, struct store **store,
@@ -217,7 +224,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
     struct replica_owner owner = {.user = s,
                                   .fatal = on_fatal,
                                   .progress = on_progress,
-                                  .serving = on_serving,
+                                  .fitness = on_fitness,
                                   .idle = on_idle,
                                   .tick = on_tick};
     return replica_open(&options, &s->io, &owner, NULL, &s->replica, err);
@@ -284,7 +291,7 @@ static void wait_for_space(struct server *s, const replog_error *why) {
     log_problem(&s->log, LOG_WARN, "start_waits_for_disk_space", log_text("error", why->text));
     if (sigtimedwait(&set, NULL, &wait) < 0) return;
     log_event(&s->log, LOG_INFO, "stopped");
-    _exit(0);
+    server_exit(0);
 }
 
 /* Opens the log and the store. On a full disk, waits until there is space. Without them, the member
@@ -400,9 +407,7 @@ replog_status server_start(struct server *s, replog_error *err) {
 /* ---- Stopping */
 
 void server_stop(struct server *s) {
-    rpc_server_set_serving(s->rpc, false);
     replica_drain(s->replica, TRANSFER_MS);
-    rpc_server_set_serving(s->rpc, false); /* again, because the loop may have changed it since */
     appends_drain(s);
     forward_drain(s);
     reads_drain(s);

@@ -40,6 +40,7 @@ static const char usage[] =
     "\n"
     "  -e, --endpoints LIST  members to connect to, at least one that runs (default:\n"
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
+    "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
     "      --json            prints one JSON object in each line\n"
     "      --tls-ca FILE     authorities that have signed the members' certificates;\n"
     "                        makes the connection encrypted\n"
@@ -50,11 +51,12 @@ static const char usage[] =
     "  -h, --help            prints this text; 'replog COMMAND --help' has the details\n"
     "\n"
     "environment:\n"
-    "  REPLOG_ENDPOINTS  default of --endpoints\n"
-    "  REPLOG_TLS_CA     default of --tls-ca\n"
-    "  REPLOG_TLS_CERT   default of --tls-cert\n"
-    "  REPLOG_TLS_KEY    default of --tls-key\n"
-    "  REPLOG_TOKEN      a bearer token, instead of a certificate\n"
+    "  REPLOG_ENDPOINTS   default of --endpoints\n"
+    "  REPLOG_CLUSTER_ID  default of --cluster-id\n"
+    "  REPLOG_TLS_CA      default of --tls-ca\n"
+    "  REPLOG_TLS_CERT    default of --tls-cert\n"
+    "  REPLOG_TLS_KEY     default of --tls-key\n"
+    "  REPLOG_TOKEN       a bearer token, instead of a certificate\n"
     "\n"
     "exit status:\n"
     "  0  done\n"
@@ -127,6 +129,8 @@ int main(int argc, char **argv) {
                       .tls_key = from_environment("REPLOG_TLS_KEY"),
                       .token = from_environment("REPLOG_TOKEN")};
     if (!reserve_descriptors()) return cli_failed(REPLOG_UNAVAILABLE, "cannot open /dev/null");
+    const char *cluster = from_environment("REPLOG_CLUSTER_ID");
+    if (cluster && !cli_cluster_id(&cli, "REPLOG_CLUSTER_ID", cluster)) return CLI_USAGE;
     if (!isatty(STDOUT_FILENO)) setvbuf(stdout, NULL, _IOFBF, OUTPUT_BYTES);
     setenv("POSIXLY_CORRECT", "1", 1); /* options after the command belong to the command */
     for (int option; (option = cli_option(&cli, argc, argv, own)) != -1;) {

@@ -209,6 +209,13 @@ static replog_status call_for_nothing(replog_client *client, const char *method,
     return status;
 }
 
+replog_status replog_move_leader(replog_client *client, uint64_t id, uint32_t timeout_ms,
+                                 replog_error *err) {
+    struct buffer request = {0};
+    move_leader_encode_request(&request, id);
+    return call_for_nothing(client, "Admin/MoveLeader", &request, timeout_ms, err);
+}
+
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err) {
     struct buffer request = {0};

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/probe.h"
 
 static void unref_locked(struct client_call *call) {
     if (--call->refs) return;
@@ -16,12 +17,25 @@ void client_call_release_locked(struct client_call *call) {
     unref_locked(call);
 }
 
+/* Returns false, after ending the call, if its reply comes from another cluster than the first one.
+ * Only calls that began before that was known can have one. */
+static bool is_of_cluster_locked(struct client_call *call, struct rpc_call *rpc) {
+    if (call->is_checked || client_accepts_reply_locked(call->client, rpc, call->text)) {
+        call->is_checked = true;
+        return true;
+    }
+    call->closed = true;
+    call->status = REPLOG_UNAVAILABLE;
+    rpc_cancel(rpc);
+    return false;
+}
+
 static void on_message(struct rpc_call *rpc, const uint8_t *bytes, size_t size_bytes) {
     struct client_call *call = rpc_call_user(rpc);
     replog_client *c = call->client;
     if (call->kind == CALL_STREAM) {
         mutex_lock(&c->mu);
-        client_stream_message_locked(call, bytes, size_bytes);
+        if (is_of_cluster_locked(call, rpc)) client_stream_message_locked(call, bytes, size_bytes);
         mutex_unlock(&c->mu);
         return;
     }
@@ -30,6 +44,7 @@ static void on_message(struct rpc_call *rpc, const uint8_t *bytes, size_t size_b
     blob_unref(call->reply);
     call->reply = copy;
     call->no_memory = !copy;
+    (void)is_of_cluster_locked(call, rpc);
     mutex_unlock(&c->mu);
 }
 
@@ -47,11 +62,13 @@ static void keep_end_locked(struct client_call *call, const struct rpc_call *rpc
     const char *outcome = rpc_call_metadata(rpc, "replog-outcome");
     const char *actual_seq = rpc_call_metadata(rpc, "replog-actual-seq");
     call->closed = true;
-    call->status = client_call_status_locked(call->client, call->endpoint, rpc, status);
+    call->status = client_call_status_locked(call->client, call->endpoint, rpc, status, text);
+    call->is_foreign = client_is_foreign(status, text);
     snprintf(call->text, sizeof call->text, "%s",
              text && *text ? text : replog_status_text(status));
     snprintf(call->leader, sizeof call->leader, "%s", leader ? leader : "");
     call->has_outcome = outcome != NULL;
+    call->is_unreached = rpc_call_is_unprocessed(rpc);
     call->is_applied = outcome && strcmp(outcome, "applied") == 0;
     call->is_not_applied =
         rpc_call_is_unprocessed(rpc) || (outcome && strcmp(outcome, "not-applied") == 0);
@@ -62,6 +79,7 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     struct client_call *call = rpc_call_user(rpc);
     replog_client *c = call->client;
     mutex_lock(&c->mu);
+    if (status == REPLOG_NOT_FOUND) (void)is_of_cluster_locked(call, rpc);
     /* After an unusable reply, the trailers would be applied to the wrong append. */
     if (!call->closed) keep_end_locked(call, rpc, status, text);
     if (call->lane || call->kind == CALL_COMMIT) {
@@ -89,13 +107,14 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
     mutex_lock(&c->mu);
     struct rpc_channel *channel = client_channel_locked(c, endpoint, NULL);
     call->forwards = client_forwards_locked(c);
+    struct rpc_header headers[2] = {{"replog-forward", call->forwards ? "brief" : "no"}};
+    size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
     mutex_unlock(&c->mu);
     char path[96];
     snprintf(path, sizeof path, "/replog.v1.%s%s", strchr(method, '/') ? "" : "Log/", method);
-    static const struct rpc_header no_forward = {"replog-forward", "no"};
-    struct rpc_call *rpc = channel ? rpc_start_with(channel, path, timeout_ms, &handlers, call,
-                                                    &no_forward, call->forwards ? 0 : 1)
-                                   : NULL;
+    struct rpc_call *rpc =
+        channel ? rpc_start_with(channel, path, timeout_ms, &handlers, call, headers, n_headers)
+                : NULL;
     if (!rpc) {
         free(call);
         return NULL;
@@ -108,6 +127,10 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
         rpc_end(rpc);
     }
     return call;
+}
+
+void client_skip_refusing(replog_client *c) {
+    c->skips_refusing = true;
 }
 
 void client_leave_locked(replog_client *c) {
@@ -150,7 +173,8 @@ static replog_status take_reply(struct client_call *call, struct client_reply *r
  * attempt. */
 static bool retry_at_locked(replog_client *c, struct client_call *call, bool anywhere,
                             struct client_backoff *backoff, unsigned *redirects, uint64_t *at_ms) {
-    if (call->status != REPLOG_UNAVAILABLE) return false;
+    if (call->status != REPLOG_UNAVAILABLE || (c->skips_refusing && call->is_unreached))
+        return false;
     bool at_once = client_endpoint_failed_locked(c, call) || anywhere;
     *at_ms = clock_mono_ms();
     if (!at_once || ++*redirects > CLIENT_MAX_REDIRECTS)

@@ -73,11 +73,12 @@ struct client_endpoint {
     uint32_t avoid_ms;
     uint64_t avoid_until_ms;
     uint64_t down_since_ms; /* time of the first failed connection since the last reply; 0: none */
+    bool is_foreign;        /* it belongs to another cluster */
     bool is_refused; /* this member and this client do not accept each other's certificates */
 };
 
 /* Causes of a failed attempt. Error texts prefer the later ones, which explain more. */
-enum client_cause { CAUSE_UNREACHABLE, CAUSE_REPLY, CAUSE_TLS, CAUSE_NO_SPACE };
+enum client_cause { CAUSE_UNREACHABLE, CAUSE_REPLY, CAUSE_FOREIGN, CAUSE_TLS, CAUSE_NO_SPACE };
 
 struct client_backoff {
     uint32_t ms; /* 0: no failure yet */
@@ -110,6 +111,7 @@ struct client_call {
     struct client_waiter *waiter; /* for CALL_UNARY; NULL: no thread waits yet */
     bool blocked;                 /* the send queue is full */
     bool forwards;                /* members may forward it to the leader */
+    bool is_checked;              /* its replies come from the client's cluster */
     bool is_used;                 /* an append was sent */
     bool closed;
     struct blob *reply; /* the last message, except for CALL_STREAM */
@@ -122,6 +124,8 @@ struct client_call {
      * stream, this refers to the first append without a reply. A status alone proves nothing: a
      * proxy may have made it. */
     bool is_not_applied;
+    bool is_foreign;     /* the member belongs to another cluster, or to none */
+    bool is_unreached;   /* no member has seen the call */
     bool has_outcome;    /* a member has ended the call, and reported any outcome */
     uint64_t actual_seq; /* from the trailers, if a condition did not hold */
 };
@@ -215,8 +219,12 @@ struct replog_client {
     uint32_t timeout_ms, window;
     uint64_t window_bytes;
     bool has_timeout, no_session, fixed_endpoints; /* has_timeout: the application has set it */
+    bool skips_refusing;                           /* see probe.h */
     struct rpc_tls *tls;                           /* NULL: no TLS */
     char *token;                                   /* NULL: none */
+
+    uint64_t cluster_id; /* 0: not known yet. Set once, with its text */
+    char cluster_text[17];
 
     struct client_endpoint endpoints[CLIENT_MAX_KNOWN];
     int n_endpoints, next_endpoint;
@@ -262,6 +270,19 @@ replog_status client_inherited_error(const replog_client *c, replog_error *err);
  * then not be freed. It is kept in a list, so that leak checkers find it. */
 bool client_keep_inherited(const replog_client *c, void *handle);
 
+/* ---- identity.c */
+
+enum { CLIENT_FOREIGN_BYTES = 100 };
+/* Chooses the cluster, unless that was done, or the id is 0. */
+void client_set_cluster_locked(replog_client *c, uint64_t cluster_id);
+/* Writes the header that names the cluster. Returns the number of headers: 0 if it is unknown. */
+size_t client_cluster_header_locked(const replog_client *c, struct rpc_header *header);
+/* Notes the cluster of a reply. Returns false, and the reason, if another one has replied first. */
+bool client_accepts_reply_locked(replog_client *c, const struct rpc_call *call,
+                                 char text[CLIENT_FOREIGN_BYTES]);
+/* Returns true if a call was refused because it is meant for another cluster. */
+bool client_is_foreign(replog_status status, const char *text);
+
 /* ---- halt.c */
 
 /* Halts the client if an append of the lane has failed. If the client is halted, fails the appends
@@ -295,9 +316,10 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
 bool client_endpoint_failed_locked(replog_client *c, const struct client_call *call);
 /* Returns the status with which a call has ended for this library. If a member and this client do
  * not accept each other's certificates, another member may be fine. That is therefore UNAVAILABLE,
- * until all endpoints have refused this client, or were refused by it. */
+ * until all endpoints have refused this client, or were refused by it. The same holds for
+ * members of another cluster. */
 replog_status client_call_status_locked(replog_client *c, int endpoint, const struct rpc_call *call,
-                                        replog_status status);
+                                        replog_status status, const char *text);
 /* Records that an endpoint has replied as the leader, or has reached it. */
 void client_leader_found_locked(replog_client *c, int endpoint);
 /* Returns true if members have to forward new calls, because this client does not connect to the

@@ -121,6 +121,7 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
     uint64_t now_ms = clock_mono_ms();
     client_endpoint_noted_locked(e, !is_down);
     enum client_cause cause = is_down ? CAUSE_UNREACHABLE : CAUSE_REPLY;
+    if (e->is_foreign) cause = CAUSE_FOREIGN;
     if (e->is_refused) cause = CAUSE_TLS;
     if (status == REPLOG_RESOURCE_EXHAUSTED) cause = CAUSE_NO_SPACE;
     if (status == REPLOG_UNAVAILABLE && keeps_failure_locked(c, endpoint, cause)) return;
@@ -133,15 +134,16 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
 }
 
 replog_status client_call_status_locked(replog_client *c, int endpoint, const struct rpc_call *call,
-                                        replog_status status) {
+                                        replog_status status, const char *text) {
     int n = c->fixed_endpoints ? c->n_given : c->n_endpoints;
-    bool is_refused = status == REPLOG_UNAUTHENTICATED && rpc_call_is_unprocessed(call);
-    c->endpoints[endpoint].is_refused = is_refused;
-    if (!is_refused) return status;
+    struct client_endpoint *e = &c->endpoints[endpoint];
+    e->is_refused = status == REPLOG_UNAUTHENTICATED && rpc_call_is_unprocessed(call);
+    e->is_foreign = client_is_foreign(status, text) && !strstr(text, "belongs to none");
+    if (!e->is_refused && !client_is_foreign(status, text)) return status;
     for (int i = 0; i < n; i++)
-        if (!c->endpoints[i].is_refused) return REPLOG_UNAVAILABLE;
-    /* The next call tries all of them again: certificates may have been replaced. */
-    for (int i = 0; i < n; i++) c->endpoints[i].is_refused = false;
+        if (!c->endpoints[i].is_refused && !c->endpoints[i].is_foreign) return REPLOG_UNAVAILABLE;
+    /* The next call tries all of them again: certificates or members may have been replaced. */
+    for (int i = 0; i < n; i++) c->endpoints[i].is_refused = c->endpoints[i].is_foreign = false;
     return status;
 }
 

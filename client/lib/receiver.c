@@ -19,7 +19,7 @@ struct receiver_call {
     struct rpc_call *rpc;
     unsigned refs;
     int endpoint;
-    bool paused, closed, is_checked;
+    bool paused, closed, is_checked, has_reply;
     replog_status status;
     char text[400];
 };
@@ -52,6 +52,10 @@ static void on_message(struct rpc_call *rpc, const uint8_t *bytes, size_t size_b
     rpc_allow_silence(rpc, CLIENT_READ_SILENCE_MS);
     mutex_lock(&c->mu);
     struct client_receiver *r = call->receiver;
+    char foreign[CLIENT_FOREIGN_BYTES];
+    if (!call->has_reply && !client_accepts_reply_locked(c, rpc, foreign))
+        end_call_locked(call, REPLOG_UNAVAILABLE, foreign);
+    call->has_reply = true;
     if (!r || call->closed) {
         free(chunk);
     } else if (!chunk) {
@@ -75,7 +79,7 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     replog_client *c = call->client;
     mutex_lock(&c->mu);
     bool has_others = !call->receiver || call->receiver->only < 0;
-    if (has_others) status = client_call_status_locked(c, call->endpoint, rpc, status);
+    if (has_others) status = client_call_status_locked(c, call->endpoint, rpc, status, text);
     if (!call->closed) end_call_locked(call, status, text);
     unref_locked(call);
     mutex_unlock(&c->mu);
@@ -110,8 +114,10 @@ static void start_locked(struct client_receiver *r) {
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
+        struct rpc_header header;
+        size_t n_headers = client_cluster_header_locked(c, &header);
         mutex_unlock(&c->mu);
-        rpc = rpc_start(channel, r->options.path, 0, &handlers, call);
+        rpc = rpc_start_with(channel, r->options.path, 0, &handlers, call, &header, n_headers);
         if (rpc) {
             rpc_send(rpc, &(struct rpc_piece){message.data, message.size_bytes, NULL}, 1);
             rpc_end(rpc);

@@ -304,6 +304,7 @@ static enum verdict classify(const struct client_lane *lane, const struct client
     case REPLOG_RESOURCE_EXHAUSTED:
         return call->is_not_applied ? NO_SPACE : UNKNOWN;
     case REPLOG_FAILED_PRECONDITION:
+        if (call->is_foreign) return refused(lane, first, call);
         /* Only a member can end a named session. Version 0.1 reports no outcome, and has none. */
         if (first->numbered && lane->client->session_name[0] && !call->has_outcome) return UNKNOWN;
         return first->numbered ? SESSION_LOST : REFUSED;
@@ -349,7 +350,9 @@ static void append_call_ended_locked(struct client_lane *lane, const struct clie
     switch (verdict) {
     case UNKNOWN:
         at_once = client_endpoint_failed_locked(lane->client, call);
-        sent_is_unknown_locked(lane, call, lane->reply);
+        /* A single append that a member has refused can be sent again, even without a session. */
+        if (!first || first->numbered || !call->is_not_applied || lane->cursor > lane->reply + 1)
+            sent_is_unknown_locked(lane, call, lane->reply);
         break;
     case REFUSED:
         if (call->is_not_applied)
@@ -404,7 +407,9 @@ static void append_ended_locked(struct client_lane *lane, struct client_call *ca
 
 /* Fails all appends, because the client may not append. Returns false if it may. */
 static bool has_no_access_locked(struct client_lane *lane, const struct client_call *call) {
-    if (call->status != REPLOG_PERMISSION_DENIED && call->status != REPLOG_UNAUTHENTICATED)
+    bool is_foreign = call->is_foreign && call->status == REPLOG_FAILED_PRECONDITION;
+    if (call->status != REPLOG_PERMISSION_DENIED && call->status != REPLOG_UNAUTHENTICATED &&
+        !is_foreign)
         return false;
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
@@ -446,6 +451,7 @@ static void open_ended_locked(struct client_lane *lane, struct client_call *call
     lane->open_ms = CLIENT_OPEN_MS;
     lane->session = opened.session;
     lane->cluster_id = opened.cluster_id;
+    client_set_cluster_locked(c, opened.cluster_id); /* version 0.3 sends no header */
     lane->last_sequence = opened.last_sequence;
     lane->last_seq = opened.last_seq;
     lane->acked_below = opened.last_sequence + 1;

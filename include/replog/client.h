@@ -69,6 +69,10 @@
  * all fail from then on: two processes never append at the same time. replog_get_session
  * returns to a restarted process what its predecessor has appended last.
  *
+ * Clusters: a client stays with the cluster that has replied first, and skips endpoints of other
+ * ones. If all endpoints belong to others, for example after a restore, calls fail with
+ * FAILED_PRECONDITION. Open a new client then.
+ *
  * Positions: a seq is valid in one cluster only. Save the cluster's id with it (replog_position),
  * and a restored or new cluster refuses it instead of returning other records. */
 #ifndef REPLOG_CLIENT_H
@@ -127,6 +131,16 @@ typedef struct replog_client_options {
  * options, or a certificate that cannot be used; RESOURCE_EXHAUSTED: out of memory. */
 replog_status replog_client_open(const char *endpoints, const replog_client_options *options,
                                  replog_client **client, replog_error *err);
+/* All fields that are zero keep the behaviour of replog_client_open. */
+typedef struct replog_client_options_v2 {
+    replog_client_options base;
+    uint64_t cluster_id; /* uses only this cluster; 0: the first one that replies */
+} replog_client_options_v2;
+/* Does the same as replog_client_open, with further options. */
+replog_status replog_client_open_v2(const char *endpoints, const replog_client_options_v2 *options,
+                                    replog_client **client, replog_error *err);
+/* Returns the id of the client's cluster; 0 before the first reply. */
+uint64_t replog_client_cluster_id(replog_client *client);
 /* Ends all appends in flight with CANCELLED, waits for callbacks and for calls of other threads,
  * and frees the client. Before that, call replog_flush to complete the appends, and close all
  * readers and scans. Must not be called in a callback. Ignores NULL. */
@@ -541,6 +555,15 @@ typedef struct replog_change {
  *     UNAVAILABLE, DEADLINE_EXCEEDED   the change may have begun */
 replog_status replog_change_member(replog_client *client, const replog_change *change,
                                    uint32_t timeout_ms, uint64_t *config_seq, replog_error *err);
+
+/* Lets a voter lead, and returns once it does. Appends wait for some milliseconds meanwhile. Only
+ * those without a session can fail, if several are in flight.
+ *
+ *     FAILED_PRECONDITION  that member cannot lead now; the text has the reason
+ *     NOT_FOUND            there is no such member
+ *     UNIMPLEMENTED        a member is older than version 0.4 */
+replog_status replog_move_leader(replog_client *client, uint64_t id, uint32_t timeout_ms,
+                                 replog_error *err);
 
 /* What one member has at the compared seq. Members whose logs or stores are equal have the same
  * hashes. `error` says why there are none; empty: there are. */

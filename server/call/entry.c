@@ -10,6 +10,7 @@
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
+#include "server/call/needs.h"
 #include "wire/request.h"
 
 const struct failure forward_reserved_field = {.status = REPLOG_INVALID_ARGUMENT,
@@ -35,7 +36,11 @@ void forwards_free(struct server *s) {
 /* Returns false, after ending the call, if it is meant for another cluster. */
 static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
     const char *wanted = rpc_call_metadata(call, "replog-cluster");
-    if (!wanted) return true;
+    if (!wanted) {
+        const char *own_text = atomic_load(&e->s->forwards->cluster_name);
+        if (own_text) rpc_call_set_header(call, "replog-cluster", own_text);
+        return true;
+    }
     uint64_t own = wal_identity(replica_log(e->s->replica)).cluster_id;
     char *end, text[160];
     uint64_t id = strtoull(wanted, &end, 16);
@@ -59,8 +64,7 @@ static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
     return false;
 }
 
-static bool may_forward(const struct entry *e, const struct rpc_call *call) {
-    const char *choice = rpc_call_metadata(call, "replog-forward");
+static bool may_forward(const struct entry *e, const struct rpc_call *call, const char *choice) {
     return e->needs_leader && !rpc_call_metadata(call, "replog-forwarded") &&
            !(choice && strcmp(choice, "no") == 0);
 }
@@ -78,7 +82,9 @@ static bool take_bytes(struct forwards *f, size_t size_bytes) {
 static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
                                    const uint8_t *bytes, size_t size_bytes, bool is_here) {
     struct forwards *f = e->s->forwards;
-    bool stores = may_forward(e, call) && !(is_here && e->is_stream) && take_bytes(f, size_bytes);
+    const char *choice = rpc_call_metadata(call, "replog-forward");
+    bool stores =
+        may_forward(e, call, choice) && !(is_here && e->is_stream) && take_bytes(f, size_bytes);
     struct passage *p = malloc(sizeof *p + (stores ? size_bytes : 0));
     if (!p) {
         if (stores) (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
@@ -88,6 +94,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     p->entry = e;
     p->call = call;
     p->may_forward = stores;
+    p->is_brief = choice && strcmp(choice, "brief") == 0;
     p->text[0] = '\0';
     p->size_bytes = stores ? size_bytes : 0;
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
@@ -113,6 +120,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         return;
     }
     rpc_call_attach(call, p);
+    if (!(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP)) return;
     if (is_here || !p->may_forward)
         e->handlers.message(call, bytes, size_bytes);
     else

@@ -26,11 +26,14 @@ static struct target find_target(struct server *s) {
     struct target t = {.id = view.leader,
                        .incarnation = view.leader_incarnation,
                        .cluster_id = view.cluster_id,
-                       .level = view.leader_level};
+                       .level = view.leader_level,
+                       .is_superseded = view.successor_id,
+                       .is_cut_off = view.cut_off};
     if (view.role == RAFT_LEADER) {
         t.kind = view.ready ? TARGET_HERE : TARGET_NONE;
-    } else if (replica_not_serving(&view)) {
-        bool is_refused = view.refused[0] || view.bootstrap != WAL_BOOTSTRAPPED;
+    } else if (fitness_lack(fitness_examine(&view), NEED_LEADER) != AILMENT_NONE) {
+        bool is_refused = view.refused[0] || view.is_removed || view.successor_id ||
+                          view.is_unheard || view.bootstrap != WAL_BOOTSTRAPPED;
         t.kind = is_refused ? TARGET_NEVER : TARGET_NONE;
     } else {
         t.channel = replica_forward_channel(s->replica, t.incarnation);
@@ -332,7 +335,8 @@ bool forward_closed(struct passage *p, replog_status status) {
 static void check_sent_locked(struct passage *p, uint64_t now_ms) {
     const struct target *target = &p->entry->s->forwards->target;
     uint64_t grace_ms = target->incarnation ? GRACE_MS : WAIT_MS;
-    if (target->incarnation == p->sent_to) {
+    if (p->is_brief && target->is_cut_off) grace_ms = 0;
+    if (target->incarnation == p->sent_to && target->kind != TARGET_NEVER) {
         p->replaced_at_ms = 0;
         p->level = target->level; /* it may rise while a stream is open */
     } else if (p->replaced_at_ms == 0) {
@@ -347,7 +351,8 @@ static bool check_waiting_locked(struct passage *p, uint64_t now_ms) {
     const struct server *s = p->entry->s;
     enum target_kind target = s->forwards->target.kind;
     bool is_stopping = replica_is_draining(s->replica) && target != TARGET_OTHER;
-    if (now_ms >= p->give_up_ms || is_stopping)
+    bool is_in_vain = p->is_brief && target == TARGET_NONE && s->forwards->target.is_cut_off;
+    if (now_ms >= p->give_up_ms || is_stopping || is_in_vain)
         give_up_locked(p);
     else if (now_ms < p->retry_ms)
         return false;
@@ -363,6 +368,10 @@ void forward_tick(struct server *s) {
     struct passage *here = NULL;
     mutex_lock(&f->lock);
     f->target = target;
+    if (target.cluster_id && !f->cluster_text[0])
+        (void)snprintf(f->cluster_text, sizeof f->cluster_text, "%016" PRIx64, target.cluster_id);
+    atomic_store(&f->cluster_name,
+                 f->cluster_text[0] && !target.is_superseded ? f->cluster_text : NULL);
     atomic_store(&f->is_here, target.kind == TARGET_HERE || target.kind == TARGET_NEVER);
     for (struct passage *p = f->passages, *next; p; p = next) {
         next = p->next;

@@ -51,9 +51,11 @@ struct relay {
 /* The way of one call. */
 struct passage {
     const struct entry *entry;
-    struct rpc_call *call; /* of the client; frees this object with itself */
-    bool may_forward;      /* the client permits it, and the request is stored */
-    bool is_relayed;       /* a stream whose first request has a reply from the leader */
+    struct rpc_call *call;  /* of the client; frees this object with itself */
+    _Atomic enum need need; /* see needs.h */
+    bool is_brief; /* the client can ask other members, and must not wait at one that is cut off */
+    bool may_forward; /* the client permits it, and the request is stored */
+    bool is_relayed;  /* a stream whose first request has a reply from the leader */
     enum phase phase;
     bool may_be_logged; /* the outcome of an earlier attempt is unknown */
     bool is_starting;   /* a thread of the loop is calling the handlers of this member */
@@ -75,13 +77,15 @@ enum target_kind {
     TARGET_NONE,  /* no leader is known, or this member leads and is not ready */
     TARGET_HERE,  /* this member leads */
     TARGET_OTHER, /* `channel` leads to the leader */
-    TARGET_NEVER  /* this member has no cluster, or its cluster refuses it */
+    TARGET_NEVER  /* this member has no cluster, or its cluster refuses it or does not hear it */
 };
 struct target {
     enum target_kind kind;
     uint64_t id, incarnation, cluster_id;
     uint32_t level; /* the leader understands requests up to this feature level */
     struct rpc_channel *channel;
+    bool is_superseded;
+    bool is_cut_off; /* no leader has been known for some time */
 };
 
 struct forwards {
@@ -90,6 +94,10 @@ struct forwards {
     atomic_bool is_here; /* the handlers of this member process new calls: `target` is HERE or
                             NEVER */
     _Atomic uint64_t stored_bytes;
+    /* The id for the headers of replies: cluster_text, which is written once. NULL while this member
+     * has no cluster, and after that was replaced: clients must not stay with it. */
+    const char *_Atomic cluster_name;
+    char cluster_text[17];
     struct mutex lock; /* guards all fields below */
     struct target target;
     struct passage *passages;

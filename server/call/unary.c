@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/call/needs.h"
+
 static void unary_free(struct unary *u) {
     rpc_call_unref(u->call);
     free(u);
@@ -31,6 +33,12 @@ void unary_ask(struct unary *u, const struct core_event *question) {
     replog_error err;
     replog_status status = server_ask(u->s, &u->request, question, u->call, &err);
     if (status != REPLOG_OK) unary_refuse(u, status, err.text);
+}
+
+bool unary_requires(struct unary *u, enum need need) {
+    if (needs_require(u->s, u->call, need)) return true;
+    unary_free(u);
+    return false;
 }
 
 void unary_answer(struct unary *u, struct buffer *out) {

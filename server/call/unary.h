@@ -28,4 +28,7 @@ void unary_refuse(struct unary *u, replog_status status, const char *text);
 /* Returns true if the replica rejected the request. In that case, ends the call and frees `u`. */
 bool unary_is_refused(struct unary *u, const struct replica_reply *reply);
 
+/* Returns false, after ending the call and freeing `u`, if this member lacks a need (needs.h). */
+bool unary_requires(struct unary *u, enum need need);
+
 #endif

@@ -39,38 +39,21 @@ static enum MHD_Result send_line(struct MHD_Connection *connection, unsigned sta
     return send_buffer(connection, status, "text/plain", &body);
 }
 
-static const char *not_serving(const struct server *s, const struct replica_view *view) {
-    return replica_is_draining(s->replica) ? "stopping" : replica_not_serving(view);
-}
-
-/* Returns why the cluster cannot rely on this member while another one is stopped, or NULL. */
-static const char *not_ready(struct server *s) {
-    struct replica_view view;
-    replica_view(s->replica, &view);
-    const char *why = not_serving(s, &view);
-    if (why) return why;
-    const struct config_member *self =
-        config_find_directory(&view.config, wal_identity(replica_log(s->replica)).incarnation);
-    if (!self || (self->role != MEMBER_VOTER && self->role != MEMBER_LEARNER))
-        return "this member is joining or leaving the cluster";
-    if (view.is_seeding) return "the store is being filled";
-    if (replica_is_damaged(s->replica)) return "the log is damaged";
-    if (view.space_low) return "disk space is low";
-    return view.is_current ? NULL : "the log is catching up";
-}
-
-static enum MHD_Result send_ready(struct server *s, struct MHD_Connection *connection) {
-    const char *why = not_ready(s);
-    if (!why) return send_line(connection, MHD_HTTP_OK, "ready");
+/* Answers with `yes`, or with the reason why this member lacks the need. */
+static enum MHD_Result send_probe(struct server *s, struct MHD_Connection *connection,
+                                  enum need need, const char *yes) {
+    const char *why = fitness_text(replica_lacks(s->replica, need));
+    if (!why) return send_line(connection, MHD_HTTP_OK, yes);
     struct buffer body = {0};
-    buffer_printf(&body, "not ready: %s\n", why);
+    buffer_printf(&body, "not %s: %s\n", yes, why);
     return send_buffer(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "text/plain", &body);
 }
 
 static enum MHD_Result send_leader(struct server *s, struct MHD_Connection *connection) {
     struct replica_view view;
     replica_view(s->replica, &view);
-    if (view.ready && !not_serving(s, &view)) return send_line(connection, MHD_HTTP_OK, "leader");
+    if (view.ready && replica_lacks(s->replica, NEED_HEALTH) == AILMENT_NONE)
+        return send_line(connection, MHD_HTTP_OK, "leader");
     return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "not the leader");
 }
 
@@ -91,8 +74,9 @@ static enum MHD_Result send_health(struct server *s, struct MHD_Connection *conn
     struct replica_view view;
     struct buffer body = {0};
     replica_view(s->replica, &view);
-    const char *why = not_serving(s, &view);
-    if (why && view.refused[0]) {
+    enum ailment ailment = replica_lacks(s->replica, NEED_HEALTH);
+    const char *why = fitness_text(ailment);
+    if (view.refused[0] && (fitness_is_refusal(ailment) || ailment == AILMENT_DIVERGED)) {
         buffer_printf(&body, "not serving: %s: %s\n", why, view.refused);
     } else if (why) {
         buffer_printf(&body, "not serving: %s\n", why);
@@ -125,16 +109,19 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
     *upload_bytes = 0; /* ignores a body */
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return send_line(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET is supported");
-    if (strcmp(url, "/live") == 0) return send_line(connection, MHD_HTTP_OK, "alive");
+    bool is_started = atomic_load(&s->is_started);
+    if (strcmp(url, "/live") == 0)
+        return is_started ? send_probe(s, connection, NEED_LOOP, "alive")
+                          : send_line(connection, MHD_HTTP_OK, "alive");
     const struct page_file *file = page_find(url);
     if (file) return send_file(connection, file);
-    if (!atomic_load(&s->is_started))
+    if (!is_started)
         return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
                          "not serving: opening the log and the store, or waiting for disk space");
     if (strcmp(url, "/status.json") == 0) return send_status(s, connection, state);
     if (strcmp(url, "/leader") == 0) return send_leader(s, connection);
     if (strcmp(url, "/health") == 0) return send_health(s, connection);
-    if (strcmp(url, "/ready") == 0) return send_ready(s, connection);
+    if (strcmp(url, "/ready") == 0) return send_probe(s, connection, NEED_READY, "ready");
     if (strcmp(url, "/metrics") == 0) {
         struct buffer body = {0};
         metrics_render(s, &body);

@@ -40,14 +40,15 @@ static void put_identity(struct buffer *out, const struct replica_view *v) {
     buffer_printf(out, "replog_member_info{member=\"%" PRIu64 "\"} 1\n", v->self);
 }
 
-static void put_node(struct buffer *out, const struct replica_view *v) {
+static void put_node(struct buffer *out, const struct replica *r, const struct replica_view *v) {
     gauge(out, "term", "Current term.", v->term);
     gauge(out, "leader", "Id of the leader; 0 if none is known.", v->leader);
     head(out, "role", "gauge", "1 for the current role of this member.");
     for (enum raft_role role = RAFT_FOLLOWER; role <= RAFT_LEADER; role++) {
         buffer_printf(out, "replog_role{role=\"%s\"} %d\n", raft_role_name(role), v->role == role);
     }
-    gauge(out, "serving", "1 while clients can be served.", replica_not_serving(v) == NULL);
+    gauge(out, "serving", "1 while clients can be served.",
+          replica_lacks(r, NEED_HEALTH) == AILMENT_NONE);
     gauge(out, "first_seq", "First seq in the log.", v->first_seq);
     gauge(out, "last_seq", "Last seq in the log.", v->last_seq);
     gauge(out, "durable_seq", "Last seq that is durable on this member.", v->durable_seq);
@@ -230,7 +231,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     struct replica_view view;
     replica_view(s->replica, &view);
     put_identity(out, &view);
-    put_node(out, &view);
+    put_node(out, s->replica, &view);
     if (view.role == RAFT_LEADER) put_peers(out, &view);
     put_holders(out, s, &view);
     put_disk(out, replica_stats(s->replica));

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "replica/peer/transfer.h"
 #include "server/call/calls.h"
+#include "server/call/needs.h"
 #include "server/methods/services.h"
 #include "wire/admin.h"
 
@@ -38,6 +39,7 @@ struct backup {
     struct replica_request request; /* must be the first field */
     struct end_request end_request;
     struct server *s;
+    struct rpc_call *call;
     uint64_t hold_id;
     atomic_uint refs;    /* the two requests, and the transfer */
     atomic_bool is_held; /* the request was answered: `base` or `err` are set */
@@ -231,6 +233,15 @@ static void move_hold(struct backup *b) {
     b->lag_seq = b->pos.seq;
 }
 
+/* Returns what a backup needs that has nothing to send. While it copies, it needs only what this
+ * member has: an election must not end a long copy. */
+static enum need need_for_waiting(const struct backup *b) {
+    bool lags = b->continues && b->limit_seq > 0; /* behind the backup that is continued */
+    if (b->phase == AWAITS_HOLD) return lags ? NEED_LOG : NEED_COPY;
+    if (b->phase == AWAITS_STORE) return b->follows || b->needs_end ? NEED_STORE : NEED_COPY;
+    return b->follows || (atomic_load(&b->knows_end) && b->end_seq) ? NEED_LOG : NEED_COPY;
+}
+
 static enum transfer_state next(void *user, struct buffer *message, replog_error *err) {
     struct backup *b = user;
     if (b->sent == b->bytes.size_bytes) {
@@ -242,7 +253,10 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
             if (advance(b, err) != REPLOG_OK) return TRANSFER_FAILED;
         } while (b->phase != before && b->bytes.size_bytes == 0 && b->phase != DONE);
         if (b->phase > AWAITS_HOLD) move_hold(b);
-        if (b->bytes.size_bytes == 0) return TRANSFER_WAITS;
+        bool waits = b->bytes.size_bytes == 0;
+        if (!needs_require(b->s, b->call, waits ? need_for_waiting(b) : NEED_COPY))
+            return TRANSFER_PARKS;
+        if (waits) return TRANSFER_WAITS;
     }
     size_t left = b->bytes.size_bytes - b->sent, part = left < MESSAGE_BYTES ? left : MESSAGE_BYTES;
     backup_encode_reply(message, (struct slice){b->bytes.data + b->sent, part});
@@ -268,6 +282,7 @@ static void backup_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed request, or from_seq without follow");
         return;
     }
+    if (!needs_require(s, call, NEED_COPY)) return;
     uint64_t own_id = wal_identity(replica_log(s->replica)).cluster_id;
     if (request.cluster_id && request.cluster_id != own_id) {
         error_set(&err, REPLOG_FAILED_PRECONDITION,
@@ -283,6 +298,7 @@ static void backup_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     }
     b->request.done = held;
     b->s = s;
+    b->call = call;
     b->hold_id = random_u64() | 1;
     b->follows = request.follow;
     b->continues = request.from_seq > 0;

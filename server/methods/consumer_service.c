@@ -98,7 +98,7 @@ static void list_consumers_message(struct rpc_call *call, const uint8_t *bytes, 
     (void)bytes;
     (void)size_bytes;
     struct unary *u = unary_new(call, (struct slice){0}, consumers_listed);
-    if (u)
+    if (u && unary_requires(u, NEED_LOG))
         unary_ask(u,
                   &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.needs_names = true});
 }
@@ -144,7 +144,7 @@ static void list_sessions_message(struct rpc_call *call, const uint8_t *bytes, s
     (void)bytes;
     (void)size_bytes;
     struct unary *u = unary_new(call, (struct slice){0}, sessions_listed);
-    if (u)
+    if (u && unary_requires(u, NEED_LOG))
         unary_ask(u,
                   &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.needs_names = true});
 }

@@ -280,13 +280,12 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
     remove_if_empty_locked(l, g);
 }
 
-/* Hands back the readers whose range ends below end_seq, and those that must leave a member that is
- * cut off. */
-static void sweep_locked(struct live *l, uint64_t end_seq, bool is_cut_off) {
+/* Hands back the readers whose range ends below end_seq. */
+static void sweep_locked(struct live *l, uint64_t end_seq) {
     l->least_to = UINT64_MAX;
     for (struct live_reader *r = l->oldest, *next; r; r = next) {
         next = r->newer;
-        if (r->out.to_seq < end_seq || (is_cut_off && !r->out.ask.local))
+        if (r->out.to_seq < end_seq)
             hand_back_locked(l, r);
         else if (r->out.to_seq < l->least_to)
             l->least_to = r->out.to_seq;
@@ -312,9 +311,8 @@ static uint64_t round_locked(struct live *l) {
     struct round round = {.end_seq = l->next_seq};
     replog_status status = gather_locked(l, &round);
     bool has_read = round.end_seq > l->next_seq, is_useless = !round.groups;
-    bool is_cut_off = replica_is_cut_off(l->s->replica);
     l->last_seq = round.end_seq - 1;
-    if (l->least_to < round.end_seq || is_cut_off) sweep_locked(l, round.end_seq, is_cut_off);
+    if (l->least_to < round.end_seq) sweep_locked(l, round.end_seq);
     for (struct live_group *g = round.groups, *next; g; g = next) {
         next = g->next_in_round;
         send_group_locked(l, &round, g);

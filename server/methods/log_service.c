@@ -79,7 +79,7 @@ static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size
         return;
     }
     struct unary *u = unary_new(call, get.key, get_done);
-    if (!u) return;
+    if (!u || !unary_requires(u, get.stale ? NEED_COPY : NEED_STORE)) return;
     if (get.stale) {
         get_from_store(u);
     } else {
@@ -196,3 +196,21 @@ static void change_message(struct rpc_call *call, const uint8_t *bytes, size_t s
 }
 
 const struct rpc_handlers change_member_handlers = {.message = change_message};
+
+static void move_leader_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    struct buffer out = {0};
+    if (!unary_is_refused(u, reply)) unary_answer(u, &out);
+}
+
+static void move_leader_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    uint64_t id;
+    if (!move_leader_decode_request(bytes, size_bytes, &id) || !id) {
+        server_refuse_request(call, "give the `id` of the member that should lead");
+        return;
+    }
+    struct unary *u = unary_new(call, (struct slice){0}, move_leader_done);
+    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_MOVE_LEADER, .transfer.id = id});
+}
+
+const struct rpc_handlers move_leader_handlers = {.message = move_leader_message};

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/call/needs.h"
 #include "server/methods/live_reads.h"
 #include "server/methods/services.h"
 
@@ -352,14 +353,22 @@ static enum run_result failed(struct read *r, replog_status st, const replog_err
     return finish(r, st, err->text);
 }
 
-/* Called at the end of this member's log. If this member is cut off from the cluster, ends the
- * stream so that the client continues at another member. A `local` read is not ended. */
+/* Returns what a read needs while this member has records for it. */
+static enum need own_need(const struct read_request *ask) {
+    return ask->local ? NEED_OWN_LOG : NEED_COPY;
+}
+
+/* Returns false if the stream was ended, so that the client continues at another member. */
+static bool requires(struct read *r, enum need need) {
+    if (needs_require(r->s, r->live.out.call, need)) return true;
+    r->over = true;
+    close_reader(r);
+    return false;
+}
+
+/* Called at the end of this member's log. */
 static enum run_result caught_up(struct read *r) {
-    if (!r->live.out.ask.local && replica_is_cut_off(r->s->replica))
-        return finish(
-            r, REPLOG_UNAVAILABLE,
-            "this member knows no leader, or its cluster is not bootstrapped yet; continue at "
-            "another member");
+    if (!r->live.out.ask.local && !requires(r, NEED_LOG)) return RUN_PARK;
     replog_status st = live_join(r->s->reads->live, &r->live);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
     if (st != REPLOG_OK) return finish(r, st, "out of memory");
@@ -415,6 +424,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
         if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
         return RUN_PARK;
     }
+    if (!requires(r, own_need(&o->ask))) return RUN_PARK;
     if (!r->started && !start(r, replica_readable_seq(s->replica))) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
@@ -487,7 +497,7 @@ static void ask_index(struct read *r) {
 }
 
 static struct read *read_new(struct server *s, struct rpc_call *call,
-                             const struct read_request *ask) {
+                             const struct read_request *ask, bool asks_index) {
     struct read *r = calloc(1, sizeof *r);
     if (!r) return NULL;
     r->kind = USER_OF_CALL;
@@ -498,7 +508,7 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     r->refs = 1;
     r->moved_ms = clock_mono_ms();
     r->live.out.sent_ms = r->moved_ms;
-    r->needs_index = needs_index(s, ask);
+    r->needs_index = asks_index;
     r->indexed = !r->needs_index;
     buffer_append(&r->key_prefix, ask->key_prefix.data, ask->key_prefix.size_bytes);
     r->live.out.ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
@@ -562,7 +572,9 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         rpc_finish(call, REPLOG_FAILED_PRECONDITION, text);
         return;
     }
-    struct read *r = read_new(s, call, &ask);
+    bool asks = needs_index(s, &ask);
+    if (!needs_require(s, call, asks ? NEED_LOG : own_need(&ask))) return;
+    struct read *r = read_new(s, call, &ask, asks);
     if (!r) {
         refuse_read(s, call);
         return;

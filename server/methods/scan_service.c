@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "replica/peer/transfer.h"
 #include "server/call/calls.h"
+#include "server/call/needs.h"
 #include "server/methods/services.h"
 #include "wire/scan.h"
 
@@ -188,6 +189,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     if (sent_ms) atomic_fetch_sub(&scan->patience_ms, (int64_t)(clock_mono_ms() - sent_ms));
     mutex_lock(&scan->s->scans->lock);
     bool is_ready = scan->is_ready;
+    struct rpc_call *call = scan->call;
     *err = scan->err;
     mutex_unlock(&scan->s->scans->lock);
     if (!is_ready) return TRANSFER_PARKS;
@@ -195,7 +197,10 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     if (status == REPLOG_OK && replica_is_draining(r))
         status = error_set(err, REPLOG_UNAVAILABLE,
                            "this member is stopping: start the scan again at another one");
-    if (status == REPLOG_OK && !scan->entries) status = take_snapshot(scan, err);
+    if (status == REPLOG_OK && !scan->entries) {
+        if (!needs_require(scan->s, call, NEED_COPY)) return TRANSFER_PARKS;
+        status = take_snapshot(scan, err);
+    }
     if (status == REPLOG_OK) status = add_pairs(scan, message, err);
     atomic_fetch_add(&scan->patience_ms, (int64_t)(message->size_bytes / LEAST_BYTES_A_MS));
     atomic_store(&scan->sent_ms, clock_mono_ms());
@@ -274,6 +279,7 @@ static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         rpc_finish(call, err.status, err.text);
         return;
     }
+    if (!needs_require(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;
     struct scan *scan = scan_new(s, call, &request);
     if (scan && !transfer_start(s->replica, call, &source, scan)) {
         scan->refs = 1; /* there is no question either */

@@ -34,7 +34,7 @@ void appends_drain(struct server *s);
 uint64_t appends_inflight_bytes(struct server *s);
 extern const struct rpc_handlers append_handlers, append_stream_handlers;
 extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint_handlers,
-    truncate_handlers, init_cluster_handlers, change_member_handlers;
+    truncate_handlers, init_cluster_handlers, change_member_handlers, move_leader_handlers;
 
 /* ---- consumer_service.c */
 
@@ -53,8 +53,7 @@ void reads_set_limit(struct server *s);
 /* Wakes streams that wait for new records, or for a change of the leader. Called within a turn of
  * the replica's loop. */
 void reads_wake(struct server *s);
-/* Sends waiting streams their position, closes files that they hold open, and ends them if this
- * member is cut off. Called about once a second. */
+/* Sends waiting streams their position, and closes files that they hold open. Called about once a second. */
 void reads_idle(struct server *s);
 void reads_drain(struct server *s);
 extern const struct rpc_handlers read_handlers;

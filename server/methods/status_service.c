@@ -1,6 +1,7 @@
 /* The method Status, which every member provides. */
 #include "server/call/access.h"
 #include "server/call/calls.h"
+#include "server/call/needs.h"
 #include "server/methods/services.h"
 #include "server/status/status.h"
 
@@ -29,7 +30,14 @@ static void status_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     (void)size_bytes;
     struct server *s = rpc_call_user(call);
     if (atomic_fetch_add(&s->status_calls, 1) < limit_for(s, call)) {
-        if (status_gather(s, STATUS_CHAINS, answer, rpc_call_ref(call))) return;
+        /* Chain values are read from the disk. If that hangs, the client's next call omits them. */
+        struct replica_view view;
+        replica_view(s->replica, &view);
+        bool reads = !view.stalls.reads &&
+                     replica_lacks(s->replica, NEED_OWN_LOG) == AILMENT_NONE &&
+                     needs_require(s, call, NEED_OWN_LOG);
+        if (status_gather(s, reads ? STATUS_CHAINS : STATUS_PLAIN, answer, rpc_call_ref(call)))
+            return;
         rpc_call_unref(call);
     }
     (void)atomic_fetch_sub(&s->status_calls, 1);

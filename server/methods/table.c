@@ -33,7 +33,7 @@ static const struct method table[] = {
      append_is_repeatable},
     {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS, &read_handlers, NULL},
     {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT, &scan_handlers, NULL},
-    {LOG "Status", ROLE_READ, METHOD_PRIVILEGED, &status_handlers, NULL},
+    {LOG "Status", ROLE_READ, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
     {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
      &commit_position_handlers, NULL},
     {LOG "ListConsumers", ROLE_READ, 0, &list_consumers_handlers, NULL},
@@ -50,9 +50,11 @@ static const struct method table[] = {
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,
      NULL},
+    {ADMIN "MoveLeader", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &move_leader_handlers,
+     always},
     {ADMIN "Verify", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &verify_handlers, always},
     {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED, &backup_handlers, NULL},
-    {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED, &log_level_handlers, NULL},
+    {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED | METHOD_ALWAYS, &log_level_handlers, NULL},
 
     /* The replica and rpc provide the remaining methods. Their rows only control the access. */
     {PEER "Exchange", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},

@@ -9,7 +9,10 @@
 #include "replica/peer/hash.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
+#include "server/call/needs.h"
 #include "server/methods/services.h"
+
+enum { SILENT_MS = 3000 };
 
 enum phase {
     BEGINS,      /* until the log has reached the requested seq */
@@ -66,7 +69,9 @@ static void hash_arrived(struct rpc_call *call, const uint8_t *bytes, size_t siz
 
 static void hash_closed(struct rpc_call *call, replog_status status, const char *text) {
     struct part *p = rpc_call_user(call);
-    if (status != REPLOG_OK)
+    if (status == REPLOG_CANCELLED)
+        (void)snprintf(p->hash.error, sizeof p->hash.error, "does not answer, or its disk hangs");
+    else if (status != REPLOG_OK)
         (void)snprintf(p->hash.error, sizeof p->hash.error, "%s: %s", replog_status_name(status),
                        text ? text : "");
     end_part(p);
@@ -201,11 +206,23 @@ static enum transfer_state hash_own(struct verify *v, replog_error *err) {
     return TRANSFER_WORKS;
 }
 
+/* Stops waiting for the hashes of members that are away or stalled. */
+static void give_up_absent(struct verify *v) {
+    struct replica_view view;
+    replica_view(v->s->replica, &view);
+    for (struct part *p = v->parts; p < v->parts + v->n_parts; p++)
+        for (const struct replica_member *m = view.peers; m < view.peers + view.n_peers; m++)
+            if (p->call && m->incarnation == p->incarnation && view.ready &&
+                (m->is_stalled || m->silence_ms >= SILENT_MS))
+                rpc_cancel(p->call);
+}
+
 static enum transfer_state next(void *user, struct buffer *message, replog_error *err) {
     struct verify *v = user;
     if (v->phase == BEGINS) return begin(v, err);
     if (v->phase == AWAITS_MARK) return await_mark(v, err);
     if (!atomic_load(&v->parts[0].is_done)) return hash_own(v, err);
+    give_up_absent(v);
     replog_verify_result result = {.seq = v->seq, .n_members = v->n_parts};
     for (uint32_t i = 0; i < v->n_parts; i++) {
         if (!atomic_load(&v->parts[i].is_done)) return TRANSFER_WAITS;
@@ -248,6 +265,7 @@ static void verify_message(struct rpc_call *call, const uint8_t *bytes, size_t s
                             REPLOG_OUTCOME_NOT_APPLIED);
         return;
     }
+    if (!needs_require(s, call, NEED_STORE)) return;
     struct verify *v = calloc(1, sizeof *v);
     if (v) {
         v->s = s;

@@ -8,6 +8,8 @@ const FINDINGS = {
   disk_full: ["critical", "Disk full"],
   damaged: ["critical", "Log damaged"],
   disk_stalled: ["critical", "Disk stalled"],
+  superseded: ["critical", "Cluster replaced"],
+  stuck: ["warning", "Stuck"],
   removed: ["warning", "Removed"],
   cut_off: ["warning", "Cut off from leader"],
   expired: ["critical", "Certificate expired"],

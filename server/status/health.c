@@ -14,10 +14,12 @@ enum {
 
 /* Findings about a member, the worst first. */
 enum finding {
+    SUPERSEDED,
     DIVERGED,
     FULL,
     DAMAGED,
     STALLED,
+    STUCK,
     AWAY,
     REMOVED,
     CUT_OFF,
@@ -35,6 +37,10 @@ static const struct {
     const char *name, *state, *level;
     const char *of_one, *of_many, *advice;
 } texts[N_FINDINGS] = {
+    [SUPERSEDED] =
+        {"superseded", "superseded", "critical", "belongs to a replaced cluster",
+         "belong to a replaced cluster",
+         "'replog recover' has made a new cluster. Empty these members, and add them there."},
     [DIVERGED] = {"diverged", "diverged", "critical", "has committed records that the leader lacks",
                   "have committed records that the leader lacks",
                   "Stop the writers, and save both histories. Then keep these records with 'replog "
@@ -46,7 +52,9 @@ static const struct {
                  "Check the disk. If the automatic repair fails, use 'replog member replace'."},
     [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
                  "have stalled disks",
-                 "A write takes longer than stall_ms. Check the disk and the log of the kernel."},
+                 "Work takes longer than stall_ms. Check the disk and the log of the kernel."},
+    [STUCK] = {"stuck", "member_away", "warning", "is stuck", "are stuck",
+               "Its run loop stands still. Check the disk and the memory, then restart it."},
     [AWAY] = {"away", "member_away", "warning", "is away", "are away",
               "Check the process and the network. If a disk is lost, use 'replog member replace'."},
     [REMOVED] =
@@ -140,14 +148,17 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     }
     uint64_t expires_s = r->figures.certificate_expires_s, now_s = s->time_ms / 1000;
     if (has_diverged(r, leader)) with[DIVERGED] |= bit;
-    if (!follows(r, leader) || with[DIVERGED] & bit) {
+    enum ailment ailment = fitness_parse(r->problem);
+    if (ailment == AILMENT_SUPERSEDED) with[SUPERSEDED] |= bit;
+    if (ailment == AILMENT_LOOP_STANDS) with[STUCK] |= bit;
+    if (!follows(r, leader) || (with[DIVERGED] | with[STUCK]) & bit || ailment == AILMENT_UNHEARD) {
         sets->detached |= bit;
         with[why_detached(s, r, is_new)] |= bit;
     }
     if (!strcmp(r->figures.disk, "full") || !strcmp(r->problem, INSPECT_DISK_FULL))
         with[FULL] |= bit;
     if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
-    if (!strcmp(r->problem, INSPECT_DISK_STALLED)) with[STALLED] |= bit;
+    if (fitness_is_stall(ailment)) with[STALLED] |= bit;
     if (!strcmp(r->problem, INSPECT_STORE_LAGS)) with[STORE_LAGS] |= bit;
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
@@ -157,7 +168,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
 
 /* Returns N_FINDINGS if there is no finding. */
 static enum finding worst_of(const struct sets *sets) {
-    enum finding worst = DIVERGED;
+    enum finding worst = 0;
     while (worst < N_FINDINGS && !sets->with[worst]) worst++;
     return worst;
 }
@@ -275,7 +286,11 @@ static void judge_without_leader(const struct survey *s, const struct sets *sets
     add(h, "No leader%s", survey_leader(s) ? " with a majority" : "");
     if (sets->with[DIVERGED])
         (void)snprintf(h->advice, sizeof h->advice, "%s", texts[DIVERGED].advice);
+    if (sets->with[SUPERSEDED])
+        set_state(h, texts[SUPERSEDED].state, texts[SUPERSEDED].level, texts[SUPERSEDED].advice);
+    add_finding(h, s, sets, SUPERSEDED);
     add_finding(h, s, sets, DIVERGED);
+    add_finding(h, s, sets, STUCK);
     add_finding(h, s, sets, AWAY);
     add_finding(h, s, sets, FULL);
     add(h, ": %u of ", list_ids(s->config, running, ids));

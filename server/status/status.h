@@ -6,6 +6,7 @@
 #include "server/status/survey.h"
 
 enum status_extra {
+    STATUS_PLAIN,
     STATUS_CHAINS, /* chain values at the largest common seq, in a second round */
     STATUS_EVENTS  /* recent events */
 };

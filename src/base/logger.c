@@ -24,6 +24,7 @@ const char *const log_level_names[] = {"debug", "info", "warn", "error"};
 static _Atomic int least_level = LOG_INFO, override_level, line_format = LOG_PLAIN;
 static _Atomic uint64_t override_until_ms; /* 0: there never was an override */
 static void (*hook)(enum log_level level, const char *text);
+static void (*output)(const char *line, size_t size_bytes);
 
 bool log_parse_level(const char *name, enum log_level *level) {
     for (enum log_level each = LOG_DEBUG; each <= LOG_ERROR; each++) {
@@ -49,6 +50,10 @@ void log_set_format(enum log_format format) {
 
 void log_set_hook(void (*fn)(enum log_level level, const char *text)) {
     hook = fn;
+}
+
+void log_set_output(void (*fn)(const char *line, size_t size_bytes)) {
+    output = fn;
 }
 
 void logger_set_term(struct logger *log, uint64_t term) {
@@ -248,6 +253,10 @@ static void write_line(struct logger *log, enum log_level level, const char *eve
     else
         add_plain_line(&line, log, level, body.text);
     line.text[line.n++] = '\n'; /* replaces the NUL */
+    if (output) {
+        output(line.text, line.n);
+        return;
+    }
     /* One write, so that lines of several threads do not mix. Errors are ignored: there is no other
      * place to report them. */
     ssize_t written = write(STDERR_FILENO, line.text, line.n);

@@ -14,7 +14,7 @@
  *
  *   log_event(n->log, LOG_INFO, "log_trimmed", log_u64("first_seq", seq));
  *
- * All functions are thread-safe except log_set_hook. */
+ * All functions are thread-safe except log_set_hook and log_set_output. */
 #ifndef BASE_LOGGER_H
 #define BASE_LOGGER_H
 
@@ -159,5 +159,8 @@ void log_set_format(enum log_format format);
  * term and newline. NULL restores stderr. For the simulator and tests. No other thread may log
  * during the call. */
 void log_set_hook(void (*fn)(enum log_level level, const char *text));
+/* Passes each whole line, with its newline, to fn instead of writing it to stderr. No other thread
+ * may log during the call. */
+void log_set_output(void (*fn)(const char *line, size_t size_bytes));
 
 #endif

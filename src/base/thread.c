@@ -61,6 +61,13 @@ void thread_join(struct thread thread) {
     CHECK(pthread_join(thread.os, NULL) == 0);
 }
 
+uint64_t thread_worked_ns(struct thread thread) {
+    clockid_t id;
+    struct timespec used;
+    if (pthread_getcpuclockid(thread.os, &id) != 0 || clock_gettime(id, &used) != 0) return 0;
+    return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
+}
+
 bool thread_join_within(struct thread thread, uint64_t timeout_ms) {
     struct timespec at, timeout = timespec_of_ms(timeout_ms);
     /* Not pthread_clockjoin_np, which ThreadSanitizer does not support. */

@@ -91,6 +91,8 @@ void thread_join(struct thread thread);
 /* Returns false if the thread has not ended after timeout_ms; the caller must then join it
  * again. */
 bool thread_join_within(struct thread thread, uint64_t timeout_ms);
+/* Returns the processor time that a thread has used. It must not have been joined. */
+uint64_t thread_worked_ns(struct thread thread);
 void thread_detach(struct thread thread);
 struct thread thread_self(void);
 /* Returns true if `thread` is the calling thread. */

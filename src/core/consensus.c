@@ -15,6 +15,7 @@
 #include "core/common/members.h"
 #include "core/common/times.h"
 #include "core/common/upcalls.h"
+#include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
 #include "core/log/replication.h"
@@ -107,6 +108,7 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     reads_leader_lost(c, fx);
     checkpoint_leader_lost(c, fx);
     changes_leader_lost(c, fx);
+    leadership_lost(c, fx);
     for (unsigned i = 0; i < c->n_peers; i++) replication_reset(&c->peers[i]);
 }
 

@@ -11,6 +11,7 @@
 #include "core/cluster/copies.h"
 #include "core/cluster/peers.h"
 #include "core/cluster/seeding.h"
+#include "core/cluster/succession.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/members.h"
@@ -24,6 +25,7 @@
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
 #include "core/log/replication.h"
+#include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
@@ -66,6 +68,7 @@ void core_set_limits(struct core_options *options, const struct core_limits *lim
 static replog_status load(struct core *c, const struct applier *applier, replog_error *err) {
     bootstrap_load(c);
     peers_load(c);
+    succession_load(c);
     upgrade_load(c);
     times_load(c);
     reads_load(c);
@@ -115,9 +118,12 @@ static void tick(struct core *c, struct core_effects *fx) {
     peers_tick(c, fx);
     bootstrap_tick(c, fx);
     times_tick(c);
-    consensus_tick(c, fx);
+    if (!c->successor) consensus_tick(c, fx); /* otherwise it never campaigns again */
+    succession_tick(c, fx);
     local_log_tick(c, fx);
     replay_tick(c);
+    vitals_tick(c, fx);
+    leadership_tick(c, fx);
     space_tick(c, fx);
     admission_tick(c, fx);
     conditions_tick(c, fx);
@@ -133,6 +139,7 @@ static void tick(struct core *c, struct core_effects *fx) {
 
 static void disconnect(struct core *c, struct core_peer *p, const char *text,
                        struct core_effects *fx) {
+    succession_refused(c, p, text);
     peers_down(c, p, text);
     replication_reset(p);
     consensus_step(
@@ -247,6 +254,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_FED:
         replication_fed(c, event, fx);
         break;
+    case CORE_EV_READS_WAIT:
+        vitals_reads_wait(c, event->waited_ms);
+        break;
     case CORE_EV_APPEND:
         admission_append(c, event, fx);
         break;
@@ -272,6 +282,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_CHANGE_MEMBER:
         changes_request(c, event, fx);
+        break;
+    case CORE_EV_MOVE_LEADER:
+        leadership_move(c, event, fx);
         break;
     case CORE_EV_HOLD:
         holds_request(c, event, fx);
@@ -321,6 +334,7 @@ struct store_lags core_store_lags(const struct core *c) {
 static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
     const struct peer_report *report = &p->report;
     v->online = core_peer_online(c, p);
+    v->is_stalled = report->is_stalled;
     v->checkpoint_seq = report->checkpoint_seq;
     v->applied_seq = report->applied_seq;
     v->silence_ms = core_silence_ms(c, p);
@@ -337,6 +351,7 @@ static void view_peers(const struct core *c, struct replica_view *out) {
         v->id = m->id;
         v->incarnation = m->incarnation;
         if (v->incarnation == c->bootstrap.incarnation) {
+            out->is_settled = m->role == MEMBER_VOTER || m->role == MEMBER_LEARNER;
             v->online = true;
             v->match_seq = out->durable_seq;
             v->checkpoint_seq = out->checkpoint_seq;
@@ -405,6 +420,23 @@ static void begin_view(const struct config *config, struct replica_view *out) {
            offsetof(struct config, members) + config->n_members * sizeof config->members[0]);
 }
 
+static void view_vitals(const struct core *c, struct replica_view *out) {
+    out->successor_id = c->successor;
+    out->stalls = c->vitals.stalls;
+    out->is_unheard = c->vitals.is_unheard;
+    out->lacks_links = c->vitals.lacks_links;
+    out->cut_off = reads_cut_off(c);
+    out->lacks_majority = out->cut_off && presence_lacks_majority((struct core *)c);
+    snprintf(out->refused, sizeof out->refused, "%s", c->contacts.refused);
+    out->leader_refuses = c->contacts.refused[0] && c->contacts.refused_by == c->leader;
+    out->has_diverged = copies_has_diverged(c);
+    /* A new member is missing in older CONFIGs, too, but it has a leader. */
+    const struct config *config = &c->members.current.config;
+    out->is_removed = c->contacts.is_removed ||
+                      (out->cut_off && c->raft && config->n_members > 0 && !c->seeding.is_needed &&
+                       !config_find_directory(config, c->bootstrap.incarnation));
+}
+
 void core_view(const struct core *c, struct replica_view *out) {
     const struct bootstrap *b = &c->bootstrap;
     const struct local_log *l = &c->log;
@@ -443,15 +475,11 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->appends = l->appends;
     out->bytes_appended = l->appended_bytes;
     out->elections = c->consensus.elections;
-    out->is_stalled = l->write_since_ms && c->now_ms >= l->write_since_ms + c->options.stall_ms;
     out->space_low = c->space.is_low;
     out->blocks_appends = core_is_leader(c) && c->space.blocks_appends;
     snprintf(out->full, sizeof out->full, "%s", c->space.full);
-    out->cut_off = reads_cut_off(c);
     out->is_seeding = c->seeding.is_needed;
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
-    snprintf(out->refused, sizeof out->refused, "%s", c->contacts.refused);
-    out->leader_refuses = c->contacts.refused[0] && c->contacts.refused_by == c->leader;
-    out->has_diverged = copies_has_diverged(c);
+    view_vitals(c, out);
 }

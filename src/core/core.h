@@ -46,19 +46,25 @@ struct replica_member {
     uint64_t id, incarnation, match_seq, checkpoint_seq, applied_seq;
     uint64_t silence_ms; /* time since its last message; UINT64_MAX: none received */
     bool online;         /* a message arrived within the last two election timeouts */
+    bool is_stalled;     /* according to its last message */
     uint64_t lag_bytes;
 };
 
 /* A copy of the core's state, for other threads. */
 struct replica_view {
     uint64_t self, term, leader, cluster_id;
+    uint64_t successor_id;       /* the cluster that has replaced this one; 0: none */
     uint64_t leader_incarnation; /* of its directory; 0: no leader is known */
     /* Another member that leads understands requests up to this feature level; 0: unknown. */
     uint32_t leader_level;
     enum raft_role role;
     enum wal_bootstrap bootstrap;
-    bool ready;      /* this member is a leader that serves reads and accepts appends */
-    bool is_stalled; /* a write to the log has been running for stall_ms */
+    bool ready; /* this member is a leader that serves reads and accepts appends */
+    struct core_stalls stalls;
+    bool is_unheard;  /* its messages do not reach the leader */
+    bool lacks_links; /* it is not connected to all running voters, in both directions */
+    bool is_settled;  /* it is a member that neither joins nor leaves */
+    bool is_removed;
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
     uint64_t store_lag_ms;        /* see struct store_lags */
@@ -76,12 +82,13 @@ struct replica_view {
     unsigned n_holding;         /* number of consumers for which truncation waits (core_holding) */
     bool space_low;             /* this member lacks disk space */
     bool blocks_appends;        /* this leader refuses appends for lack of disk space */
-    char full[120];     /* ": no disk space on member 2, 3"; empty: this member knows of none */
-    bool is_seeding;    /* the store is being filled, and cannot be read yet */
-    bool cut_off;       /* no leader was known for some time (reads_cut_off): other members may have
+    char full[120];  /* ": no disk space on member 2, 3"; empty: this member knows of none */
+    bool is_seeding; /* the store is being filled, and cannot be read yet */
+    bool cut_off;    /* no leader was known for some time (reads_cut_off): other members may have
                           newer records */
-    unsigned n_waiting; /* number of directories that wait to be taken in (core_waiting) */
-    char refused[240];  /* why another member rejects this one; empty: none does */
+    bool lacks_majority; /* it is cut off, and reaches no majority */
+    unsigned n_waiting;  /* number of directories that wait to be taken in (core_waiting) */
+    char refused[240];   /* why another member rejects this one; empty: none does */
     bool leader_refuses; /* it is the leader that rejects this member */
     bool has_diverged;   /* a leader lacks records that this member keeps */
 };

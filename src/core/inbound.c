@@ -162,6 +162,9 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     times_received(c, p, msg);
     report->space_low = msg->space_low;
     report->store_lag_ms = msg->store_lag_ms;
+    report->is_stalled = msg->is_stalled;
+    report->misses_receiver = msg->misses_receiver;
+    if (msg->wall_ms) report->n_online = msg->n_online;
     if (msg->kind == PEER_RAFT && !take_raft_message(c, p, msg, &violation, fx)) {
         refuse(c, p, &violation, fx);
         return;

@@ -13,6 +13,7 @@
 #include "replica/run_loop.h"
 #include "replica/scrub_worker.h"
 #include "replica/snapshot.h"
+#include "replica/watchdog.h"
 #include "replica/workers/store_space.h"
 #include "wal/offline/adopt.h"
 #include "record/levels.h"
@@ -46,6 +47,7 @@ struct replica {
     struct age_file *ages;
     struct streams *streams;
     struct run_loop *loop;
+    struct watchdog *watchdog;
 
     struct mutex view_lock;
     struct replica_view view;
@@ -56,8 +58,9 @@ struct replica {
     struct replica_client_address client_addresses[CORE_MAX_PEERS]; /* under the same lock */
     /* Copies of members of the view, which can be read without its lock. */
     _Atomic uint64_t readable_seq;
-    atomic_bool cut_off, is_seeding;
-    atomic_bool draining, damaged;
+    _Atomic uint32_t ailments; /* see fitness.h; without AILMENT_DAMAGED */
+    uint32_t view_ailments;    /* those that the last view has shown; only used within a turn */
+    atomic_bool is_seeding, draining, damaged;
     struct mutex damage_lock;  /* held while the store is set aside */
     atomic_bool must_restart;  /* the store was set aside, or has to be opened again */
     atomic_bool can_repair;    /* other members may have copies of damaged data */
@@ -67,6 +70,15 @@ struct replica {
 
 /* ---- Publishing */
 
+static void publish_ailments(struct replica *r) {
+    uint32_t fresh = fitness_examine(&r->view), changed = fresh ^ r->view_ailments;
+    if (!changed) return;
+    r->view_ailments = fresh;
+    atomic_fetch_xor(&r->ailments, changed);
+    if (r->watchdog) watchdog_wake(r->watchdog);
+    if (r->scrub && r->view.successor_id) scrub_worker_wake(r->scrub);
+}
+
 static void publish(void *user) {
     struct replica *r = user;
     struct replica_view *fresh =
@@ -74,7 +86,7 @@ static void publish(void *user) {
     enum raft_role role = fresh->role;
     enum wal_bootstrap bootstrap = fresh->bootstrap;
     uint64_t term = fresh->term, leader = fresh->leader, n_changes = fresh->n_address_changes;
-    bool was_serving = replica_not_serving(fresh) == NULL, had_diverged = fresh->has_diverged;
+    bool had_diverged = fresh->has_diverged;
     mutex_lock(&r->view_lock);
     core_view(r->core, fresh);
     bool news = role != fresh->role || term != fresh->term || leader != fresh->leader ||
@@ -88,12 +100,10 @@ static void publish(void *user) {
     bool grew = readable != atomic_load(&r->readable_seq);
     atomic_store(&r->readable_seq, readable);
     if (fresh->has_diverged != had_diverged) wal_set_diverged(r->wal, fresh->has_diverged);
-    atomic_store(&r->cut_off, fresh->cut_off);
     atomic_store(&r->is_seeding, fresh->is_seeding);
     atomic_store(&r->can_repair, fresh->config.n_members != 1);
     if (news) logger_set_term(r->io->log, fresh->term);
-    bool serving = replica_not_serving(fresh) == NULL && !atomic_load(&r->draining);
-    if (serving != was_serving || news) r->owner.serving(r->owner.user, serving);
+    publish_ailments(r);
     if (grew || news) r->owner.progress(r->owner.user);
 }
 
@@ -290,14 +300,20 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     if (options.seed == 0) options.seed = random_u64();
     options.log = r->io->log;
     options.acks_are_durable = r->options.sync != REPLOG_SYNC_NONE;
+    char path[PATH_BYTES];
+    (void)snprintf(path, sizeof path, "%s/wal", r->options.dir);
+    replog_status status =
+        lineage_load(r->io->disk, path, wal_identity(r->wal).cluster_id, &options.lineage, err);
+    if (status != REPLOG_OK) return status;
     struct ages ages = {0};
     r->ages = age_file_new(r->io->disk, r->options.dir);
     if (!r->ages) return error_no_memory(err, "the ages of the records");
     if (age_file_load(r->ages, &ages, clock_mono_ms())) options.ages = &ages;
     options.wall_us = clock_wall_us();
-    replog_status status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
+    status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
     if (status != REPLOG_OK) return status;
     core_view(r->core, &r->view);
+    publish_ailments(r);
     /* Saved before the clocks can jump, and before new records get the numbers of lost ones. */
     age_file_set(r->ages, core_ages(r->core));
     (void)age_file_save(r->ages, true);
@@ -393,7 +409,14 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .idle = idle,
                                                     .tick = tick,
                                                     .user = r});
-    return r->loop ? REPLOG_OK : error_no_memory(err, "the run loop");
+    if (!r->loop) return error_no_memory(err, "the run loop");
+    r->watchdog = watchdog_new(&(struct watchdog_options){.inbox = &r->inbox,
+                                                          .loop = r->loop,
+                                                          .readers = r->readers,
+                                                          .ailments = &r->ailments,
+                                                          .changed = r->owner.fitness,
+                                                          .user = r->owner.user});
+    return r->watchdog ? REPLOG_OK : error_no_memory(err, "the watchdog");
 }
 
 replog_status replica_load(struct replica *r, replog_error *err) {
@@ -412,6 +435,7 @@ replog_status replica_run(struct replica *r, replog_error *err) {
         status = read_workers_start(r->readers[kind], err);
     if (status == REPLOG_OK) status = run_loop_start(r->loop, err);
     if (status == REPLOG_OK && r->scrub) status = scrub_worker_start(r->scrub, err);
+    if (status == REPLOG_OK) status = watchdog_start(r->watchdog, err);
     return status;
 }
 
@@ -431,6 +455,8 @@ static void hand_over(struct replica *r, uint64_t timeout_ms) {
 }
 
 void replica_drain(struct replica *r, uint64_t timeout_ms) {
+    atomic_fetch_or(&r->ailments, 1u << AILMENT_STOPPING);
+    watchdog_wake(r->watchdog);
     hand_over(r, timeout_ms);
     atomic_store(&r->draining, true);
     streams_drain(r->streams);
@@ -456,7 +482,8 @@ static bool stop_readers(struct replica *r, uint64_t timeout_ms) {
 }
 
 bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
-    bool all = run_loop_stop(r->loop, timeout_ms);
+    bool all = watchdog_stop(r->watchdog, timeout_ms);
+    all &= run_loop_stop(r->loop, timeout_ms);
     if (!all)
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "loop"),
                   log_text("effect", "the store is not closed"));
@@ -492,6 +519,7 @@ void replica_free(struct replica *r) {
     streams_free(r->streams);
     while (run_some_tasks(r)) continue;
     run_loop_free(r->loop);
+    watchdog_free(r->watchdog);
     scrub_worker_free(r->scrub);
     age_file_free(r->ages);
     write_worker_free(r->writer);
@@ -572,21 +600,14 @@ void replica_view(struct replica *r, struct replica_view *view) {
     mutex_unlock(&r->view_lock);
 }
 
-const char *replica_not_serving(const struct replica_view *view) {
-    bool has_leader = view->bootstrap == WAL_BOOTSTRAPPED && view->leader != 0;
-    if (view->has_diverged) return "the leader lacks records that are committed here";
-    if (has_leader && !view->leader_refuses) return NULL;
-    if (view->refused[0]) return "other members refuse this one";
-    return view->bootstrap == WAL_BOOTSTRAPPED ? "no leader is known"
-                                               : "this member belongs to no cluster yet";
+enum ailment replica_lacks(const struct replica *r, enum need need) {
+    uint32_t ailments = atomic_load(&r->ailments);
+    if (atomic_load(&r->damaged)) ailments |= 1u << AILMENT_DAMAGED;
+    return ailments ? fitness_lack(ailments, need) : AILMENT_NONE;
 }
 
 uint64_t replica_readable_seq(const struct replica *r) {
     return atomic_load(&r->readable_seq);
-}
-
-bool replica_is_cut_off(const struct replica *r) {
-    return atomic_load(&r->cut_off);
 }
 
 bool replica_is_draining(const struct replica *r) {

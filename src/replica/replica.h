@@ -9,6 +9,7 @@
 #ifndef REPLICA_REPLICA_H
 #define REPLICA_REPLICA_H
 
+#include "replica/fitness.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/io.h"
 #include "replica/workers/read_workers.h"
@@ -50,8 +51,9 @@ struct replica_owner {
     void (*fatal)(void *user, const char *text);
     /* Called after new records have become readable, or after role, term or leader have changed. */
     void (*progress)(void *user);
-    /* Called when the replica becomes able or unable to serve clients. */
-    void (*serving)(void *user, bool serving);
+    /* Called after the result of replica_lacks may have changed. Unlike the others, it is called by
+     * the watchdog, also while the loop stands still. */
+    void (*fitness)(void *user);
     /* Called about once a second. */
     void (*idle)(void *user);
     /* Called at least every 20 ms or so. May be NULL. */
@@ -129,14 +131,10 @@ void replica_end_hold(struct replica *r, uint64_t id, bool may_continue);
 
 /* Copies the last published state, which is at most 200 ms old. */
 void replica_view(struct replica *r, struct replica_view *view);
-/* Returns NULL if the replica can serve clients, otherwise the reason why it cannot. */
-const char *replica_not_serving(const struct replica_view *view);
-/* Returns the last seq that is committed and durable here. This function and the next two take no
- * lock. */
+/* Returns the reason why this member cannot meet a need, or AILMENT_NONE. Takes no lock. */
+enum ailment replica_lacks(const struct replica *r, enum need need);
+/* Returns the last seq that is committed and durable here. Takes no lock. */
 uint64_t replica_readable_seq(const struct replica *r);
-/* Returns true if this member has had no leader for some time. Other members may then have newer
- * records. */
-bool replica_is_cut_off(const struct replica *r);
 bool replica_is_draining(const struct replica *r);
 /* Returns the lags of the stores. Only for the owner's callback `tick`. */
 struct store_lags replica_store_lags(const struct replica *r);

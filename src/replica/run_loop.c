@@ -287,6 +287,10 @@ void run_loop_help(struct run_loop *l) {
     if (queue_size_bytes(events) > 0) inbox_wake(l->parts.inbox);
 }
 
+uint64_t run_loop_ticked_ms(const struct run_loop *l) {
+    return atomic_load(&l->ticked_ms);
+}
+
 /* ---- Starting and stopping */
 
 struct run_loop *run_loop_new(const struct run_loop_parts *parts) {

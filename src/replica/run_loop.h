@@ -42,6 +42,8 @@ replog_status run_loop_start(struct run_loop *l, replog_error *err);
 /* Runs turns on the calling thread while events are queued and no other thread is in a turn. Never
  * blocks on another thread's turn: that thread processes the new events. */
 void run_loop_help(struct run_loop *l);
+/* Returns the time of the last TICK. Any thread. */
+uint64_t run_loop_ticked_ms(const struct run_loop *l);
 /* Processes all queued events and ends the worker. Returns false if that takes longer than
  * timeout_ms. */
 bool run_loop_stop(struct run_loop *l, uint64_t timeout_ms);

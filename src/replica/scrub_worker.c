@@ -1,5 +1,6 @@
 #include "replica/scrub_worker.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -29,6 +30,7 @@ struct scrub_worker {
                          alone */
     struct repair *repair;
     atomic_bool is_clean;
+    bool has_saved_successor;
 };
 
 /* Returns the position at which a round that has reached `seq` continues. If the log was trimmed
@@ -114,6 +116,22 @@ uint64_t scrub_worker_save_end(struct scrub_worker *s) {
     return pause_ms;
 }
 
+/* Keeps a cluster that was replaced stopped, also after a restart while its successor is away. */
+static void save_successor(struct scrub_worker *s) {
+    const struct scrub_worker_options *o = &s->options;
+    struct replica_view view;
+    struct lineage lineage;
+    struct wal_path dir;
+    if (s->has_saved_successor) return;
+    replica_view(o->replica, &view);
+    if (!view.successor_id) return;
+    (void)snprintf(dir.text, sizeof dir.text, "%s/wal", o->dir);
+    if (lineage_load(o->io->disk, dir.text, view.cluster_id, &lineage, NULL) != REPLOG_OK) return;
+    lineage.successor = view.successor_id;
+    s->has_saved_successor =
+        lineage_save(o->io->disk, dir.text, view.cluster_id, &lineage, NULL) == REPLOG_OK;
+}
+
 static uint64_t step(void *user) {
     struct scrub_worker *s = user;
     uint64_t seq;
@@ -121,6 +139,7 @@ static uint64_t step(void *user) {
     if (!atomic_load(&s->is_clean) &&
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
+    save_successor(s);
     uint64_t now_ms = clock_mono_ms();
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
     uint64_t ages_ms = age_file_save(s->options.ages, false);

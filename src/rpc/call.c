@@ -84,6 +84,11 @@ void *rpc_call_user(const struct rpc_call *call) {
 void rpc_call_attach(struct rpc_call *call, void *memory) {
     call->attached = memory;
 }
+void rpc_call_set_header(struct rpc_call *call, const char *name, const char *value) {
+    mutex_lock(&call->conn->mu);
+    call->header = (struct rpc_header){name, value};
+    mutex_unlock(&call->conn->mu);
+}
 void *rpc_call_attached(const struct rpc_call *call) {
     return call->attached;
 }
@@ -96,6 +101,10 @@ uint64_t rpc_call_deadline_ms(const struct rpc_call *call) {
 bool rpc_call_is_open(const struct rpc_call *call) {
     return atomic_load(&call->open);
 }
+const char *rpc_call_path(const struct rpc_call *call) {
+    return call->route->path;
+}
+
 const char *rpc_call_peer(const struct rpc_call *call) {
     return call->conn->peer;
 }

@@ -67,10 +67,12 @@ void *rpc_call_user(const struct rpc_call *call);
 /* Returns the time of clock_mono_ms() at which the call's deadline passes; UINT64_MAX: none. */
 uint64_t rpc_call_deadline_ms(const struct rpc_call *call);
 bool rpc_call_is_open(const struct rpc_call *call);
+/* Returns the path of the method of a server's call, valid as long as the server. */
+const char *rpc_call_path(const struct rpc_call *call);
 /* Returns "HOST:PORT" of the other side, for logs; valid as long as the call. */
 const char *rpc_call_peer(const struct rpc_call *call);
 /* Returns the value of a header, or NULL if there is none. Server: a header of the request. Client:
- * an entry of the trailers, available in `closed`. Only names that begin with "replog-" are kept,
+ * a header of the reply, or in `closed` also an entry of the trailers. Only names that begin with "replog-" are kept,
  * and "authorization" on a server. Valid as long as the call. */
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name);
 
@@ -88,7 +90,10 @@ bool rpc_call_is_encrypted(const struct rpc_call *call);
 /* Attaches memory from malloc to a server's call, which frees it when the last reference to the
  * call is released. Only in the first callback, and only once. */
 void rpc_call_attach(struct rpc_call *call, void *memory);
-/* Returns the attached memory; NULL: none. */
+/* Adds an entry to the headers of a server's reply. Both strings must outlive the call. Only in the
+ * first callback, and only once. */
+void rpc_call_set_header(struct rpc_call *call, const char *name, const char *value);
+/* Returns the attached memory; NULL: none. Any thread. */
 void *rpc_call_attached(const struct rpc_call *call);
 
 /* One piece of a message. `data` points into `owner`, which is referenced until the bytes are sent;
@@ -243,6 +248,10 @@ replog_status rpc_server_start(const struct rpc_server_options *options,
 uint16_t rpc_server_port(const struct rpc_server *server);
 /* Sets the health status of the server ("") and of all its services. Initially false. */
 void rpc_server_set_serving(struct rpc_server *server, bool serving);
+/* Calls `visit` for each call that was permitted and is open, without a lock of a connection.
+ * Handlers must not call it. */
+void rpc_server_each_call(struct rpc_server *server,
+                          void (*visit)(void *user, struct rpc_call *call), void *user);
 /* Changes the limits for clients. Open connections keep their old ones, and only idle ones are
  * closed if there are too many. */
 void rpc_server_set_limits(struct rpc_server *server, const struct rpc_client_limits *limits);

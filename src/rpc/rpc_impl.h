@@ -272,7 +272,8 @@ struct rpc_call {
     uint32_t max_message_bytes; /* 0: only the limit of the connection applies */
     struct rpc_metadata metadata[METADATA_MAX];
     uint32_t n_metadata;
-    void *attached; /* freed with the call */
+    void *_Atomic attached;      /* freed with the call */
+    struct rpc_call *visit_next; /* for rpc_server_each_call */
 
     /* Read by all threads. */
     _Atomic bool open;       /* rpc_send and rpc_finish have an effect */
@@ -303,6 +304,7 @@ struct rpc_call {
     char *text;
     struct rpc_metadata trailers[RPC_MAX_TRAILERS];
     uint32_t n_trailers;
+    struct rpc_header header; /* of a server's reply; name NULL: none */
     /* The arguments and the progress of `closed`. */
     replog_status close_status;
     char *close_text;

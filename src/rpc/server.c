@@ -32,6 +32,7 @@ struct ended_calls {
 };
 
 struct rpc_server {
+    struct mutex visit_mu; /* held while all connections are visited; precedes all other locks */
     struct rpc_conn_limits limits; /* of new connections; guarded by mu */
     void (*delivered)(void *user);
     void (*permit)(void *user, const struct rpc_call *call, const char *path,
@@ -365,6 +366,7 @@ static void free_unstarted(struct rpc_server *server) {
     free(server->services);
     cond_destroy(&server->gone);
     mutex_destroy(&server->mu);
+    mutex_destroy(&server->visit_mu);
     free(server);
 }
 
@@ -377,6 +379,7 @@ replog_status rpc_server_start(const struct rpc_server_options *options,
         return error_set(err, REPLOG_RESOURCE_EXHAUSTED, "out of memory or threads");
     }
     mutex_init(&server->mu);
+    mutex_init(&server->visit_mu);
     cond_init(&server->gone);
     set_limits(server, options);
     replog_status status = add_services(server, options, services, n_services, err);
@@ -440,10 +443,11 @@ void rpc_server_list_ended(struct rpc_server *server, rpc_ended_fn *visit, void 
     }
 }
 
-/* ---- Draining */
+/* ---- All connections */
 
-/* Calls `visit` for every connection, with its lock held, and without the server's lock. */
-static void visit_conns(struct rpc_server *server, void (*visit)(struct rpc_conn *)) {
+/* Returns all connections, each with a reference, linked by owner_visit. The caller holds
+ * visit_mu. */
+static struct rpc_conn *list_conns(struct rpc_server *server) {
     struct rpc_conn *list = NULL;
     mutex_lock(&server->mu);
     for (struct rpc_conn *conn = server->conns; conn; conn = conn->owner_next) {
@@ -452,15 +456,51 @@ static void visit_conns(struct rpc_server *server, void (*visit)(struct rpc_conn
         list = conn;
     }
     mutex_unlock(&server->mu);
-    while (list) {
-        struct rpc_conn *conn = list;
-        list = conn->owner_visit;
+    return list;
+}
+
+/* Returns the open calls, each with a reference, linked by visit_next. */
+static struct rpc_call *list_calls(struct rpc_conn *conn) {
+    struct rpc_call *list = NULL;
+    mutex_lock(&conn->mu);
+    for (struct rpc_call *call = conn->calls; call; call = call->next) {
+        if (!call->route || !atomic_load(&call->open)) continue;
+        call->visit_next = list;
+        list = rpc_call_ref(call);
+    }
+    mutex_unlock(&conn->mu);
+    return list;
+}
+
+void rpc_server_each_call(struct rpc_server *server,
+                          void (*visit)(void *user, struct rpc_call *call), void *user) {
+    mutex_lock(&server->visit_mu);
+    for (struct rpc_conn *conn = list_conns(server), *next_conn; conn; conn = next_conn) {
+        next_conn = conn->owner_visit;
+        for (struct rpc_call *call = list_calls(conn), *next; call; call = next) {
+            next = call->visit_next;
+            visit(user, call);
+            rpc_call_unref(call);
+        }
+        conn_unref(conn);
+    }
+    mutex_unlock(&server->visit_mu);
+}
+
+/* Calls `visit` for every connection, with its lock held, and without the server's lock. */
+static void visit_conns(struct rpc_server *server, void (*visit)(struct rpc_conn *)) {
+    mutex_lock(&server->visit_mu);
+    for (struct rpc_conn *conn = list_conns(server), *next; conn; conn = next) {
+        next = conn->owner_visit;
         mutex_lock(&conn->mu);
         visit(conn);
         mutex_unlock(&conn->mu);
         conn_unref(conn);
     }
+    mutex_unlock(&server->visit_mu);
 }
+
+/* ---- Draining */
 
 static void close_conn(struct rpc_conn *conn) {
     conn_fail(conn, REPLOG_UNAVAILABLE, "the server is shutting down");

@@ -474,20 +474,16 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 }
 
 static void begin_response(struct rpc_call *call) {
-    static const nghttp2_nv head[] = {NV_STATIC(":status", "200"),
-                                      NV_STATIC("content-type", "application/grpc")};
-    nghttp2_session *session = call->conn->session;
-    call->response_begun = true;
-    if (call->out_head) {
-        nghttp2_data_provider provider = {{.ptr = call}, read_queue};
-        check_submitted(call->conn,
-                        nghttp2_submit_response(session, call->stream_id, head, 2, &provider));
-        return;
-    }
-    nghttp2_nv nv[2 + TRAILERS_MAX] = {head[0], head[1]};
+    nghttp2_nv nv[3 + TRAILERS_MAX] = {NV_STATIC(":status", "200"),
+                                       NV_STATIC("content-type", "application/grpc")};
+    nghttp2_data_provider provider = {{.ptr = call}, read_queue};
     char number[8];
-    size_t n = make_trailers(call, nv + 2, number);
-    check_submitted(call->conn, nghttp2_submit_response(session, call->stream_id, nv, 2 + n, NULL));
+    size_t n = 2;
+    call->response_begun = true;
+    if (call->header.name) nv[n++] = nv_text(call->header.name, call->header.value);
+    if (!call->out_head) n += make_trailers(call, nv + n, number);
+    check_submitted(call->conn, nghttp2_submit_response(call->conn->session, call->stream_id, nv, n,
+                                                        call->out_head ? &provider : NULL));
 }
 
 void session_send_queue(struct rpc_call *call) {

@@ -35,6 +35,16 @@ bool change_decode_request(const uint8_t *bytes, size_t size_bytes, replog_chang
     return message_finish(&u);
 }
 
+void move_leader_encode_request(struct buffer *out, uint64_t id) {
+    MESSAGE_PACK(out, move_leader_request, .id = id);
+}
+
+bool move_leader_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *id) {
+    struct unpacked u = {0};
+    *id = MESSAGE_UNPACK(&u, move_leader_request, bytes, size_bytes)->id;
+    return message_finish(&u);
+}
+
 void change_encode_reply(struct buffer *out, uint64_t config_seq) {
     MESSAGE_PACK(out, change_member_reply, .config_seq = config_seq);
 }

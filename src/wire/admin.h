@@ -17,6 +17,9 @@ bool change_decode_request(const uint8_t *bytes, size_t size_bytes, replog_chang
 void change_encode_reply(struct buffer *out, uint64_t config_seq);
 bool change_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *config_seq);
 
+void move_leader_encode_request(struct buffer *out, uint64_t id);
+bool move_leader_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *id);
+
 struct backup_request {
     bool follow, stale;
     uint64_t from_seq, cluster_id;

@@ -96,8 +96,11 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_WALL_MS, msg->wall_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_OLD_SEQ, msg->old_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
+        pb_put_varint(out, PB_PEER_MESSAGE_N_ONLINE, msg->n_online);
     }
     pb_put_varint(out, PB_PEER_MESSAGE_SPACE_LOW, msg->space_low);
+    pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
+    pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
     if (msg->blocks.blob) {
         pb_put_bytes_header(out, PB_PEER_MESSAGE_BLOCKS, msg->blocks.size_bytes);
@@ -217,6 +220,12 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->age_ms);
     case PB_PEER_MESSAGE_SPACE_LOW:
         return pb_get_bool(f, &msg->space_low);
+    case PB_PEER_MESSAGE_STALLED:
+        return pb_get_bool(f, &msg->is_stalled);
+    case PB_PEER_MESSAGE_MISSES_RECEIVER:
+        return pb_get_bool(f, &msg->misses_receiver);
+    case PB_PEER_MESSAGE_N_ONLINE:
+        return pb_get_u32(f, &msg->n_online);
     case PB_PEER_MESSAGE_STORE_LAG_MS:
         return pb_get_u64(f, &msg->store_lag_ms);
     case PB_PEER_MESSAGE_DATA_SEQ:

@@ -50,8 +50,11 @@ struct peer_msg {
     uint64_t flush_seq;           /* from the leader: flush the store until it is durable up to
                                      here; 0: no request */
     uint64_t checkpoint_seq, applied_seq, incarnation; /* of the sender */
-    uint64_t hold_seq; /* the sender needs the log from here on, for a backup or a scan; 0: no */
-    bool space_low;    /* the sender lacks disk space */
+    uint64_t hold_seq;    /* the sender needs the log from here on, for a backup or a scan; 0: no */
+    bool space_low;       /* the sender lacks disk space */
+    bool is_stalled;      /* the sender's disk or store hangs */
+    bool misses_receiver; /* from the leader: the receiver's messages do not arrive */
+    uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
     uint64_t store_lag_ms;    /* of the sender's store */
     uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in

@@ -95,6 +95,11 @@ void thread_detach(struct thread thread) {
 struct thread thread_self(void) {
     return (struct thread){0};
 }
+uint64_t thread_worked_ns(struct thread thread) {
+    (void)thread;
+    return 0;
+}
+
 bool thread_is_self(struct thread thread) {
     (void)thread;
     return true;

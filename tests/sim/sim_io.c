@@ -22,6 +22,8 @@ enum {
 static uint64_t delay_us(struct worker *w) {
     struct sim_member *m = w->member;
     switch (w->kind) {
+    case WORKER_WATCH:
+        return TURN_US;
     case WORKER_LOOP:
         return TURN_US + rng_between(&m->rng, 0, 40);
     case WORKER_READ:

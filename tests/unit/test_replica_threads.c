@@ -339,11 +339,6 @@ static void ignore(void *user) {
     (void)user;
 }
 
-static void ignore_serving(void *user, bool serving) {
-    (void)user;
-    (void)serving;
-}
-
 static void fixture_open(struct fixture *f) {
     *f = (struct fixture){.disk = disk_mem_new(0), .store = store_mem_new()};
     assert_non_null(f->disk);
@@ -374,7 +369,7 @@ static void start_replica(struct fixture *f) {
         .scrub = true,
         .scrub_start_ms = 1};
     const struct replica_owner owner = {
-        .fatal = on_fatal, .progress = ignore, .serving = ignore_serving, .idle = ignore};
+        .fatal = on_fatal, .progress = ignore, .fitness = ignore, .idle = ignore};
     replog_error err = {0};
     struct replica_view view = {0};
     assert_int_equal(replica_open(&options, &f->io, &owner, NULL, &f->replica, &err), REPLOG_OK);

@@ -25,6 +25,7 @@ const char help_member[] =
     "       replog member remove ID\n"
     "       replog member promote ID [--wait]\n"
     "       replog member release ID\n"
+    "       replog member lead ID\n"
     "\n"
     "  list     shows the members, and the empty directories that wait to be taken in\n"
     "  add      takes in the directory that waits as member ID. It receives the log and the\n"
@@ -34,6 +35,7 @@ const char help_member[] =
     "  promote  makes a learner a voter\n"
     "  release  gives up on an absent member: old records can be dropped without it. When it\n"
     "           returns and lacks some of them, it receives everything again\n"
+    "  lead     makes a voter the leader, for example before the present one is stopped\n"
     "\n"
     "A directory waits if replogd runs there with --id ID, an empty --dir, and --join or\n"
     "--cluster with the address of a member.\n"
@@ -63,7 +65,10 @@ const char help_member[] =
     "  waiting[].reason          a text\n"
     "\n"
     "add, replace, remove, promote and release print one object.\n"
-    "  config_seq  the CONFIG record of the change\n";
+    "  config_seq  the CONFIG record of the change\n"
+    "\n"
+    "lead prints one object.\n"
+    "  leader  the number of the member\n";
 
 /* Waits until the members have elected a leader, for LEADER_MS at most. `replog status`, which
  * usually follows, would otherwise report a problem. Does not wait for a member that lacks the
@@ -288,6 +293,17 @@ static int change_member(struct cli *cli, replog_change *change, bool wait) {
     return CLI_DONE;
 }
 
+static int lead(struct cli *cli, uint64_t id) {
+    replog_error err;
+    replog_status outcome = replog_move_leader(cli->client, id, cli->timeout_ms, &err);
+    if (outcome == REPLOG_UNIMPLEMENTED)
+        return cli_failed(outcome, "a member is older than version 0.4: stop the leader with "
+                                   "SIGTERM instead, which also hands over");
+    if (outcome) return cli_failed(outcome, err.text);
+    printf(cli->json ? "{\"leader\":%" PRIu64 "}\n" : "member %" PRIu64 " leads\n", id);
+    return CLI_DONE;
+}
+
 static bool parse_action(const char *name, replog_member_change *change) {
     static const struct {
         const char *name;
@@ -327,17 +343,18 @@ int cmd_member(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     const char *action = optind < argc ? argv[optind++] : "";
-    bool is_list = strcmp(action, "list") == 0;
-    if (!is_list && !parse_action(action, &change.change))
-        return cli_usage("member", "expected list, add, replace, remove, promote or release");
+    bool is_list = strcmp(action, "list") == 0, is_lead = strcmp(action, "lead") == 0;
+    if (!is_list && !is_lead && !parse_action(action, &change.change))
+        return cli_usage("member", "expected list, add, replace, remove, promote, release or lead");
     if (!is_list && optind == argc) return cli_usage("member", "expected the number of a member");
     if (!is_list && !cli_number("ID", argv[optind++], 1, UINT64_MAX, &change.id)) return CLI_USAGE;
-    if (is_list && (wait || change.learner || change.incarnation))
-        return cli_usage("member", "list takes no options of its own");
+    if ((is_list || is_lead) && (wait || change.learner || change.incarnation))
+        return cli_usage("member", "%s takes no options of its own", action);
     if (optind < argc) return cli_usage("member", "unexpected argument '%s'", argv[optind]);
     if (change.learner && change.change != REPLOG_MEMBER_ADD)
         return cli_usage("member", "--learner belongs to add");
     int status = cli_connect(cli, NULL);
     if (status) return status;
+    if (is_lead) return lead(cli, change.id);
     return is_list ? list(cli) : change_member(cli, &change, wait);
 }

@@ -18,6 +18,7 @@ extern const char cli_default_endpoints[];
 
 struct cli {
     const char *endpoints; /* -e, REPLOG_ENDPOINTS, or the default */
+    uint64_t cluster_id;   /* --cluster-id, or REPLOG_CLUSTER_ID; 0: any */
     bool json;
     uint32_t timeout_ms; /* 0: the library's default */
     /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */
@@ -68,6 +69,8 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
 const char *const *cli_released_options(const char *command);
 /* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
+/* Sets cli->cluster_id. Returns false after an error message if the text is not an id. */
+bool cli_cluster_id(struct cli *cli, const char *name, const char *text);
 /* Parses a time in RFC 3339, or in seconds since 1970. Returns false if it has neither form. */
 bool cli_time(const char *text, uint64_t *time_us);
 /* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
@@ -91,8 +94,10 @@ void cli_ignored(const char *option, const char *reason);
 /* Warns if an option for the connection was given. For commands that do not use these. */
 void cli_offline(const struct cli *cli);
 
-/* Sets the certificates and the token that the user has given. The strings are borrowed. */
-void cli_credentials(const struct cli *cli, replog_client_options *options);
+/* Returns `options` (may be NULL) with the timeout, the cluster, the certificates and the token
+ * that the user has given. The strings are borrowed. */
+replog_client_options_v2 cli_client_options(const struct cli *cli,
+                                            const replog_client_options *options);
 /* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);

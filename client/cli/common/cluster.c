@@ -7,15 +7,16 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/lib/probe.h"
 
 enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200 };
 
 struct question {
     struct thread thread;
-    bool has_thread;
+    bool has_thread, waits; /* waits: for an endpoint that refuses connections */
     char endpoint[ENDPOINT_BYTES];
     uint32_t timeout_ms;
-    replog_client_options options;
+    replog_client_options_v2 options;
     replog_status outcome;
     replog_error err;
     replog_cluster_status answer;
@@ -24,13 +25,14 @@ struct question {
 static void *ask(void *arg) {
     struct question *q = arg;
     replog_client *client = NULL;
-    q->outcome = replog_client_open(q->endpoint, &q->options, &client, &q->err);
+    q->outcome = replog_client_open_v2(q->endpoint, &q->options, &client, &q->err);
+    if (!q->outcome && !q->waits) client_skip_refusing(client);
     if (!q->outcome) q->outcome = replog_get_status(client, q->timeout_ms, &q->answer, &q->err);
     replog_client_close(client);
     return NULL;
 }
 
-static size_t ask_all(const struct cli *cli, struct question *questions) {
+static size_t ask_each(const struct cli *cli, struct question *questions, bool waits) {
     size_t n = 0;
     uint32_t limit_ms = cli->timeout_ms && cli->timeout_ms < LIMIT_MS ? cli->timeout_ms : LIMIT_MS;
     for (const char *at = cli->endpoints; *at && n < MAX_ENDPOINTS; at += *at == ',') {
@@ -39,7 +41,8 @@ static size_t ask_all(const struct cli *cli, struct question *questions) {
         if (length > 0 && length < sizeof q->endpoint) {
             memcpy(q->endpoint, at, length);
             q->timeout_ms = limit_ms;
-            cli_credentials(cli, &q->options);
+            q->waits = waits;
+            q->options = cli_client_options(cli, NULL);
             q->has_thread = !thread_start(&q->thread, "status", ask, q, NULL);
             if (!q->has_thread) ask(q);
             n++;
@@ -49,6 +52,14 @@ static size_t ask_all(const struct cli *cli, struct question *questions) {
     for (size_t i = 0; i < n; i++)
         if (questions[i].has_thread) thread_join(questions[i].thread);
     return n;
+}
+
+/* Waits for endpoints that refuse connections only if all do: the members may be starting. */
+static size_t ask_all(const struct cli *cli, struct question *questions) {
+    size_t n = ask_each(cli, questions, false);
+    for (size_t i = 0; i < n; i++)
+        if (questions[i].outcome != REPLOG_UNAVAILABLE) return n;
+    return ask_each(cli, questions, true);
 }
 
 /* Returns true if `a` knows the cluster better than `b`. */

@@ -32,6 +32,15 @@ bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high,
     return true;
 }
 
+bool cli_cluster_id(struct cli *cli, const char *name, const char *text) {
+    bool is_hex = strlen(text) == 16 && strspn(text, "0123456789abcdefABCDEF") == 16;
+    cli->cluster_id = is_hex ? strtoull(text, NULL, 16) : 0;
+    if (!cli->cluster_id)
+        cli_usage(NULL, "%s needs the 16 hexadecimal digits that 'replog init' prints, got '%s'",
+                  name, text);
+    return cli->cluster_id != 0;
+}
+
 /* Reports the option that getopt_long has rejected. `word` is the last word that it has passed. */
 static void reject_option(const char *word, const struct option *all) {
     int length = (int)strcspn(word, "="), n_matches = 0;
@@ -62,6 +71,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
                                            {"tls-ca", required_argument, NULL, 1005},
                                            {"tls-cert", required_argument, NULL, 1006},
                                            {"tls-key", required_argument, NULL, 1007},
+                                           {"cluster-id", required_argument, NULL, 1008},
                                            {"help", no_argument, NULL, 1004},
                                            {0}};
     struct option all[MAX_OPTIONS] = {{0}};
@@ -98,6 +108,10 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
             cli->tls_key = optarg;
             cli->connection_option = "--tls-key";
             break;
+        case 1008:
+            if (!cli_cluster_id(cli, "--cluster-id", optarg)) return '?';
+            cli->connection_option = "--cluster-id";
+            break;
         case 'h':
         case 1004:
             cli->help = true;
@@ -127,20 +141,23 @@ bool cli_ack(const char *text, replog_ack *ack) {
     return false;
 }
 
-void cli_credentials(const struct cli *cli, replog_client_options *options) {
+replog_client_options_v2 cli_client_options(const struct cli *cli,
+                                            const replog_client_options *options) {
+    replog_client_options_v2 o = {.cluster_id = cli->cluster_id};
     cli_prepare_hints(cli);
-    options->tls_ca = cli->tls_ca;
-    options->tls_cert = cli->tls_cert;
-    options->tls_key = cli->tls_key;
-    options->token = cli->token;
+    if (options) o.base = *options;
+    o.base.timeout_ms = cli->timeout_ms;
+    o.base.tls_ca = cli->tls_ca;
+    o.base.tls_cert = cli->tls_cert;
+    o.base.tls_key = cli->tls_key;
+    o.base.token = cli->token;
+    return o;
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {
-    replog_client_options o = options ? *options : (replog_client_options){0};
+    const replog_client_options_v2 o = cli_client_options(cli, options);
     replog_error err;
-    o.timeout_ms = cli->timeout_ms;
-    cli_credentials(cli, &o);
-    replog_status status = replog_client_open(cli->endpoints, &o, &cli->client, &err);
+    replog_status status = replog_client_open_v2(cli->endpoints, &o, &cli->client, &err);
     if (!status) return CLI_DONE;
     cli_failed(status, err.text);
     return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;

@@ -44,6 +44,6 @@ replog_status bench_open_client(const struct cli *cli, const replog_client_optio
                                 replog_client **client, replog_error *err) {
     replog_client_options o = options ? *options : (replog_client_options){0};
     o.timeout_ms = cli->timeout_ms;
-    cli_credentials(cli, &o);
-    return replog_client_open(cli->endpoints, &o, client, err);
+    const replog_client_options_v2 all = cli_client_options(cli, &o);
+    return replog_client_open_v2(cli->endpoints, &all, client, err);
 }

@@ -63,6 +63,7 @@ struct backup {
     uint64_t size_bytes, synced_bytes, synced_ms;
     uint64_t furthest_seq; /* that a call has delivered */
     const char *endpoint;  /* the next one */
+    unsigned n_gone;       /* see are_all_gone */
     struct progress progress;
     replog_error err;
 };
@@ -247,13 +248,14 @@ static replog_status copy_items(struct backup *b) {
 
 static bool is_final(replog_status status) {
     return status == REPLOG_OUT_OF_RANGE || status == REPLOG_INVALID_ARGUMENT ||
-           status == REPLOG_FAILED_PRECONDITION || status == REPLOG_UNIMPLEMENTED ||
-           status == REPLOG_PERMISSION_DENIED || status == REPLOG_UNAUTHENTICATED;
+           status == REPLOG_UNIMPLEMENTED || status == REPLOG_PERMISSION_DENIED ||
+           status == REPLOG_UNAUTHENTICATED;
 }
 
 static struct backup_request make_request(const struct backup *b) {
     const struct backup_summary *s = backup_reader_summary(b->reader);
-    struct backup_request request = {.follow = b->follow, .stale = b->stale};
+    struct backup_request request = {
+        .follow = b->follow, .stale = b->stale, .cluster_id = b->cli->cluster_id};
     if (!b->follow || s->store.seq == 0) return request;
     request.from_seq = s->last.seq + 1;
     request.cluster_id = s->cluster_id;
@@ -266,10 +268,39 @@ static int failed_for_good(struct backup *b) {
     replog_error err;
     if (!b->follow || s->store.seq == 0) return cli_failed(b->err.status, b->err.text);
     (void)end_file(b);
-    error_set(&err, b->err.status,
-              "%s. Begin a new file; this one can still be restored up to seq %" PRIu64,
-              b->err.text, s->last.seq);
+    error_set(&err, b->err.status, "%s. %s; this one can still be restored up to seq %" PRIu64,
+              b->err.text,
+              b->err.status == REPLOG_UNAVAILABLE
+                  ? "Name other members with -e, or begin a new file"
+                  : "Begin a new file",
+              s->last.seq);
     return cli_failed(err.status, err.text);
+}
+
+/* Returns the number of endpoints in the list. */
+static unsigned count_endpoints(const char *list) {
+    unsigned n = 1;
+    for (; *list; list++) n += *list == ',' && list[1];
+    return n;
+}
+
+/* Returns true if all endpoints in a row belong to other clusters, or to members that have left. */
+static bool are_all_gone(struct backup *b, const replog_error *end) {
+    bool is_gone = end->status == REPLOG_FAILED_PRECONDITION ||
+                   strstr(end->text, "was removed from the cluster") ||
+                   strstr(end->text, "has replaced its cluster");
+    b->n_gone = is_gone ? b->n_gone + 1 : 0;
+    return b->n_gone >= count_endpoints(b->cli->endpoints);
+}
+
+/* Pauses after each endpoint has failed. `tries` counts the attempts without progress. */
+static void wait_for_member(struct backup *b, unsigned tries) {
+    unsigned n_endpoints = count_endpoints(b->cli->endpoints);
+    if (b->progress.on)
+        progress_line("%s", b->err.text);
+    else if (tries == n_endpoints + TRIES)
+        fprintf(stderr, "replog backup: waiting for a member: %s\n", b->err.text);
+    if (tries >= n_endpoints) thread_sleep_ms(RETRY_MS);
 }
 
 /* Copies from one member after the other until the backup is complete. */
@@ -304,9 +335,10 @@ static int copy(struct backup *b) {
         if (refusal.status) b->err = refusal;
         if (s->last.seq > b->furthest_seq) tries = 0;
         if (s->last.seq > b->furthest_seq) b->furthest_seq = s->last.seq;
-        if (is_final(end.status) || (!continues && tries >= TRIES)) return failed_for_good(b);
-        if (b->progress.on) progress_line("%s", b->err.text);
-        thread_sleep_ms(RETRY_MS);
+        bool has_tried_all = tries + 1 >= count_endpoints(b->cli->endpoints) + TRIES;
+        if (is_final(end.status) || are_all_gone(b, &end) || (!continues && has_tried_all))
+            return failed_for_good(b);
+        wait_for_member(b, tries);
     }
 }
 

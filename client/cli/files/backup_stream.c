@@ -9,7 +9,10 @@
 #include "rpc/intake.h"
 #include "wire/admin.h"
 
-enum { LOOK_MS = 200 /* interval between two checks for a signal */ };
+enum {
+    LOOK_MS = 200,    /* interval between two checks for a signal */
+    SILENCE_MS = 1500 /* a frozen member is left after twice this time */
+};
 
 struct backup_stream {
     void (*idle)(void *user);
@@ -54,7 +57,9 @@ struct backup_stream *backup_stream_new(void (*idle)(void *user), void *user) {
 
 replog_status backup_stream_start(struct backup_stream *s, const struct rpc_channel_options *member,
                                   const struct backup_request *request, replog_error *err) {
-    replog_status status = rpc_channel_open(member, &s->channel, err);
+    struct rpc_channel_options options = *member;
+    options.connect_ms = options.keepalive_ms = SILENCE_MS;
+    replog_status status = rpc_channel_open(&options, &s->channel, err);
     if (status != REPLOG_OK) return status;
     struct buffer bytes = {0};
     backup_encode_request(&bytes, request);

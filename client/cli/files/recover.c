@@ -4,38 +4,68 @@
 #include "base/clock.h"
 #include "base/owner.h"
 #include "client/cli/common/cli.h"
+#include "wal/lineage.h"
 #include "wal/offline/adopt.h"
 
 const char help_recover[] =
-    "usage: replog recover DIR\n"
+    "usage: replog recover DIR [--supersede | --rehearsal]\n"
     "\n"
     "Makes the directory of a stopped member, or a copy of it, the only member of a new\n"
     "cluster. Use it only if most members are lost for good. All records in its log are\n"
     "kept. What the lost members acknowledged after the last one is missing. Sessions end.\n"
     "Start replogd with DIR, and add members with empty directories.\n"
     "\n"
+    "Members of the old cluster stop accepting appends if they find the new one at this\n"
+    "member's address. They do not if DIR is a copy, because that may be a rehearsal.\n"
+    "\n"
+    "      --supersede  stops the old cluster although DIR is a copy\n"
+    "      --rehearsal  never stops it. Use this for a snapshot of a disk, which cannot be\n"
+    "                   recognised as a copy\n"
+    "\n"
     "JSON:\n"
     "  member               the number of the member\n"
     "  cluster              the id of the new cluster, in hexadecimal\n"
     "  first_seq, last_seq  the first and the last record\n"
     "  last_term            the term of the last record\n"
-    "  last_time_us         the time of the last record, in microseconds since 1970\n";
+    "  last_time_us         the time of the last record, in microseconds since 1970\n"
+    "  supersedes           true if it stops the old cluster\n";
 
-static void print_result(const char *dir, const struct wal_adoption *a, uint64_t cluster_id) {
+static void print_result(const char *dir, const struct wal_adoption *a, uint64_t cluster_id,
+                         bool supersedes) {
     char time[CLI_TIME_BYTES];
     cli_format_time(a->last_us, time);
     printf("%s is now member %" PRIu64 ", the only one of the new cluster %016" PRIx64 ".\n"
            "It has the records from seq %" PRIu64 " to %" PRIu64 ". The last ones are of %s.\n"
            "Missing: records that the lost members acknowledged later, if there were any.\n"
            "Perhaps too many: the last records may never have been acknowledged.\n"
+           "%s\n"
            "Next: start replogd with this directory, and add members with empty directories.\n",
-           dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time);
+           dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time,
+           supersedes
+               ? "Members of the old cluster stop when they find it at this member's address."
+               : "It does not stop the old cluster: keep those members switched off, or apart.");
+}
+
+static replog_status save_lineage(const char *path, const struct wal_adoption *a,
+                                  uint64_t cluster_id, replog_error *err) {
+    struct lineage lineage;
+    replog_status status = lineage_load(disk_posix(), path, a->old_cluster_id, &lineage, err);
+    lineage_add(&lineage, a->old_cluster_id);
+    return status ? status : lineage_save(disk_posix(), path, cluster_id, &lineage, err);
 }
 
 int cmd_recover(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{0}};
-    if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
+    static const struct option own[] = {
+        {"supersede", no_argument, NULL, 's'}, {"rehearsal", no_argument, NULL, 'r'}, {0}};
+    bool is_forced = false, is_rehearsal = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        is_forced |= option == 's';
+        is_rehearsal |= option == 'r';
+    }
     if (cli->help) return CLI_DONE;
+    if (is_forced && is_rehearsal)
+        return cli_usage("recover", "--supersede and --rehearsal exclude each other");
     cli_offline(cli);
     if (argc - optind != 1) return cli_usage("recover", "expected one directory");
     char path[CLI_PATH_BYTES];
@@ -46,12 +76,18 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     replog_status status = owner_become(argv[optind], &err);
     if (status == REPLOG_OK) status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
     if (status) return cli_failed(status, err.text);
+    bool supersedes = is_forced || (!is_rehearsal && !a.is_copy);
+    if (supersedes && save_lineage(path, &a, cluster_id, &err) != REPLOG_OK) {
+        fprintf(stderr, "replog recover: %s\n", err.text);
+        supersedes = false;
+    }
     if (cli->json)
         printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"first_seq\":%" PRIu64
                ",\"last_seq\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64
-               "}\n",
-               a.member_id, cluster_id, a.first_seq, a.last.seq, a.last.term, a.last_us);
+               ",\"supersedes\":%s}\n",
+               a.member_id, cluster_id, a.first_seq, a.last.seq, a.last.term, a.last_us,
+               supersedes ? "true" : "false");
     else
-        print_result(argv[optind], &a, cluster_id);
+        print_result(argv[optind], &a, cluster_id, supersedes);
     return CLI_DONE;
 }

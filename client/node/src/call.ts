@@ -1,5 +1,6 @@
 import * as grpc from "@grpc/grpc-js";
 import { MemberError, ReplogError, type Status } from "./errors.js";
+import type { Identity } from "./identity.js";
 import { Waiters } from "./time.js";
 
 const unchanged = (data: Buffer) => data;
@@ -9,18 +10,34 @@ export class Call {
   readonly stream: grpc.ClientDuplexStream<Buffer, Buffer>;
   readonly #waiters = new Waiters();
   #end?: grpc.StatusObject;
+  #headers?: grpc.Metadata; // until they are checked
 
   constructor(channel: grpc.Client, readonly address: string, path: string,
-    metadata = new grpc.Metadata(), timeoutMs = Infinity) {
+    metadata = new grpc.Metadata(), timeoutMs = Infinity, readonly identity?: Identity) {
     const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
     this.stream = channel.makeBidiStreamRequest(path, unchanged, unchanged, metadata, options);
     // The iterator of the stream would report an error before the buffered replies.
     this.stream.on("error", () => {});
     this.stream.on("readable", () => this.#waiters.notify());
+    this.stream.on("metadata", (headers) => (this.#headers = headers));
     this.stream.on("status", (end) => {
-      this.#end = end;
+      this.#end = identity?.translate(address, end) ?? end;
+      if (end.code === grpc.status.NOT_FOUND) this.#headers ??= end.metadata;
       this.#waiters.notify();
     });
+  }
+
+  /** How the call has ended; undefined while it is open. */
+  get end(): grpc.StatusObject | undefined {
+    return this.#end;
+  }
+
+  /** Throws if an answer comes from another cluster than the first one. */
+  #checkCluster(): void {
+    const text = this.#headers && this.identity?.check(this.address, this.#headers);
+    if (text) this.stream.cancel();
+    if (text) throw new ReplogError("UNAVAILABLE", `${this.address}: ${text}`, "unknown");
+    this.#headers = undefined;
   }
 
   /** Returns the next reply, or undefined at the end. Throws if the call has failed. */
@@ -28,6 +45,7 @@ export class Call {
     let reply: Buffer | undefined;
     if (!(await this.#waiters.until(() => (reply ??= this.stream.read()) ?? this.#end, timeoutMs)))
       throw new ReplogError("DEADLINE_EXCEEDED", `${this.address}: no reply in ${timeoutMs} ms`);
+    if (reply || this.#end?.code === grpc.status.NOT_FOUND) this.#checkCluster();
     if (reply || !this.#end?.code) return reply ?? undefined;
     const { code, details, metadata } = this.#end;
     const status = (grpc.status[code] ?? "UNKNOWN") as Status, text = `${this.address}: ${details}`;

@@ -1,10 +1,11 @@
 import * as grpc from "@grpc/grpc-js";
 import { Call } from "./call.js";
 import { expected, isRefusal, type Outcome, positive, ReplogError, validate } from "./errors.js";
+import { Identity } from "./identity.js";
 import { credentials, Member } from "./member.js";
 import { Backoff } from "./time.js";
 import type { ClientOptions } from "./types.js";
-import { decode, encode, type Method, type Replies } from "./wire.js";
+import { decode, encode, type Method, type Replies, validateUint64 } from "./wire.js";
 
 const ADDRESS = /^([\w.-]+|\[[\w:.%]+\]):\d{1,5}$/;
 const MAX_MEMBERS = 64;
@@ -18,6 +19,7 @@ export class Cluster {
   /** The failure of the last attempt of a unary call, for error texts. */
   lastFailure?: ReplogError;
   readonly #calls = new Set<Call>();
+  readonly #identity: Identity;
   #preferred?: Member;
   #turn = 0;
   #forwardUntilMs = 0;
@@ -31,6 +33,9 @@ export class Cluster {
     credentials(options.tls); // reports unusable files before the first call
     this.timeoutMs = positive("timeoutMs", options.timeoutMs ?? 10000);
     this.members = [...new Set(addresses)].map((address) => new Member(address, options.tls));
+    const { clusterId = 0n } = options;
+    validateUint64({ clusterId });
+    this.#identity = new Identity(clusterId, () => this.members.map((m) => m.address));
   }
 
   /** True if members forward new calls to the leader, instead of returning its address. */
@@ -63,13 +68,15 @@ export class Cluster {
     this.checkOpen();
     const metadata = new grpc.Metadata();
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
-    if (!isRead && !this.forwards) metadata.set("replog-forward", "no");
+    if (!isRead) metadata.set("replog-forward", this.forwards ? "brief" : "no");
     const leftMs = deadlineMs - performance.now();
-    const call = new Call(channel, member.address, `/replog.v1.Log/${method}`, metadata, leftMs);
+    const path = `/replog.v1.Log/${method}`;
+    this.#identity.name(metadata);
+    const call = new Call(channel, member.address, path, metadata, leftMs, this.#identity);
     this.#calls.add(call);
-    call.stream.on("status", (end) => {
+    call.stream.on("status", () => {
       this.#calls.delete(call);
-      if (!isRead) this.#follow(member, end);
+      if (!isRead) this.#follow(member, call.end!);
     });
     return call;
   }

@@ -30,6 +30,11 @@ export interface ClientOptions {
   tls?: Tls;
   /** A bearer token, for clients without a certificate. Needs `tls`. */
   token?: string;
+  /**
+   * Uses only this cluster. The default is the first one that replies. If all endpoints belong to
+   * other clusters, calls fail with FAILED_PRECONDITION.
+   */
+  clusterId?: bigint;
 }
 
 /** One record of a batch, from `put` or `del`. */

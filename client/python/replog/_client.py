@@ -36,12 +36,14 @@ class Client:
             the leader.
         tls: Encrypts the connections.
         token: A bearer token, instead of a certificate. Needs `tls`.
+        cluster_id: Uses only this cluster. The default is the first one that replies. If all
+            endpoints belong to other clusters, calls raise "FAILED_PRECONDITION".
     """
 
     def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
                  window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
                  fixed_endpoints: bool = False, tls: Tls | None = None,
-                 token: str | None = None) -> None:
+                 token: str | None = None, cluster_id: int = 0) -> None:
         if not 1 <= window <= 1024:
             raise ReplogError("INVALID_ARGUMENT", f"window is {window}: use 1 to 1024")
         if session_name is not None and not re.fullmatch(r"(?a)[\w.:/@+=#-]{1,128}", session_name):
@@ -53,7 +55,7 @@ class Client:
             raise TypeError('tls must be a Tls: pass Tls(ca="ca.crt")')
         self._timeout_s = 10.0 if timeout is None else _checked_s(timeout)
         self._is_patient = timeout is None
-        self._members = Members(addresses, fixed_endpoints, tls, token)
+        self._members = Members(addresses, fixed_endpoints, tls, token, cluster_id)
         self._window = Window(window, window_bytes)
         self._sender = Sender(self._members, self._window, session_name)
         atexit.register(self.close)  # open calls can block gRPC while the interpreter ends

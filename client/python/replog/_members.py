@@ -24,6 +24,7 @@ Reply = TypeVar("Reply", bound=Message)
 MAX_MEMBERS = 64  # the endpoints, and the leaders that members have named
 AVOID_S = 10.0  # for this time after its failure, a leader is reached through other members
 FORWARD_S = 2.0  # after this time of forwarding, the client looks for the leader again
+FOREIGN = "the call is for cluster "  # begins the refusal of another cluster
 CHANNEL_OPTIONS = (
     # A silent member is detected after two seconds.
     ("grpc.keepalive_time_ms", 1000),
@@ -83,6 +84,7 @@ class _Member:
     channel: Any = None
     failed_at: float = -inf
     handshake_failed: bool = False
+    is_foreign: bool = False  # it belongs to another cluster
 
 
 @dataclass(eq=False)
@@ -94,6 +96,7 @@ class Call:
     channel: Any  # gRPC closes a channel that has no references
     rpc: Any
     outcome: str | None = None  # from the trailer of a member; a proxy sends none
+    is_checked: bool = False  # its replies come from the client's cluster
 
     def receive(self) -> bytes | None:
         """Waits for a reply. Returns None at the end, and raises ReplogError after a failure."""
@@ -102,6 +105,10 @@ class Call:
         except grpc.RpcError:
             raise self.members.failed(self) from None
         self.member.failed_at, self.member.handshake_failed = -inf, False
+        if not self.is_checked:
+            self.member.is_foreign = False
+            self.members.check_cluster(self, self.rpc.initial_metadata())
+            self.is_checked = True
         return reply
 
     def only_reply(self, kind: type[Reply]) -> Reply:
@@ -121,7 +128,11 @@ class Call:
 class Members:
     """Sends calls to one member, until it fails or names another one as the leader."""
 
-    def __init__(self, endpoints: Sequence[str], fixed: bool, tls: Tls | None, token: str | None):
+    def __init__(self, endpoints: Sequence[str], fixed: bool, tls: Tls | None, token: str | None,
+                 cluster_id: int = 0):
+        if not isinstance(cluster_id, int) or not 0 <= cluster_id < 1 << 64:
+            raise ReplogError("INVALID_ARGUMENT", f"cluster_id is {cluster_id!r}: pass an integer, "
+                                                  'such as int("0123456789abcdef", 16)')
         for address in endpoints or [""]:
             match = re.fullmatch(r"(?:[\w.-]+|\[[\w:.%]+\]):(\d+)", address)
             if not match or not 0 < int(match[1]) < 65536:
@@ -132,6 +143,7 @@ class Members:
                               "a token needs TLS, and must be ASCII without spaces or newlines")
         if tls:
             _credentials(tls)
+        self._cluster = f"{cluster_id:016x}" if cluster_id else ""
         self.owner = Owner()
         self.closed = _Latch()
         self._fixed, self._tls = fixed, tls
@@ -156,7 +168,9 @@ class Members:
 
         A thread of gRPC consumes `requests`.
         """
-        metadata = self._metadata + ([] if forward else [("replog-forward", "no")])
+        metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
+        if self._cluster:
+            metadata.append(("replog-cluster", self._cluster))
         with self._lock:
             if self.closed.is_set():
                 raise closed_error()
@@ -185,6 +199,26 @@ class Members:
             return grpc.secure_channel(target, _credentials(self._tls), CHANNEL_OPTIONS)
         return grpc.insecure_channel(target, CHANNEL_OPTIONS)
 
+    def check_cluster(self, call: Call, headers: Any) -> None:
+        """Stays with the cluster of the first reply. Raises an error for a reply of another one."""
+        found = dict(headers or ()).get("replog-cluster", "")
+        with self._lock:
+            self._cluster = self._cluster or found
+        if found and found != self._cluster:
+            call.cancel()
+            raise ReplogError("UNAVAILABLE", f"{call.member.address}: {FOREIGN}{self._cluster}, "
+                                             f"and this is cluster {found}", "unknown")
+
+    def _may_be_elsewhere(self, member: _Member, details: str) -> bool:
+        """Notes a member of another cluster, or of none. Returns false if all are of others."""
+        with self._lock:
+            member.is_foreign = "belongs to none" not in details
+            if not all(m.is_foreign for m in self._known.values()):
+                return True
+            for other in self._known.values():
+                other.is_foreign = False
+            return False
+
     def failed(self, call: Call) -> ReplogError:
         """Returns the error of a failed call, and chooses the member for the next attempt."""
         member, status = call.member, call.rpc.code().name
@@ -193,6 +227,12 @@ class Members:
         call.outcome = trailers.get("replog-outcome")
         # A status proves nothing: a proxy may have made it after a member has processed the call.
         outcome: Outcome = "not-applied" if call.outcome == "not-applied" else "unknown"
+        details = call.rpc.details() or ""
+        if status == "NOT_FOUND":
+            self.check_cluster(call, trailers.items())
+        is_foreign = status == "FAILED_PRECONDITION" and details.startswith(FOREIGN)
+        if is_foreign and self._may_be_elsewhere(member, details):
+            status = "UNAVAILABLE"
         if status in REFUSALS:
             return ReplogError(status, text, outcome)
         with self._lock:

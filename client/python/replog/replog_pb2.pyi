@@ -351,6 +351,16 @@ class MemberStatus(_message.Message):
     state: str
     def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ...) -> None: ...
 
+class MoveLeaderReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class MoveLeaderRequest(_message.Message):
+    __slots__ = ["id"]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    def __init__(self, id: _Optional[int] = ...) -> None: ...
+
 class OpenSessionReply(_message.Message):
     __slots__ = ["cluster_id", "last_seq", "last_sequence", "session"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]

@@ -18,6 +18,7 @@
 
 #include "base/logger.h"
 #include "core/cluster/copies.h"
+#include "core/cluster/succession.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/members.h"
@@ -36,6 +37,8 @@ enum {
      * many members as a cluster may have. */
     MAX_STRANGERS = CORE_MAX_PEERS - CONFIG_MAX_ADMITTED
 };
+
+#define WAS_REMOVED " was removed from the cluster"
 
 /* ---- The list */
 
@@ -203,6 +206,7 @@ static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, cons
     snprintf(refused, sizeof c->contacts.refused, "%s", text);
     c->contacts.refused_ms = c->now_ms;
     c->contacts.refused_by = incarnation;
+    if (strstr(text, WAS_REMOVED)) c->contacts.is_removed = true;
     if (strstr(text, VALIDATE_LEADER_LACKS)) copies_diverge(c, id, text);
     c->publish = true;
 }
@@ -328,8 +332,8 @@ static bool is_removed(const struct core *c, const struct peer_hello *h, char *t
     if (h->bootstrap != WAL_BOOTSTRAPPED || is_member(c, h->incarnation)) return false;
     if (h->config_seq == 0 || h->config_seq > committed->seq) return false;
     snprintf(text, size,
-             "member %" PRIu64 " with incarnation %016" PRIx64
-             " was removed from the cluster (change at seq %" PRIu64 ")",
+             "member %" PRIu64 " with incarnation %016" PRIx64 WAS_REMOVED
+             " (change at seq %" PRIu64 ")",
              h->from, h->incarnation, committed->seq);
     return true;
 }
@@ -347,6 +351,8 @@ static bool is_unwelcome(const struct core *c, const struct peer_hello *h, char 
         h->bootstrap > WAL_BOOTSTRAPPED)
         snprintf(text, size, "member %" PRIu64 " sent unknown bootstrap state %u", h->from,
                  h->bootstrap);
+    else if (succession_refuses(c, h, text, size))
+        return true;
     else if (h->incarnation == b->incarnation)
         snprintf(text, size,
                  "two processes use the identity of member %" PRIu64
@@ -452,13 +458,14 @@ static void forget_strangers(struct core *c, struct core_effects *fx) {
     }
 }
 
-/* Ends the streams of members that were removed, so that they learn it. */
+/* Ends the streams of members that were removed or whose cluster was replaced, so that they learn it. */
 static void refuse_removed(struct core *c, struct core_effects *fx) {
     if (c->bootstrap.state != WAL_BOOTSTRAPPED) return;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct peer_link *link = &c->peers[i].link;
         char text[240];
-        if (link->in_stream && is_removed(c, &link->hello, text, sizeof text))
+        if (link->in_stream && (succession_refuses(c, &link->hello, text, sizeof text) ||
+                                is_removed(c, &link->hello, text, sizeof text)))
             peers_refuse(c, link->in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
     }
 }
@@ -469,6 +476,7 @@ void peers_tick(struct core *c, struct core_effects *fx) {
         k->refused[0] = 0;
         c->publish = true;
     }
+    if (!k->refused[0] && c->leader) k->is_removed = false;
     if (k->looked_ms && c->now_ms - k->looked_ms < LOOK_EVERY_MS) return;
     k->looked_ms = c->now_ms ? c->now_ms : 1;
     peers_follow_members(c, fx);

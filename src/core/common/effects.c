@@ -71,7 +71,12 @@ void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_s
 
 void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
-    if (leader)
+    if (c->successor)
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
+                  "'replog recover' has replaced this cluster by cluster %016" PRIx64
+                  ": use its members, with a new client",
+                  c->successor);
+    else if (leader)
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
                   "not the leader; the leader is member %" PRIu64 " at %s", leader->id,
                   leader->client_address[0] ? leader->client_address : leader->address);
@@ -102,7 +107,10 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->hold_seq = holds_lowest(c);
     msg->space_low = c->space.is_low;
     msg->store_lag_ms = c->replay.lag_ms;
+    msg->is_stalled = core_is_stalled(c->vitals.stalls);
     if (core_is_leader(c)) {
+        msg->misses_receiver = !core_peer_online(c, p);
+        msg->n_online = c->vitals.n_online;
         uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;
         msg->safe_seq = safe_seq < limit ? safe_seq : limit;
         msg->drop_upto = consumer_table_dropped_seq(c->log.consumers);

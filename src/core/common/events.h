@@ -7,6 +7,7 @@
 #include "core/common/ages.h"
 #include "raft/raft.h"
 #include "state/apply.h"
+#include "wal/lineage.h"
 #include "wal/wal.h"
 #include "wire/peer.h"
 
@@ -26,7 +27,7 @@ struct core_options {
     uint32_t heartbeat_ms;
     /* The shortest election timeout; the longest is twice this. Default: 500. */
     uint32_t election_ms;
-    /* If a write takes longer, a leader lets a member with a faster disk lead. Default: 2000. */
+    /* Work of the disk that takes longer is a stall (log/vitals.h). Default: 2000. */
     uint32_t stall_ms;
     /* A session is in use for this time after its opening and each append. Default: 10000. */
     uint32_t session_use_ms;
@@ -56,7 +57,8 @@ struct core_options {
     /* The wall clock at core_open, in microseconds since 1970. Without `ages`, they follow from the
      * timestamps in the log, of which the last one may be in the future. 0: unknown. */
     uint64_t wall_us;
-    bool acks_are_durable; /* false with --sync none: replies have no durable_on */
+    struct lineage lineage; /* of the cluster, when the process starts; replica_load sets it */
+    bool acks_are_durable;  /* false with --sync none: replies have no durable_on */
     /* The highest feature level that this member supports (record/levels.h). It takes part in a
      * cluster like a program that knows no higher one. Default: all levels of this program;
      * replica_open sets it. */
@@ -74,6 +76,15 @@ struct core_limits {
 };
 /* Copies the limits to the options. */
 void core_set_limits(struct core_options *options, const struct core_limits *limits);
+
+/* The kinds of work that have made no progress for stall_ms. */
+struct core_stalls {
+    bool log, store, reads;
+    bool has_relief; /* one of them is set, and another member reports no stall */
+};
+static inline bool core_is_stalled(struct core_stalls s) {
+    return s.log || s.store || s.reads;
+}
 
 /* ---- Events */
 
@@ -103,6 +114,8 @@ enum core_event_type {
     CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
     /* from the feed worker */
     CORE_EV_FED, /* the result of a FEED effect: blocks for a follower, read from files */
+    /* from the watchdog */
+    CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
 
     /* client requests: each one gets exactly one REPLY effect with its token */
     CORE_EV_APPEND,
@@ -114,6 +127,7 @@ enum core_event_type {
     CORE_EV_TRUNCATE,
     CORE_EV_INIT,          /* unite the members that --cluster names into a new cluster */
     CORE_EV_CHANGE_MEMBER, /* add, replace, remove, promote or release a member */
+    CORE_EV_MOVE_LEADER,   /* let the member `transfer.id` lead, without a failed append */
     CORE_EV_MARK,          /* append a CHECKPOINT record at once, without a flush */
     CORE_EV_HOLD,          /* keep this member's log, because somebody reads it */
 
@@ -234,6 +248,7 @@ struct core_event {
         struct {
             replog_status status;
         } looked_up; /* `token` is that of the append */
+        uint64_t waited_ms;
         struct core_append append;
         struct slice open_session; /* its name; empty: none */
         struct {

@@ -63,10 +63,13 @@ static bool find_silent(struct core *c, char *names, size_t size) {
     return !members_are_quorum(c, present);
 }
 
-const char *presence_explain_no_leader(struct core *c) {
+bool presence_lacks_majority(struct core *c) {
     char silent[NAMES_BYTES];
-    bool is_lost = c->raft && find_silent(c, silent, sizeof silent);
-    return is_lost ? " (a majority of the members is unreachable)" : "";
+    return c->raft && find_silent(c, silent, sizeof silent);
+}
+
+const char *presence_explain_no_leader(struct core *c) {
+    return presence_lacks_majority(c) ? " (a majority of the members is unreachable)" : "";
 }
 
 static void look_for_leader(struct core *c) {

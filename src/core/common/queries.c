@@ -28,6 +28,10 @@ bool core_peer_online(const struct core *c, const struct core_peer *p) {
     return p->link.up && core_silence_ms(c, p) < 2ull * c->options.election_ms + 200;
 }
 
+bool core_peer_works(const struct core *c, const struct core_peer *p) {
+    return core_peer_online(c, p) && !p->report.is_stalled;
+}
+
 /* ---- Records that must stay in the log */
 
 uint64_t holds_lowest(const struct core *c) {

@@ -108,6 +108,7 @@ struct peers {
     char refused[240];          /* why another member rejects this one; empty: none does */
     uint64_t refused_ms;        /* time of the last rejection */
     uint64_t refused_by;        /* the member that sent it */
+    bool is_removed;            /* a member has reported that; until a leader accepts this one */
     uint64_t looked_ms;         /* time of the last check of all peers */
     uint64_t told_seq;          /* the committed CONFIG in the last hello to all */
 };
@@ -156,7 +157,9 @@ struct bootstrap {
 struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
-    bool space_low;    /* it lacks disk space */
+    bool space_low;                   /* it lacks disk space */
+    bool is_stalled, misses_receiver; /* as in struct peer_msg */
+    uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
 };
 
@@ -319,11 +322,32 @@ struct replay {
     struct window given;    /* blocks in memory that were passed to the store and are not applied
                                yet */
     uint64_t waiting_bytes; /* approximate size of the blocks committed since the last APPLY */
-    uint64_t ordered_ms;
+    uint64_t ordered_ms, applied_ms;
     struct replay_mark marks[REPLAY_MARKS]; /* a ring, for the records that are not applied yet */
     unsigned first_mark, n_marks;
     uint64_t lag_ms; /* age of the first mark at the last tick or step of the store; 0: none */
     bool is_lagging; /* this was logged, and the store has not caught up since */
+};
+
+/* ---- leadership.c */
+
+/* A client's MoveLeader call. */
+struct handover {
+    uint64_t token, deadline_ms; /* token 0: there is none */
+    uint64_t id;                 /* of the member that should lead */
+    uint64_t closed_ms;          /* since then, appends are refused; 0: they are accepted */
+    bool has_begun;              /* the raft core was asked to transfer leadership */
+};
+
+/* ---- vitals.c */
+
+struct vitals {
+    struct core_stalls stalls;
+    uint64_t reads_waited_ms;  /* of the last CORE_EV_READS_WAIT */
+    uint64_t unheard_since_ms; /* since then, messages do not reach the leader; 0: they do */
+    bool is_unheard;           /* that has lasted for some time */
+    bool lacks_links;          /* a running voter and this member could not elect each other */
+    uint32_t n_online;         /* on a leader: the voters that answer it, and itself */
 };
 
 /* ---- holds.c */
@@ -457,6 +481,7 @@ struct core {
     struct upgrade upgrade;
     struct peers contacts;
     struct divergence divergence;
+    uint64_t successor; /* the cluster that has replaced this one (succession.c); 0: none */
     struct bootstrap bootstrap;
     struct local_log log;
     struct admission admission;
@@ -464,6 +489,8 @@ struct core {
     struct consumers consumers;
     struct read_indexes reads;
     struct replay replay;
+    struct handover handover;
+    struct vitals vitals;
     struct holds holds;
     struct checkpointing checkpoints;
     struct seeding seeding;

@@ -1,7 +1,10 @@
 /* Transfers leadership: to whom, and why. */
 #include "core/log/leadership.h"
 
+#include <inttypes.h>
+
 #include "base/logger.h"
+#include "core/common/effects.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/upcalls.h"
@@ -14,7 +17,7 @@ enum {
 bool leadership_is_possible(const struct core *c, const struct core_peer *p) {
     const struct config_member *m =
         config_find_directory(&c->members.current.config, p->incarnation);
-    return m && config_votes(m) && m->role != MEMBER_OUTGOING && core_peer_online(c, p) &&
+    return m && config_votes(m) && m->role != MEMBER_OUTGOING && core_peer_works(c, p) &&
            p->report.applied_seq >= c->log.base.seq;
 }
 
@@ -60,4 +63,81 @@ void leadership_request(struct core *c, uint64_t id, struct core_effects *fx) {
     if (!core_is_leader(c) || (id && !to)) return;
     const struct core_peer *best = id ? NULL : leadership_find_successor(c, true);
     start(c, to ? to->incarnation : best ? best->incarnation : 0, LOG_INFO, "requested", fx);
+}
+
+/* ---- On request. The leader waits until the member has almost all records, then refuses appends
+ * until the others are answered, and then transfers leadership. The call fails with UNAVAILABLE,
+ * and is repeated at the next leader. */
+
+/* Returns why a member cannot lead, or NULL. Sets *p to it. */
+static const char *obstacle(struct core *c, uint64_t id, const struct core_peer **p) {
+    const struct config_member *m = config_find(&c->members.current.config, id);
+    *p = m ? core_find_peer(c, m->incarnation) : NULL;
+    if (!m || !config_votes(m) || m->role == MEMBER_OUTGOING) return "it is not a voter";
+    if (!*p || !core_peer_online(c, *p)) return "it does not answer";
+    if ((*p)->report.is_stalled) return "its disk or its store hangs";
+    if ((*p)->report.space_low) return "it lacks disk space";
+    return leadership_is_possible(c, *p) ? NULL : "its store is being filled";
+}
+
+void leadership_move(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    uint64_t id = event->transfer.id;
+    if (!core_is_leader(c)) {
+        core_not_leader(c, fx, event->token);
+    } else if (!core_can_serve(c) || c->handover.token || raft_transferring(c->raft)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "leadership is changing; retry");
+    } else if (!config_find(&c->members.current.config, id)) {
+        fx_refuse(c, fx, event->token, REPLOG_NOT_FOUND, "there is no member %" PRIu64, id);
+    } else if (id == c->options.self) {
+        (void)fx_reply(fx, event->token);
+    } else {
+        uint64_t deadline_ms = event->deadline_ms;
+        if (!deadline_ms) deadline_ms = c->now_ms + CORE_DEFAULT_DEADLINE_MS;
+        c->handover = (struct handover){event->token, deadline_ms, id, 0, false};
+        leadership_tick(c, fx);
+    }
+}
+
+static bool is_all_answered(const struct core *c, const struct core_peer *to) {
+    const struct pending_queue *waiting = c->admission.waiting;
+    return waiting[ACK_QUORUM].n + waiting[ACK_LEADER].n + waiting[ACK_ALL].n == 0 &&
+           raft_match(c->raft, to->incarnation) == raft_last(c->raft);
+}
+
+static bool is_close(const struct core *c, const struct core_peer *to) {
+    return to->report.store_lag_ms < CORE_STORE_LAGS_MS &&
+           local_log_bytes_above(c, raft_match(c->raft, to->incarnation)) <=
+               c->log.pending_bytes + c->options.peer_window_bytes;
+}
+
+void leadership_tick(struct core *c, struct core_effects *fx) {
+    struct handover *h = &c->handover;
+    const struct core_peer *to;
+    if (!h->token) return;
+    const char *why = obstacle(c, h->id, &to);
+    bool is_late = c->now_ms >= h->deadline_ms;
+    if (!why && h->has_begun && !raft_transferring(c->raft)) why = "it has not taken over in time";
+    if (!why && is_late) why = h->has_begun ? "it has not taken over yet" : "it is catching up";
+    if (why) {
+        fx_fail(c, fx, h->token, is_late ? REPLOG_DEADLINE_EXCEEDED : REPLOG_FAILED_PRECONDITION,
+                "member %" PRIu64 " cannot lead now, because %s", h->id, why);
+        *h = (struct handover){0};
+        return;
+    }
+    if (!h->closed_ms && is_close(c, to)) h->closed_ms = c->now_ms;
+    if (!h->closed_ms || h->has_begun) return;
+    /* An append with ACK_ALL may wait for an absent member. */
+    if (!is_all_answered(c, to) && c->now_ms - h->closed_ms < 2ull * c->options.election_ms) return;
+    h->has_begun = true;
+    start(c, to->incarnation, LOG_INFO, "requested", fx);
+}
+
+void leadership_lost(struct core *c, struct core_effects *fx) {
+    if (c->handover.token) core_not_leader(c, fx, c->handover.token);
+    c->handover = (struct handover){0};
+}
+
+uint64_t leadership_next(const struct core *c) {
+    uint64_t to = raft_transferring(c->raft);
+    return to ? members_number(c, to) : c->handover.closed_ms ? c->handover.id : 0;
 }

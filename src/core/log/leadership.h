@@ -4,7 +4,7 @@
 
 #include "core/common/state.h"
 
-/* Returns true if the member could lead: it is online, a voter that stays one, and its store has
+/* Returns true if the member could lead: it works, is a voter that stays one, and its store has
  * all records that were dropped from the log. */
 bool leadership_is_possible(const struct core *c, const struct core_peer *p);
 /* Returns the member with the most complete store of those that can lead, or NULL. `at_once`: only
@@ -18,5 +18,12 @@ void leadership_transfer(struct core *c, const struct core_peer *to, const char 
 void leadership_give_up(struct core *c, const char *reason, struct core_effects *fx);
 /* Carries out CORE_EV_TRANSFER, even if another transfer is in progress. */
 void leadership_request(struct core *c, uint64_t id, struct core_effects *fx);
+
+/* Carries out CORE_EV_MOVE_LEADER. Only the member that should lead answers it with OK. */
+void leadership_move(struct core *c, const struct core_event *event, struct core_effects *fx);
+void leadership_tick(struct core *c, struct core_effects *fx);
+void leadership_lost(struct core *c, struct core_effects *fx);
+/* Returns the number of the member that is about to lead, or 0. Appends are refused meanwhile. */
+uint64_t leadership_next(const struct core *c);
 
 #endif

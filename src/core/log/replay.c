@@ -50,7 +50,7 @@ uint64_t replay_follower_lag_ms(const struct core *c) {
     uint64_t most_ms = 0;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
-        if (p->report.store_lag_ms > most_ms && !p->report.space_low && core_peer_online(c, p))
+        if (p->report.store_lag_ms > most_ms && !p->report.space_low && core_peer_works(c, p))
             most_ms = p->report.store_lag_ms;
     }
     return most_ms;
@@ -68,6 +68,7 @@ void replay_committed(struct core *c, uint64_t bytes) {
 
 void replay_applied(struct core *c, uint64_t seq) {
     c->replay.applied_seq = seq;
+    c->replay.applied_ms = c->now_ms;
     window_acked(&c->replay.given, seq);
     update_lag(&c->replay, c->now_ms);
 }

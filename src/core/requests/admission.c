@@ -10,6 +10,7 @@
 #include "core/common/effects.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
+#include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/requests/conditions.h"
 #include "core/requests/reads.h"
@@ -192,13 +193,12 @@ bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx) {
         core_not_leader(c, fx, token);
         return false;
     }
-    if (!core_can_serve(c) || raft_transferring(c->raft)) {
+    uint64_t next = leadership_next(c);
+    if (!core_can_serve(c) || next) {
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s",
-                  raft_transferring(c->raft)
-                      ? "leadership is being transferred; retry"
-                      : "the leader has just been elected and is not ready; retry");
-        if (raft_transferring(c->raft))
-            fx->items[fx->n - 1].reply.error.leader = members_number(c, raft_transferring(c->raft));
+                  next ? "leadership is being transferred; retry"
+                       : "the leader has just been elected and is not ready; retry");
+        if (next) fx->items[fx->n - 1].reply.error.leader = next;
         return false;
     }
     return true;

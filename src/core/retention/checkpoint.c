@@ -36,13 +36,19 @@ static uint64_t checkpoint_of(struct core *c, const struct config_member *m, boo
     return max_u64(p ? p->report.checkpoint_seq : 0, c->log.committed.safe_seq);
 }
 
+static bool is_stalled(struct core *c, const struct config_member *m) {
+    const struct core_peer *p = core_find_peer(c, m->incarnation);
+    return p && p->report.is_stalled;
+}
+
 static uint64_t least_checkpoint(struct core *c, const struct config *config, bool only_online) {
     uint64_t least = c->checkpoints.durable_seq;
     for (uint32_t i = 0; i < config->n_members; i++) {
         bool is_online;
         if (!members_counts(&config->members[i])) continue;
         uint64_t seq = checkpoint_of(c, &config->members[i], &is_online);
-        if (is_online || !only_online) least = min_u64(least, seq);
+        if (!only_online || (is_online && !is_stalled(c, &config->members[i])))
+            least = min_u64(least, seq);
     }
     return least;
 }

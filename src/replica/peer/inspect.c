@@ -15,12 +15,12 @@ static const char *state_text(const struct replica *r, const struct replica_view
     return v->role == RAFT_FOLLOWER ? "follower" : "candidate";
 }
 
-static const char *problem_text(const struct replica_view *v) {
-    const char *why = replica_not_serving(v);
-    if (!why && v->space_low) return INSPECT_DISK_FULL;
-    if (!why && v->is_stalled) return INSPECT_DISK_STALLED;
-    if (!why && v->store_lag_ms >= CORE_STORE_LAGS_MS) return INSPECT_STORE_LAGS;
-    return !why ? "" : v->refused[0] && !v->has_diverged ? v->refused : why;
+static const char *problem_text(const struct replica *r, const struct replica_view *v) {
+    enum ailment a = replica_lacks(r, NEED_HEALTH);
+    if (a == AILMENT_STOPPING || a == AILMENT_SEEDING) a = AILMENT_NONE; /* they are no problems */
+    if (v->space_low && (a == AILMENT_NONE || fitness_is_stall(a))) return INSPECT_DISK_FULL;
+    if (a == AILMENT_NONE) return v->store_lag_ms >= CORE_STORE_LAGS_MS ? INSPECT_STORE_LAGS : "";
+    return fitness_is_refusal(a) && v->refused[0] ? v->refused : fitness_text(a);
 }
 
 static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {
@@ -77,7 +77,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
         (void)snprintf(w->address, sizeof w->address, "%s", waiting[i].address);
     }
     (void)snprintf(report->state, sizeof report->state, "%s", state_text(r, &v));
-    (void)snprintf(report->problem, sizeof report->problem, "%s", problem_text(&v));
+    (void)snprintf(report->problem, sizeof report->problem, "%s", problem_text(r, &v));
     (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
     fill_figures(r, &v, &report->figures);
     if (v.role != RAFT_LEADER) return;

@@ -9,8 +9,6 @@
 
 /* The problem of a member without disk space. Older versions report it in no other way. */
 #define INSPECT_DISK_FULL "its disk is full, or nearly full"
-/* The problem of a member whose disk hangs. Other members compare this text, too. */
-#define INSPECT_DISK_STALLED "a write to its log takes longer than stall_ms"
 /* The problem of a member whose store lags by CORE_STORE_LAGS_MS or more; also compared. */
 #define INSPECT_STORE_LAGS "its store is seconds behind its log"
 

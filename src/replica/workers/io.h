@@ -21,6 +21,7 @@ enum worker_kind {
     WORKER_READ,  /* reads files for followers and clients; there are several */
     WORKER_FILL,  /* fills spare segments with zeros */
     WORKER_SCRUB, /* reads the whole log periodically to find damage */
+    WORKER_WATCH, /* notices if the loop or a reader stands still */
     WORKER_KINDS
 };
 
@@ -55,12 +56,14 @@ struct replica_io {
     /* Waits until the step has returned WORKER_ENDS. The caller must first make the step do that.
      * Returns false after timeout_ms; the worker then continues to run. */
     bool (*join)(void *ctx, struct worker *worker, uint64_t timeout_ms);
+    /* Returns the processor time that a worker has used. NULL: unknown. */
+    uint64_t (*worked_ns)(void *ctx, struct worker *worker);
     /* Frees a worker after `join`. Between the two calls, `wake` is still allowed, because other
      * workers may not have noticed its end. */
     void (*release)(void *ctx, struct worker *worker);
 };
 
-/* Sets start, wake, join and release to functions that run each worker on its own thread. */
+/* Sets start, wake, join, worked_ns and release to functions that run each worker on its own thread. */
 void replica_io_use_threads(struct replica_io *io);
 
 #endif

@@ -5,12 +5,14 @@
 #include "base/clock.h"
 #include "base/thread.h"
 
-enum { IDLE_EVERY_MS = 1000 };
+enum { IDLE_EVERY_MS = 1000, COMPUTES_ONE_IN = 100 /* share of the processor of a long task */ };
 
 struct reader {
     struct read_workers *all;
     struct worker *worker;
-    bool sleeps; /* the queue was empty when the worker last checked */
+    bool sleeps;        /* the queue was empty when the worker last checked */
+    unsigned n_looks;   /* of read_workers_look during its present task */
+    uint64_t worked_ns; /* at the last of them */
 };
 
 struct read_workers {
@@ -67,6 +69,7 @@ static uint64_t step(void *user) {
     bool stop = w->stop;
     struct task *task = stop ? NULL : take_locked(w, &wait_ms);
     reader->sleeps = !task;
+    reader->n_looks = 0;
     mutex_unlock(&w->lock);
     if (stop) return WORKER_ENDS;
     if (task) {
@@ -115,6 +118,22 @@ void read_workers_push_later(struct read_workers *w, struct task *task, uint64_t
     task->next = w->later;
     w->later = task;
     mutex_unlock(&w->lock);
+}
+
+unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms) {
+    unsigned most = 0;
+    mutex_lock(&w->lock);
+    for (struct reader *r = w->readers; r < w->readers + READ_WORKERS; r++) {
+        if (r->sleeps) continue;
+        uint64_t worked_ns = w->io->worked_ns ? w->io->worked_ns(w->io->ctx, r->worker) : 0;
+        bool computes = worked_ns - r->worked_ns > interval_ms * 1000000 / COMPUTES_ONE_IN;
+        r->worked_ns = worked_ns;
+        if (computes) r->n_looks = 0;
+        if (r->n_looks > most) most = r->n_looks;
+        r->n_looks++;
+    }
+    mutex_unlock(&w->lock);
+    return most;
 }
 
 struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),

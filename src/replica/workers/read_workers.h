@@ -42,6 +42,10 @@ bool read_workers_offer(struct read_workers *w, struct task *task);
 void read_workers_push(struct read_workers *w, struct task *task);
 /* Does the same after a delay. Called by a running task. */
 void read_workers_push_later(struct read_workers *w, struct task *task, uint64_t delay_ms);
+/* Returns for how many intervals a worker has been blocked in one task. A task that keeps the
+ * processor busy, such as a scan over many deleted keys, is not blocked. Called once in each
+ * interval, between start and stop. */
+unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms);
 /* Stops the workers after their running tasks have returned. Keeps queued tasks. Returns false
  * after timeout_ms. */
 bool read_workers_stop(struct read_workers *w, uint64_t timeout_ms);

@@ -59,8 +59,8 @@ static void *worker_main(void *arg) {
 
 static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
                            struct worker **out, replog_error *err) {
-    static const char *const names[WORKER_KINDS] = {"node",   "wal",  "apply",
-                                                    "reader", "fill", "scrub"};
+    static const char *const names[WORKER_KINDS] = {"node", "wal",   "apply",   "reader",
+                                                    "fill", "scrub", "watchdog"};
     (void)ctx;
     struct worker *worker = calloc(1, sizeof *worker);
     if (!worker) return error_no_memory(err, "a worker");
@@ -87,6 +87,11 @@ static bool join(void *ctx, struct worker *worker, uint64_t timeout_ms) {
     return thread_join_within(worker->thread, timeout_ms);
 }
 
+static uint64_t worked_ns(void *ctx, struct worker *worker) {
+    (void)ctx;
+    return thread_worked_ns(worker->thread);
+}
+
 static void release(void *ctx, struct worker *worker) {
     (void)ctx;
     (void)sem_destroy(&worker->bell);
@@ -97,5 +102,6 @@ void replica_io_use_threads(struct replica_io *io) {
     io->start = start;
     io->wake = wake;
     io->join = join;
+    io->worked_ns = worked_ns;
     io->release = release;
 }

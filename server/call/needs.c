@@ -1,0 +1,48 @@
+#include "server/call/needs.h"
+
+#include "server/call/forward_impl.h"
+
+enum { TEXT_BYTES = 200 };
+
+/* A call that needs only this member's copy gets no hint: its client has chosen the member. */
+static const char *leader_hint(struct server *s, enum need need, char text[SERVER_LEADER_BYTES]) {
+    struct replica_view view;
+    if (need != NEED_LOG && need != NEED_STORE) return NULL;
+    replica_view(s->replica, &view);
+    return view.leader != view.self && server_leader_text(s, view.leader, text) ? text : NULL;
+}
+
+/* Returns true, after ending the call, if this member lacks its need. */
+static bool refuses(struct server *s, struct passage *p, replog_outcome outcome) {
+    enum need need = atomic_load(&p->need);
+    enum ailment ailment = replica_lacks(s->replica, need);
+    if (ailment == AILMENT_NONE) return false;
+    char text[TEXT_BYTES], leader[SERVER_LEADER_BYTES];
+    fitness_explain(ailment, text, sizeof text);
+    const struct failure why = {.status = REPLOG_UNAVAILABLE,
+                                .text = text,
+                                .outcome = outcome,
+                                .leader = leader_hint(s, need, leader)};
+    server_fail(p->call, &why, p->entry->needs_leader);
+    return true;
+}
+
+/* The need is stored before the ailments are read, and the watchdog does the opposite. So one of
+ * them ends the call. */
+bool needs_require(struct server *s, struct rpc_call *call, enum need need) {
+    struct passage *p = rpc_call_attached(call);
+    atomic_store(&p->need, need);
+    return !refuses(s, p, REPLOG_OUTCOME_NOT_APPLIED);
+}
+
+static void review(void *user, struct rpc_call *call) {
+    struct passage *p = rpc_call_attached(call);
+    if (p) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
+}
+
+void needs_review(struct server *s) {
+    rpc_server_set_serving(s->rpc, replica_lacks(s->replica, NEED_HEALTH) == AILMENT_NONE);
+    /* An ailment that defeats any call defeats this need. */
+    if (replica_lacks(s->replica, NEED_STORE) != AILMENT_NONE)
+        rpc_server_each_call(s->rpc, review, s);
+}

@@ -1,0 +1,15 @@
+/* needs.h: refuses the calls that this member cannot serve (replica/fitness.h), and ends those that
+ * it cannot continue, so that their clients go on at another member. Thread-safe. */
+#ifndef SERVER_CALL_NEEDS_H
+#define SERVER_CALL_NEEDS_H
+
+#include "server/call/state.h"
+
+/* Sets what a client's call needs from now on. Every call begins with NEED_LOOP. Returns false,
+ * after ending the call with UNAVAILABLE, if this member lacks it. */
+bool needs_require(struct server *s, struct rpc_call *call, enum need need);
+/* Handles a change of this member's ailments: sets the status of the gRPC health service, and ends
+ * the calls whose need is not met. Called by the replica's watchdog. */
+void needs_review(struct server *s);
+
+#endif

@@ -1,0 +1,19 @@
+/* succession.h: stops a cluster that `replog recover` has replaced.
+ *
+ * A member believes that only if it has connected to a directory of its own cluster, at the address
+ * that it knows, and that directory refuses it with this reason. So a copy of the data elsewhere
+ * cannot stop it. It then refuses the others with the same reason, which stops them, too. */
+#ifndef CORE_CLUSTER_SUCCESSION_H
+#define CORE_CLUSTER_SUCCESSION_H
+
+#include "core/common/state.h"
+
+void succession_load(struct core *c);
+/* Returns true, and the reason in `text`, if the cluster of the sender was replaced. */
+bool succession_refuses(const struct core *c, const struct peer_hello *h, char *text, size_t size);
+/* Handles the reason with which a peer has refused this member's stream. */
+void succession_refused(struct core *c, const struct core_peer *p, const char *text);
+/* Steps down once the cluster was replaced. */
+void succession_tick(struct core *c, struct core_effects *fx);
+
+#endif

@@ -1,0 +1,89 @@
+#include "core/log/vitals.h"
+
+#include "core/common/queries.h"
+#include "core/log/leadership.h"
+
+enum {
+    UNHEARD_ELECTIONS = 2 /* in units of election_ms; new connections need less time */
+};
+
+/* ---- The disk */
+
+/* Returns true if a member that is in contact with this one reports no stall. */
+static bool has_relief(const struct core *c) {
+    for (unsigned i = 0; i < c->n_peers; i++) {
+        const struct core_peer *p = &c->peers[i];
+        if (core_peer_works(c, p) &&
+            config_find_directory(&c->members.current.config, p->incarnation))
+            return true;
+    }
+    return false;
+}
+
+static struct core_stalls find_stalls(const struct core *c) {
+    uint64_t stall_ms = c->options.stall_ms, write_since_ms = c->log.write_since_ms;
+    struct core_stalls s = {.log = write_since_ms && c->now_ms >= write_since_ms + stall_ms,
+                            .store = c->replay.lag_ms >= stall_ms &&
+                                     c->now_ms >= c->replay.applied_ms + stall_ms,
+                            .reads = c->vitals.reads_waited_ms >= stall_ms};
+    s.has_relief = core_is_stalled(s) && has_relief(c);
+    return s;
+}
+
+void vitals_reads_wait(struct core *c, uint64_t waited_ms) {
+    c->vitals.reads_waited_ms = waited_ms;
+}
+
+/* Conditions need the leader's store. A slow log is handled by local_log.c. */
+static void give_way(struct core *c, struct core_effects *fx) {
+    const struct core_stalls *s = &c->vitals.stalls;
+    if (!core_is_leader(c) || !(s->store || s->reads)) return;
+    const struct core_peer *to = leadership_find_successor(c, true);
+    if (to && to->report.store_lag_ms < c->options.stall_ms / 2)
+        leadership_transfer(c, to, s->store ? "store_stalled" : "reads_stalled", fx);
+}
+
+/* ---- The network */
+
+static bool is_unheard(struct core *c, const struct core_peer *leader) {
+    uint64_t *since_ms = &c->vitals.unheard_since_ms;
+    if (!leader || (leader->link.up && !leader->report.misses_receiver))
+        *since_ms = 0;
+    else if (!*since_ms)
+        *since_ms = c->now_ms;
+    return *since_ms &&
+           c->now_ms - *since_ms >= (uint64_t)UNHEARD_ELECTIONS * c->options.election_ms;
+}
+
+/* Followers send each other nothing until the leader fails. So they compare their connections with
+ * the number of voters that answer the leader. */
+static void look_at_links(struct core *c, const struct core_peer *leader) {
+    struct vitals *v = &c->vitals;
+    const struct config *config = &c->members.current.config;
+    unsigned n_linked = 0;
+    v->n_online = 0;
+    v->lacks_links = false;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        const struct core_peer *p = core_find_peer(c, m->incarnation);
+        bool is_self = m->incarnation == c->bootstrap.incarnation;
+        if (!config_votes(m)) continue;
+        v->n_online += is_self || (p && core_peer_online(c, p));
+        n_linked += is_self || (p && p->link.up && p->link.greeted);
+        if (leader && p && p->link.up && !p->link.greeted) v->lacks_links = true;
+    }
+    if (leader && n_linked < leader->report.n_online) v->lacks_links = true;
+}
+
+void vitals_tick(struct core *c, struct core_effects *fx) {
+    struct vitals *v = &c->vitals;
+    const struct vitals old = *v;
+    const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
+    v->stalls = find_stalls(c);
+    v->is_unheard = is_unheard(c, leader);
+    look_at_links(c, leader);
+    if (memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
+        v->is_unheard != old.is_unheard || v->lacks_links != old.lacks_links)
+        c->publish = true;
+    give_way(c, fx);
+}

@@ -1,0 +1,12 @@
+/* vitals.h: notices that this member is only half alive: its disk hangs, or its messages reach
+ * nobody. Members exchange these findings, and a stalled leader lets another member lead. */
+#ifndef CORE_LOG_VITALS_H
+#define CORE_LOG_VITALS_H
+
+#include "core/common/state.h"
+
+void vitals_tick(struct core *c, struct core_effects *fx);
+/* Carries out CORE_EV_READS_WAIT. */
+void vitals_reads_wait(struct core *c, uint64_t waited_ms);
+
+#endif
