@@ -9,7 +9,7 @@
 
 #include "base/logger.h"
 #include "base/thread.h"
-#include "server/call/access.h"
+#include "server/certificates.h"
 #include "server/notify.h"
 #include "server/restore.h"
 #include "server/server.h"
@@ -51,9 +51,9 @@ static int serve(const sigset_t *set, int argc, char **argv) {
     static const struct timespec second = {.tv_sec = 1};
     char state[NOTIFY_STATE_BYTES] = "";
     for (;;) {
-        access_reload(&server, false);
+        server_reload_access(&server, false);
         notify_state(server.replica, state);
-        server_check_certificate(&server);
+        certificates_check(&server);
         int got = sigtimedwait(set, NULL, notify_is_wanted() || server.tls ? &second : NULL);
         if (got > 0 && got != SIGHUP) return got;
         if (got != SIGHUP) continue;

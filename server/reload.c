@@ -1,10 +1,27 @@
-/* reload.c: new settings for a running process, after SIGHUP. */
+/* reload.c: new settings for a running process, after SIGHUP, and new access rules. */
+#include "rpc/tls.h"
 #include "server/call/access.h"
 #include "server/call/limits.h"
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/server.h"
 #include "server/methods/services.h"
+#include "server/methods/table.h"
+
+static void check_call(void *user, struct rpc_call *call) {
+    struct rpc_permission permission = {0};
+    const char *path = rpc_call_path(call);
+    access_permit(user, call, path, methods_find(path), &permission);
+    if (permission.status == REPLOG_PERMISSION_DENIED ||
+        permission.status == REPLOG_UNAUTHENTICATED)
+        rpc_abort(call, permission.status, permission.text);
+}
+
+void server_reload_access(struct server *s, bool always) {
+    if (!access_reload(s, always)) return;
+    rpc_tls_units_changed(s->tls);
+    rpc_server_each_call(s->rpc, check_call, s);
+}
 
 static void apply(struct server *s) {
     const struct options *o = &s->options;
@@ -17,7 +34,7 @@ static void apply(struct server *s) {
     struct rpc_client_limits clients = limits_of_clients(o);
     rpc_server_set_limits(s->rpc, &clients);
     limits_raise_files(s);
-    access_reload(s, true);
+    server_reload_access(s, true);
 }
 
 void server_reload(struct server *s, int argc, char **argv) {

@@ -15,15 +15,15 @@
 #include "peer.desc.h"
 #include "replog.desc.h"
 #include "replica/damage.h"
-#include "rpc/tls.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
 #include "server/call/gzip.h"
 #include "server/http/http.h"
-#include "server/status/health.h"
 #include "server/call/limits.h"
 #include "server/call/needs.h"
+#include "server/certificates.h"
 #include "server/notify.h"
+#include "server/own_address.h"
 #include "server/retention.h"
 #include "server/stderr_writer.h"
 #include "server/methods/services.h"
@@ -31,10 +31,7 @@
 #include "disk/reserve.h"
 
 enum {
-    DAY_S = 24 * 3600,
-    DAY_MS = DAY_S * 1000,
     RESERVE_MORE_BYTES = 1 << 20, /* for new files and their names */
-    SPACE_WAIT_S = 1,             /* interval between attempts to start on a full disk */
     TRANSFER_MS = 1000,
     SEND_QUEUE_BYTES = 512 << 10, /* limit of memory for one call whose client has stopped
                                      reading */
@@ -280,15 +277,12 @@ static replog_status open_data(struct server *s, replog_error *err) {
     return status;
 }
 
-/* Waits before the next attempt to start on a full disk. Ends the process after a signal, which is
- * blocked in all threads. */
-static void wait_for_space(struct server *s, const replog_error *why) {
-    const struct timespec wait = {.tv_sec = SPACE_WAIT_S};
+void server_pause_start(struct server *s) {
+    const struct timespec wait = {.tv_sec = 1};
     sigset_t set;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
-    log_problem(&s->log, LOG_WARN, "start_waits_for_disk_space", log_text("error", why->text));
     if (sigtimedwait(&set, NULL, &wait) < 0) return;
     log_event(&s->log, LOG_INFO, "stopped");
     server_exit(0);
@@ -308,54 +302,10 @@ static replog_status open_when_possible(struct server *s, replog_error *err) {
         if (!had_space && space != REPLOG_RESOURCE_EXHAUSTED) return status;
         replica_free(s->replica);
         s->replica = NULL;
-        if (!had_space) wait_for_space(s, err);
+        if (had_space) continue;
+        log_problem(&s->log, LOG_WARN, "start_waits_for_disk_space", log_text("error", err->text));
+        server_pause_start(s);
     }
-}
-
-static replog_status open_tls(struct server *s, replog_error *err) {
-    const struct options *o = &s->options;
-    if (!o->tls_cert[0]) return REPLOG_OK;
-    const struct rpc_tls_options options = {.cert = o->tls_cert,
-                                            .key = o->tls_key,
-                                            .ca = o->tls_ca,
-                                            .log = &s->log,
-                                            .is_watched = true}; /* server_check_certificate */
-    return rpc_tls_open(&options, &s->tls, err);
-}
-
-/* Warns if clients or other members will refuse the certificate. That would otherwise remain
- * unnoticed until this member leads, and clients connect to it. */
-static void check_own_certificate(struct server *s) {
-    const struct options *o = &s->options;
-    const struct config_member *self = config_find(&o->cluster, o->id);
-    const char *address = self ? self->address : o->listen;
-    unsigned version = rpc_tls_version(s->tls);
-    replog_error err;
-    if (version == s->tls_checked) return;
-    s->tls_checked = version;
-    if (o->advertise[0]) address = o->advertise;
-    if (rpc_tls_check_own(s->tls, "member", address, &err) == REPLOG_OK) return;
-    log_event(&s->log, LOG_WARN, "certificate_unsuitable", log_text("cert", o->tls_cert),
-              log_text("error", err.text));
-}
-
-void server_check_certificate(struct server *s) {
-    if (!s->tls) return;
-    http_refresh(s);
-    check_own_certificate(s);
-    uint64_t expires_s = (uint64_t)rpc_tls_expires_s(s->tls), now_s = clock_wall_us() / 1000000;
-    replica_set_certificate_expiry(s->replica, expires_s);
-    int64_t left_s = (int64_t)(expires_s - now_s);
-    uint64_t now_ms = clock_mono_ms();
-    bool was_warned = s->expiry_warned_ms && now_ms - s->expiry_warned_ms < DAY_MS;
-    if (!health_expires_soon(expires_s, now_s) || was_warned) return;
-    s->expiry_warned_ms = now_ms;
-    if (left_s <= 0)
-        log_event(&s->log, LOG_ERROR, "certificate_expired", log_text("cert", s->options.tls_cert),
-                  log_u64("days_ago", (uint64_t)(-left_s / DAY_S)));
-    else
-        log_event(&s->log, LOG_WARN, "certificate_expires", log_text("cert", s->options.tls_cert),
-                  log_u64("days_left", (uint64_t)(left_s / DAY_S)));
 }
 
 /* Logs what --insecure permits. */
@@ -374,8 +324,8 @@ replog_status server_start(struct server *s, replog_error *err) {
     s->stats.started_us = clock_wall_us();
     s->kind = USER_SERVER;
     limits_raise_files(s);
-    replog_status status = open_tls(s, err);
-    if (status == REPLOG_OK && s->tls) status = access_start(s, err);
+    replog_status status = certificates_open(s, err);
+    if (status == REPLOG_OK) own_address_await(s);
     /* /live must answer during a long start. A failure is reported by the second attempt below,
      * because "the directory is in use" is the better message if this member runs already. */
     if (status == REPLOG_OK) (void)http_start(s, NULL);

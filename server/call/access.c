@@ -60,22 +60,19 @@ void access_free(struct server *s) {
     s->access = NULL;
 }
 
-void access_reload(struct server *s, bool always) {
+/* Returns true if the rules have changed. */
+static bool reload(struct server *s, bool always) {
     struct access *a = s->access;
     struct stat now, read_at = {0};
     replog_error err;
-    if (!a) return;
-    mutex_lock(&a->lock);
-    a->trusts_anonymous = s->options.insecure;
-    mutex_unlock(&a->lock);
-    if (!s->options.access[0]) return;
-    if (!always && stat(s->options.access, &now) == 0 && is_same_file(&now, &a->file)) return;
+    if (!a || !s->options.access[0]) return false;
+    if (!always && stat(s->options.access, &now) == 0 && is_same_file(&now, &a->file)) return false;
     struct access_rules *rules = read_rules(s, &read_at, &err);
     if (!rules) {
         a->file = (struct stat){0}; /* tries again */
         log_problem(&s->log, LOG_ERROR, "access_file_invalid", log_text("error", err.text),
                     log_text("action", "the old rules stay in force"));
-        return;
+        return false;
     }
     mutex_lock(&a->lock);
     struct access_rules *old = a->rules;
@@ -85,6 +82,26 @@ void access_reload(struct server *s, bool always) {
     a->file = read_at;
     log_event(&s->log, LOG_INFO, "access_rules_read", log_text("file", s->options.access),
               log_u64("rules", rules->n));
+    return true;
+}
+
+bool access_reload(struct server *s, bool always) {
+    struct access *a = s->access;
+    if (!a) return false;
+    mutex_lock(&a->lock);
+    bool has_changed = a->trusts_anonymous != s->options.insecure;
+    a->trusts_anonymous = s->options.insecure;
+    mutex_unlock(&a->lock);
+    return reload(s, always) || has_changed;
+}
+
+bool access_is_member(struct server *s, const struct rpc_identity *identity) {
+    struct access_caller caller;
+    mutex_lock(&s->access->lock);
+    (void)access_identify(s->access->rules, &(struct access_request){.identity = identity}, &caller,
+                          NULL);
+    mutex_unlock(&s->access->lock);
+    return caller.role == ROLE_MEMBER;
 }
 
 /* ---- Calls */
@@ -156,10 +173,12 @@ bool access_owns(struct server *s, const struct rpc_call *call, const char *cons
     return n > 0 && strncmp(consumer, name, n) == 0 && (!consumer[n] || consumer[n] == '/');
 }
 
-void access_log_call(struct server *s, const struct rpc_call *call, const char *path) {
+void access_log_call(struct server *s, const struct rpc_call *call, const char *path,
+                     const char *request) {
     struct access_caller caller;
     access_find_caller(s, call, &caller);
     log_event(&s->log, LOG_INFO, "admin_call", log_text("method", strrchr(path, '/') + 1),
               log_text("caller", caller.name), log_client("address", rpc_call_peer(call)),
-              log_text("forwarded_by", rpc_call_metadata(call, "replog-forwarded")));
+              log_text("forwarded_by", rpc_call_metadata(call, "replog-forwarded")),
+              log_text("request", request));
 }

@@ -14,9 +14,11 @@ replog_status access_start(struct server *s, replog_error *err);
 /* Frees s->access. No call may be open. */
 void access_free(struct server *s);
 /* Takes over the options, and reads the file again: always, or only if it has changed. If it is
- * wrong, the old rules stay in force, and the reason is logged once a minute. Calls that have begun
- * continue. Blocks; for the main thread only. Does nothing without TLS. */
-void access_reload(struct server *s, bool always);
+ * wrong, the old rules stay in force, and the reason is logged once a minute. Returns true if the
+ * rights may have changed. Blocks; for the main thread only. Does nothing without TLS. */
+bool access_reload(struct server *s, bool always);
+/* Returns true if a certificate has the role `member`. Only with TLS. */
+bool access_is_member(struct server *s, const struct rpc_identity *identity);
 
 /* Decides about a call, for rpc_server_options.permit. `method` is NULL if the path is unknown. */
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
@@ -31,7 +33,9 @@ void access_find_caller(struct server *s, const struct rpc_call *call,
  * the role read, that is a consumer with the caller's own name, or a name that begins with it and a
  * slash. Others could otherwise have records dropped that a program still needs. */
 bool access_owns(struct server *s, const struct rpc_call *call, const char *consumer);
-/* Logs an administrative call with its caller, when it begins. */
-void access_log_call(struct server *s, const struct rpc_call *call, const char *path);
+/* Logs an administrative call with its caller, when it begins. `request` describes its arguments;
+ * NULL: it has none. */
+void access_log_call(struct server *s, const struct rpc_call *call, const char *path,
+                     const char *request);
 
 #endif

@@ -33,10 +33,11 @@ static bool parse_hash(const char *text, uint8_t hash[ACCESS_HASH_BYTES]) {
 static replog_status parse_role(struct access_rule *rule, const char *value, replog_error *err) {
     size_t role_bytes = strcspn(value, " \t");
     const char *rest = value + role_bytes + strspn(value + role_bytes, " \t");
-    if (!role_parse(value, role_bytes, &rule->role) || rule->role == ROLE_MEMBER)
+    if (!role_parse(value, role_bytes, &rule->role) ||
+        (rule->is_token && rule->role == ROLE_MEMBER))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%.*s\" must be one of none, read, append and admin", (int)role_bytes,
-                         value);
+                         "\"%.*s\" must be one of none, read, append and admin%s", (int)role_bytes,
+                         value, rule->is_token ? "" : ", or member");
     if (!rule->is_token && *rest)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" after the role of a certificate",
                          rest);
@@ -76,8 +77,10 @@ static replog_status take_entry(void *user, const char *section, const char *nam
 }
 
 replog_status access_rules_read(const char *path, struct access_rules *rules, replog_error *err) {
-    static const struct ini_format format = {
-        .kind = "access file", .long_line = "use a shorter name", .take = take_entry};
+    static const struct ini_format format = {.kind = "access file",
+                                             .long_line = "use a shorter name",
+                                             .has_free_names = true,
+                                             .take = take_entry};
     rules->n = 0;
     return ini_file_read(path, &format, rules, err);
 }

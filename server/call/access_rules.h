@@ -6,7 +6,7 @@
  *   [tokens]
  *   NAME = ROLE SHA256     the hash of the token in hexadecimal
  *
- * Only a certificate can make a caller a member. deploy/access.conf.example explains the file to
+ * A token cannot have the role `member`. deploy/access.conf.example explains the file to
  * its users.
  *
  * The functions only read the rules, and are then thread-safe. */

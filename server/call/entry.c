@@ -101,6 +101,17 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     return p;
 }
 
+static void log_call(const struct entry *e, const struct rpc_call *call, struct slice request) {
+    char text[300];
+    request_describe(e->method->path, request, text, sizeof text);
+    access_log_call(e->s, call, e->method->path, text);
+}
+
+void forward_log_call(const struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    const struct passage *p = rpc_call_attached(call);
+    log_call(p->entry, call, (struct slice){bytes, size_bytes});
+}
+
 static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     const struct entry *e = rpc_call_user(call);
     bool is_here = atomic_load(&e->s->forwards->is_here);
@@ -111,7 +122,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         server_fail(call, &forward_reserved_field, true);
         return;
     }
-    if (e->is_administrative) access_log_call(e->s, call, e->method->path);
+    if (e->is_administrative) log_call(e, call, (struct slice){bytes, size_bytes});
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
         const struct failure why = {REPLOG_RESOURCE_EXHAUSTED, "out of memory",

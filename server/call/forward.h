@@ -29,6 +29,8 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
 /* Returns true if only the leader can process the call. Such calls write, and their failures have
  * an outcome. */
 bool forward_needs_leader(const struct rpc_call *call);
+/* Logs a call with its caller and its request, like those that need the role `admin`. */
+void forward_log_call(const struct rpc_call *call, const uint8_t *bytes, size_t size_bytes);
 /* Returns the server of a call that has reached its handler, whatever rpc_call_user is by now. */
 struct server *forward_server(const struct rpc_call *call);
 

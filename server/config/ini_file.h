@@ -3,12 +3,16 @@
 #ifndef SERVER_CONFIG_INI_FILE_H
 #define SERVER_CONFIG_INI_FILE_H
 
+#include <stdbool.h>
+
 #include "replog/status.h"
 
 /* What a kind of file contains. */
 struct ini_format {
     const char *kind;      /* for messages: "configuration file" */
     const char *long_line; /* advice for a line that is too long */
+    /* A name ends at '=' only, not at ':'. In double quotes, it may have any character. */
+    bool has_free_names;
     /* Receives an entry, or an indented line with the name of the entry before it. The strings are
      * valid during the call. An error ends the reading. */
     replog_status (*take)(void *user, const char *section, const char *name, const char *value,

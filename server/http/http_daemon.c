@@ -24,8 +24,7 @@ enum {
      * out those that request /health. The rest is room for connections that are being closed. */
     MAX_KEPT = 48,
     TIMEOUT_S = 10, /* of a silent connection */
-    CONNECTION_BYTES = 32 << 10,
-    FILE_BYTES = 1 << 20
+    CONNECTION_BYTES = 32 << 10
 };
 _Static_assert(MAX_KEPT + STATUS_CACHE_MAX_WAITING < MAX_CONNECTIONS, "no room for /live");
 
@@ -37,7 +36,7 @@ struct sockets {
 
 struct daemon {
     struct MHD_Daemon *mhd; /* NULL: none */
-    char *cert, *key;       /* PEM; NULL: no TLS */
+    char *cert;             /* with the key, in PEM format; NULL: no TLS */
     struct sockets *sockets;
 };
 
@@ -51,20 +50,6 @@ static void log_nothing(void *user, const char *format, va_list args) {
     (void)user; /* errors of HTTP clients are not logged */
     (void)format;
     (void)args;
-}
-
-/* Reads a file as a string. Returns NULL after an error. */
-static char *read_text(const char *path) {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    char *text = fd < 0 ? NULL : malloc(FILE_BYTES);
-    ssize_t n = text ? read(fd, text, FILE_BYTES - 1) : -1;
-    if (fd >= 0) (void)close(fd);
-    if (n >= 0) {
-        text[n] = '\0';
-        return text;
-    }
-    free(text);
-    return NULL;
 }
 
 static void add_socket(struct sockets *s, int fd) {
@@ -99,7 +84,6 @@ static void stop(struct server *s, struct daemon *d) {
     if (d->mhd) status_cache_stop_daemon(s->status_cache, d->mhd);
     free(d->sockets);
     free(d->cert);
-    free(d->key);
     *d = (struct daemon){0};
 }
 
@@ -108,7 +92,7 @@ static void stop(struct server *s, struct daemon *d) {
 static bool start(struct server *s, struct daemon *d, const struct addrinfo *address, int fd) {
     static char priorities[] = "NORMAL:-VERS-ALL:+VERS-TLS1.3";
     const struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_MEM_CERT, 0, d->cert},
-                                         {MHD_OPTION_HTTPS_MEM_KEY, 0, d->key},
+                                         {MHD_OPTION_HTTPS_MEM_KEY, 0, d->cert},
                                          {MHD_OPTION_HTTPS_PRIORITIES, 0, priorities},
                                          {MHD_OPTION_END, 0, NULL}};
     const struct MHD_OptionItem where[] = {
@@ -132,9 +116,8 @@ static bool start(struct server *s, struct daemon *d, const struct addrinfo *add
 
 static bool load_certificate(const struct server *s, struct daemon *d) {
     if (!s->tls) return true;
-    d->cert = read_text(s->options.tls_cert);
-    d->key = read_text(s->options.tls_key);
-    return d->cert && d->key;
+    d->cert = rpc_tls_export(s->tls);
+    return d->cert != NULL;
 }
 
 /* Listens on a numeric address. */
@@ -183,6 +166,15 @@ replog_status http_start(struct server *s, replog_error *err) {
                      errnum ? strerror(errnum) : "the certificate cannot be used");
 }
 
+/* Closes a copy of the listening socket after a failed start. libmicrohttpd has closed it after
+ * some errors, and another thread may have reused the number since. */
+static void close_copy(int fd, int original) {
+    struct stat a, b;
+    if (fstat(fd, &a) == 0 && fstat(original, &b) == 0 && a.st_dev == b.st_dev &&
+        a.st_ino == b.st_ino)
+        (void)close(fd);
+}
+
 /* Starts a daemon with new certificates on the socket of the present one, which then accepts no
  * connections any more. Returns false if they cannot be used. */
 static bool replace(struct server *s) {
@@ -192,7 +184,10 @@ static bool replace(struct server *s) {
     int fd = info ? fcntl(info->listen_fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (fd < 0 || !load_certificate(s, &next) || !start(s, &next, NULL, fd)) {
         stop(s, &next);
-        if (fd >= 0) (void)close(fd);
+        if (fd >= 0) close_copy(fd, info->listen_fd);
+        log_problem(&s->log, LOG_ERROR, "certificates_invalid",
+                    log_text("error", "the HTTP port cannot use the new certificate"),
+                    log_text("action", "the old one stays in use there"));
         return false;
     }
     (void)close(MHD_quiesce_daemon(h->now.mhd));

@@ -6,6 +6,7 @@
 
 #include "server/methods/services.h"
 #include "server/call/access.h"
+#include "server/call/forward.h"
 #include "server/call/unary.h"
 #include "wire/consumer.h"
 
@@ -43,10 +44,12 @@ static void change(struct rpc_call *call, const struct consumer_record *record, 
 
 static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct consumer_record record;
-    if (create_consumer_decode_request(bytes, size_bytes, &record))
-        change(call, &record, false);
-    else
+    if (!create_consumer_decode_request(bytes, size_bytes, &record)) {
         server_refuse_request(call, "a consumer needs a name: " NAME_RULES);
+        return;
+    }
+    if (record.consumer.holds) forward_log_call(call, bytes, size_bytes);
+    change(call, &record, false);
 }
 
 static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -65,16 +68,19 @@ static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, text, 0,
                             REPLOG_OUTCOME_NOT_APPLIED);
     } else {
+        if (record.change == CONSUMER_SEEK) forward_log_call(call, bytes, size_bytes);
         change(call, &record, !access_owns(s, call, record.consumer.name));
     }
 }
 
 static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct consumer_record record;
-    if (delete_consumer_decode_request(bytes, size_bytes, &record))
-        change(call, &record, false);
-    else
+    if (!delete_consumer_decode_request(bytes, size_bytes, &record)) {
         server_refuse_request(call, "name the consumer: " NAME_RULES);
+        return;
+    }
+    forward_log_call(call, bytes, size_bytes);
+    change(call, &record, false);
 }
 
 const struct rpc_handlers create_consumer_handlers = {.message = create_message};
@@ -119,6 +125,7 @@ static void close_session_message(struct rpc_call *call, const uint8_t *bytes, s
         server_refuse_request(call, "give either `session` or `name`: " NAME_RULES);
         return;
     }
+    if (request.name.size_bytes > 0) forward_log_call(call, bytes, size_bytes);
     struct unary *u = unary_new(call, request.name, session_closed);
     if (u)
         unary_ask(u, &(struct core_event){.type = CORE_EV_CLOSE_SESSION,

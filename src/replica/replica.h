@@ -162,7 +162,7 @@ uint64_t replica_store_memory_bytes(const struct replica *r);
  * *total_bytes to the estimated final value; 0: unknown. */
 uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes);
 /* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because
- * rpc_tls_expires_s may wait for a disk. */
+ * rpc_tls_expiry may wait for a disk. */
 void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s);
 
 /* ---- Reading */

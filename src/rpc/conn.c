@@ -18,7 +18,11 @@ enum {
     RECEIVES_AT_ONCE = 16, /* limit of successive reads, after which the thread serves other
                               connections */
     TX_TIMEOUT_MS = 20000, /* time after which a peer that does not read is disconnected */
-    QUIET_NS = 200000      /* see has_gathered */
+    QUIET_NS = 200000,     /* see has_gathered */
+    /* See show_life. Clients send a PING after 1 s of silence, and servers after 10 s. */
+    SERVER_LIFE_MS = 400,
+    CLIENT_LIFE_MS = 3000,
+    BULK_BYTES = 512
 };
 
 /* ---- Creation and end */
@@ -236,6 +240,26 @@ static void note_encryption(struct rpc_conn *conn) {
     if (stream->identity) conn->identity = *stream->identity;
 }
 
+/* Sends a PING while a long transfer arrives and this side has nothing to send. On a slow link, the
+ * peer's own PING would wait behind its data, and it would take this side for dead. */
+static void show_life(struct rpc_conn *conn, size_t n) {
+    bool is_bulk = conn->server ? atomic_load(&conn->buffered) > 0 : n >= BULK_BYTES;
+    uint64_t every_ms = conn->server ? SERVER_LIFE_MS : CLIENT_LIFE_MS;
+    if (is_bulk && !conn->write_waits && conn->last_rx_ms >= conn->written_ns / 1000000 + every_ms)
+        (void)nghttp2_submit_ping(conn->session, NGHTTP2_FLAG_NONE, NULL);
+}
+
+static void write_output(struct rpc_conn *conn);
+
+/* Lets a client know why its connection ends. */
+static void report_flood(struct rpc_conn *conn) {
+    log_limit(NULL, "control_frames", FLOOD_PER_S, conn->peer);
+    (void)nghttp2_submit_goaway(
+        conn->session, NGHTTP2_FLAG_NONE, nghttp2_session_get_last_proc_stream_id(conn->session),
+        NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)conn->reason, strlen(conn->reason));
+    write_output(conn);
+}
+
 static void take_received(struct rpc_conn *conn, size_t n) {
     conn->last_rx_ms = clock_mono_ms();
     conn->ping_out = false;
@@ -248,7 +272,11 @@ static void take_received(struct rpc_conn *conn, size_t n) {
     }
     ssize_t used = conn->server ? frames_receive(conn, conn->rx_bytes, n)
                                 : nghttp2_session_mem_recv(conn->session, conn->rx_bytes, n);
-    if (used >= 0) return;
+    if (used >= 0) {
+        show_life(conn, n);
+        return;
+    }
+    if (conn->server && conn->is_flooded) report_flood(conn);
     if (conn->server) server_count(conn->server, COUNT_PROTOCOL_ERROR, 1);
     char text[256];
     snprintf(text, sizeof text, "protocol error: %s",

@@ -79,7 +79,8 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name);
 enum { RPC_NAME_BYTES = 128, RPC_UNITS_BYTES = 256 };
 /* The subject of a certificate that the authority has signed (tls.h). */
 struct rpc_identity {
-    char name[RPC_NAME_BYTES];   /* common name */
+    char name
+        [RPC_NAME_BYTES]; /* common name; else the first DNS name, URI or mail address; else serial:HEX */
     char units[RPC_UNITS_BYTES]; /* organizational units, each followed by a newline */
 };
 /* Returns the identity of the other side, or NULL if it has presented no certificate. Valid as long

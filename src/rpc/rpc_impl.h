@@ -153,6 +153,7 @@ struct rpc_conn {
     _Atomic bool retired; /* client: accepts no more calls */
     _Atomic bool greeted; /* the peer's SETTINGS have arrived */
     bool ping_out;
+    bool is_flooded; /* session_take_token has failed */
     uint64_t last_rx_ms, ping_at_ms, handshake_due_ms, dial_at_ms, close_at_ms;
     uint64_t flood_tokens, flood_at_ms;
     char reason[160];          /* why an nghttp2 callback failed */
@@ -250,7 +251,7 @@ void session_set_window(struct rpc_conn *conn, uint32_t size_bytes);
 void session_reset(struct rpc_call *call, uint32_t error_code);
 /* Counts a useless frame: PING, SETTINGS, RST_STREAM, empty DATA and unknown types. Returns false,
  * and sets `reason`, if the peer has sent more than FLOOD_BURST of them at once or FLOOD_PER_S in
- * the long run. Locked. */
+ * the long run. Each DATA frame that is sent permits one more. Locked. */
 bool session_take_token(struct rpc_conn *conn);
 
 /* ---- Calls (call.c) ------------------------------------------------------------------------- */

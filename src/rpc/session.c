@@ -44,6 +44,7 @@ bool session_take_token(struct rpc_conn *conn) {
     }
     if (conn->flood_tokens == 0) {
         snprintf(conn->reason, sizeof conn->reason, "too many control frames");
+        conn->is_flooded = true;
         return false;
     }
     conn->flood_tokens--;
@@ -400,6 +401,8 @@ static int on_send_data(nghttp2_session *session, nghttp2_frame *frame, const ui
     send_buffer_take(&conn->sending, &call->out_head, size_bytes);
     if (!call->out_head) call->out_tail = NULL;
     call_sent(call, size_bytes);
+    /* grpc-go answers DATA with a PING, to measure the link. */
+    if (conn->flood_tokens < FLOOD_BURST) conn->flood_tokens++;
     return 0;
 }
 

@@ -10,7 +10,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
@@ -20,8 +19,7 @@
 
 enum {
     CHECK_MS = 1000, /* the shortest interval between two looks at the files */
-    VERIFY_DEPTH = 4,
-    END_MS = 100 /* limit of the wait in end_use */
+    END_MS = 100     /* limit of the wait in end_use */
 };
 
 enum { CERT_FILE, KEY_FILE, CA_FILE, N_FILES };
@@ -34,13 +32,13 @@ struct file_mark {
 };
 
 struct rpc_tls {
-    char *files[N_FILES]; /* NULL: none */
-    struct logger *log;
-    bool is_watched;                 /* as in rpc_tls_options */
+    char *files[N_FILES];           /* NULL: none */
+    struct rpc_tls_options options; /* without the names of the files */
+    atomic_uint units_version;
     struct file_mark marks[N_FILES]; /* only for the thread that reads the files */
     struct mutex mu;                 /* guards the fields below; never held during file access */
     SSL_CTX *context;
-    int64_t expires_s;
+    struct tls_report report; /* of `context` */
     unsigned version;
     bool is_refreshing; /* a thread reads the files */
     uint64_t checked_ms;
@@ -105,6 +103,12 @@ static replog_status load(const struct rpc_tls *tls, SSL_CTX *context, replog_er
                     ERR_SYSTEM_ERROR(ERR_peek_error())
                         ? "cannot read a private key"
                         : "cannot use this private key with the certificate");
+    /* OpenSSL keeps a key of another type for another certificate, without an error. */
+    if (SSL_CTX_check_private_key(context) != 1)
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "%s: cannot use this private key with the certificate: it has another type",
+            files[KEY_FILE]);
     return REPLOG_OK;
 }
 
@@ -116,7 +120,8 @@ static replog_status make_context(const struct rpc_tls *tls, SSL_CTX **made, rep
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_num_tickets(context, 0);
     (void)SSL_CTX_set_mode(context, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-    SSL_CTX_set_verify_depth(context, VERIFY_DEPTH);
+    SSL_CTX_set_verify_depth(context, TLS_VERIFY_DEPTH);
+    (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     (void)SSL_CTX_set_alpn_protos(context, protocols, sizeof protocols);
     replog_status status = load(tls, context, err);
@@ -128,11 +133,31 @@ static replog_status make_context(const struct rpc_tls *tls, SSL_CTX **made, rep
     return status;
 }
 
-static int64_t expiry_s(SSL_CTX *context) {
-    const X509 *own = SSL_CTX_get0_certificate(context);
-    struct tm at;
-    if (!own || ASN1_TIME_to_tm(X509_get0_notAfter(own), &at) != 1) return 0;
-    return (int64_t)timegm(&at);
+/* Returns the text of a flaw, or NULL if the certificate does not have it. */
+static const char *flaw_text(const struct rpc_tls *tls, struct tls_report *r, enum tls_flaw flaw) {
+    const char *unit = tls->options.unit;
+    if (flaw != FLAW_UNIT) return r->flaws[flaw][0] ? r->flaws[flaw] : NULL;
+    if (!unit || tls_accepts(tls, &r->identity, unit)) return NULL;
+    (void)snprintf(r->flaws[flaw], sizeof r->flaws[flaw],
+                   "the certificate (%.80s) has not the organizational unit \"%.20s\"%s",
+                   r->identity.name, unit,
+                   tls->options.has_unit ? ", or that role in the access file" : "");
+    return r->flaws[flaw];
+}
+
+/* A flaw that the present certificate has, too, does not matter: a single member needs no
+ * clientAuth, for example. After that one has expired, any other one is better. */
+static replog_status check_not_worse(const struct rpc_tls *tls, struct tls_report *fresh,
+                                     replog_error *err) {
+    struct tls_report present;
+    tls_examine(tls->context, tls->options.address, &present);
+    if (present.flaws[FLAW_TIME][0]) return REPLOG_OK;
+    for (enum tls_flaw flaw = 0; flaw < N_FLAWS; flaw++) {
+        const char *text = flaw_text(tls, fresh, flaw);
+        if (text && !flaw_text(tls, &present, flaw))
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: %s", tls->files[CERT_FILE], text);
+    }
+    return REPLOG_OK;
 }
 
 static void take_marks(const struct rpc_tls *tls, struct file_mark marks[N_FILES]) {
@@ -157,16 +182,24 @@ static replog_status refresh(struct rpc_tls *tls, replog_error *err) {
     SSL_CTX *fresh = NULL;
     replog_status status = make_context(tls, &fresh, err);
     if (status) return status;
+    struct tls_report report;
+    tls_examine(fresh, tls->options.address, &report);
+    if (!is_first) status = check_not_worse(tls, &report, err);
+    if (tls_out_of_memory()) status = error_no_memory(err, "the certificates");
+    if (status) {
+        SSL_CTX_free(fresh);
+        return status;
+    }
     memcpy(tls->marks, marks, sizeof marks);
     mutex_lock(&tls->mu);
     SSL_CTX *old = tls->context;
     tls->context = fresh;
-    tls->expires_s = expiry_s(fresh);
+    tls->report = report;
     tls->version++;
     mutex_unlock(&tls->mu);
     SSL_CTX_free(old); /* open connections have references */
     if (!is_first)
-        log_event(tls->log, LOG_INFO, "certificates_reloaded",
+        log_event(tls->options.log, LOG_INFO, "certificates_reloaded",
                   log_text("cert", tls->files[CERT_FILE]));
     return REPLOG_OK;
 }
@@ -184,7 +217,8 @@ static void refresh_if_due(struct rpc_tls *tls) {
     mutex_unlock(&tls->mu);
     if (!is_due) return;
     if (refresh(tls, &err) != REPLOG_OK)
-        log_problem(tls->log, LOG_ERROR, "certificates_invalid", log_text("error", err.text),
+        log_problem(tls->options.log, LOG_ERROR, "certificates_invalid",
+                    log_text("error", err.text),
                     log_text("action", "the old certificates stay in use"));
     mutex_lock(&tls->mu);
     tls->is_refreshing = false;
@@ -238,8 +272,8 @@ replog_status rpc_tls_open(const struct rpc_tls_options *options, struct rpc_tls
     struct rpc_tls *tls = calloc(1, sizeof *tls);
     if (!tls) return error_no_memory(err, "the certificates");
     mutex_init(&tls->mu);
-    tls->log = options->log;
-    tls->is_watched = options->is_watched;
+    tls->options = *options;
+    tls->options.cert = tls->options.key = tls->options.ca = NULL;
     tls->checked_ms = clock_mono_ms();
     replog_status status = REPLOG_OK;
     for (int i = 0; i < N_FILES && !status; i++) {
@@ -275,22 +309,53 @@ unsigned rpc_tls_version(struct rpc_tls *tls) {
     return version;
 }
 
-int64_t rpc_tls_expires_s(struct rpc_tls *tls) {
+struct rpc_tls_expiry rpc_tls_expiry(struct rpc_tls *tls) {
     refresh_if_due(tls);
     mutex_lock(&tls->mu);
-    int64_t expires_s = tls->expires_s;
+    struct rpc_tls_expiry expiry = tls->report.expiry;
     mutex_unlock(&tls->mu);
-    return expires_s;
+    return expiry;
+}
+
+replog_status rpc_tls_check_own(struct rpc_tls *tls, replog_error *err) {
+    mutex_lock(&tls->mu);
+    struct tls_report report = tls->report;
+    mutex_unlock(&tls->mu);
+    if (!report.expiry.at_s)
+        return error_set(err, REPLOG_FAILED_PRECONDITION, "there is no certificate");
+    for (enum tls_flaw flaw = 0; flaw < FLAW_TIME; flaw++) {
+        const char *text = flaw_text(tls, &report, flaw);
+        if (text) return error_set(err, REPLOG_FAILED_PRECONDITION, "%s", text);
+    }
+    return REPLOG_OK;
+}
+
+char *rpc_tls_export(struct rpc_tls *tls) {
+    STACK_OF(X509) *chain = NULL;
+    BIO *out = BIO_new(BIO_s_secmem());
+    mutex_lock(&tls->mu);
+    bool ok = out && PEM_write_bio_X509(out, SSL_CTX_get0_certificate(tls->context)) &&
+              SSL_CTX_get0_chain_certs(tls->context, &chain);
+    for (int i = 0; ok && i < sk_X509_num(chain); i++)
+        ok = PEM_write_bio_X509(out, sk_X509_value(chain, i));
+    ok = ok && PEM_write_bio_PrivateKey(out, SSL_CTX_get0_privatekey(tls->context), NULL, NULL, 0,
+                                        NULL, NULL);
+    mutex_unlock(&tls->mu);
+    char *bytes = NULL;
+    long n = ok ? BIO_get_mem_data(out, &bytes) : 0;
+    char *text = n > 0 ? strndup(bytes, (size_t)n) : NULL;
+    BIO_free(out);
+    return text;
 }
 
 /* ---- Connections */
 
 struct logger *tls_log(const struct rpc_tls *tls) {
-    return tls->log;
+    return tls->options.log;
 }
 
 SSL *tls_connection(struct rpc_tls *tls, bool is_server) {
-    if (!tls->is_watched) refresh_if_due(tls);
+    if (!tls->options.is_watched) refresh_if_due(tls);
     mutex_lock(&tls->mu);
     SSL *ssl = SSL_new(tls->context);
     mutex_unlock(&tls->mu);
@@ -304,82 +369,15 @@ SSL *tls_connection(struct rpc_tls *tls, bool is_server) {
     return ssl;
 }
 
-/* Copies a part of a subject. Returns false if it does not fit, or has a character that has a
- * meaning elsewhere, such as a newline. */
-static bool copy_entry(const X509_NAME *subject, int at, char *text, size_t size_bytes) {
-    const ASN1_STRING *value = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
-    unsigned char *utf8;
-    int n = ASN1_STRING_to_UTF8(&utf8, value);
-    if (n < 0) return false;
-    bool fits = (size_t)n < size_bytes;
-    for (int i = 0; i < n && fits; i++) fits = utf8[i] >= ' ' && utf8[i] != 127;
-    if (fits) {
-        memcpy(text, utf8, (size_t)n);
-        text[n] = '\0';
-    }
-    OPENSSL_free(utf8);
-    return fits;
+bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity, const char *unit) {
+    const struct rpc_tls_options *o = &tls->options;
+    return o->has_unit ? o->has_unit(o->user, identity, unit) : tls_has_unit(identity, unit);
 }
 
-static void read_identity(const X509 *cert, struct rpc_identity *identity) {
-    memset(identity, 0, sizeof *identity);
-    const X509_NAME *subject = X509_get_subject_name(cert);
-    int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-    if (at < 0 || !copy_entry(subject, at, identity->name, sizeof identity->name))
-        identity->name[0] = '\0';
-    size_t used = 0;
-    for (at = -1;
-         (at = X509_NAME_get_index_by_NID(subject, NID_organizationalUnitName, at)) >= 0;) {
-        size_t room = sizeof identity->units - used - 1; /* for the newline */
-        if (!copy_entry(subject, at, identity->units + used, room)) continue;
-        used += strlen(identity->units + used);
-        identity->units[used++] = '\n';
-        identity->units[used] = '\0';
-    }
+void rpc_tls_units_changed(struct rpc_tls *tls) {
+    atomic_fetch_add(&tls->units_version, 1);
 }
 
-bool tls_identity(SSL *ssl, struct rpc_identity *identity) {
-    const X509 *cert = SSL_get0_peer_certificate(ssl);
-    memset(identity, 0, sizeof *identity);
-    if (cert) read_identity(cert, identity);
-    return cert != NULL;
-}
-
-bool tls_has_unit(const struct rpc_identity *identity, const char *unit) {
-    size_t n = strlen(unit);
-    for (const char *at = identity->units; *at; at = strchr(at, '\n') + 1)
-        if (strncmp(at, unit, n) == 0 && at[n] == '\n') return true;
-    return false;
-}
-
-/* ---- The own certificate */
-
-static bool names_host(X509 *cert, const char *host) {
-    return X509_check_ip_asc(cert, host, 0) == 1 ||
-           X509_check_host(cert, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1;
-}
-
-replog_status rpc_tls_check_own(struct rpc_tls *tls, const char *unit, const char *address,
-                                replog_error *err) {
-    char host[256] = "";
-    struct rpc_identity identity;
-    struct address a;
-    if (address_parse(address, &a) && a.host_bytes < sizeof host) {
-        memcpy(host, a.host, a.host_bytes);
-        host[a.host_bytes] = '\0';
-    }
-    mutex_lock(&tls->mu);
-    X509 *cert = SSL_CTX_get0_certificate(tls->context);
-    bool has_name = cert && names_host(cert, host);
-    if (cert) read_identity(cert, &identity);
-    mutex_unlock(&tls->mu);
-    if (!cert) return error_set(err, REPLOG_FAILED_PRECONDITION, "there is no certificate");
-    if (!tls_has_unit(&identity, unit))
-        return error_set(err, REPLOG_FAILED_PRECONDITION,
-                         "the certificate (%s) has not the organizational unit \"%s\"",
-                         identity.name, unit);
-    if (!has_name)
-        return error_set(err, REPLOG_FAILED_PRECONDITION,
-                         "the certificate (%s) does not name %.100s", identity.name, host);
-    return REPLOG_OK;
+unsigned tls_units_version(const struct rpc_tls *tls) {
+    return atomic_load(&tls->units_version);
 }

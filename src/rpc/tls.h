@@ -2,7 +2,7 @@
  * the certificates of the other side. One object serves any number of servers and channels.
  *
  * The files are read again when they change, at most once a second. Open connections continue. If
- * the new files are wrong, the old certificates stay in use, and the reason is logged once a
+ * the new files are wrong, or have a flaw that the old ones lack, the old certificates stay in use, and the reason is logged once a
  * minute. The files therefore need not be replaced at one moment. While one thread reads them, all
  * others use the old certificates.
  *
@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "replog/status.h"
+#include "rpc/rpc.h"
 
 struct logger;
 struct rpc_tls;
@@ -23,13 +23,20 @@ struct rpc_tls_options {
     /* The own certificate, followed by those between it and the authority, and its private key.
      * NULL: none, which only a client can do without. */
     const char *cert, *key;
-    /* Authorities: the certificate of the other side must lead to one of them. NULL: those that
+    /* Authorities: the certificate of the other side must lead to one of them, root or not. NULL: those that
      * the system trusts. Do not use these for a server: they would vouch for clients. */
     const char *ca;
     struct logger *log; /* borrowed; NULL: the log of the process */
-    /* The files are read again by rpc_tls_version and rpc_tls_expires_s only, which the owner calls
+    /* The files are read again by rpc_tls_version and rpc_tls_expiry only, which the owner calls
      * regularly. New connections then never wait for a disk. Otherwise they read the files, too. */
     bool is_watched;
+    /* For a certificate that is used by both a server and channels: the address that it must name,
+     * and the unit that it must have. Both borrowed. NULL: only its time is checked. */
+    const char *address, *unit;
+    /* Decides whether an owner has a unit (tls_unit of a channel). Any thread. NULL: the subject
+     * must contain it. */
+    bool (*has_unit)(void *user, const struct rpc_identity *identity, const char *unit);
+    void *user;
 };
 
 /* Reads the files. INVALID_ARGUMENT: one cannot be read or is malformed, or the key belongs to
@@ -41,12 +48,21 @@ void rpc_tls_close(struct rpc_tls *tls);
 /* Returns a number that changes when the files were read again. Reads changed files first, unless
  * another thread does so. */
 unsigned rpc_tls_version(struct rpc_tls *tls);
-/* Returns the time at which the own certificate expires, in seconds since 1970. 0: there is none.
- * Reads changed files like rpc_tls_version. */
-int64_t rpc_tls_expires_s(struct rpc_tls *tls);
-/* Checks that other sides will accept the own certificate: that it has an organizational unit, and
- * names the host of an address. FAILED_PRECONDITION: it does not; the text has the reason. */
-replog_status rpc_tls_check_own(struct rpc_tls *tls, const char *unit, const char *address,
-                                replog_error *err);
+/* The certificate that expires first: the own one, an issuer of it, or an authority. */
+struct rpc_tls_expiry {
+    int64_t at_s; /* since 1970; 0: there is no own certificate */
+    char name[RPC_NAME_BYTES];
+};
+/* Returns that certificate. Reads changed files like rpc_tls_version. */
+struct rpc_tls_expiry rpc_tls_expiry(struct rpc_tls *tls);
+/* Checks that other sides will accept the own certificate, apart from its time.
+ * FAILED_PRECONDITION: they will not; the text has the reason. */
+replog_status rpc_tls_check_own(struct rpc_tls *tls, replog_error *err);
+/* Reports that `has_unit` may have other results. Connections whose server has lost its unit end
+ * with their next write. */
+void rpc_tls_units_changed(struct rpc_tls *tls);
+/* Returns the own certificates and the key that are in use, as one string in PEM format. The caller
+ * frees it. Returns NULL if out of memory. */
+char *rpc_tls_export(struct rpc_tls *tls);
 
 #endif

@@ -1,4 +1,4 @@
-/* tls_impl.h: internal declarations of tls.c (credentials) and transport_tls.c (streams). */
+/* tls_impl.h: internal declarations of tls.c (credentials), tls_certificate.c and transport_tls.c (streams). */
 #ifndef RPC_TLS_IMPL_H
 #define RPC_TLS_IMPL_H
 
@@ -20,10 +20,30 @@ SSL *tls_connection(struct rpc_tls *tls, bool is_server);
 bool tls_out_of_memory(void);
 /* Returns the log for problems with connections. */
 struct logger *tls_log(const struct rpc_tls *tls);
-/* Writes the subject of the other side's certificate. Returns false if it has presented none. */
-bool tls_identity(SSL *ssl, struct rpc_identity *identity);
-/* Returns true if the identity has that organizational unit. */
+/* Returns true if the owner of a certificate has that unit, according to `has_unit`. */
+bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity, const char *unit);
+/* Returns a number that changes with rpc_tls_units_changed. */
+unsigned tls_units_version(const struct rpc_tls *tls);
+
+/* ---- tls_certificate.c */
+
+enum { TLS_VERIFY_DEPTH = 4 };
+/* Reasons for which the other side would refuse the own certificate. */
+enum tls_flaw { FLAW_UNIT, FLAW_CHAIN, FLAW_SERVER, FLAW_CLIENT, FLAW_HOST, FLAW_TIME, N_FLAWS };
+struct tls_report {
+    struct rpc_identity identity;
+    struct rpc_tls_expiry expiry;
+    char flaws[N_FLAWS][360]; /* a text for each one that it has; not FLAW_UNIT, which changes */
+};
+/* Examines the own certificate. `address`: as in rpc_tls_options. */
+void tls_examine(SSL_CTX *context, const char *address, struct tls_report *report);
+void tls_read_identity(const X509 *cert, struct rpc_identity *identity);
+/* Returns true if the subject has that organizational unit. */
 bool tls_has_unit(const struct rpc_identity *identity, const char *unit);
+/* Logs the certificates of the other side that expire soon. */
+void tls_warn_of_expiry(SSL *ssl, struct logger *log, const char *address);
+
+/* ---- transport_tls.c */
 
 /* What a server that requires TLS sends to a client of HTTP/2 without TLS: GOAWAY with the error
  * INADEQUATE_SECURITY. It must not be preceded by SETTINGS. Stock clients would take that for a

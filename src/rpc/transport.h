@@ -87,7 +87,7 @@ struct transport {
      * `accepted` owns the stream and may close it at once. It returns the time until the next
      * stream may be accepted, in ms. With port 0 the system chooses one;
      * *port is set in both cases. INVALID_ARGUMENT: malformed address. UNAVAILABLE: the address is
-     * in use. RESOURCE_EXHAUSTED: out of memory or threads. */
+     * in use, or not one of this machine. RESOURCE_EXHAUSTED: out of memory or threads. */
     replog_status (*listen)(const struct transport *transport, const char *address,
                             uint32_t (*accepted)(void *user, struct byte_stream *stream),
                             void *user, struct listener **listener, uint16_t *port,

@@ -444,12 +444,16 @@ static bool start_dialling(struct tcp_stream *s, const char *address) {
 /* ---- Streams */
 
 /* Ends an operation that has been started. Returns the number of bytes that it transferred at once,
- * or an error. nng completes partly written operations, so aborting never loses count of bytes. */
+ * or an error. nng completes partly written operations, so aborting never loses count of bytes.
+ *
+ * From nng 1.12 on, an abort replaces the result of an operation that has finished. So only one that
+ * seems to wait is aborted. If it finishes just then, its count is still right, and an error of the
+ * socket shows again in the next operation. */
 static ssize_t finish_now(struct tcp_stream *s, nng_aio *aio) {
-    nng_aio_abort(aio, NNG_EAGAIN);
+    if (nng_aio_count(aio) == 0 && nng_aio_result(aio) == 0) nng_aio_abort(aio, NNG_EAGAIN);
     nng_aio_wait(aio);
     int rv = nng_aio_result(aio);
-    if (rv == 0) return (ssize_t)nng_aio_count(aio);
+    if (rv == 0 || nng_aio_count(aio) > 0) return (ssize_t)nng_aio_count(aio);
     if (rv == NNG_EAGAIN) return STREAM_AGAIN;
     set_error(s, rv);
     return STREAM_FAILED;
@@ -645,8 +649,8 @@ static replog_status listen_on_name(struct listener *l, const char *address, uin
     for (unsigned i = 0; i < found.n && rv != 0 && rv != NNG_EADDRINUSE; i++)
         rv = listen_on(l, found.addresses[i], *port);
     if (rv != 0)
-        return error_set(err, rv == NNG_EADDRINVAL ? REPLOG_INVALID_ARGUMENT : REPLOG_UNAVAILABLE,
-                         "cannot listen on %s: %s", address, nng_strerror(rv));
+        return error_set(err, REPLOG_UNAVAILABLE, "cannot listen on %s: %s", address,
+                         nng_strerror(rv));
     int bound = 0;
     nng_stream_listener_get_int(l->nng, NNG_OPT_TCP_BOUND_PORT, &bound);
     *port = (uint16_t)bound;

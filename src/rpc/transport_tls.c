@@ -53,6 +53,7 @@ struct tls_stream {
     atomic_uint waits;          /* events that the owner waits for */
     atomic_bool is_busy;        /* the owner may need any event, whatever it waits for */
     struct rpc_identity identity;
+    unsigned units_version; /* with which the identity was accepted */
     char host[HOST_BYTES], text[320];
 };
 
@@ -297,14 +298,15 @@ static ssize_t find_type(struct tls_stream *s) {
 
 /* Checks the certificate beyond what OpenSSL does. */
 static bool accepts_identity(struct tls_stream *s) {
-    if (tls_identity(s->ssl, &s->identity)) s->base.identity = &s->identity;
     const char *unit = s->is_server ? NULL : s->transport->unit;
-    if (!unit || tls_has_unit(&s->identity, unit)) return true;
+    s->units_version = tls_units_version(s->transport->tls);
+    if (!unit || tls_accepts(s->transport->tls, &s->identity, unit)) return true;
     char text[300];
-    (void)snprintf(text, sizeof text,
-                   "the certificate of the server (%s) has not the organizational unit \"%s\"",
-                   s->identity.name, unit);
-    s->base.is_rejected = true;
+    (void)snprintf(
+        text, sizeof text,
+        "the certificate of the server (%s) has not the organizational unit \"%s\", or the access file denies it",
+        s->identity.name, unit);
+    s->base.is_rejected = !s->is_open;
     (void)fail(s, text);
     return false;
 }
@@ -330,7 +332,13 @@ static ssize_t shake_hands(struct tls_stream *s) {
     if (done != 1 && !waits) return fail_handshake(s);
     status = flush(s);
     if (waits || status) return status ? status : STREAM_AGAIN;
+    const X509 *cert = SSL_get0_peer_certificate(s->ssl);
+    if (cert) {
+        tls_read_identity(cert, &s->identity);
+        s->base.identity = &s->identity;
+    }
     if (!accepts_identity(s)) return STREAM_FAILED;
+    if (s->is_server) tls_warn_of_expiry(s->ssl, tls_log(s->transport->tls), s->base.peer);
     s->is_open = true;
     return 0;
 }
@@ -417,6 +425,8 @@ static ssize_t tls_writev(struct byte_stream *stream, const struct iovec *iov, u
         ssize_t written = s->inner->ops->writev(s->inner, iov, n);
         return written == STREAM_FAILED ? fail(s, s->inner->error) : written;
     }
+    if (s->units_version != tls_units_version(s->transport->tls) && !accepts_identity(s))
+        return STREAM_FAILED;
     status = flush(s);
     if (status) return status;
     size_t total_bytes = 0, written_bytes = s->owed_bytes;

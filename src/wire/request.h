@@ -16,5 +16,8 @@ enum { REQUEST_RESERVED_FIELD = 15 };
 bool request_find(struct slice message, uint32_t number, struct pb_field *field);
 /* Returns true if the message has REQUEST_RESERVED_FIELD, with any type and value. */
 bool request_has_reserved(struct slice message);
+/* Writes the fields of a request for the method at `path`, such as "change=REMOVE id=3". Accepts
+ * any bytes. Omits unknown fields, and those that do not fit. */
+void request_describe(const char *path, struct slice message, char *text, size_t size);
 
 #endif

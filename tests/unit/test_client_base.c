@@ -228,13 +228,16 @@ static void test_one_member_refuses_the_client(void **state) {
     const replog_status status = REPLOG_UNAUTHENTICATED;
     assert_int_equal(client_endpoints_parse(&c, "a:1,b:1,c:1", NULL), REPLOG_OK);
     for (int i = 0; i < 5; i++)
-        assert_int_equal(client_call_status_locked(&c, 1, &refused, status), REPLOG_UNAVAILABLE, "");
-    assert_int_equal(client_call_status_locked(&c, 0, &refused, status), REPLOG_UNAVAILABLE, "");
-    assert_int_equal(client_call_status_locked(&c, 1, &begun, REPLOG_OK), REPLOG_OK, "");
-    assert_int_equal(client_call_status_locked(&c, 2, &refused, status), REPLOG_UNAVAILABLE, "");
-    assert_int_equal(client_call_status_locked(&c, 1, &refused, status), status); /* the last one */
-    assert_int_equal(client_call_status_locked(&c, 1, &refused, status), REPLOG_UNAVAILABLE, "");
-    assert_int_equal(client_call_status_locked(&c, 1, &begun, status), status); /* a wrong token */
+        assert_int_equal(client_call_status_locked(&c, 1, &refused, status, ""),
+                         REPLOG_UNAVAILABLE);
+    assert_int_equal(client_call_status_locked(&c, 0, &refused, status, ""), REPLOG_UNAVAILABLE);
+    assert_int_equal(client_call_status_locked(&c, 1, &begun, REPLOG_OK, ""), REPLOG_OK);
+    assert_int_equal(client_call_status_locked(&c, 2, &refused, status, ""), REPLOG_UNAVAILABLE);
+    assert_int_equal(client_call_status_locked(&c, 1, &refused, status, ""),
+                     status); /* the last one */
+    assert_int_equal(client_call_status_locked(&c, 1, &refused, status, ""), REPLOG_UNAVAILABLE);
+    assert_int_equal(client_call_status_locked(&c, 1, &begun, status, ""),
+                     status); /* a wrong token */
 }
 
 int main(void) {

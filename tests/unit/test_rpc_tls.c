@@ -290,9 +290,18 @@ static void test_unsuitable_for_a_member(void **state) {
                  {"elsewhere", "127.0.0.1:7400", "does not name 127.0.0.1"},
                  {"impostor", "127.0.0.1:7400", "has not the organizational unit \"member\""}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct rpc_tls *tls = certs_open(cases[i].name, NULL);
+        char cert[80], key[80];
+        (void)snprintf(cert, sizeof cert, "%s.crt", cases[i].name);
+        (void)snprintf(key, sizeof key, "%s.key", cases[i].name);
+        const struct rpc_tls_options options = {.cert = certs_path(cert),
+                                                .key = certs_path(key),
+                                                .ca = certs_path("ca.crt"),
+                                                .address = cases[i].address,
+                                                .unit = "member"};
+        struct rpc_tls *tls = NULL;
         replog_error err = {.text = ""};
-        replog_status status = rpc_tls_check_own(tls, "member", cases[i].address, &err);
+        assert_int_equal(rpc_tls_open(&options, &tls, &err), REPLOG_OK);
+        replog_status status = rpc_tls_check_own(tls, &err);
         assert_int_equal(status != REPLOG_OK, cases[i].text[0] != '\0');
         if (!strstr(err.text, cases[i].text)) fail_msg("%s", err.text);
         rpc_tls_close(tls);

@@ -287,14 +287,14 @@ static void administrative_calls_are_logged(void **state) {
     (void)state;
     static struct server s;
     static const char truncate[] = "/replog.v1.Log/Truncate";
-    access_log_call(&s, &(struct rpc_call){0}, truncate); /* without TLS */
+    access_log_call(&s, &(struct rpc_call){0}, truncate, "upto=7"); /* without TLS */
     assert_string_equal(last_line, "admin_call method=Truncate caller=anonymous "
                                    "address=10.0.0.9:555 forwarded_by=\"\"");
     assert_int_equal(access_start(&s, &err), REPLOG_OK);
     const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n"};
-    access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate);
+    access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=\"?J??rg B?\" "));
-    access_log_call(&s, &(struct rpc_call){&member, NULL, "3", "ann", "admin"}, truncate);
+    access_log_call(&s, &(struct rpc_call){&member, NULL, "3", "ann", "admin"}, truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=ann address=10.0.0.9:555 forwarded_by=3"));
     access_free(&s);
 }

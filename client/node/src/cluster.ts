@@ -69,13 +69,14 @@ export class Cluster {
     const metadata = new grpc.Metadata();
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
     if (!isRead) metadata.set("replog-forward", this.forwards ? "brief" : "no");
-    const leftMs = deadlineMs - performance.now();
+    const startMs = performance.now(), leftMs = deadlineMs - startMs;
     const path = `/replog.v1.Log/${method}`;
     this.#identity.name(metadata);
     const call = new Call(channel, member.address, path, metadata, leftMs, this.#identity);
     this.#calls.add(call);
     call.stream.on("status", () => {
       this.#calls.delete(call);
+      member.noteEnd(channel, call.end!, performance.now() - startMs);
       if (!isRead) this.#follow(member, call.end!);
     });
     return call;

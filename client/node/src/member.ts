@@ -10,9 +10,13 @@ const CONNECT_MS = 1000; // other members are tried after this time
 const REDIAL_MS = 10000; // a slow connection attempt is abandoned after this time
 const AVOID_MS = 2000;
 const UNREACHABLE_MS = 3000; // longer than an election
+// grpc-js ends a connection if a PING is late, even while data moves. On a slow link it waits behind
+// a large message. So the time grows if a member that seemed silent accepts the next connection.
+const PING_MS = 2000;
+const MAX_PING_MS = 32000;
+const FORGET_MS = 300000;
 const CHANNEL_OPTIONS: grpc.ChannelOptions = {
   "grpc.keepalive_time_ms": 1000,
-  "grpc.keepalive_timeout_ms": 2000,
   "grpc.enable_retries": 0,
   "grpc.use_local_subchannel_pool": 1,
   "grpc.service_config_disable_resolution": 1,
@@ -40,6 +44,8 @@ export class Member {
   #channel?: grpc.Client;
   #connecting?: Promise<grpc.Client>;
   #dialedMs = 0;
+  #pingMs = PING_MS;
+  #droppedMs = -Infinity;
   #down?: { firstMs: number; lastMs: number };
 
   constructor(readonly address: string, readonly tls?: Tls) {}
@@ -65,6 +71,15 @@ export class Member {
     return channel;
   }
 
+  /** Notes the end of a call on a channel, which has lasted for some time. */
+  noteEnd(channel: grpc.Client, end: grpc.StatusObject, lastedMs: number): void {
+    if (channel !== this.#channel || end.code !== grpc.status.UNAVAILABLE
+      || !/Connection dropped/.test(end.details) || lastedMs < this.#pingMs) return;
+    this.#pingMs = Math.min(4 * this.#pingMs, MAX_PING_MS);
+    this.#droppedMs = performance.now();
+    this.close();
+  }
+
   close(): void {
     this.#channel?.close();
     this.#channel = undefined;
@@ -80,7 +95,9 @@ export class Member {
 
   #dial(): grpc.Client {
     const host = this.address.replace(/^\[|\]?:\d+$/g, "");
+    if (performance.now() > this.#droppedMs + FORGET_MS) this.#pingMs = PING_MS;
     const options = { ...CHANNEL_OPTIONS };
+    options["grpc.keepalive_timeout_ms"] = this.#pingMs;
     // Node does not allow an IP address as SNI. The certificate is still checked against `host`.
     if (this.tls && isIP(host)) options["grpc.ssl_target_name_override"] = "replog";
     this.close();
@@ -99,7 +116,8 @@ export class Member {
     } catch (error) {
       if (this.#isReady()) return channel;
       const { status, message } = expected(error);
-      if (status !== "DEADLINE_EXCEEDED") this.close();
+      if (status !== "DEADLINE_EXCEEDED" || this.#pingMs > PING_MS) this.close();
+      this.#pingMs = PING_MS;
       this.#down = { firstMs: performance.now(), ...this.#down, lastMs: performance.now() };
       this.isRefused = /certificate|SSL routines/.test(message);
       const hint = /Protocol error/.test(message) ? "; if it uses TLS, set the option tls" : "";

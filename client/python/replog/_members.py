@@ -31,6 +31,9 @@ CHANNEL_OPTIONS = (
     ("grpc.keepalive_timeout_ms", 1000),
     ("grpc.http2.ping_timeout_ms", 1000),
     ("grpc.http2.max_pings_without_data", 0),
+    # The PINGs that size the window would wait behind a large reply, and exceed that timeout.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", 4 << 20),
     ("grpc.min_reconnect_backoff_ms", 1000),  # gRPC uses this as the timeout for connecting
     ("grpc.use_local_subchannel_pool", 1),  # a new channel inherits no back-off
     ("grpc.enable_retries", 0),
