@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 #include "base/logger.h"
 #include "peer.desc.h"
 #include "replog.desc.h"
-#include "replica/damage.h"
+#include "server/aside.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
 #include "server/call/gzip.h"
@@ -89,7 +89,8 @@ static replog_status open_store(void *ctx, const char *dir, struct store **store
         .dir = dir,
         .write_buffer_bytes = s->options.store_write_buffer_bytes,
         .block_cache_bytes = s->options.store_block_cache_bytes};
-    return store_rocksdb_open(&options, store, err);
+    replog_status status = aside_finish(dir, err);
+    return status ? status : store_rocksdb_open(&options, store, err);
 }
 
 static void close_store(void *ctx, struct store *store) {
@@ -97,39 +98,16 @@ static void close_store(void *ctx, struct store *store) {
     store_close(store);
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw) {
-    (void)st;
-    (void)type;
-    (void)ftw;
-    return remove(path);
-}
-
-static void remove_tree(const char *path) {
-    (void)nftw(path, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
-}
-
 static void drop_aside(void *ctx, const char *path) {
-    char aside[OPTIONS_PATH_BYTES + 32];
     (void)ctx;
-    for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
-        damage_aside_path(aside, sizeof aside, path, n);
-        remove_tree(aside);
-    }
+    aside_drop(path);
 }
 
-/* Renames a directory. Those that were renamed earlier stay, because the first one has the most
- * records. If there are DAMAGE_MAX_ASIDE already, deletes the newest of them. */
+/* The store may still be open. open_store finishes the work for it. */
 static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
-    char aside[OPTIONS_PATH_BYTES + 32];
     (void)ctx;
-    if (access(path, F_OK) && errno == ENOENT) return REPLOG_OK;
-    unsigned n = 1;
-    damage_aside_path(aside, sizeof aside, path, n);
-    while (n < DAMAGE_MAX_ASIDE && access(aside, F_OK) == 0)
-        damage_aside_path(aside, sizeof aside, path, ++n);
-    remove_tree(aside);
-    if (rename(path, aside)) return error_errno(err, errno, "cannot set %s aside", path);
-    return REPLOG_OK;
+    replog_status status = aside_begin(path, err);
+    return status || strcmp(strrchr(path, '/'), "/store") == 0 ? status : aside_finish(path, err);
 }
 
 void server_use_system(struct server *s) {
@@ -269,8 +247,37 @@ static replog_status start_rpc(struct server *s, replog_error *err) {
     return rpc_server_start(&options, list.services, N_SERVICES, &s->rpc, err);
 }
 
+/* Refuses settings with which the disk can never accept and drop a log file. A member that has data
+ * starts with a warning, so that they can be read. */
+static replog_status check_disk_size(struct server *s, const char *wal, replog_error *err) {
+    const struct options *o = &s->options;
+    const struct disk *disk = s->io.disk;
+    struct wal_path manifest;
+    replog_error why;
+    uint64_t free_bytes, total_bytes;
+    replog_status status = disk->make_dir(disk->ctx, o->dir, NULL);
+    if (!status)
+        status = disk->free_bytes(disk->ctx, access(wal, F_OK) ? o->dir : wal, &free_bytes,
+                                  &total_bytes, NULL);
+    if (status || total_bytes == 0 || total_bytes >= o->reserve_bytes + o->segment_bytes)
+        return REPLOG_OK;
+    error_set(&why, REPLOG_INVALID_ARGUMENT,
+              "the disk of %s has %" PRIu64 " KiB, which is less than reserve_bytes (%" PRIu64
+              " KiB) and one log file (%" PRIu64 " KiB): use a larger disk, or lower "
+              "segment_bytes, store_write_buffer_bytes or reserve_bytes",
+              o->dir, total_bytes >> 10, o->reserve_bytes >> 10, o->segment_bytes >> 10);
+    (void)snprintf(manifest.text, sizeof manifest.text, "%s/wal/MANIFEST", o->dir);
+    if (access(manifest.text, F_OK)) return error_set(err, why.status, "%s", why.text);
+    log_problem(&s->log, LOG_WARN, "disk_too_small", log_text("error", why.text));
+    return REPLOG_OK;
+}
+
 static replog_status open_data(struct server *s, replog_error *err) {
-    replog_status status = retention_load(s, err);
+    struct wal_path wal;
+    (void)snprintf(wal.text, sizeof wal.text, "%s/wal", s->options.dir);
+    replog_status status = aside_finish(wal.text, err);
+    if (status == REPLOG_OK) status = check_disk_size(s, wal.text, err);
+    if (status == REPLOG_OK) status = retention_load(s, err);
     if (status == REPLOG_OK) status = open_replica(s, err);
     if (status == REPLOG_OK) status = replica_load(s->replica, err);
     if (status == REPLOG_OK) status = write_pid(s, err);

@@ -131,7 +131,8 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         return;
     }
     rpc_call_attach(call, p);
-    if (!(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP)) return;
+    p->is_refused = !(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP);
+    if (p->is_refused) return;
     if (is_here || !p->may_forward)
         e->handlers.message(call, bytes, size_bytes);
     else
@@ -146,7 +147,7 @@ static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_
         begin(call, bytes, size_bytes);
     else if (p->is_relayed)
         relay_request(p, bytes, size_bytes);
-    else
+    else if (!p->is_refused)
         p->entry->handlers.message(call, bytes, size_bytes);
 }
 
@@ -157,7 +158,7 @@ static void on_end(struct rpc_call *call) {
         if (e->is_stream) rpc_finish(call, REPLOG_OK, NULL);
     } else if (p->is_relayed) {
         relay_end(p);
-    } else if (p->entry->handlers.end) {
+    } else if (!p->is_refused && p->entry->handlers.end) {
         p->entry->handlers.end(call);
     }
 }
@@ -166,7 +167,7 @@ static void on_writable(struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
     if (p && p->is_relayed)
         relay_writable(p);
-    else if (p && p->entry->handlers.writable)
+    else if (p && !p->is_refused && p->entry->handlers.writable)
         p->entry->handlers.writable(call);
 }
 
@@ -174,7 +175,7 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
     struct passage *p = rpc_call_attached(call);
     if (!p) return;
     (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, p->size_bytes);
-    if (p->may_forward && !forward_closed(p, status)) return;
+    if (p->is_refused || (p->may_forward && !forward_closed(p, status))) return;
     if (p->entry->handlers.closed) p->entry->handlers.closed(call, status, text);
 }
 

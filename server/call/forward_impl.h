@@ -55,6 +55,7 @@ struct passage {
     _Atomic enum need need; /* see needs.h */
     bool is_brief; /* the client can ask other members, and must not wait at one that is cut off */
     bool may_forward; /* the client permits it, and the request is stored */
+    bool is_refused;  /* the call has ended before the method has seen it */
     bool is_relayed;  /* a stream whose first request has a reply from the leader */
     enum phase phase;
     bool may_be_logged; /* the outcome of an earlier attempt is unknown */

@@ -153,7 +153,9 @@ static void put_log(struct buffer *out, struct server *s) {
     gauge(out, "log_segments", "Files of the log.", wal_n_segments(log));
     counter(out, "scrubbed_bytes_total", "Bytes of log checked in the background.",
             stats_get(&t->scrubbed_bytes));
-    counter(out, "scrub_errors_total", "Damage found by the background check.",
+    counter(out, "scrubbed_store_bytes_total", "Bytes of the store checked in the background.",
+            stats_get(&t->scrubbed_store_bytes));
+    counter(out, "scrub_errors_total", "Damage and other errors found by the background check.",
             stats_get(&t->scrub_errors));
     gauge(out, "damaged", "1 if damage was found in the log.", replica_is_damaged(s->replica));
 }
@@ -166,6 +168,9 @@ static void put_disk(struct buffer *out, const struct replica_stats *t) {
           stats_get(&t->disk_free_bytes));
     gauge(out, "disk_reserve_bytes", "With less available space, this member lacks disk space.",
           stats_get(&t->disk_reserve_bytes));
+    gauge(out, "store_room_bytes",
+          "Disk space that is kept free for compactions of the store, beyond the reserve.",
+          stats_get(&t->store_room_bytes));
 }
 
 static void put_ended_calls(void *out, const char *path, replog_status status, uint64_t n) {

@@ -161,6 +161,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->heard_ms = c->now_ms;
     times_received(c, p, msg);
     report->space_low = msg->space_low;
+    report->takes_deletes = msg->takes_deletes;
     report->store_lag_ms = msg->store_lag_ms;
     report->is_stalled = msg->is_stalled;
     report->misses_receiver = msg->misses_receiver;

@@ -47,9 +47,11 @@ struct disk {
                           replog_error *err);
     void (*close)(struct disk_file *file);
     /* Reads size_bytes at offset. *got is the number of bytes read, which is lower only at the end
-     * of the file. */
+     * of the file. DATA_LOSS: the disk has failed to deliver one place several times. */
     replog_status (*read)(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset,
                           size_t *got, replog_error *err);
+    /* Drops the file from the page cache, so that reads go to the disk. May be NULL. */
+    void (*uncache)(struct disk_file *file);
     /* Writes n pieces at offset, one after the other, and extends the file if necessary. n has no
      * limit. After an error, any part may have been written. */
     replog_status (*write)(struct disk_file *file, const struct iovec *pieces, size_t n,

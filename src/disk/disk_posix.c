@@ -31,6 +31,7 @@
 
 enum {
     PIECES_AT_ONCE = 256, /* less than IOV_MAX; takes 4 KiB of stack */
+    READ_ATTEMPTS = 3,
     FILE_MODE = 0640,
     DIR_MODE = 0750,
     DISK_PIECE_BYTES = 256 << 10,
@@ -163,15 +164,29 @@ static void posix_close(struct disk_file *file) {
     free(file);
 }
 
+/* Returns true for the errors of a bad sector, and of a wrong checksum of the file system. */
+static bool is_bad_data(int errnum) {
+    return errnum == EIO || errnum == EBADMSG || errnum == EUCLEAN;
+}
+
+static void posix_uncache(struct disk_file *file) {
+    (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_DONTNEED);
+}
+
 static replog_status posix_read(struct disk_file *file, void *data, size_t size_bytes,
                                 uint64_t offset, size_t *got, replog_error *err) {
     size_t done = 0;
-    while (done < size_bytes) {
+    for (unsigned failures = 0; done < size_bytes;) {
         ssize_t n =
             pread(file->fd, (uint8_t *)data + done, size_bytes - done, (off_t)(offset + done));
         if (n < 0 && errno == EINTR) continue;
-        if (n < 0) return disk_errno(err, errno, "read", file->path);
+        if (n < 0 && !is_bad_data(errno)) return disk_errno(err, errno, "read", file->path);
+        if (n < 0 && ++failures < READ_ATTEMPTS) continue;
+        if (n < 0)
+            return error_set(err, REPLOG_DATA_LOSS, "read %s: offset %" PRIu64 ": %s", file->path,
+                             offset + done, strerror(errno));
         if (n == 0) break;
+        failures = 0;
         done += (size_t)n;
     }
     if (file->reads_ahead && done == size_bytes && done >= AHEAD_FROM_BYTES) {
@@ -443,6 +458,7 @@ const struct disk *disk_posix(void) {
         .open = posix_open,
         .close = posix_close,
         .read = posix_read,
+        .uncache = posix_uncache,
         .write = posix_write,
         .write_direct = posix_write_direct,
         .write_zeros = posix_write_zeros,

@@ -334,11 +334,11 @@ static void take_snapshot(void *user, uint64_t seq) {
 static bool make_workers(struct replica *r) {
     const struct replica_options *o = &r->options;
     if (o->fills_ahead) {
-        r->fill = fill_worker_new(r->io, r->wal, o->dir, o->reserve_bytes);
+        r->fill = fill_worker_new(r->io, r->wal, wal_dir(r->wal), o->reserve_bytes);
         if (!r->fill) return false;
     }
     r->writer = write_worker_new(&(struct write_worker_options){.wal = r->wal,
-                                                                .dir = o->dir,
+                                                                .dir = wal_dir(r->wal),
                                                                 .sync = o->sync,
                                                                 .reserve_bytes = o->reserve_bytes,
                                                                 .reserve = &r->log_reserve,
@@ -350,6 +350,7 @@ static bool make_workers(struct replica *r) {
     if (!r->seed || !r->snapshots) return false;
     apply_on_checkpoint(r->applier, take_snapshot, r);
     r->applying = store_worker_new(&(struct store_worker_options){.applier = r->applier,
+                                                                  .store = r->store,
                                                                   .seed = r->seed,
                                                                   .space = &r->store_space,
                                                                   .inbox = &r->inbox,
@@ -373,6 +374,7 @@ static bool make_workers(struct replica *r) {
     r->scrub =
         scrub_worker_new(&(struct scrub_worker_options){.io = r->io,
                                                         .wal = r->wal,
+                                                        .store = r->store,
                                                         .readable_seq = &r->readable_seq,
                                                         .stats = &r->stats,
                                                         .damaged = &r->damaged,

@@ -28,6 +28,8 @@ struct scrub_worker {
     uint64_t seq;     /* position of the current round; 0: a new round begins */
     bool checks_rest; /* reads the log once although --scrub is off, because damage rarely comes
                          alone */
+    bool is_at_store; /* the round has passed the log */
+    struct buffer store_position;
     struct repair *repair;
     atomic_bool is_clean;
     bool has_saved_successor;
@@ -50,7 +52,10 @@ static void close_reader(struct scrub_worker *s) {
 
 static replog_status check_slice(struct scrub_worker *s, uint64_t end_seq, replog_error *err) {
     replog_status status = REPLOG_OK;
-    if (!s->reader) status = wal_reader_open(s->options.wal, s->seq, &s->reader, err);
+    if (!s->reader) {
+        status = wal_reader_open(s->options.wal, s->seq, &s->reader, err);
+        if (status == REPLOG_OK) wal_reader_skip_caches(s->reader);
+    }
     for (size_t bytes = 0; status == REPLOG_OK && bytes < SLICE_BYTES;) {
         struct block_header header;
         const uint8_t *block;
@@ -63,6 +68,15 @@ static replog_status check_slice(struct scrub_worker *s, uint64_t end_seq, replo
     return status;
 }
 
+static void report(const struct scrub_worker *s, replog_status status, const replog_error *err) {
+    struct logger *log = s->options.io->log;
+    stats_add(&s->options.stats->scrub_errors, 1);
+    if (status == REPLOG_DATA_LOSS)
+        log_event(log, LOG_ERROR, "scrub_found_damage", log_text("error", err->text));
+    else
+        log_event(log, LOG_WARN, "scrub_failed", log_text("error", err->text));
+}
+
 /* Checks the next slice of the log. Returns false if the round has ended, at the end of the log or
  * at damaged data. */
 static bool run_slice(struct scrub_worker *s) {
@@ -72,22 +86,39 @@ static bool run_slice(struct scrub_worker *s) {
     if (s->seq > end_seq) return false;
     replog_status status = check_slice(s, end_seq, &err);
     if (status != REPLOG_OK || ++s->slices >= READER_SLICES) close_reader(s);
-    if (status == REPLOG_DATA_LOSS) {
-        log_event(s->options.io->log, LOG_ERROR, "scrub_found_damage", log_text("error", err.text));
-        stats_add(&s->options.stats->scrub_errors, 1);
-        atomic_store(s->options.damaged, true);
-    }
-    return status == REPLOG_OK || status == REPLOG_ABORTED;
+    if (status == REPLOG_OK || status == REPLOG_ABORTED) return true;
+    if (status != REPLOG_NOT_FOUND && status != REPLOG_OUT_OF_RANGE) report(s, status, &err);
+    if (status == REPLOG_DATA_LOSS) atomic_store(s->options.damaged, true);
+    return false;
 }
 
-static uint64_t read_log(struct scrub_worker *s) {
+/* Checks the next slice of the store. Returns false at its end, and after an error. */
+static bool run_store_slice(struct scrub_worker *s) {
+    struct store *store = s->options.store;
+    replog_error err;
+    uint64_t bytes = 0;
+    if (!s->options.reads || !store->ops->check) return false;
+    replog_status status = store->ops->check(store, &s->store_position, &bytes, &err);
+    stats_add(&s->options.stats->scrubbed_store_bytes, bytes);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) report(s, status, &err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->options.replica, err.text);
+    return status == REPLOG_OK;
+}
+
+/* A round reads the log, and then the store. */
+static uint64_t run_round(struct scrub_worker *s) {
     uint64_t now_ms = clock_mono_ms();
     if (!s->options.reads && !s->checks_rest) return WORKER_SLEEPS;
     if (now_ms < s->due_ms) return s->due_ms - now_ms;
     uint64_t wait_ms = SLICE_WAIT_MS;
-    if (!run_slice(s)) {
-        log_event(s->options.io->log, LOG_DEBUG, "scrub_finished", log_u64("next_seq", s->seq));
+    if (!s->is_at_store && !run_slice(s)) {
         close_reader(s);
+        s->is_at_store = true;
+    }
+    if (s->is_at_store && !run_store_slice(s)) {
+        log_event(s->options.io->log, LOG_DEBUG, "scrub_finished", log_u64("next_seq", s->seq));
+        buffer_free(&s->store_position);
+        s->is_at_store = false;
         s->seq = 0;
         wait_ms = NEXT_ROUND_MS;
         if (!atomic_load(s->options.damaged)) s->checks_rest = false;
@@ -101,6 +132,7 @@ static void go_on(struct scrub_worker *s, uint64_t seq) {
     bool had_begun = s->options.reads || s->checks_rest;
     close_reader(s);
     s->checks_rest = true;
+    s->is_at_store = false;
     s->seq = had_begun ? seq : 0;
     s->due_ms = clock_mono_ms();
     atomic_store(s->options.damaged, false);
@@ -143,7 +175,7 @@ static uint64_t step(void *user) {
     uint64_t now_ms = clock_mono_ms();
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
     uint64_t ages_ms = age_file_save(s->options.ages, false);
-    uint64_t read_ms = read_log(s), repair_ms = repair_step(s->repair);
+    uint64_t read_ms = run_round(s), repair_ms = repair_step(s->repair);
     if (repair_is_done(s->repair, &seq)) {
         go_on(s, seq);
         return 0;
@@ -198,6 +230,7 @@ void scrub_worker_free(struct scrub_worker *s) {
     const struct replica_io *io = s->options.io;
     if (s->worker) io->release(io->ctx, s->worker);
     wal_reader_close(s->reader);
+    buffer_free(&s->store_position);
     repair_free(s->repair);
     free(s);
 }

@@ -1,4 +1,4 @@
-/* scrub_worker.h: the worker that reads the whole log from time to time, at a low rate, so that
+/* scrub_worker.h: the worker that reads the whole log and the store from time to time, at a low rate, so that
  * damage is found before the data are needed. It also repairs what it, or any other reader, has
  * found. Small files that no append may wait for are saved here: the ages of the records, the
  * lineage, and the evidence of the log's end. */
@@ -17,6 +17,7 @@ struct scrub_worker;
 struct scrub_worker_options {
     const struct replica_io *io; /* borrowed, as all pointers here */
     struct wal *wal;
+    struct store *store;
     const _Atomic uint64_t *readable_seq; /* the last seq that readers may return */
     struct replica_stats *stats;
     atomic_bool *damaged;    /* set if damage is found, and cleared when it is repaired */

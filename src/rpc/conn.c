@@ -276,8 +276,8 @@ static void take_received(struct rpc_conn *conn, size_t n) {
         show_life(conn, n);
         return;
     }
-    if (conn->server && conn->is_flooded) report_flood(conn);
     if (conn->server) server_count(conn->server, COUNT_PROTOCOL_ERROR, 1);
+    if (conn->server && conn->is_flooded) report_flood(conn);
     char text[256];
     snprintf(text, sizeof text, "protocol error: %s",
              conn->reason[0] ? conn->reason : nghttp2_strerror((int)used));
@@ -324,7 +324,8 @@ static bool write_out(struct rpc_conn *conn) {
 
 /* Ends a connection that has nothing more to do, once everything has been written. */
 static void check_finished(struct rpc_conn *conn) {
-    if (conn->draining) return; /* ends when the peer hangs up, or at close_at_ms */
+    if (conn->draining) return;   /* ends when the peer hangs up, or at close_at_ms */
+    if (conn->is_flooded) return; /* take_received ends it */
     if (conn->retired && conn->n_calls == 0)
         conn_fail(conn, REPLOG_UNAVAILABLE, "replaced by a new connection");
     else if (!nghttp2_session_want_read(conn->session) &&

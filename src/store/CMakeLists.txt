@@ -1,2 +1,2 @@
-replog_module(store replog_base)
+replog_module(store replog_base replog_disk)
 target_link_libraries(replog_store PRIVATE ${ROCKSDB_LIBRARY})

@@ -76,6 +76,17 @@ struct store_ops {
     uint64_t (*content_bytes)(const struct store *s);
     /* Returns the maximum size of caches and write buffers, in bytes. */
     uint64_t (*memory_bytes)(const struct store *s);
+    /* Returns the free disk space that the store needs to flush and compact what it holds. May be
+     * NULL, and `reclaim` with it. */
+    uint64_t (*room_bytes)(const struct store *s);
+    /* Starts background work that frees the space of deleted and overwritten values, which needs
+     * room_bytes. Does not wait: call it regularly while space is short. For the writing thread. */
+    replog_status (*reclaim)(struct store *s, replog_error *err);
+    /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
+     * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.
+     * May be NULL. */
+    replog_status (*check)(struct store *s, struct buffer *position, uint64_t *bytes,
+                           replog_error *err);
     void (*close)(struct store *s);
 };
 
@@ -88,7 +99,7 @@ struct store_rocksdb_options {
     uint64_t write_buffer_bytes; /* size of one of up to two write buffers; 0 means 16 MiB */
     uint64_t block_cache_bytes;  /* 0 means 16 MiB */
 };
-/* Opens a store in RocksDB. RESOURCE_EXHAUSTED: the disk is full. The error text of UNAVAILABLE and
+/* Opens a store in RocksDB. RESOURCE_EXHAUSTED: the disk is full. FAILED_PRECONDITION: this RocksDB does not know the format. The error text of UNAVAILABLE and
  * DATA_LOSS contains the message of RocksDB. */
 replog_status store_rocksdb_open(const struct store_rocksdb_options *options, struct store **store,
                                  replog_error *err);

@@ -12,14 +12,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <rocksdb/c.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/error.h"
+#include "store/rocksdb_impl.h"
 
 enum {
     PREFIX_USER = 'd',
@@ -31,7 +30,7 @@ enum {
     BACKGROUND_THREADS = 2, /* one flush and one compaction */
     OPEN_FILES = 512,       /* of up to 64 MiB each; opening one costs several reads */
     CACHE_SHARD_BITS = 2,   /* a block that is larger than a shard is never cached */
-    LEVEL0_SLOW_FILES = 20, /* from this number of files in level 0 on, RocksDB delays writes */
+    TABLE_FORMAT = 5,       /* the default rises with RocksDB; older versions cannot read it */
     OPEN_BYTES = 1 << 20,   /* more than RocksDB writes while it opens a store */
     INFO_LOG_FILES = 2,
     INFO_LOG_BYTES = 1 << 20,
@@ -42,33 +41,6 @@ enum {
 };
 
 static const char applied_key[1] = {'a'};
-
-struct store_rocksdb {
-    struct store base;
-    rocksdb_t *db;
-    rocksdb_options_t *options;
-    rocksdb_writeoptions_t *write_options;
-    rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
-    rocksdb_flushoptions_t *flush_options, *start_options;
-    uint64_t memory_bytes;
-    _Atomic uint64_t applied;
-    _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
-};
-
-static struct store_rocksdb *rocks_of(const struct store *s) {
-    return (struct store_rocksdb *)s;
-}
-
-/* Converts an error message of RocksDB into a status. Frees `text`. */
-static replog_status fail(replog_error *err, char *text, const char *what) {
-    replog_status status = REPLOG_UNAVAILABLE;
-    if (strncmp(text, "Corruption", 10) == 0) status = REPLOG_DATA_LOSS;
-    if (strstr(text, "No space left") || strstr(text, "quota exceeded") || strstr(text, "NoSpace"))
-        status = REPLOG_RESOURCE_EXHAUSTED;
-    error_set(err, status, "store: %s: %s", what, text);
-    rocksdb_free(text);
-    return status;
-}
 
 /* ---- Writing */
 static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
@@ -111,25 +83,19 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
     char *text = NULL;
     rocksdb_write(r->db, r->write_options, batch, &text);
     rocksdb_writebatch_destroy(batch);
-    if (text) return fail(err, text, "write");
+    if (text) return rocks_fail(r, err, text, "write");
     atomic_store(&r->applied, applied_seq);
     return REPLOG_OK;
-}
-
-static uint64_t property(const struct store_rocksdb *r, const char *name) {
-    char *text = rocksdb_property_value(r->db, name);
-    uint64_t value = text ? strtoull(text, NULL, 10) : 0;
-    rocksdb_free(text);
-    return value;
 }
 
 static replog_status rocks_flush(struct store *s, uint64_t *durable_seq, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     /* Read before the flush, which may not include concurrent writes. */
-    uint64_t sample = atomic_load(&r->applied), errors = property(r, "rocksdb.background-errors");
+    uint64_t sample = atomic_load(&r->applied),
+             errors = rocks_property(r, "rocksdb.background-errors");
     char *text = NULL;
     rocksdb_flush(r->db, r->flush_options, &text);
-    if (text) return fail(err, text, "flush");
+    if (text) return rocks_fail(r, err, text, "flush");
     atomic_store(&r->solved_errors, errors);
     *durable_seq = sample;
     return REPLOG_OK;
@@ -141,7 +107,7 @@ static replog_status read_applied(struct store_rocksdb *r, const rocksdb_readopt
     size_t size_bytes = 0;
     char *bytes = rocksdb_get(r->db, options, applied_key, sizeof applied_key, &size_bytes, &text);
     *seq = 0;
-    if (text) return fail(err, text, "read the applied seq");
+    if (text) return rocks_fail(r, err, text, "read the applied seq");
     if (!bytes) return REPLOG_OK; /* a new store */
     replog_status status = REPLOG_OK;
     if (size_bytes == SEQ_BYTES)
@@ -156,16 +122,10 @@ static replog_status read_applied(struct store_rocksdb *r, const rocksdb_readopt
 static replog_status rocks_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
                                       replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
-    if (property(r, "rocksdb.background-errors") != atomic_load(&r->solved_errors))
+    if (rocks_property(r, "rocksdb.background-errors") != atomic_load(&r->solved_errors))
         return error_set(err, REPLOG_UNAVAILABLE, "store: a flush or a compaction has failed");
-    /* In these cases rocksdb_flush blocks, even if its options forbid waiting. */
-    bool would_block = property(r, "rocksdb.num-immutable-mem-table") > 0 ||
-                       property(r, "rocksdb.num-files-at-level0") + 1 >= LEVEL0_SLOW_FILES;
     replog_status status = read_applied(r, r->durable_options, durable_seq, err);
-    if (status || *durable_seq >= seq || would_block) return status;
-    char *text = NULL;
-    rocksdb_flush(r->db, r->start_options, &text);
-    return text ? fail(err, text, "flush") : REPLOG_OK;
+    return status || *durable_seq >= seq ? status : rocks_start_flush(r, err);
 }
 
 /* ---- Reading */
@@ -193,7 +153,7 @@ static replog_status rocks_get(struct store *s, struct slice key, struct buffer 
     rocksdb_pinnableslice_t *found =
         rocksdb_get_pinned(r->db, r->read_options, prefixed, key.size_bytes + 1, &text);
     if (prefixed != small) free(prefixed);
-    if (text) return fail(err, text, "get");
+    if (text) return rocks_fail(r, err, text, "get");
     if (!found) return error_set(err, REPLOG_NOT_FOUND, "no such key");
     size_t size_bytes = 0;
     const char *bytes = rocksdb_pinnableslice_value(found, &size_bytes);
@@ -222,7 +182,7 @@ static replog_status walk(struct store_rocksdb *r, char prefix, entry_fn fn, voi
     char *text = NULL;
     rocksdb_iter_get_error(it, &text);
     rocksdb_iter_destroy(it);
-    if (text && !status) return fail(err, text, "scan");
+    if (text && !status) return rocks_fail(r, err, text, "scan");
     if (text) rocksdb_free(text);
     return status;
 }
@@ -270,6 +230,7 @@ static replog_status rocks_each(struct store *s,
 }
 
 struct store_scan {
+    const struct store_rocksdb *store;
     rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator; /* sees the store as of its creation */
     bool is_started;
@@ -305,13 +266,27 @@ static struct store_scan *scan_new(const struct store_range *range) {
     return scan;
 }
 
+static void rocks_scan_close(struct store_scan *scan) {
+    if (!scan) return;
+    rocksdb_iter_destroy(scan->iterator);
+    rocksdb_readoptions_destroy(scan->options);
+    free(scan);
+}
+
 static replog_status rocks_scan_open(struct store *s, const struct store_range *range,
                                      struct store_scan **scan, uint64_t *applied_seq,
                                      replog_error *err) {
     struct store_scan *made = scan_new(range);
     if (!made) return error_no_memory(err, "a scan of the store");
-    made->iterator = rocksdb_create_iterator(rocks_of(s)->db, made->options);
+    made->store = rocks_of(s);
+    made->iterator = rocksdb_create_iterator(made->store->db, made->options);
     rocksdb_iter_seek(made->iterator, applied_key, sizeof applied_key);
+    char *text = NULL;
+    rocksdb_iter_get_error(made->iterator, &text);
+    if (text) {
+        rocks_scan_close(made);
+        return rocks_fail(rocks_of(s), err, text, "scan");
+    }
     size_t key_bytes = 0, value_bytes = 0;
     const char *key = NULL, *value = NULL;
     if (rocksdb_iter_valid(made->iterator)) {
@@ -334,7 +309,7 @@ static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *e
     if (!rocksdb_iter_valid(scan->iterator)) {
         char *text = NULL;
         rocksdb_iter_get_error(scan->iterator, &text);
-        return text ? fail(err, text, "scan") : REPLOG_NOT_FOUND;
+        return text ? rocks_fail(scan->store, err, text, "scan") : REPLOG_NOT_FOUND;
     }
     size_t key_bytes, value_bytes;
     const uint8_t *key = (const uint8_t *)rocksdb_iter_key(scan->iterator, &key_bytes);
@@ -349,13 +324,6 @@ static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *e
                                .key = {key + 1, key_bytes - 1},
                                .value = {value + skip, value_bytes - skip}};
     return REPLOG_OK;
-}
-
-static void rocks_scan_close(struct store_scan *scan) {
-    if (!scan) return;
-    rocksdb_iter_destroy(scan->iterator);
-    rocksdb_readoptions_destroy(scan->options);
-    free(scan);
 }
 
 static uint64_t rocks_applied(const struct store *s) {
@@ -435,7 +403,7 @@ static replog_status check_space(const char *dir, replog_error *err) {
                      strerror(errnum));
 }
 
-static void set_block_cache(rocksdb_options_t *options, uint64_t cache_bytes) {
+static void set_tables(rocksdb_options_t *options, uint64_t cache_bytes) {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
     rocksdb_lru_cache_options_set_capacity(lru, cache_bytes);
@@ -443,6 +411,7 @@ static void set_block_cache(rocksdb_options_t *options, uint64_t cache_bytes) {
     rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(lru);
     rocksdb_lru_cache_options_destroy(lru);
     rocksdb_block_based_options_set_block_cache(table, cache);
+    rocksdb_block_based_options_set_format_version(table, TABLE_FORMAT);
     /* Stores index and filter blocks in the cache. Otherwise memory use grows with the store. */
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
@@ -467,6 +436,8 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cac
     rocksdb_options_set_max_background_jobs(o, BACKGROUND_THREADS);
     rocksdb_options_set_max_open_files(o, OPEN_FILES);
     rocksdb_options_set_table_cache_numshardbits(o, CACHE_SHARD_BITS);
+    rocksdb_options_set_level0_file_num_compaction_trigger(o, LEVEL0_MERGE_FILES);
+    rocksdb_options_set_max_compaction_bytes(o, MERGE_BYTES);
     rocksdb_options_set_level0_slowdown_writes_trigger(o, LEVEL0_SLOW_FILES);
     rocksdb_options_set_keep_log_file_num(o, INFO_LOG_FILES);
     rocksdb_options_set_max_log_file_size(o, INFO_LOG_BYTES);
@@ -479,7 +450,7 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cac
     /* Writes files back in small amounts, to keep syncs of the log short. */
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
-    set_block_cache(o, cache_bytes);
+    set_tables(o, cache_bytes);
     return o;
 }
 
@@ -496,7 +467,7 @@ static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_er
         rocksdb_options_set_compression_per_level(r->options, levels, 1);
         r->db = rocksdb_open(r->options, dir, &text);
     }
-    if (text) return fail(err, text, "open");
+    if (text) return rocks_fail(r, err, text, "open");
     uint64_t seq;
     replog_status status = read_applied(r, r->read_options, &seq, err);
     atomic_store(&r->applied, seq);
@@ -518,6 +489,9 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .scan_close = rocks_scan_close,
         .content_bytes = rocks_content_bytes,
         .memory_bytes = rocks_memory_bytes,
+        .room_bytes = rocks_room_bytes,
+        .reclaim = rocks_reclaim,
+        .check = rocks_check,
         .close = rocks_close,
     };
     uint64_t write_buffer_bytes =
@@ -527,8 +501,10 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     replog_status status = make_dir(options->dir, err);
     if (!status) status = check_space(options->dir, err);
     if (status) return status;
-    struct store_rocksdb *r = calloc(1, sizeof *r);
+    size_t dir_bytes = strlen(options->dir) + 1;
+    struct store_rocksdb *r = calloc(1, sizeof *r + dir_bytes);
     if (!r) return error_no_memory(err, "opening %s", options->dir);
+    memcpy(r->dir, options->dir, dir_bytes);
     r->base.ops = &ops;
     r->memory_bytes = WRITE_BUFFERS * write_buffer_bytes + cache_bytes;
     r->options = make_options(write_buffer_bytes, cache_bytes);

@@ -83,13 +83,15 @@ static void read_pages(const struct scan *scan, uint8_t *out, size_t size_bytes,
     }
 }
 
-static replog_status read_window(const struct scan *scan, uint8_t *out, size_t size_bytes,
+static replog_status read_window(struct scan *scan, uint8_t *out, size_t size_bytes,
                                  uint64_t offset, size_t *got, replog_error *err) {
     replog_error why;
     replog_status status = scan->disk->read(scan->file, out, size_bytes, offset, got, &why);
     if (!status) return REPLOG_OK;
-    if (status != REPLOG_UNAVAILABLE || !scan->unreadable)
+    if ((status != REPLOG_UNAVAILABLE && status != REPLOG_DATA_LOSS) || !scan->unreadable) {
+        scan->has_read_error = true;
         return error_set(err, status, "%s", why.text);
+    }
     if (!scan->unreadable->status) *scan->unreadable = why;
     read_pages(scan, out, size_bytes, offset, got);
     return REPLOG_OK;

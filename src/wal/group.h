@@ -91,6 +91,7 @@ struct scan {
     /* Not NULL: pages that the disk cannot read are read as zeros, and the first error is stored
      * here. */
     replog_error *unreadable;
+    bool has_read_error; /* a function has returned an error of the disk */
 };
 
 /* Continues at the group at `offset` and drops the window. Does not change `pos`, `segment` or
@@ -99,7 +100,7 @@ void scan_seek(struct scan *scan, uint64_t offset);
 void scan_free(struct scan *scan);
 /* Returns n bytes of the file, which are valid until the next call. Returns NOT_FOUND, without an
  * error text, if they extend beyond the limit or the end of the file. Other errors:
- * RESOURCE_EXHAUSTED, UNAVAILABLE. */
+ * RESOURCE_EXHAUSTED, and those of the disk. */
 replog_status scan_bytes(struct scan *scan, uint64_t offset, size_t n, const uint8_t **bytes,
                          replog_error *err);
 /* Enters the next group. Returns NOT_FOUND, without an error text, at the limit, and DATA_LOSS if

@@ -23,6 +23,7 @@ struct wal_reader {
                                       read_limits_locked */
     uint64_t changes, truncations; /* counters of the log, when last compared */
     bool held;                     /* `block` and `bytes` were read, but not returned yet */
+    bool reads_disk;               /* see wal_reader_skip_caches */
     struct block_header block;
     const uint8_t *bytes;
 };
@@ -155,6 +156,7 @@ static replog_status enter_segment(struct wal_reader *reader, uint64_t seq, repl
         return status;
     }
     reader->scan.file = file;
+    if (reader->reads_disk && wal->disk->uncache) wal->disk->uncache(file);
     if (sealed && seq > segment->header.first_seq) offset = sealed_offset(reader, seq);
     status = find_seq(reader, seq, offset, &base, err);
     if (status) leave_segment(reader);
@@ -284,6 +286,13 @@ replog_status wal_reader_open(struct wal *wal, uint64_t seq, struct wal_reader *
     }
     *reader = made;
     return REPLOG_OK;
+}
+
+void wal_reader_skip_caches(struct wal_reader *reader) {
+    leave_segment(reader);
+    reader->held = false;
+    reader->scan.cache = NULL;
+    reader->reads_disk = true;
 }
 
 void wal_reader_close(struct wal_reader *reader) {

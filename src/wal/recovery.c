@@ -5,7 +5,7 @@
  *
  * Data after the last valid group are normally a write that was never acknowledged. But if a later
  * group has a durable mark above the end, blocks were durable that are now missing: this is damage,
- * and the log must not be opened.
+ * and the log must not be opened. So is a place that cannot be read: it may hold anything.
  *
  * A later group is accepted as evidence if its header is valid, names this segment, offset and
  * incarnation, and has an epoch that is not below that of the last valid group. A lower epoch means
@@ -204,7 +204,8 @@ replog_status wal_rescan(struct wal *wal, struct rescan *rescan, replog_error *e
         if (!status) status = read_group(rescan, &scan, &reached, &fault);
         if (!status) {
             epoch = scan.epoch;
-        } else if (status == REPLOG_NOT_FOUND || status == REPLOG_DATA_LOSS) {
+        } else if (status == REPLOG_NOT_FOUND ||
+                   (status == REPLOG_DATA_LOSS && !scan.has_read_error)) {
             if (rescan->runs) rescan->runs->n = n_runs;
             status = end_of_log(wal, rescan, &scan, epoch, &fault, err);
             break;

@@ -182,6 +182,10 @@ uint32_t wal_n_segments(const struct wal *wal) {
     return n;
 }
 
+const char *wal_dir(const struct wal *wal) {
+    return wal->dir;
+}
+
 bool wal_broken(const struct wal *wal) {
     lock(wal);
     bool broken = wal->broken;

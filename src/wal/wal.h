@@ -63,6 +63,7 @@ struct wal_identity wal_identity(const struct wal *wal);
 void wal_base_config(const struct wal *wal, struct config *config);
 struct wal_pos wal_base(const struct wal *wal); /* the position before the first seq */
 uint64_t wal_first_seq(const struct wal *wal);
+const char *wal_dir(const struct wal *wal);
 /* Returns the first seq if all records from `seq` up to there were trimmed, and none of them was a
  * PUT or DELETE, as far as that is known. Returns `seq` otherwise. */
 uint64_t wal_skip_control(const struct wal *wal, uint64_t seq);
@@ -211,6 +212,8 @@ struct wal_reader;
  * + 1. */
 replog_status wal_reader_open(struct wal *wal, uint64_t seq, struct wal_reader **reader,
                               replog_error *err);
+/* Makes the reader get its blocks from the disk, even if they are in memory. */
+void wal_reader_skip_caches(struct wal_reader *reader);
 void wal_reader_close(struct wal_reader *reader); /* NULL is ignored */
 /* Returns the next block, after checking its hash and chain, if its last seq is at most limit_seq.
  * *bytes is valid until the next call. Errors:

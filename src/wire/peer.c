@@ -99,6 +99,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_N_ONLINE, msg->n_online);
     }
     pb_put_varint(out, PB_PEER_MESSAGE_SPACE_LOW, msg->space_low);
+    pb_put_varint(out, PB_PEER_MESSAGE_TAKES_DELETES, msg->takes_deletes);
     pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
     pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
@@ -220,6 +221,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->age_ms);
     case PB_PEER_MESSAGE_SPACE_LOW:
         return pb_get_bool(f, &msg->space_low);
+    case PB_PEER_MESSAGE_TAKES_DELETES:
+        return pb_get_bool(f, &msg->takes_deletes);
     case PB_PEER_MESSAGE_STALLED:
         return pb_get_bool(f, &msg->is_stalled);
     case PB_PEER_MESSAGE_MISSES_RECEIVER:

@@ -52,6 +52,7 @@ struct peer_msg {
     uint64_t checkpoint_seq, applied_seq, incarnation; /* of the sender */
     uint64_t hold_seq;    /* the sender needs the log from here on, for a backup or a scan; 0: no */
     bool space_low;       /* the sender lacks disk space */
+    bool takes_deletes;   /* with space_low: it still has space for deletes */
     bool is_stalled;      /* the sender's disk or store hangs */
     bool misses_receiver; /* from the leader: the receiver's messages do not arrive */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */

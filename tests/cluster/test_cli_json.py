@@ -78,6 +78,7 @@ def members(t, c, run):
     run("status")
     run("member", "add", "2", "--learner")
     run("member", "remove", "2")
+    run("member", "lead", "1")
 
 
 def test_every_command_prints_the_fields_of_its_help(t):

@@ -181,8 +181,10 @@ def a_restored_cluster_continues_no_session_and_no_reader(t, connect):
     proxy.cut()
     equal(client.status("next", 1), "FAILED_PRECONDITION", "the reader")
     equal(named.append(numbered(99))[0], "FAILED_PRECONDITION", "the named session")
-    client.append(("put", b"other", b""))  # fails if it is still sent on the old connection
-    check_once(c, results + [client.append(numbered(2))], 3)
+    client.append(numbered(98))  # its outcome is unknown if it is sent on the old connection
+    equal(client.append(numbered(97))[0], "FAILED_PRECONDITION", "a client of the old cluster")
+    equal(client.status("get", b"n0"), "FAILED_PRECONDITION", "its get")
+    check_once(c, results + [connect(endpoints).append(numbered(2))], 3)
 
 
 @for_each_language

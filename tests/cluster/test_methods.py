@@ -81,6 +81,7 @@ def administer(t, c, call, seq):
     check_hashes(call("Verify"), 3)
     check(call.stream("Backup"), "Backup has replies")
     call("SetLogLevel", level="info")
+    call("MoveLeader", id=call("Status").leader)
     check(call("Checkpoint").seq > seq, "Checkpoint appends a record")
     equal(call("Truncate", upto=seq).requested, seq, "Truncate")
     join(c, t.node(4))

@@ -123,7 +123,7 @@ def test_a_disk_that_hangs_is_not_healthy(t):
 
 def test_a_store_that_lags_is_not_healthy_and_holds_back_appends_with_keys(t):
     healthy_disk(t)
-    c = t.cluster(1, http=True)
+    c = t.cluster(1, http=True, extra=["--stall-ms", "60000"])
     c.append("k", "v")  # measures the speed of the store
     with stopped_store(c):
         c.append("k", "v")

@@ -24,6 +24,8 @@ static struct {
     struct backup_stream *stream; /* NULL: the reader reads the file */
     uint64_t called_us;           /* end of the last call; 0: there was none */
     uint64_t slow_us;             /* maximum rest between two items */
+    uint64_t asked;               /* the member of the open call; 0: there is none */
+    uint64_t got_seq, lacks_us;   /* the end of the backup, and since when the log is longer */
     uint64_t rng;
 } backup;
 
@@ -43,8 +45,27 @@ bool sim_backup_may_hold(const struct sim *sim) {
     return backup.called_us && sim_now_us(sim) - backup.called_us < LINGERS_US;
 }
 
+/* Checks that a call delivers what was committed, or ends, so that another member is asked. */
+static void check_progress(struct sim *sim) {
+    uint64_t now_us = sim_now_us(sim);
+    if (!backup.asked || now_us < sim_healed_us(sim) || !sim_must_progress(sim) ||
+        sim_has_lost(sim) || sim_oracle_log_end(sim) <= backup.got_seq)
+        return;
+    if (!backup.lacks_us) backup.lacks_us = now_us;
+    if (now_us - backup.lacks_us > 1000 * (uint64_t)sim_sure_ms(sim))
+        sim_fail(sim, "[progress] a backup of member %" PRIu64 " stands still at seq %" PRIu64,
+                 backup.asked, backup.got_seq);
+}
+
+static void note_progress(uint64_t id, const struct backup_summary *s) {
+    backup.asked = id;
+    backup.got_seq = s->last.seq;
+    backup.lacks_us = 0;
+}
+
 /* Replaces the function of the command line: backup_stream.c ends with its client. */
 bool cli_interrupted(void) {
+    if (backup.client && sim_client_goes_on(backup.client)) check_progress(backup.client->sim);
     return !backup.client || !sim_client_goes_on(backup.client);
 }
 
@@ -110,13 +131,16 @@ static bool copy(struct sim_client *c, struct backup_reader *reader) {
                               &request, &err) == REPLOG_OK);
     struct backup_item item;
     replog_status status;
+    note_progress(id, s);
     while ((status = backup_next(reader, &item, &err)) == REPLOG_OK) {
+        note_progress(id, s);
         if (item.type == BACKUP_BEGIN) check_begin(c->sim, id, s);
         is_held = true;
         buffer_append(&backup.file, item.raw.data, item.raw.size_bytes);
         if (backup.slow_us && sim_now_us(c->sim) < sim_quiet_us(c->sim) && sim_client_goes_on(c))
             sim_thread_sleep(rng_between(&backup.rng, 0, backup.slow_us));
     }
+    backup.asked = 0;
     backup_stream_stop(backup.stream, &end);
     backup.called_us = sim_now_us(c->sim);
     if (c->process.dead) return true;
@@ -143,7 +167,9 @@ static void copy_once(const struct sim_client *c) {
     CHECK(backup_stream_start(backup.stream,
                               &(struct rpc_channel_options){.address = sim_rpc_client_address(id)},
                               &request, &err) == REPLOG_OK);
-    while (backup_next(reader, &item, &err) == REPLOG_OK) continue;
+    do note_progress(id, backup_reader_summary(reader));
+    while (backup_next(reader, &item, &err) == REPLOG_OK);
+    backup.asked = 0;
     backup_stream_stop(backup.stream, &end);
     const struct backup_summary *s = backup_reader_summary(reader);
     if (s->has_end && s->last.seq < committed_seq && !sim_has_lost(c->sim))

@@ -18,7 +18,7 @@ enum {
     LOOK_US = 5000,       /* how often a main thread checks whether its tasks have ended */
     DEAD_US = 2000000000, /* the clock of a killed process jumps ahead by this, which ends all its
                              waits */
-    FINAL_TIMEOUT_MS = 10000,
+    FINAL_TIMEOUT_MS = 12000,
     APPEND_BYTES = 20000 /* maximum size of an append, except for those that test the limits */
 };
 

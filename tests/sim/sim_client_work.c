@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "state/session.h"
+#include "sim_ailing.h"
 #include "sim_backup.h"
 #include "sim_client.h"
 #include "sim_rpc.h"
@@ -23,7 +24,8 @@ enum {
     CALLBACK_APPENDS_ONE_IN = 20,
     CALLBACK_NUMBER = 2, /* the number of the thread that appends in callbacks */
     CATCHES_UP_MS = 300,
-    SURE_MS = 3000 /* calls with this timeout must succeed when all faults have ended */
+    TRUNCATES_MS = 3000,
+    PROBE_MS = 4000 /* longer than a member needs to notice that its disk hangs */
 };
 
 static uint64_t pick(struct sim_client *c, uint64_t low, uint64_t high) {
@@ -55,7 +57,7 @@ static void task_over(struct sim_task *task) {
  * timeout is long enough. */
 static bool must_succeed(const struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms) {
     return c->knows_all && !c->process.dead && !c->leaving && asked_us >= sim_healed_us(c->sim) &&
-           timeout_ms >= SURE_MS && sim_must_progress(c->sim);
+           timeout_ms >= sim_sure_ms(c->sim) && sim_must_progress(c->sim);
 }
 
 static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms,
@@ -517,6 +519,7 @@ static void verify_follow(struct sim_client *c) {
     replog_error err = {.text = ""};
     CHECK(replog_reader_open(c->lib, &options, &reader, &err) == REPLOG_OK);
     (void)follow_to(c, reader, &read, UINT64_MAX, CATCHES_UP_MS, &err);
+    sim_ailing_begin(c->sim);
     verify_append(c, REPLOG_ACK_QUORUM);
     uint64_t asked_us = sim_now_us(c->sim);
     uint32_t timeout_ms = sim_client_timeout_ms(c);
@@ -540,7 +543,7 @@ static void verify_truncation(struct sim_client *c, uint64_t upto) {
                !sim_has_lost(c->sim) && !sim_backup_may_hold(c->sim) &&
                !sim_oracle_is_held(c->sim, upto);
     if (due) check_progress(c, asked_us, timeout_ms, "truncate", status, "");
-    for (int i = 0; due && i < SURE_MS / 50 && !sim_oracle_is_truncated(c->sim, upto); i++)
+    for (int i = 0; due && i < TRUNCATES_MS / 50 && !sim_oracle_is_truncated(c->sim, upto); i++)
         sim_thread_sleep(50000);
     if (due && !sim_oracle_is_truncated(c->sim, upto) && !sim_backup_may_hold(c->sim))
         sim_fail(c->sim,
@@ -561,6 +564,41 @@ static void verify_scan(struct sim_client *c) {
     check_progress(c, asked_us, timeout_ms, "scan the store", status, err.text);
 }
 
+static bool answers_get(const struct sim_client *c, uint64_t id) {
+    struct slice key = sim_oracle_key(c->sim, 0);
+    const replog_client_options options = {.fixed_endpoints = true};
+    replog_client *lib;
+    void *value = NULL;
+    size_t value_bytes;
+    uint64_t seq;
+    CHECK(replog_client_open(sim_rpc_client_address(id), &options, &lib, NULL) == REPLOG_OK);
+    replog_status status = replog_get(lib, key.data, key.size_bytes, false, PROBE_MS, &value,
+                                      &value_bytes, &seq, NULL);
+    replog_client_close(lib);
+    if (status == REPLOG_OK) free(value);
+    return status == REPLOG_OK || status == REPLOG_NOT_FOUND;
+}
+
+static bool has_time_to_probe(const struct sim_client *c) {
+    return sim_end_us(c->sim) - sim_now_us(c->sim) > 1000 * (uint64_t)(PROBE_MS + SIM_LAST_MS);
+}
+
+/* Checks that no member fails to answer a get both before and after the status is "Healthy". */
+static void verify_health(struct sim_client *c) {
+    for (uint64_t id = 1; id <= sim_n_nodes(c->sim) && has_time_to_probe(c); id++) {
+        replog_cluster_status view;
+        if (!sim_node_running(c->sim, id) || answers_get(c, id) || !has_time_to_probe(c) ||
+            replog_get_status(c->lib, PROBE_MS, &view, NULL) != REPLOG_OK ||
+            strcmp(view.health.state, "healthy") != 0)
+            continue;
+        for (uint32_t i = 0; i < view.n_members; i++)
+            if (view.members[i].id == id && has_time_to_probe(c) && !answers_get(c, id))
+                sim_fail(c->sim,
+                         "[health] the status is '%s', but member %" PRIu64 " answers no get",
+                         view.health.sentence, id);
+    }
+}
+
 void sim_verify(struct sim_client *c) {
     c->doing = "verifying: append";
     for (int i = 0; i < 3 && !gives_up(c); i++) verify_append(c, REPLOG_ACK_QUORUM);
@@ -578,4 +616,6 @@ void sim_verify(struct sim_client *c) {
     if (!gives_up(c)) verify_truncation(c, safe_seq);
     c->doing = "verifying: append to all";
     if (sim_n_destroyed(c->sim) == 0) verify_append(c, REPLOG_ACK_ALL);
+    c->doing = "verifying: health";
+    verify_health(c);
 }

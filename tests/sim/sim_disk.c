@@ -101,6 +101,26 @@ static uint64_t store_memory_bytes(const struct store *s) {
     (void)s;
     return 0;
 }
+static uint64_t store_room_bytes(const struct store *s) {
+    const struct sim_disk *disk = ((const struct full_store *)(const void *)s)->disk;
+    uint64_t free_bytes = 0;
+    if (sim_now_us(disk->sim) >= disk->no_room_until_us) return 0;
+    const struct disk *table = disk_mem_table(disk->mem);
+    (void)table->free_bytes(table->ctx, SIM_LOG_DIR, &free_bytes, NULL, NULL);
+    return free_bytes;
+}
+static replog_status store_reclaim(struct store *s, replog_error *err) {
+    (void)err;
+    ((struct full_store *)(void *)s)->disk->n_reclaims++;
+    return REPLOG_OK;
+}
+static replog_status store_check(struct store *s, struct buffer *position, uint64_t *bytes,
+                                 replog_error *err) {
+    (void)position;
+    *bytes = 0;
+    if (!((struct full_store *)(void *)s)->disk->is_store_rotten) return REPLOG_NOT_FOUND;
+    return error_set(err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
+}
 static void store_end(struct store *s) {
     store_close(inner(s));
     free(s);
@@ -116,12 +136,16 @@ static struct store *full_store_new(struct sim_disk *disk) {
                                    .each = store_each,
                                    .scan_open = store_scan_open,
                                    .memory_bytes = store_memory_bytes,
+                                   .room_bytes = store_room_bytes,
+                                   .reclaim = store_reclaim,
+                                   .check = store_check,
                                    .close = store_end};
     struct full_store *s = calloc(1, sizeof *s);
     CHECK(s);
     s->base.ops = &ops;
     s->inner = store_mem_new();
     s->disk = disk;
+    disk->is_store_rotten = false;
     CHECK(s->inner);
     ops.scan_next = s->inner->ops->scan_next; /* a scan belongs to the inner store */
     ops.scan_close = s->inner->ops->scan_close;
@@ -132,6 +156,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
 
 void sim_disk_init(struct sim *sim, struct sim_disk *disk) {
     disk->mem = disk_mem_new(0);
+    disk->sim = sim;
     disk->store = full_store_new(disk);
     disk->low_us = sim_draw(sim, 10, 200);
     disk->high_us = disk->low_us + sim_draw(sim, 50, 3000);

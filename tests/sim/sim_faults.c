@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "sim_net.h"
 #include "sim_node.h"
-#include "sim_operator.h"
+#include "sim_ailing.h"
 #include "sim_depose.h"
 #include "sim_versions.h"
 #include "sim_watch_impl.h"
@@ -46,6 +46,7 @@ enum fault_kind {
     FAULT_VERSION,      /* the member restarts with an older or newer program */
     FAULT_LOST_END,     /* the log of a member that is down loses its newest records */
     FAULT_LOST_FILE,    /* or one of its files */
+    FAULT_NO_ROOM,      /* stores lack room for a compaction */
     N_FAULTS
 };
 _Static_assert((int)N_FAULTS <= (int)SIM_MAX_FAULT_KINDS, "room for their counts");
@@ -88,6 +89,7 @@ static const struct kind {
     [FAULT_VERSION] = {"version", 20, 100},
     [FAULT_LOST_END] = {"lost-end", 6, 25},
     [FAULT_LOST_FILE] = {"lost-file", 4, 15},
+    [FAULT_NO_ROOM] = {"no-room", 4, 15},
 };
 
 struct fault {
@@ -615,6 +617,13 @@ static bool fill_disk(struct sim *sim, struct fault *f, struct sim_member *m) {
     return true;
 }
 
+/* Stores have the same content, so that most of them lack room together. */
+static void take_room(struct sim *sim, struct fault *f) {
+    for (uint64_t id = 1; id <= sim->n_nodes; id++)
+        if (dice(f, 0, 3))
+            sim_member(sim, id)->disk.no_room_until_us = sim->now_us + 3 * f->length_us;
+}
+
 static bool disk_fault(struct sim *sim, struct fault *f, struct sim_member *m) {
     unsigned slower;
     switch (f->kind) {
@@ -714,6 +723,9 @@ static bool wide_fault(struct sim *sim, struct fault *f, bool *done) {
     case FAULT_POWER_ALL:
         *done = power_all(sim, f);
         return true;
+    case FAULT_NO_ROOM:
+        take_room(sim, f);
+        return true;
     case FAULT_DEPOSE:
         *done = sim_depose(sim, &f->usurp, f->dice);
         return true;
@@ -756,7 +768,7 @@ void sim_faults_quiet(struct sim *sim) {
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         struct sim_member *m = sim_member(sim, id);
         m->disk.slow = 1;
-        m->disk.stalled_until_us = 0;
+        m->disk.stalled_until_us = m->disk.no_room_until_us = 0;
         if (m->disk.full) sim_disk_set_full(sim, &m->disk, false);
         if (!disk_mem_is_off(m->disk.mem)) disk_mem_cut_at(m->disk.mem, 0);
         disk_mem_fail_syncs(m->disk.mem, 0);
@@ -767,7 +779,7 @@ void sim_faults_quiet(struct sim *sim) {
         if (!m->running) sim_member_start_after(m, sim_draw(sim, 0, 300000));
     }
     sim_versions_complete(sim);
-    sim_operator_lose_one(sim);
+    sim_ailing_plan(sim);
 }
 
 size_t sim_faults_n(const struct sim *sim) {

@@ -28,6 +28,7 @@ struct sim {
     uint64_t quiet_us, healed_us, last_call_us, end_us;
     bool quiet;                     /* all faults have ended */
     bool has_slow_disk;             /* for good */
+    uint32_t sure_ms;               /* see sim_sure_ms; 0: the usual time */
     bool must_go_on;                /* a member is lost for good, which the others must survive */
     uint64_t kill_leaders_until_us; /* a new leader is killed soon, until this time */
 

@@ -131,10 +131,8 @@ static void release(void *ctx, struct worker *w) {
 static replog_status open_store(void *ctx, const char *dir, struct store **store,
                                 replog_error *err) {
     struct sim_member *m = ctx;
-    (void)dir;
-    (void)err;
     *store = m->disk.store;
-    return REPLOG_OK;
+    return m->io.disk->make_dir(m->io.disk->ctx, dir, err); /* for the store's reserve */
 }
 
 static void close_store(void *ctx, struct store *store) {

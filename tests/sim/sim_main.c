@@ -78,7 +78,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_watch_find_damage(sim);
     sim_run_until(sim, sim->healed_us);
     sim_watch_healed(sim);
-    sim_run_until(sim, sim->end_us);
+    while (sim->now_us < sim->end_us) sim_run_until(sim, sim->end_us); /* it may be put off */
     sim_clients_finish(sim);
     sim_watch_finish(sim);
     sim_oracle_finish(sim);

@@ -37,6 +37,7 @@ struct sim_member {
     bool excused;            /* its disk is damaged: it may refuse to start, or stop by itself */
     bool leaving;            /* the operator removes it, and then gives it an empty disk */
     bool lost;               /* the machine is lost for good, and is not replaced */
+    bool is_useless;         /* with `lost`: it must not lead */
     uint64_t released_us;    /* time at which the operator released it; 0: it is not released */
     uint64_t lost_store_seq; /* the store was durable up to here when it was wiped */
     uint64_t leads_term;     /* the term in which the member led when last observed; 0: it did not

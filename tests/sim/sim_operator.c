@@ -8,16 +8,14 @@
 #include "base/clock.h"
 #include "replica/inside.h"
 #include "sim_faults.h"
-#include "sim_net.h"
 #include "sim_node.h"
 #include "sim_oracle.h"
 #include "sim_rpc.h"
 #include "sim_versions.h"
 #include "sim_watch.h"
-#include "tally.h"
 #include "record/levels.h"
 
-enum { LOOK_LOW_US = 100000, LOOK_HIGH_US = 900000, FAILED_STARTS = 3, WORN_US = 1500000 };
+enum { LOOK_LOW_US = 100000, LOOK_HIGH_US = 900000, FAILED_STARTS = 3 };
 
 /* Gives a member that does not start any more an empty disk. */
 static void exchange_disk(struct sim_member *m) {
@@ -189,66 +187,6 @@ static void begin_settings(struct sim *sim) {
     if (rng_between(&rng, 1, 100) > 30) return;
     sim_after(sim, rng_between(&rng, 0, 4000000), change_settings,
               sim_drops_records(sim) ? sim : NULL, rng_next(&rng));
-}
-
-/* ---- A last loss */
-
-/* Returns true if the member has lost no data and was not released. */
-static bool is_whole(const struct sim_member *m) {
-    bool is_leaving = m->leaving && m->running && !m->damage;
-    return !m->released_us && !m->damage && (!m->excused || is_leaving);
-}
-
-/* Returns true if the old and the new voters are three or more, as far as this member knows. Does
- * not count members that the operator is about to remove. */
-static bool can_lose_one(const struct sim_member *m) {
-    struct replica_view view;
-    struct tally t = {0};
-    core_view(m->node, &view);
-    for (uint32_t i = 0; i < view.config.n_members; i++)
-        if (!sim_member(m->sim, view.config.members[i].id)->leaving)
-            tally_add(&t, &view.config.members[i], true);
-    return view.bootstrap == WAL_BOOTSTRAPPED && t.old_voters >= 3 && t.new_voters >= 3;
-}
-
-/* Moves the clients to the other members, once this one does not lead any more. */
-static void leave_member(struct sim *sim, void *arg, uint64_t tag) {
-    struct sim_member *m = arg;
-    if (sim_member_leader(sim) == m) {
-        sim_after(sim, LOOK_LOW_US, leave_member, m, tag);
-        return;
-    }
-    for (unsigned end = SIM_END_CLIENT; end < SIM_MAX_ENDS; end++)
-        sim_net_separate(sim, end, (unsigned)m->id);
-}
-
-/* Makes a member's disk slow for good. */
-static void wear_out(struct sim_member *m) {
-    struct sim *sim = m->sim;
-    sim_trace(sim, (unsigned)m->id, "has a slow disk from now on");
-    sim->has_slow_disk = true;
-    m->disk.low_us = WORN_US;
-    m->disk.high_us = 2 * WORN_US;
-    leave_member(sim, m, 0);
-}
-
-void sim_operator_lose_one(struct sim *sim) {
-    uint64_t rng = sim_fork_rng(sim, "last loss");
-    struct sim_member *lost = sim_member(sim, rng_between(&rng, 1, sim->n_nodes));
-    if (rng_between(&rng, 1, 100) > 40 || sim->sync == SIM_SYNC_NONE) return;
-    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
-        const struct sim_member *m = sim_member(sim, id);
-        if (!is_whole(m) || !m->running || !can_lose_one(m)) return;
-    }
-    if (rng_between(&rng, 0, 1)) {
-        if (rng_between(&rng, 0, 2) && sim_member_leader(sim)) lost = sim_member_leader(sim);
-        wear_out(lost);
-    } else {
-        sim_trace(sim, (unsigned)lost->id, "is lost for good");
-        sim_member_end(lost, SIM_KILL, DISK_LOSE_NONE);
-    }
-    lost->excused = lost->lost = true;
-    sim->must_go_on = true;
 }
 
 void sim_operator_start(struct sim *sim) {

@@ -7,8 +7,5 @@
 
 /* Begins to watch the cluster, in most runs. */
 void sim_operator_start(struct sim *sim);
-/* Loses a member for good, in some runs, and does not replace it. Called when all faults have
- * ended. The others must commit again, whatever change of the members is in progress. */
-void sim_operator_lose_one(struct sim *sim);
 
 #endif

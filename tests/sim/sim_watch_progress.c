@@ -70,8 +70,9 @@ static bool is_majority_whole(const struct sim *sim) {
 /* A slow disk would delay everybody who reads from the leader. */
 static void check_leaders_disk(struct sim *sim) {
     const struct sim_member *leader = sim_member_leader(sim);
-    if (leader && leader->lost)
-        sim_fail(sim, "[slow-disk] member %" PRIu64 " still leads, although its disk is slow",
+    if (leader && leader->is_useless)
+        sim_fail(sim,
+                 "[slow-disk] member %" PRIu64 " still leads, although it is slow or cannot serve",
                  leader->id);
 }
 

@@ -547,9 +547,7 @@ def disks_without_a_byte_left(t, fs):
     c.start()
     c.ready()
     oracle = Oracle(3)
-    # At full pace the records themselves fill these disks within 15 s. Without a reserve, the store
-    # then cannot make the checkpoint that a truncation needs.
-    loads = Loads(t, c, oracle, acks="qq").start(pace=0.2)
+    loads = Loads(t, c, oracle, acks="qq").start()
     loads.wait_acknowledged(50)
     turns, ends = 0, 0
     why = ["on a full disk", [os.strerror(errno.ENOSPC)]]

@@ -123,7 +123,8 @@ static bool fake_is_old(struct rpc_call *call) {
 }
 
 static bool fake_leads(const struct rpc_call *call, int node) {
-    return fake.leader == node || (fake.forwards && !rpc_call_metadata(call, "replog-forward"));
+    const char *choice = rpc_call_metadata(call, "replog-forward");
+    return fake.leader == node || (fake.forwards && (!choice || strcmp(choice, "no") != 0));
 }
 
 /* Refuses a call with UNAVAILABLE, and names the leader unless fake.no_hint is set. */

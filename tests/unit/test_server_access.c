@@ -180,7 +180,6 @@ static void file_errors_name_the_line(void **state) {
         {"[certificates]\na = reads\n",
          ":2: \"reads\" must be one of none, read, append and admin"},
         {"[certificates]\na =\n", ":2: \"\" must be one of"},
-        {"[certificates]\na = member\n", ":2: \"member\" must be one of"},
         {"[tokens]\na = member " HASH "\n", ":2: \"member\" must be one of"},
         {"[certificates]\na = read x\n", ":2: \"x\" after the role"},
         {"[certificates]\n = read\n", ":2: a name must have 1 to 127 characters"},
@@ -289,7 +288,7 @@ static void administrative_calls_are_logged(void **state) {
     static const char truncate[] = "/replog.v1.Log/Truncate";
     access_log_call(&s, &(struct rpc_call){0}, truncate, "upto=7"); /* without TLS */
     assert_string_equal(last_line, "admin_call method=Truncate caller=anonymous "
-                                   "address=10.0.0.9:555 forwarded_by=\"\"");
+                                   "address=10.0.0.9:555 forwarded_by=\"\" request=\"upto=7\"");
     assert_int_equal(access_start(&s, &err), REPLOG_OK);
     const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n"};
     access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate, "upto=7");

@@ -106,6 +106,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->applied_seq = c->replay.applied_seq;
     msg->hold_seq = holds_lowest(c);
     msg->space_low = c->space.is_low;
+    msg->takes_deletes = c->space.takes_deletes;
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);
     if (core_is_leader(c)) {

@@ -143,6 +143,14 @@ struct core_condition {
     uint64_t found_seq; /* set by the read workers */
 };
 
+/* The ways in which a member can lack disk space. */
+enum space_kind {
+    SPACE_OF_LOG,   /* less than the reserve is free */
+    SPACE_OF_STORE, /* the store fails */
+    SPACE_OF_ROOM,  /* more data would leave the store no room for a compaction */
+    SPACE_KINDS
+};
+
 struct core_append {
     /* The result of block_finish. The caller must not use it again: the core writes its header, and
      * may keep a reference to it. */
@@ -225,8 +233,7 @@ struct core_event {
         } head_trimmed;
         struct {
             bool is_low;
-            bool of_store; /* the store fails for lack of space, or works again. Otherwise free
-                              space has fallen below the reserve, or is above it again */
+            enum space_kind kind;
         } space;
         struct {
             uint64_t seq;

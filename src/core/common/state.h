@@ -157,8 +157,8 @@ struct bootstrap {
 struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
-    bool space_low;                   /* it lacks disk space */
-    bool is_stalled, misses_receiver; /* as in struct peer_msg */
+    bool space_low;                                  /* it lacks disk space */
+    bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
 };
@@ -373,10 +373,11 @@ struct holds {
 /* ---- space.c */
 
 struct space {
-    bool log_low;        /* free space of this member is below the reserve */
-    bool store_full;     /* its store cannot write */
+    bool lacks[SPACE_KINDS];
     bool is_low;         /* one of them: this member lacks disk space */
+    bool takes_deletes;  /* only SPACE_OF_ROOM */
     bool blocks_appends; /* a leader refuses appends */
+    bool blocks_deletes; /* also those that only delete */
     uint64_t successor;  /* number of the member that should lead instead; 0: none */
     char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
 };
@@ -406,7 +407,7 @@ struct checkpointing {
     uint64_t drop_requested;
     uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
                                          one */
-    uint64_t last_retention_ms;
+    uint64_t last_retention_ms, last_expiry_ms;
     struct checkpoint_wait waits[CHECKPOINT_MAX_WAITS];
     unsigned n_waits;
 };

@@ -207,7 +207,7 @@ bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx) {
 /* Must be called after the check of the session. A retry is already in the log and needs no space.
  * If it were rejected, the session would still accept the client's next number. The client,
  * however, assumes that no later append is accepted after a rejection. */
-bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes,
+bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bool adds_data,
                          struct core_effects *fx) {
     if (c->space.successor) {
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
@@ -215,10 +215,10 @@ bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes,
                   c->space.successor);
         return false;
     }
-    if (c->space.blocks_appends) {
+    if (adds_data ? c->space.blocks_appends : c->space.blocks_deletes) {
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
-                  "appends are refused%s: free some space or truncate the log; reads still work",
-                  c->space.full);
+                  "appends are refused%s: free some space%s or truncate the log; reads still work",
+                  c->space.full, c->space.blocks_deletes ? "" : ", delete keys");
         return false;
     }
     if (c->admission.is_disk_behind) {
@@ -370,6 +370,16 @@ static void repeat(struct core *c, const struct core_event *event,
     if (wait_for(c, a->ack, p, fx)) admission_settle(c, fx);
 }
 
+static bool only_deletes(const struct core_append *a) {
+    struct block_header header = {.length = (uint32_t)a->block->size_bytes,
+                                  .n_records = a->n_records};
+    struct block_walk at = {0};
+    replog_record record;
+    while (block_next(a->block->data, &header, &at, &record))
+        if (record.op == REPLOG_OP_PUT) return false;
+    return true;
+}
+
 /* Decides about an append by the number in its session, and by the space that is left. */
 static void decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
     const struct core_append *a = &event->append;
@@ -395,7 +405,8 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         }
         if (lacks_result_space(c, event, fx)) return;
     }
-    if (!admission_has_space(c, event->token, a->block->size_bytes, fx)) return;
+    bool adds_data = !c->space.blocks_appends || !only_deletes(a);
+    if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) return;
     c->admission.busy_ms = c->now_ms;
     append(c, a, &p, fx);
     if (p.last_seq == 0) {
@@ -445,7 +456,7 @@ void admission_open_session(struct core *c, const struct core_event *event,
     struct session_record record = {.change = SESSION_OPENS, .name = event->open_session};
     struct session_info present;
     if (!admission_leads(c, event->token, fx) ||
-        !admission_has_space(c, event->token, BLOCK_HEADER_BYTES, fx))
+        !admission_has_space(c, event->token, BLOCK_HEADER_BYTES, false, fx))
         return;
     if (record.name.size_bytes > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,

@@ -101,7 +101,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct c
         return false;
     }
     /* Moves are always possible: they let a full disk be truncated. */
-    if (record->change == CONSUMER_CREATE && !admission_has_space(c, event->token, 0, fx))
+    if (record->change == CONSUMER_CREATE && !admission_has_space(c, event->token, 0, true, fx))
         return false;
     if (c->consumers.n_waits < MAX_WAITS &&
         ARRAY_GROW(c->consumers.waits, c->consumers.n_waits, c->consumers.capacity))

@@ -319,6 +319,20 @@ void checkpoint_leader_lost(struct core *c, struct core_effects *fx) {
     c->checkpoints.drop_requested = 0;
 }
 
+/* Returns the seq up to which retain_ms permits to drop the log; 0: nothing. Each step costs a flush
+ * and a record, so it takes whole segments, and others only ten times within retain_ms. */
+static uint64_t expired_seq(struct core *c) {
+    struct checkpointing *k = &c->checkpoints;
+    struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
+    if (by_age.upto_seq == 0) return 0;
+    /* Without data, each CHECKPOINT record would only make way for the next one. */
+    if (c->log.last_data_seq <= checkpoint_wanted_seq(c) ||
+        c->now_ms - k->last_expiry_ms < c->options.retain_ms / 10)
+        return wal_retention_seq(c->wal, &by_age);
+    k->last_expiry_ms = c->now_ms;
+    return by_age.upto_seq;
+}
+
 /* Requests truncation of the records that exceed retain_bytes or retain_ms, or both. */
 static void apply_retention(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
@@ -327,8 +341,7 @@ static void apply_retention(struct core *c) {
         struct wal_retention by_size = {.keep_bytes = c->options.retain_bytes};
         upto = wal_retention_seq(c->wal, &by_size);
     }
-    struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
-    uint64_t old_seq = by_age.upto_seq ? wal_retention_seq(c->wal, &by_age) : 0;
+    uint64_t old_seq = expired_seq(c);
     bool has_both = c->options.retain_bytes && c->options.retain_ms;
     upto = has_both && c->options.retention_needs_both ? min_u64(upto, old_seq)
                                                        : max_u64(upto, old_seq);

@@ -1,6 +1,7 @@
 /* Reacts to full disks. Each member reports with every message whether it lacks disk space. A
  * leader that does transfers leadership to a member with space. If there is none, or if the members
- * with space are no majority, it refuses appends. */
+ * with space are no majority, it refuses appends. Deletes free space, so they are accepted while
+ * the members merely lack room for more data. */
 #include "core/retention/space.h"
 
 #include <stdio.h>
@@ -10,34 +11,40 @@
 #include "core/log/leadership.h"
 #include "core/retention/checkpoint.h"
 
-/* Finds the members that are online, and which of them lack disk space (members_list). */
-static void look_at_disks(struct core *c, uint32_t *online, uint32_t *full) {
+/* Finds the members that are online, which of them lack disk space, and which even for deletes (members_list). */
+static void look_at_disks(struct core *c, uint32_t *online, uint32_t *full, uint32_t *stuck) {
     const struct config *config = &c->members.current.config;
-    *online = *full = 0;
+    *online = *full = *stuck = 0;
     for (uint32_t i = 0; i < config->n_members; i++) {
         uint64_t incarnation = config->members[i].incarnation;
         const struct core_peer *p = core_find_peer(c, incarnation);
         bool is_self = incarnation == c->bootstrap.incarnation;
         if (!is_self && !(p && core_peer_online(c, p))) continue;
         *online |= 1u << i;
-        if (is_self ? c->space.is_low : p->report.space_low) *full |= 1u << i;
+        if (!(is_self ? c->space.is_low : p->report.space_low)) continue;
+        *full |= 1u << i;
+        if (!(is_self ? c->space.takes_deletes : p->report.takes_deletes)) *stuck |= 1u << i;
     }
+}
+
+static bool lacks_majority(struct core *c, uint32_t online, uint32_t full) {
+    return members_are_quorum(c, online) && !members_are_quorum(c, online & ~full);
 }
 
 void space_tick(struct core *c, struct core_effects *fx) {
     struct space *s = &c->space;
-    uint32_t online, full;
+    uint32_t online, full, stuck;
     char names[80];
     s->successor = 0;
-    s->blocks_appends = false;
+    s->blocks_appends = s->blocks_deletes = false;
     s->full[0] = '\0';
-    look_at_disks(c, &online, &full);
+    look_at_disks(c, &online, &full, &stuck);
     if (!full) return;
     members_list(c, full, names, sizeof names);
     snprintf(s->full, sizeof s->full, ": no disk space on member %s", names);
     if (!core_is_leader(c)) return;
-    bool lacks_majority = members_are_quorum(c, online) && !members_are_quorum(c, online & ~full);
-    s->blocks_appends = s->is_low || lacks_majority;
+    s->blocks_appends = s->is_low || lacks_majority(c, online, full);
+    s->blocks_deletes = (s->is_low && !s->takes_deletes) || lacks_majority(c, online, stuck);
     const struct core_peer *to = s->is_low ? leadership_find_successor(c, true) : NULL;
     if (!to) return;
     s->successor = to->id;
@@ -46,16 +53,16 @@ void space_tick(struct core *c, struct core_effects *fx) {
 
 void space_changed(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct space *s = &c->space;
-    bool was_low = s->log_low;
-    if (event->space.of_store)
-        s->store_full = event->space.is_low;
-    else
-        s->log_low = event->space.is_low;
-    s->is_low = s->log_low || s->store_full;
+    bool is_new = event->space.is_low && !s->lacks[event->space.kind];
+    s->lacks[event->space.kind] = event->space.is_low;
+    bool is_stuck = s->lacks[SPACE_OF_LOG] || s->lacks[SPACE_OF_STORE];
+    s->is_low = is_stuck || s->lacks[SPACE_OF_ROOM];
+    s->takes_deletes = s->is_low && !is_stuck;
     c->publish = true;
     /* The log can only be truncated up to what the store has made durable. Later there may be no
      * space for that. */
-    if (s->log_low && !was_low) checkpoint_want_flush(c, c->replay.applied_seq);
+    if (is_new && event->space.kind != SPACE_OF_STORE)
+        checkpoint_want_flush(c, c->replay.applied_seq);
     checkpoint_advance(c, fx);
     space_tick(c, fx);
 }

@@ -35,9 +35,9 @@ static void fill_figures(const struct replica *r, const struct replica_view *v,
     f->disk_total_bytes = stats_get(&stats->disk_total_bytes);
     f->disk_free_bytes = stats_get(&stats->disk_free_bytes);
     /* The same limits as those of the alert in deploy/prometheus. */
-    bool is_low =
-        f->disk_total_bytes && (f->disk_free_bytes / 2 < stats_get(&stats->disk_reserve_bytes) ||
-                                f->disk_free_bytes < f->disk_total_bytes / 20);
+    uint64_t kept = 2 * stats_get(&stats->disk_reserve_bytes) + stats_get(&stats->store_room_bytes);
+    bool is_low = f->disk_total_bytes &&
+                  (f->disk_free_bytes < kept || f->disk_free_bytes < f->disk_total_bytes / 20);
     (void)snprintf(f->disk, sizeof f->disk, "%s", v->space_low ? "full" : is_low ? "low" : "ok");
     (void)snprintf(f->version, sizeof f->version, "%s", REPLOG_VERSION);
     f->certificate_expires_s = stats_get(&stats->certificate_expires_s);

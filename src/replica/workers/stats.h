@@ -20,6 +20,7 @@ struct replica_stats {
     /* The file system of the log, and the limit for space_low, when the writer checked last. All
      * are unknown while disk_total_bytes is 0. */
     _Atomic uint64_t disk_free_bytes, disk_reserve_bytes, disk_total_bytes;
+    _Atomic uint64_t store_room_bytes; /* store_ops.room_bytes, when it was measured last */
     /* Writes to the log, the core's WRITE effects that they combine, and their bytes. */
     _Atomic uint64_t groups, group_writes, group_bytes;
     _Atomic uint64_t requests, requests_refused; /* refused: the event queue was full */
@@ -28,7 +29,7 @@ struct replica_stats {
     /* The cost (apply_cost_of) of the applied blocks with keys, and the time that they took. */
     _Atomic uint64_t store_cost, store_busy_ns;
     _Atomic uint64_t peer_messages_in, peer_messages_out, peer_reconnects;
-    _Atomic uint64_t scrubbed_bytes, scrub_errors;
+    _Atomic uint64_t scrubbed_bytes, scrubbed_store_bytes, scrub_errors;
     _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
 };
 

@@ -25,6 +25,7 @@ struct store_worker {
     bool flush, stop;
 
     struct apply_worker apply; /* fields from here on are only used in a step */
+    struct store *store;
     struct store_space *space;
     bool is_seeded;    /* the store was filled, but is not durable yet */
     uint64_t retry_ms; /* time of the next attempt while the disk is full; 0: it is not
@@ -58,7 +59,26 @@ static void note_space(struct store_worker *s, bool is_full) {
     }
     if (was_full == is_full) return;
     inbox_post(s->inbox,
-               &(struct core_event){.type = CORE_EV_SPACE, .space = {is_full, .of_store = true}});
+               &(struct core_event){.type = CORE_EV_SPACE, .space = {is_full, SPACE_OF_STORE}});
+}
+
+/* Reports whether the store has room to grow. Returns the time until the next look. */
+static uint64_t watch_room(struct store_worker *s) {
+    struct store_space *space = s->space;
+    bool was_short = space->is_short;
+    uint64_t wait_ms = store_space_measure(space, s->store, apply_bytes(s->apply.applier));
+    atomic_store(&s->stats->store_room_bytes, space->room_bytes);
+    if (was_short == space->is_short) return wait_ms;
+    struct log_field dir = log_object(log_text("dir", space->dir.text));
+    if (space->is_short)
+        log_problem(s->inbox->io->log, LOG_WARN, "disk_space_low", dir,
+                    log_u64("free_mib", space->free_bytes >> 20),
+                    log_u64("reserve_mib", atomic_load(&space->low_bytes) >> 20),
+                    log_u64("compaction_mib", space->room_bytes >> 20));
+    else
+        log_solved(s->inbox->io->log, LOG_INFO, "disk_space_recovered", dir);
+    post(s, &(struct core_event){.type = CORE_EV_SPACE, .space = {space->is_short, SPACE_OF_ROOM}});
+    return wait_ms;
 }
 
 /* Counts the work for blocks with keys. A single stall must not distort the speed of the store. */
@@ -170,7 +190,9 @@ static uint64_t step(void *user) {
     }
     if (stop) s->apply.must_block = true;
     run(s, stop ? 0 : target_seq, flush || stop, &wait_ms);
-    return stop ? WORKER_ENDS : wait_ms;
+    if (stop) return WORKER_ENDS;
+    uint64_t look_ms = s->apply.dead ? WORKER_SLEEPS : watch_room(s);
+    return look_ms < wait_ms ? look_ms : wait_ms;
 }
 
 void store_worker_wake(struct store_worker *s) {
@@ -208,6 +230,7 @@ struct store_worker *store_worker_new(const struct store_worker_options *options
     s->store_damaged = options->store_damaged;
     s->reopen = options->reopen;
     s->seed = options->seed;
+    s->store = options->store;
     s->space = options->space;
     s->stats = options->stats;
     s->apply = (struct apply_worker){.applier = options->applier,

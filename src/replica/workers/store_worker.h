@@ -13,6 +13,7 @@ struct store_worker;
 
 struct store_worker_options { /* all pointers are borrowed */
     struct applier *applier;
+    struct store *store;
     struct seed_target *seed;
     struct store_space *space;
     struct inbox *inbox;

@@ -166,7 +166,8 @@ static void note_space(struct write_worker *w, const struct wal_result *result) 
     atomic_store(&w->options.stats->disk_reserve_bytes, reserve_bytes);
     atomic_store(&w->options.stats->disk_total_bytes, result->space.total_bytes);
     forecast_note(&w->forecast, free_bytes, clock_mono_ms());
-    uint64_t minutes = forecast_minutes(&w->forecast, reserve_bytes);
+    uint64_t room_bytes = stats_get(&w->options.stats->store_room_bytes);
+    uint64_t minutes = forecast_minutes(&w->forecast, reserve_bytes + room_bytes);
     if (!forecast_warns(&w->forecast, minutes)) return;
     log_event(w->options.inbox->io->log, LOG_WARN, "disk_space_shrinks",
               log_text("dir", w->options.dir), log_u64("free_mib", free_bytes >> 20),

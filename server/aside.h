@@ -1,0 +1,18 @@
+/* aside.h: sets a damaged log or store aside, on the disk where it is (replica/damage.h). */
+#ifndef SERVER_ASIDE_H
+#define SERVER_ASIDE_H
+
+#include "replog/status.h"
+
+/* Makes `path` a missing or empty directory, and its files available under the next name of
+ * damage_aside_path. Those that were set aside earlier stay, because the first has the most
+ * records. If there are DAMAGE_MAX_ASIDE already, deletes the newest of them. Call aside_finish
+ * before `path` is used again. */
+replog_status aside_begin(const char *path, replog_error *err);
+/* Completes aside_begin, also one of an earlier process. Does nothing otherwise. Nobody may write
+ * to the directory any more. */
+replog_status aside_finish(const char *path, replog_error *err);
+/* Deletes everything that was set aside from `path`. */
+void aside_drop(const char *path);
+
+#endif

@@ -1,0 +1,178 @@
+/* The table files of the store: the disk space that merging them needs and frees, and their check.
+ *
+ * A compaction writes all of its output before it deletes its input. One runs at a time. The
+ * largest one merges all of level 0 with the next level, or up to MERGE_BYTES of lower levels. */
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "store/rocksdb_impl.h"
+
+enum { LEVELS = 7, CHECK_BYTES = 1 << 20 };
+
+uint64_t rocks_property(const struct store_rocksdb *r, const char *name) {
+    char *text = rocksdb_property_value(r->db, name);
+    uint64_t value = text ? strtoull(text, NULL, 10) : 0;
+    rocksdb_free(text);
+    return value;
+}
+
+replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err) {
+    /* In these cases rocksdb_flush blocks, even if its options forbid waiting. */
+    if (rocks_property(r, "rocksdb.num-immutable-mem-table") > 0 ||
+        rocks_property(r, "rocksdb.num-files-at-level0") + 1 >= LEVEL0_SLOW_FILES)
+        return REPLOG_OK;
+    char *text = NULL;
+    rocksdb_flush(r->db, r->start_options, &text);
+    return text ? rocks_fail(r, err, text, "flush") : REPLOG_OK;
+}
+
+/* ---- Disk space */
+
+struct levels {
+    uint64_t bytes[LEVELS], total_bytes;
+    uint64_t deletions[LEVELS];
+    int next, last; /* the first level below 0 that has files, and the last one; 0: none has */
+};
+
+static struct levels measure(const struct store_rocksdb *r) {
+    struct levels l = {0};
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(r->db);
+    for (int i = 0; i < rocksdb_livefiles_count(files); i++) {
+        int level = rocksdb_livefiles_level(files, i);
+        if (level < 0 || level >= LEVELS) continue;
+        l.bytes[level] += rocksdb_livefiles_size(files, i);
+        l.total_bytes += rocksdb_livefiles_size(files, i);
+        l.deletions[level] += rocksdb_livefiles_deletions(files, i);
+        if (level > l.last) l.last = level;
+        if (level > 0 && (l.next == 0 || level < l.next)) l.next = level;
+    }
+    rocksdb_livefiles_destroy(files);
+    return l;
+}
+
+/* Returns the disk space of the tables that are still being written. */
+static uint64_t unfinished_bytes(const struct store_rocksdb *r) {
+    uint64_t bytes = 0;
+    DIR *dir = opendir(r->dir);
+    if (!dir) return 0;
+    for (const struct dirent *entry; (entry = readdir(dir));) {
+        struct stat st;
+        const char *suffix = strrchr(entry->d_name, '.');
+        if (suffix && strcmp(suffix, ".sst") == 0 && !fstatat(dirfd(dir), entry->d_name, &st, 0))
+            bytes += (uint64_t)st.st_blocks * 512;
+    }
+    (void)closedir(dir);
+    uint64_t finished = rocks_property(r, "rocksdb.total-sst-files-size");
+    return bytes > finished ? bytes - finished : 0;
+}
+
+uint64_t rocks_room_bytes(const struct store *s) {
+    const struct store_rocksdb *r = rocks_of(s);
+    struct levels l = measure(r);
+    uint64_t buffered = rocks_property(r, "rocksdb.cur-size-all-mem-tables");
+    uint64_t upper = l.bytes[0] + (l.next ? l.bytes[l.next] : 0);
+    uint64_t lower = l.total_bytes < MERGE_BYTES ? l.total_bytes : MERGE_BYTES;
+    uint64_t merged = buffered + (upper > lower ? upper : lower);
+    uint64_t room = buffered + merged + merged / 8; /* RocksDB allocates a tenth ahead */
+    uint64_t taken = unfinished_bytes(r);
+    return room > taken ? room - taken : 0;
+}
+
+static replog_status merge_at_once(struct store_rocksdb *r, bool is_on, replog_error *err) {
+    char number[12], *text = NULL;
+    const char *name = "level0_file_num_compaction_trigger", *value = number;
+    if (r->merges_at_once == is_on) return REPLOG_OK;
+    (void)snprintf(number, sizeof number, "%d", is_on ? 1 : LEVEL0_MERGE_FILES);
+    rocksdb_set_options(r->db, 1, &name, &value, &text);
+    if (text) return rocks_fail(r, err, text, "set an option");
+    r->merges_at_once = is_on;
+    return REPLOG_OK;
+}
+
+/* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
+ * moves entries down by one level. */
+replog_status rocks_reclaim(struct store *s, replog_error *err) {
+    struct store_rocksdb *r = rocks_of(s);
+    struct levels l = measure(r);
+    uint64_t deletions = 0, upper_bytes = 0;
+    for (int level = 0; level < l.last || level == 0; level++) {
+        deletions += l.deletions[level];
+        upper_bytes += l.bytes[level];
+    }
+    bool is_worth = deletions > 0 || upper_bytes > l.total_bytes / 16;
+    /* RocksDB takes no suggestion for its last level with files, even if that is level 0. */
+    replog_status status = merge_at_once(r, is_worth && l.last == 0, err);
+    if (status || rocks_property(r, "rocksdb.num-running-compactions") > 0) return status;
+    if (rocks_property(r, "rocksdb.num-deletes-active-mem-table") > 0)
+        return rocks_start_flush(r, err);
+    char *text = NULL;
+    if (is_worth) rocksdb_suggest_compact_range(r->db, NULL, 0, NULL, 0, &text);
+    return text ? rocks_fail(r, err, text, "compact") : REPLOG_OK;
+}
+
+/* ---- Checking */
+
+static void drop_from_cache(const struct store_rocksdb *r, const char *name) {
+    char *path = NULL;
+    if (asprintf(&path, "%s/%s", r->dir, name) < 0) return;
+    int fd = open(path, O_RDONLY | O_CLOEXEC); /* fails if a compaction has just deleted it */
+    free(path);
+    if (fd < 0) return;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    (void)close(fd);
+}
+
+/* Drops the files that begin at `from` from the page cache. Stores the key at which the next file
+ * begins in *next, which stays empty if there is none. */
+static void enter_files(const struct store_rocksdb *r, struct slice from, struct buffer *next) {
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(r->db);
+    struct slice least = {0};
+    for (int i = 0; i < rocksdb_livefiles_count(files); i++) {
+        struct slice first;
+        first.data = (const uint8_t *)rocksdb_livefiles_smallestkey(files, i, &first.size_bytes);
+        int order = slice_compare(first, from);
+        if (order == 0) drop_from_cache(r, rocksdb_livefiles_name(files, i));
+        if (order > 0 && (!least.data || slice_compare(first, least) < 0)) least = first;
+    }
+    if (least.data) buffer_append(next, least.data, least.size_bytes);
+    rocksdb_livefiles_destroy(files);
+}
+
+/* An iterator verifies the checksum of each block that it passes. */
+replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
+                          replog_error *err) {
+    struct store_rocksdb *r = rocks_of(s);
+    struct buffer next = {0}, stop = {0};
+    char *text = NULL;
+    enter_files(r, (struct slice){position->data, position->size_bytes}, &next);
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_fill_cache(options, 0);
+    if (next.size_bytes)
+        rocksdb_readoptions_set_iterate_upper_bound(options, (char *)next.data, next.size_bytes);
+    rocksdb_iterator_t *it = rocksdb_create_iterator(r->db, options);
+    rocksdb_iter_seek(it, position->size_bytes ? (char *)position->data : "", position->size_bytes);
+    for (*bytes = 0; rocksdb_iter_valid(it) && !stop.size_bytes; rocksdb_iter_next(it)) {
+        size_t key_bytes, value_bytes;
+        const char *key = rocksdb_iter_key(it, &key_bytes);
+        (void)rocksdb_iter_value(it, &value_bytes);
+        if (*bytes >= CHECK_BYTES)
+            buffer_append(&stop, key, key_bytes);
+        else
+            *bytes += key_bytes + value_bytes;
+    }
+    rocksdb_iter_get_error(it, &text);
+    rocksdb_iter_destroy(it);
+    rocksdb_readoptions_destroy(options);
+    bool has_memory = !next.failed && !stop.failed;
+    buffer_free(position);
+    *position = stop.size_bytes ? stop : next;
+    buffer_free(stop.size_bytes ? &next : &stop);
+    if (text) return rocks_fail(r, err, text, "check");
+    if (!has_memory) return error_no_memory(err, "a check of the store");
+    return position->size_bytes ? REPLOG_OK : REPLOG_NOT_FOUND;
+}

@@ -1,0 +1,52 @@
+/* rocksdb_impl.h: what the files of the store in RocksDB share. */
+#ifndef STORE_ROCKSDB_IMPL_H
+#define STORE_ROCKSDB_IMPL_H
+
+#include <rocksdb/c.h>
+#include <stdatomic.h>
+
+#include "store/store.h"
+
+enum {
+    LEVEL0_MERGE_FILES = 4, /* from this number of files in level 0 on, RocksDB merges them */
+    LEVEL0_SLOW_FILES = 20, /* from this one on, it delays writes */
+    MERGE_BYTES = 768 << 20 /* limit for the input of a compaction below level 0 */
+};
+
+struct store_rocksdb {
+    struct store base;
+    rocksdb_t *db;
+    rocksdb_options_t *options;
+    rocksdb_writeoptions_t *write_options;
+    rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
+    rocksdb_flushoptions_t *flush_options, *start_options;
+    uint64_t memory_bytes;
+    _Atomic uint64_t applied;
+    _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
+    bool merges_at_once;            /* rocks_reclaim has lowered LEVEL0_MERGE_FILES */
+    char dir[];
+};
+
+static inline struct store_rocksdb *rocks_of(const struct store *s) {
+    return (struct store_rocksdb *)s;
+}
+
+/* ---- rocksdb_error.c */
+
+/* Converts an error message of RocksDB into a status. Frees `text`. May read a file. */
+replog_status rocks_fail(const struct store_rocksdb *r, replog_error *err, char *text,
+                         const char *what);
+
+/* ---- rocksdb_files.c */
+
+/* Returns a numeric property, or 0 if this version of RocksDB lacks it. */
+uint64_t rocks_property(const struct store_rocksdb *r, const char *name);
+/* Starts a flush, unless that would block. */
+replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err);
+/* The members of store_ops with these names. */
+uint64_t rocks_room_bytes(const struct store *s);
+replog_status rocks_reclaim(struct store *s, replog_error *err);
+replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
+                          replog_error *err);
+
+#endif
