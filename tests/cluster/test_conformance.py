@@ -188,6 +188,30 @@ def a_restored_cluster_continues_no_session_and_no_reader(t, connect):
 
 
 @for_each_language
+def a_client_stays_with_one_cluster(t, connect):
+    ours, theirs = t.cluster(1), t.cluster(1, name="other")
+    both = f"{theirs.endpoints},{ours.endpoints}"
+    given = connect(both, cluster=int(ours.status()["cluster_id"], 16))
+    theirs[1].stop()
+    learned = connect(both)
+    results = [learned.append(numbered(0))]
+    theirs[1].start()
+    theirs.leader()
+    results.append(given.append(numbered(1)))
+    ours[1].stop()
+    for client in (learned, given):
+        client.send("get", b"n0")  # the other cluster would answer NOT_FOUND
+    ours[1].start()
+    for n, client in enumerate((learned, given), 2):
+        equal(client.receive()[1][:2], ("ok", b"v"), "a get while the cluster is away")
+        results.append(client.append(numbered(n)))
+    check_once(ours, results, 4)
+    equal(logged(theirs), [], "records in the other cluster")
+    equal(connect(theirs.endpoints, cluster=1).status("get", b"n0"), "FAILED_PRECONDITION",
+          "a get without an endpoint of the cluster")
+
+
+@for_each_language
 def a_killed_leader_loses_and_repeats_nothing(t, connect):
     c = t.cluster(3)
     client, reader = connect(c.endpoints), follow(connect(c.endpoints))

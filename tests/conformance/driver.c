@@ -222,7 +222,8 @@ int main(int argc, char **argv) {
                                            .tls_cert = option(argv, "tls_cert"),
                                            .tls_key = option(argv, "tls_key"),
                                            .token = option(argv, "token")};
-    CHECK(argc > 1 && replog_client_open(argv[1], &options, &client, &err) == REPLOG_OK);
+    const replog_client_options_v2 all = {options, number(option(argv, "cluster"))};
+    CHECK(argc > 1 && replog_client_open_v2(argv[1], &all, &client, &err) == REPLOG_OK);
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) run(line);
     free(line);

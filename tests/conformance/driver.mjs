@@ -15,6 +15,7 @@ const client = new Client(process.argv[2], {
   timeoutMs: given.timeout_ms && Number(given.timeout_ms),
   tls: tls.ca || tls.cert ? tls : undefined,
   token: given.token,
+  clusterId: given.cluster && BigInt(given.cluster),
   fixedEndpoints: given.fixed === "1",
 });
 const results = [];

@@ -105,7 +105,7 @@ def main(endpoints, *words):
     client = replog.Client(
         endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
         timeout=int(o.get("timeout_ms", 0)) / 1000 or None, token=o.get("token"),
-        fixed_endpoints=o.get("fixed") == "1",
+        fixed_endpoints=o.get("fixed") == "1", cluster_id=int(o.get("cluster", 0)),
         tls=replog.Tls(*files) if any(files) else None)
     commands = Commands(client)
     sys.stdout.reconfigure(line_buffering=True)

@@ -37,7 +37,8 @@ static void same(const struct peer_msg *a, const struct peer_msg *b) {
     CHECK(a->safe_seq == b->safe_seq && a->drop_upto == b->drop_upto &&
           a->flush_seq == b->flush_seq);
     CHECK(a->checkpoint_seq == b->checkpoint_seq && a->applied_seq == b->applied_seq);
-    CHECK(a->space_low == b->space_low);
+    CHECK(a->space_low == b->space_low && a->takes_deletes == b->takes_deletes);
+    CHECK(a->is_stalled == b->is_stalled && a->misses_receiver == b->misses_receiver);
     CHECK(a->store_lag_ms == b->store_lag_ms);
     CHECK(a->incarnation == b->incarnation && a->context == b->context);
     CHECK(a->read_index.ok == b->read_index.ok && a->read_index.seq == b->read_index.seq);

@@ -28,14 +28,16 @@ def restored(t, path, name, *options):
 
 
 @contextlib.contextmanager
-def stopped_store(c):
-    """Stops the apply thread of a single idle member in its sleep, where it holds no lock."""
+def stopped_store(c, node=None):
+    """Stops the apply thread of an idle member in its sleep, where it holds no lock."""
+    node = node or c[1]
+
     def is_idle():
         status = c.cli("status").ok().json[0]
-        return status["members"][0]["applied_seq"] == status["last_seq"] > 0
+        return c.member(node.id, status)["applied_seq"] == status["last_seq"] > 0
 
     needs(shutil.which("strace"), "no strace")
-    thread = next(task for task in map(pathlib.Path, glob.glob(f"/proc/{c[1].pid}/task/*"))
+    thread = next(task for task in map(pathlib.Path, glob.glob(f"/proc/{node.pid}/task/*"))
                   if (task / "comm").read_text() == "apply\n")
     wait(is_idle, 10, "the store is idle")
     tracer = spawn(["strace", "-o", os.devnull, "-p", thread.name, "-e", "futex",

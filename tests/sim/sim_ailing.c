@@ -114,7 +114,7 @@ void sim_ailing_begin(struct sim *sim) {
 
 void sim_ailing_plan(struct sim *sim) {
     plan.rng = sim_fork_rng(sim, "last loss");
-    bool is_drawn = rng_between(&plan.rng, 1, 100) <= 70 && sim->sync != SIM_SYNC_NONE;
+    bool is_drawn = rng_between(&plan.rng, 1, 100) <= 85 && sim->sync != SIM_SYNC_NONE;
     plan.n = is_drawn ? (unsigned)rng_between(&plan.rng, 1, 2) : 0;
     if (rng_between(&plan.rng, 0, 1)) sim_ailing_begin(sim);
 }

@@ -283,7 +283,8 @@ struct sim_faults *sim_faults_new(struct sim *sim) {
     draw_retention(sim);
     uint64_t length_us = rng_between(&rng, 5000000, 22000000);
     if (sim->options.length_us) length_us = sim->options.length_us;
-    f->destroy_at_most = (sim->n_nodes - 1) / 2;
+    /* Only runs without damage can have members that stay half alive (sim_ailing.h). */
+    f->destroy_at_most = sim_fork_rng(sim, "no damage") % 6 == 0 ? 0 : (sim->n_nodes - 1) / 2;
     set_phases(sim, length_us);
     uint64_t plan = sim_fork_rng(sim, "plan");
     draw_plan(sim, &plan);

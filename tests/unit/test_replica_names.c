@@ -135,6 +135,27 @@ static void truncation_continues_when_the_consumer_moves(void **state) {
         assert_int_equal(world_snapshot(w, id).first_seq, last + 1);
 }
 
+static void a_leader_without_its_store_truncates_nothing(void **state) {
+    (void)state;
+    hold("a", 0);
+    uint64_t needed = put(), last = put(), wiped = leader, other = wiped % 3 + 1;
+    assert_int_equal(change(CONSUMER_MOVE, "a", needed, NULL), REPLOG_OK);
+    truncate_upto(last); /* drops the record that has created the consumer */
+    world_isolate(w, other, true);
+    put(); /* so that `other` cannot win */
+    assert_true(world_wait(w, world_ask(w, leader, CORE_EV_CHECKPOINT, 0, false), 5000) == 0);
+    world_crash(w, other % 3 + 1);
+    struct sim_member *m = sim_member(w->sim, wiped);
+    sim_member_end(m, SIM_KILL, DISK_LOSE_NONE);
+    m->lost_store_seq = sim_disk_store_durable(&m->disk);
+    sim_disk_wipe(&m->disk, false, true);
+    sim_member_damaged(m, SIM_STORE_WIPED);
+    world_start(w, wiped);
+    world_heal(w);
+    world_run(w, 20000);
+    assert_int_equal(world_snapshot(w, other).first_seq, needed);
+}
+
 static void a_consumer_over_its_limit_is_given_up(void **state) {
     (void)state;
     hold("limited", 1000);
@@ -296,6 +317,7 @@ int main(void) {
         TEST(a_change_answers_the_state_after_it),
         TEST(a_consumer_at_the_end_writes_no_records),
         TEST(truncation_continues_when_the_consumer_moves),
+        TEST(a_leader_without_its_store_truncates_nothing),
         TEST(a_consumer_over_its_limit_is_given_up),
         TEST(consumers_survive_a_restart_of_all_members),
         TEST(the_leader_does_not_move_a_consumer_that_is_sought),

@@ -113,6 +113,35 @@ static replog_status read_good_pages(struct disk_file *file, void *data, size_t 
     return disk_under->read(file, data, size_bytes, offset, got, err);
 }
 
+/* Fails once, as a disk does that delivers a weak sector at a later attempt. */
+static replog_status read_weak_pages(struct disk_file *file, void *data, size_t size_bytes,
+                                     uint64_t offset, size_t *got, replog_error *err) {
+    if (!read_good_pages(file, data, size_bytes, offset, got, err)) return REPLOG_OK;
+    bad_to = 0;
+    return error_set(err, REPLOG_DATA_LOSS, "read: Input/output error");
+}
+
+static void an_unreadable_end_is_no_torn_write(void **state) {
+    (void)state;
+    struct world *w = world_new();
+    world_ok(w, world_open(w));
+    append_group(w, 1, 4, 1500);
+    wal_close(w->wal);
+    w->wal = NULL;
+    struct disk disk = *w->options.disk;
+    disk_under = w->options.disk;
+    disk.open = open_and_note;
+    disk.read = read_weak_pages;
+    w->options.disk = &disk;
+    bad_from = SEGMENT_DATA_OFFSET;
+    bad_to = bad_from + WAL_PAGE_BYTES;
+    assert_int_equal(world_open(w), REPLOG_DATA_LOSS);
+    assert_null(strstr(w->err.text, "proves")); /* a mark may be missing */
+    world_ok(w, world_open(w));
+    world_check(w);
+    world_free(w);
+}
+
 static void unreadable_trimmed_pages_are_ignored(void **state) {
     (void)state;
     for (enum shape shape = 0; shape < N_SHAPES; shape++) {
@@ -260,6 +289,7 @@ int main(void) {
         cmocka_unit_test(damage_to_one_trimmed_block_is_ignored),
         cmocka_unit_test(damage_to_all_trimmed_groups_is_ignored),
         cmocka_unit_test(unreadable_trimmed_pages_are_ignored),
+        cmocka_unit_test(an_unreadable_end_is_no_torn_write),
         cmocka_unit_test(damage_above_the_first_seq_is_data_loss),
         cmocka_unit_test(trimming_next_to_a_damaged_block_is_exact),
         cmocka_unit_test(trimming_after_a_damaged_block_of_a_group_is_exact),

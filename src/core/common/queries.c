@@ -29,7 +29,7 @@ bool core_peer_online(const struct core *c, const struct core_peer *p) {
 }
 
 bool core_peer_works(const struct core *c, const struct core_peer *p) {
-    return core_peer_online(c, p) && !p->report.is_stalled;
+    return core_peer_online(c, p) && !p->report.is_stalled && !p->report.seeks_leader;
 }
 
 /* ---- Records that must stay in the log */

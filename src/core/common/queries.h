@@ -11,7 +11,7 @@ bool core_can_serve(const struct core *c);
 /* Returns the time since the last message of a peer; UINT64_MAX if there was none. */
 uint64_t core_silence_ms(const struct core *c, const struct core_peer *p);
 bool core_peer_online(const struct core *c, const struct core_peer *p);
-/* Returns true if the peer is online, and reports no stall. */
+/* Returns true if the peer is online, reports no stall, and is not looking for a leader. */
 bool core_peer_works(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is connected with an empty directory, and can be taken in. */
 bool core_is_waiting(const struct core_peer *p);

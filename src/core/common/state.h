@@ -157,7 +157,8 @@ struct bootstrap {
 struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
-    bool space_low;                                  /* it lacks disk space */
+    bool space_low;    /* it lacks disk space */
+    bool seeks_leader; /* its last message of Raft has shown that it hears no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */

@@ -36,9 +36,9 @@ static uint64_t checkpoint_of(struct core *c, const struct config_member *m, boo
     return max_u64(p ? p->report.checkpoint_seq : 0, c->log.committed.safe_seq);
 }
 
-static bool is_stalled(struct core *c, const struct config_member *m) {
+static bool is_ailing(struct core *c, const struct config_member *m) {
     const struct core_peer *p = core_find_peer(c, m->incarnation);
-    return p && p->report.is_stalled;
+    return p && !core_peer_works(c, p);
 }
 
 static uint64_t least_checkpoint(struct core *c, const struct config *config, bool only_online) {
@@ -47,7 +47,7 @@ static uint64_t least_checkpoint(struct core *c, const struct config *config, bo
         bool is_online;
         if (!members_counts(&config->members[i])) continue;
         uint64_t seq = checkpoint_of(c, &config->members[i], &is_online);
-        if (!only_online || (is_online && !is_stalled(c, &config->members[i])))
+        if (!only_online || (is_online && !is_ailing(c, &config->members[i])))
             least = min_u64(least, seq);
     }
     return least;

@@ -83,6 +83,8 @@ static void use_inherited(replog_client *c, replog_reader *reader, replog_scan *
     REQUIRE(err.outcome == REPLOG_OUTCOME_NOT_APPLIED);
     REFUSED(replog_append_async(c, b, NULL, NULL, NULL, &err));
     REFUSED(replog_flush(c, 0, &err));
+    REFUSED(replog_move_leader(c, 1, 0, &err));
+    (void)replog_client_cluster_id(c);
     REFUSED(replog_get_session(c, 0, &session, &err));
     REFUSED(replog_committed(c, 0, &seq, &err));
     REFUSED(replog_delete_consumer(c, "c", 0, &err));

@@ -39,5 +39,10 @@ func main() {
 	check(err)
 	pair, err := client.Get(ctx, &replogv1.GetRequest{Key: record.Key})
 	check(err)
+	// grpc-go follows each reply with a PING, which the server must not take for a flood.
+	for i := 0; i < 20000; i++ {
+		_, err = client.Get(ctx, &replogv1.GetRequest{Key: record.Key, Stale: true})
+		check(err)
+	}
 	fmt.Print(string(pair.Value))
 }

@@ -1,0 +1,136 @@
+"""Tests disks that fail to deliver data, and where their repair puts the new files."""
+
+import glob
+import os
+import pathlib
+
+from faulty_system import FaultySystem
+from harness import check, checkpoint_of, equal, wait
+from http_port import metric
+from small_disks import small_disk
+
+OPTIONS = ["--segment-bytes", "1M"]
+SCRUB = ["--scrub-start-ms", "500"]
+LINES = [f"k{i:04}\t{os.urandom(500).hex()}" for i in range(3000)]
+
+
+def filled(t, size, prepare=lambda node: None):
+    """Returns a cluster with data, and its last member, which is stopped."""
+    c = t.cluster(size, extra=OPTIONS, http=True, start=False)
+    prepare(c[size])
+    c.start().ready()
+    checkpoint_of(c, c.append_lines(LINES, batch=50)[-1]["last_seq"])
+    c.wait_equal()
+    c[size].stop()
+    return c, c[size]
+
+
+def break_sector(node, pattern, key):
+    for path in glob.glob(os.path.join(node.dir, pattern)):
+        offset = pathlib.Path(path).read_bytes().find(LINES[key].split("\t")[1].encode())
+        if offset >= 0:
+            FaultySystem.of(node).break_sector(path, offset)
+            return
+    check(False, f"no file {pattern} has key {key}")
+
+
+def check_whole(c, node):
+    def has_all():
+        read, scan = (c.cli(*command, "--prefix", "k", at=node, call_ms=2000)
+                      for command in (("read", "--node"), ("scan", "--stale")))
+        return read.rc == scan.rc == 0 and all(
+            sum("key" in line for line in got.json) == len(LINES) for got in (read, scan))
+
+    wait(has_all, 20, f"member {node.id} has all records and keys", 0.2)
+
+
+def test_the_scrub_repairs_an_unreadable_sector_of_the_log(t):
+    c, node = filled(t, 3)
+    break_sector(node, "wal/*.seg", 1200)
+    node.extra += SCRUB
+    node.start()
+    wait(lambda: "segment_repaired" in node.log(), 20, "the segment is repaired")
+    check("Input/output error" in node.log(), "the log has the cause")
+    equal(metric(node, "scrub_errors_total"), 1, "errors of the scrub")
+    check_whole(c, node)
+
+
+def test_an_unreadable_end_of_the_log_is_no_torn_write(t):
+    c, node = filled(t, 3)
+    break_sector(node, "wal/*.seg", len(LINES) - 1)
+    node.start()
+    wait(lambda: "damaged_log_set_aside" in node.log(), 20, "the log is set aside")
+    check_whole(c, node)
+
+
+def test_the_scrub_replaces_a_store_with_an_unreadable_sector(t):
+    c, node = filled(t, 3)
+    break_sector(node, "store/*.sst", 1200)
+    node.extra += SCRUB
+    node.start()
+    wait(lambda: "damaged_store_set_aside" in node.log(), 20, "the store is set aside")
+    check("scrub_found_damage" in node.log(), "the scrub has found it")
+    check_whole(c, node)
+
+
+def test_the_scrub_reads_the_disk_and_not_the_page_cache(t):
+    c, node = filled(t, 1)
+    for path in glob.glob(os.path.join(node.dir, "*/*.s*")):
+        pathlib.Path(path).read_bytes()
+    node.extra += ["--scrub-start-ms", "2000", "--log-level", "debug"]
+    node.start()
+    wait(lambda: "scrub_finished" in node.log(), 20, "a round has ended")
+    checked = [metric(node, f"scrubbed_{part}bytes_total") for part in ("", "store_")]
+    check(min(checked) > 3e6, f"checked bytes of the log and the store: {checked}")
+    io = dict(line.split(": ") for line in pathlib.Path(f"/proc/{node.pid}/io").read_text().splitlines())
+    if int(io["write_bytes"]) > 0:  # a file system in memory counts nothing
+        check(int(io["read_bytes"]) > 0.9 * sum(checked), f"{io['read_bytes']} of {checked}")
+
+
+def test_a_repair_keeps_links_and_mount_points(t):
+    fast = pathlib.Path(t.dir, "fast")
+
+    def prepare(node):
+        fast.mkdir()
+        small_disk(os.path.join(node.dir, "store"), 200)
+        os.symlink("../fast", os.path.join(node.dir, "wal"))
+
+    c, node = filled(t, 3, prepare)
+    (fast / "MANIFEST").write_text("damage")
+    node.start()
+    wait(lambda: "damaged_log_set_aside" in node.log(), 20, "the log is set aside")
+    check_whole(c, node)
+    check(os.path.islink(f"{node.dir}/wal") and os.path.ismount(f"{node.dir}/store"), "both stay")
+    wait(lambda: not glob.glob(f"{node.dir}/*.damaged*") + glob.glob(f"{node.dir}/*/set-aside*"),
+         20, "the damaged files are deleted")
+
+
+def test_a_crash_while_files_are_set_aside_leaves_no_half_log(t):
+    fast = pathlib.Path(t.dir, "fast")
+
+    def prepare(node):
+        fast.mkdir()
+        os.mkdir(node.dir)
+        os.symlink(fast, os.path.join(node.dir, "wal"))
+
+    c, node = filled(t, 3, prepare)
+    os.rename(f"{node.dir}/store", f"{node.dir}/store.damaged")
+    (fast / "set-aside.tmp").mkdir()
+    (fast / "VOTE").rename(fast / "set-aside.tmp" / "VOTE")
+    node.start()
+    check_whole(c, node)
+
+
+def test_a_store_of_a_newer_rocksdb_is_not_taken_for_damage(t):
+    c, node = filled(t, 3)
+    tables = {path: path.read_bytes() for path in pathlib.Path(node.dir, "store").glob("*.sst")}
+    for path, data in tables.items():  # a footer ends with the version and a magic number
+        equal(data[-12:-8], b"\5\0\0\0", "the format of a table")
+        path.write_bytes(data[:-12] + b"\x1f" + data[-11:])
+    check(node.start().wait_end() > 0, "it ends")
+    check("newer or differently built RocksDB" in node.last_word(), node.last_word())
+    for path, data in tables.items():
+        path.write_bytes(data)
+    node.start()
+    check_whole(c, node)
+    check("set_aside" not in node.log(), "nothing was set aside")

@@ -1,0 +1,78 @@
+"""Tests disks that the store fills, and retention that frees them."""
+
+import base64
+import os
+
+from harness import check, checkpoint_of, equal, wait
+from small_disks import free_mib, small_disk
+
+OPTIONS = ["--retain-bytes", "4M", "--segment-bytes", "2M", "--store-write-buffer-bytes", "4M"]
+BATCH = 1000
+
+
+def put(c, first):
+    """Appends keys in a scattered order, with values that cannot be compressed."""
+    lines = [b"k%06d\t%s\n" % (i * 7919 % 999983, base64.b64encode(os.urandom(750)))
+             for i in range(first, first + BATCH)]
+    return c.cli("append", "--file", "-", "--batch", "100", stdin=b"".join(lines), call_ms=1500)
+
+
+def fill_with_keys(c):
+    """Returns the number of the keys that the cluster has accepted."""
+    n = refusals = 0
+    while refusals < 2:
+        result = put(c, n)
+        n += BATCH * (result.rc == 0)
+        refusals = refusals + 1 if result.rc else 0
+        check(n < 200 * BATCH, "the disks hold more than their size")
+    result.fails("no disk space")
+    return n
+
+
+def test_deletes_free_a_disk_that_the_store_has_filled(t):
+    c = t.cluster(3, extra=OPTIONS, start=False)
+    for node in c.nodes:
+        node.dir = os.path.join(t.dir, f"disk{node.id}")
+        small_disk(node.dir, 120)
+    c.start().ready()
+    n = fill_with_keys(c)
+    check(n > 20 * BATCH, f"only {n} keys fit")
+    for node in c.nodes:
+        node.kill()
+    c.start().leader()
+    c.cli("get", "k000000").ok()
+    safe_seq = checkpoint_of(c, c.status()["commit_seq"])["safe_seq"]
+    c.cli("truncate", "--upto", str(safe_seq)).ok()
+    fill_with_keys(c)
+    put(c, n).fails("delete keys")
+    before_mib = free_mib(c[1].dir)
+    deletes = b"".join(b'{"op":"DELETE","key":"k%06d"}\n' % (i * 7919 % 999983) for i in range(n))
+    c.cli("append", "--file", "-", "--format", "json", stdin=deletes).ok()
+    wait(lambda: free_mib(c[1].dir) > before_mib + 10, 20, "the deletes free space")
+    wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
+    check(not any("store_disk_full" in node.log() for node in c.nodes), "no store has failed")
+
+
+def test_a_disk_that_is_too_small_for_the_settings_is_refused(t):
+    c = t.cluster(1, start=False)
+    small_disk(c[1].dir, 100)
+    equal(c[1].start().wait_end(), 1, "exit status")
+    check("lower segment_bytes" in c[1].last_word(), c[1].last_word())
+    c[1].extra = OPTIONS
+    c.start().ready()
+    c.append("k", "v")
+    c[1].stop()
+    c[1].extra = []
+    c[1].start()
+    equal(c.cli("get", "k").ok().json[0]["value"], "v", "data stay readable")
+    check("disk_too_small" in c[1].log(), "the log has a warning")
+
+
+def test_a_quiet_log_drops_old_records_and_then_rests(t):
+    c = t.cluster(3, extra=["--retain-ms", "1000"])
+    seq = c.append("k", "v")["last_seq"]
+    wait(lambda: c.status()["first_seq"] > seq, 10, "the record is dropped")
+    equal(c.cli("get", "k").ok().json[0]["value"], "v", "the store keeps the key")
+    lengths = []
+    wait(lambda: lengths.append(c.status()["last_seq"]) or lengths[-8:] == lengths[-1:] * 8, 10,
+         "no more records are written", 0.5)
