@@ -1,5 +1,6 @@
 /* An ordinary directory is renamed. A symbolic link or a mount point must stay, because it decides
- * on which disk the data are. Its files move into a subdirectory, to which the usual name is a link:
+ * on which disk the data are. Its files move into a subdirectory, to which the usual name is a
+ * link:
  *
  *     wal -> /fast/wal        wal.damaged -> wal/set-aside.1
  *

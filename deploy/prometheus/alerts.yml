@@ -72,6 +72,7 @@ groups:
       - alert: ReplogDiskNearlyFull
         expr: |
           (replog_disk_free_bytes < 2 * replog_disk_reserve_bytes
+            or replog_disk_free_bytes < 2 * replog_disk_reserve_bytes + replog_store_room_bytes
             or replog_disk_free_bytes < 0.05 * replog_disk_size_bytes)
           unless replog_space_low == 1
         for: 5m

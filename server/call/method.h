@@ -24,7 +24,7 @@ enum method_flag {
     METHOD_OPENS_SESSION = 1 << 6,
     /* Its calls read, and may stay open for ever. They leave some connections to others. */
     METHOD_FOLLOWS = 1 << 7,
-    /* It works while the run loop stands still (needs.h). */
+    /* It works while the run loop is stuck (needs.h). */
     METHOD_ALWAYS = 1 << 8
 };
 

@@ -100,7 +100,8 @@ static const struct spec specs[] = {
     {"election_ms", KIND_NUMBER, AT(election_ms), 0, 50, 60000, "MS", "500",
      "a follower campaigns after one to two times this without a leader"},
     {"stall_ms", KIND_NUMBER, AT(stall_ms), 0, 100, 60000, "MS", "2000",
-     "a leader whose disk needs longer for a write hands over to a member with a faster one"},
+     "a member whose disk needs longer for a request leaves its clients and\n"
+     "                              leadership to members with a faster one"},
     {"peer_window_bytes", KIND_SIZE, AT(peer_window_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
      "unacknowledged log in flight to each follower"},
     {"tail_bytes", KIND_SIZE, AT(tail_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
@@ -127,7 +128,7 @@ static const struct spec specs[] = {
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
      "size of the metadata of one call"},
     {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
-     "check the log files for damage in the background"},
+     "check the log and the store for damage in the background"},
     {"scrub_start_ms", KIND_NUMBER, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "MS", "60000",
      "time from the start to the first check; later ones follow every six hours"},
     {"log_level", KIND_LEVEL, AT(log_level), 0, 0, 0, "debug|info|warn|error", "info",

@@ -53,7 +53,8 @@ void reads_set_limit(struct server *s);
 /* Wakes streams that wait for new records, or for a change of the leader. Called within a turn of
  * the replica's loop. */
 void reads_wake(struct server *s);
-/* Sends waiting streams their position, and closes files that they hold open. Called about once a second. */
+/* Sends waiting streams their position, and closes files that they hold open. Called about once a
+ * second. */
 void reads_idle(struct server *s);
 void reads_drain(struct server *s);
 extern const struct rpc_handlers read_handlers;

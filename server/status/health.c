@@ -54,7 +54,7 @@ static const struct {
                  "have stalled disks",
                  "Work takes longer than stall_ms. Check the disk and the log of the kernel."},
     [STUCK] = {"stuck", "member_away", "warning", "is stuck", "are stuck",
-               "Its run loop stands still. Check the disk and the memory, then restart it."},
+               "Its run loop is stuck. Check the disk and the memory, then restart it."},
     [AWAY] = {"away", "member_away", "warning", "is away", "are away",
               "Check the process and the network. If a disk is lost, use 'replog member replace'."},
     [REMOVED] =

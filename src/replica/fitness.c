@@ -20,7 +20,7 @@ static const struct {
     const char *text;
     const char *advice; /* NULL: ask another member */
 } table[AILMENT_NONE] = {
-    [AILMENT_LOOP_STANDS] = {BIT(NEED_LOOP) | OWN | CURRENT | LEADER, "its run loop stands still"},
+    [AILMENT_LOOP_STANDS] = {BIT(NEED_LOOP) | OWN | CURRENT | LEADER, "its run loop is stuck"},
     [AILMENT_STOPPING] = {PROBES, "stopping"}, /* the methods end their calls in order */
     [AILMENT_SUPERSEDED] = {BIT(NEED_COPY) | CURRENT | LEADER,
                             "'replog recover' has replaced its cluster by a new one"},

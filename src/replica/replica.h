@@ -52,7 +52,7 @@ struct replica_owner {
     /* Called after new records have become readable, or after role, term or leader have changed. */
     void (*progress)(void *user);
     /* Called after the result of replica_lacks may have changed. Unlike the others, it is called by
-     * the watchdog, also while the loop stands still. */
+     * the watchdog, also while the loop is stuck. */
     void (*fitness)(void *user);
     /* Called about once a second. */
     void (*idle)(void *user);

@@ -1,4 +1,4 @@
-/* watchdog.h: the worker that notices if the run loop or a read worker stands still, and reports
+/* watchdog.h: the worker that notices if the run loop or a read worker is stuck, and reports
  * each change of the ailments (fitness.h). It touches no disk, and never runs the loop. */
 #ifndef REPLICA_WATCHDOG_H
 #define REPLICA_WATCHDOG_H

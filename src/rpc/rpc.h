@@ -72,15 +72,15 @@ const char *rpc_call_path(const struct rpc_call *call);
 /* Returns "HOST:PORT" of the other side, for logs; valid as long as the call. */
 const char *rpc_call_peer(const struct rpc_call *call);
 /* Returns the value of a header, or NULL if there is none. Server: a header of the request. Client:
- * a header of the reply, or in `closed` also an entry of the trailers. Only names that begin with "replog-" are kept,
- * and "authorization" on a server. Valid as long as the call. */
+ * a header of the reply, or in `closed` also an entry of the trailers. Only names that begin with
+ * "replog-" are kept, and "authorization" on a server. Valid as long as the call. */
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name);
 
 enum { RPC_NAME_BYTES = 128, RPC_UNITS_BYTES = 256 };
 /* The subject of a certificate that the authority has signed (tls.h). */
 struct rpc_identity {
-    char name
-        [RPC_NAME_BYTES]; /* common name; else the first DNS name, URI or mail address; else serial:HEX */
+    /* The common name; else the first DNS name, URI or mail address; else serial:HEX. */
+    char name[RPC_NAME_BYTES];
     char units[RPC_UNITS_BYTES]; /* organizational units, each followed by a newline */
 };
 /* Returns the identity of the other side, or NULL if it has presented no certificate. Valid as long

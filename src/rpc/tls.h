@@ -2,9 +2,9 @@
  * the certificates of the other side. One object serves any number of servers and channels.
  *
  * The files are read again when they change, at most once a second. Open connections continue. If
- * the new files are wrong, or have a flaw that the old ones lack, the old certificates stay in use, and the reason is logged once a
- * minute. The files therefore need not be replaced at one moment. While one thread reads them, all
- * others use the old certificates.
+ * the new files are wrong, or have a flaw that the old ones lack, the old certificates stay in use,
+ * and the reason is logged once a minute. The files therefore need not be replaced at one moment.
+ * While one thread reads them, all others use the old certificates.
  *
  * Only TLS 1.3 is supported. Thread-safe. */
 #ifndef RPC_TLS_H
@@ -23,8 +23,8 @@ struct rpc_tls_options {
     /* The own certificate, followed by those between it and the authority, and its private key.
      * NULL: none, which only a client can do without. */
     const char *cert, *key;
-    /* Authorities: the certificate of the other side must lead to one of them, root or not. NULL: those that
-     * the system trusts. Do not use these for a server: they would vouch for clients. */
+    /* Authorities: the certificate of the other side must lead to one of them, root or not. NULL:
+     * those that the system trusts. Do not use these for a server: they would vouch for clients. */
     const char *ca;
     struct logger *log; /* borrowed; NULL: the log of the process */
     /* The files are read again by rpc_tls_version and rpc_tls_expiry only, which the owner calls

@@ -1,4 +1,5 @@
-/* tls_impl.h: internal declarations of tls.c (credentials), tls_certificate.c and transport_tls.c (streams). */
+/* tls_impl.h: internal declarations of tls.c (credentials), tls_certificate.c and transport_tls.c
+ * (streams). */
 #ifndef RPC_TLS_IMPL_H
 #define RPC_TLS_IMPL_H
 

@@ -446,9 +446,9 @@ static bool start_dialling(struct tcp_stream *s, const char *address) {
 /* Ends an operation that has been started. Returns the number of bytes that it transferred at once,
  * or an error. nng completes partly written operations, so aborting never loses count of bytes.
  *
- * From nng 1.12 on, an abort replaces the result of an operation that has finished. So only one that
- * seems to wait is aborted. If it finishes just then, its count is still right, and an error of the
- * socket shows again in the next operation. */
+ * From nng 1.12 on, an abort replaces the result of an operation that has finished. So only one
+ * that seems to wait is aborted. If it finishes just then, its count is still right, and an error
+ * of the socket shows again in the next operation. */
 static ssize_t finish_now(struct tcp_stream *s, nng_aio *aio) {
     if (nng_aio_count(aio) == 0 && nng_aio_result(aio) == 0) nng_aio_abort(aio, NNG_EAGAIN);
     nng_aio_wait(aio);

@@ -43,7 +43,7 @@ replog_status rocks_fail(const struct store_rocksdb *r, replog_error *err, char 
 uint64_t rocks_property(const struct store_rocksdb *r, const char *name);
 /* Starts a flush, unless that would block. */
 replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err);
-/* The members of store_ops with these names. */
+/* Implements the function of store_ops, as the next two do. */
 uint64_t rocks_room_bytes(const struct store *s);
 replog_status rocks_reclaim(struct store *s, replog_error *err);
 replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,

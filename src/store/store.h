@@ -99,8 +99,9 @@ struct store_rocksdb_options {
     uint64_t write_buffer_bytes; /* size of one of up to two write buffers; 0 means 16 MiB */
     uint64_t block_cache_bytes;  /* 0 means 16 MiB */
 };
-/* Opens a store in RocksDB. RESOURCE_EXHAUSTED: the disk is full. FAILED_PRECONDITION: this RocksDB does not know the format. The error text of UNAVAILABLE and
- * DATA_LOSS contains the message of RocksDB. */
+/* Opens a store in RocksDB. RESOURCE_EXHAUSTED: the disk is full. FAILED_PRECONDITION: this RocksDB
+ * does not know the format. The error text of UNAVAILABLE and DATA_LOSS contains the message of
+ * RocksDB. */
 replog_status store_rocksdb_open(const struct store_rocksdb_options *options, struct store **store,
                                  replog_error *err);
 

@@ -82,7 +82,8 @@ def test_the_scrub_reads_the_disk_and_not_the_page_cache(t):
     wait(lambda: "scrub_finished" in node.log(), 20, "a round has ended")
     checked = [metric(node, f"scrubbed_{part}bytes_total") for part in ("", "store_")]
     check(min(checked) > 3e6, f"checked bytes of the log and the store: {checked}")
-    io = dict(line.split(": ") for line in pathlib.Path(f"/proc/{node.pid}/io").read_text().splitlines())
+    with open(f"/proc/{node.pid}/io") as f:
+        io = dict(line.strip().split(": ") for line in f)
     if int(io["write_bytes"]) > 0:  # a file system in memory counts nothing
         check(int(io["read_bytes"]) > 0.9 * sum(checked), f"{io['read_bytes']} of {checked}")
 

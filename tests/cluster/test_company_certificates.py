@@ -3,6 +3,7 @@
 import hashlib
 import os
 import pathlib
+import re
 import subprocess
 
 from client_driver import Driver
@@ -143,5 +144,5 @@ def test_administrative_changes_are_logged_with_caller_and_arguments(t):
     for command, words in commands.items():
         before = len(c[1].log())
         c.cli(*command.split()).ok()
-        wait(lambda n=before, w=words: any("admin_call" in line and "caller=ann" in line and w in line
-                                           for line in c[1].log()[n:].splitlines()), 5, command)
+        wait(lambda n=before, w=words: re.search(f"admin_call .*caller=ann.*{w}", c[1].log()[n:]),
+             5, command)

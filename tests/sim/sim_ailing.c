@@ -1,6 +1,7 @@
 #include "sim_ailing.h"
 
 #include "base/clock.h"
+#include "sim_backup.h"
 #include "sim_net.h"
 #include "sim_node.h"
 #include "tally.h"
@@ -106,6 +107,7 @@ void sim_ailing_begin(struct sim *sim) {
     sim->end_us += 4000 * (uint64_t)sim->sure_ms;
     for (unsigned i = 0; i < n; i++) {
         struct sim_member *m = rng_between(&plan.rng, 0, 1) ? sim_member_leader(sim) : NULL;
+        if (i == 0 && sim_backup_member()) m = sim_member(sim, sim_backup_member());
         if (!m) m = sim_member(sim, rng_between(&plan.rng, 1, sim->n_nodes));
         /* After a removal, the others could lose fewer. */
         if (!m->lost) strike(m, (enum ailing)rng_between(&plan.rng, 0, n > 1 ? MUTE : REMOVED));

@@ -45,6 +45,10 @@ bool sim_backup_may_hold(const struct sim *sim) {
     return backup.called_us && sim_now_us(sim) - backup.called_us < LINGERS_US;
 }
 
+uint64_t sim_backup_member(void) {
+    return backup.asked;
+}
+
 /* Checks that a call delivers what was committed, or ends, so that another member is asked. */
 static void check_progress(struct sim *sim) {
     uint64_t now_us = sim_now_us(sim);
@@ -53,7 +57,7 @@ static void check_progress(struct sim *sim) {
         return;
     if (!backup.lacks_us) backup.lacks_us = now_us;
     if (now_us - backup.lacks_us > 1000 * (uint64_t)sim_sure_ms(sim))
-        sim_fail(sim, "[progress] a backup of member %" PRIu64 " stands still at seq %" PRIu64,
+        sim_fail(sim, "[progress] a backup of member %" PRIu64 " is stuck at seq %" PRIu64,
                  backup.asked, backup.got_seq);
 }
 

@@ -15,4 +15,7 @@ bool sim_backup_may_hold(const struct sim *sim);
 void sim_backup_finish(struct sim *sim);
 void sim_backup_end(void);
 
+/* Returns the member at which a backup runs; 0: none does. */
+uint64_t sim_backup_member(void);
+
 #endif

@@ -170,9 +170,10 @@ static uint64_t life_us(struct sim_client *c) {
 
 /* Lets the tasks work. Sometimes the clock jumps, as after a SIGSTOP of the whole process. */
 static void live(struct sim_client *c, uint64_t until_us) {
-    for (uint64_t now; (now = sim_now_us(c->sim)) < until_us;) {
-        uint64_t us = pick(c, 500000, 8000000);
-        sim_thread_sleep(until_us - now < us ? until_us - now : us);
+    for (uint64_t now; (now = sim_now_us(c->sim)) < until_us && sim_client_goes_on(c);) {
+        uint64_t us = pick(c, 500000, 8000000), end_us = sim_last_call_us(c->sim);
+        if (end_us > until_us) end_us = until_us;
+        sim_thread_sleep(end_us - now < us ? end_us - now : us);
         if (sim_now_us(c->sim) >= sim_quiet_us(c->sim) || pick(c, 0, 4) > 0) continue;
         us = pick(c, 20000, 3000000);
         sim_trace(c->sim, c->process.who, "its clock jumps ahead by %" PRIu64 " us", us);
@@ -185,7 +186,6 @@ static void client_main(void *arg) {
     sim_thread_sleep(pick(c, 0, 1500000));
     while (sim_now_us(c->sim) < sim_last_call_us(c->sim)) {
         uint64_t until = sim_now_us(c->sim) + life_us(c);
-        if (until > sim_last_call_us(c->sim)) until = sim_last_call_us(c->sim);
         begin_life(c);
         if (c->style.options.session_name) sim_names_check_session(c);
         c->doing = "living";

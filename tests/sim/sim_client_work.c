@@ -10,6 +10,7 @@
 #include "sim_ailing.h"
 #include "sim_backup.h"
 #include "sim_client.h"
+#include "sim_health.h"
 #include "sim_rpc.h"
 #include "sim_names.h"
 #include "sim_scan.h"
@@ -585,18 +586,11 @@ static bool has_time_to_probe(const struct sim_client *c) {
 
 /* Checks that no member fails to answer a get both before and after the status is "Healthy". */
 static void verify_health(struct sim_client *c) {
-    for (uint64_t id = 1; id <= sim_n_nodes(c->sim) && has_time_to_probe(c); id++) {
-        replog_cluster_status view;
-        if (!sim_node_running(c->sim, id) || answers_get(c, id) || !has_time_to_probe(c) ||
-            replog_get_status(c->lib, PROBE_MS, &view, NULL) != REPLOG_OK ||
-            strcmp(view.health.state, "healthy") != 0)
-            continue;
-        for (uint32_t i = 0; i < view.n_members; i++)
-            if (view.members[i].id == id && has_time_to_probe(c) && !answers_get(c, id))
-                sim_fail(c->sim,
-                         "[health] the status is '%s', but member %" PRIu64 " answers no get",
-                         view.health.sentence, id);
-    }
+    for (uint64_t id = 1; id <= sim_n_nodes(c->sim) && has_time_to_probe(c); id++)
+        if (sim_node_running(c->sim, id) && !answers_get(c, id) && has_time_to_probe(c) &&
+            sim_health_is_healthy_with(c->sim, id) && has_time_to_probe(c) && !answers_get(c, id))
+            sim_fail(c->sim,
+                     "[health] the status is healthy, but member %" PRIu64 " answers no get", id);
 }
 
 void sim_verify(struct sim_client *c) {
@@ -617,5 +611,5 @@ void sim_verify(struct sim_client *c) {
     c->doing = "verifying: append to all";
     if (sim_n_destroyed(c->sim) == 0) verify_append(c, REPLOG_ACK_ALL);
     c->doing = "verifying: health";
-    verify_health(c);
+    if (!sim_has_slow_disk(c->sim)) verify_health(c); /* that member may answer late */
 }

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "server/status/status.h"
@@ -67,7 +68,39 @@ static void gather(struct sim *sim, void *arg, uint64_t life) {
     sim_member_leave(scope);
 }
 
+/* ---- On request */
+
+static struct server *servers[SIM_MAX_NODES + 1]; /* of the current life of each member */
+static uint32_t healthy_ids;                      /* the result of the last request */
+
+static void note(struct server *s, void *user, const struct status_reply *reply,
+                 const struct survey *survey) {
+    (void)s;
+    (void)user;
+    if (strcmp(reply->cluster.health.state, "healthy") != 0) return;
+    for (unsigned i = 0; i < survey->config->n_members; i++)
+        healthy_ids |= 1u << survey->config->members[i].id;
+}
+
+static void ask_leader(struct sim *sim, void *arg, uint64_t tag) {
+    struct sim_member *m = sim_member_leader(sim);
+    (void)arg;
+    (void)tag;
+    if (!m || m->paused) return;
+    struct sim_scope scope = sim_member_enter(m);
+    CHECK(status_gather(servers[m->id], STATUS_PLAIN, note, NULL));
+    sim_member_leave(scope);
+}
+
+bool sim_health_is_healthy_with(struct sim *sim, uint64_t id) {
+    healthy_ids = 0;
+    sim_after(sim, 0, ask_leader, NULL, 0);
+    sim_thread_sleep(INTERVAL_US);
+    return healthy_ids & 1u << id;
+}
+
 void sim_health_watch(struct sim *sim, struct server *server) {
+    servers[server->options.id] = server;
     if (sim->unchecked || sim_fork_rng(sim, "health") % ONE_RUN_IN != 0) return;
     sim_after(sim, INTERVAL_US, gather, server, sim_member(sim, server->options.id)->life);
 }

@@ -8,4 +8,7 @@
 /* Lets a member that has just started gather the status regularly, in some of the runs. */
 void sim_health_watch(struct sim *sim, struct server *server);
 
+/* Returns true if the leader reports "Healthy", with this member. For the thread of a client. */
+bool sim_health_is_healthy_with(struct sim *sim, uint64_t id);
+
 #endif

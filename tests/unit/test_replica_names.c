@@ -141,8 +141,11 @@ static void a_leader_without_its_store_truncates_nothing(void **state) {
     uint64_t needed = put(), last = put(), wiped = leader, other = wiped % 3 + 1;
     assert_int_equal(change(CONSUMER_MOVE, "a", needed, NULL), REPLOG_OK);
     truncate_upto(last); /* drops the record that has created the consumer */
+    sim_io_hold(sim_member(w->sim, other), WORKER_APPLY, true); /* so that it gets no transfer */
+    put();
+    world_run(w, 200);
     world_isolate(w, other, true);
-    put(); /* so that `other` cannot win */
+    put(); /* so that it wins no election */
     assert_true(world_wait(w, world_ask(w, leader, CORE_EV_CHECKPOINT, 0, false), 5000) == 0);
     world_crash(w, other % 3 + 1);
     struct sim_member *m = sim_member(w->sim, wiped);

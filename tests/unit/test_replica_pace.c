@@ -23,7 +23,7 @@ static int setup(void **state) {
     (void)state;
     memset(value, 'v', VALUE_BYTES);
     w = world_new(3, 11);
-    w->options->stall_ms = 60000; /* a leader whose store stands still stays the leader */
+    w->options->stall_ms = 60000; /* a leader whose store is stuck stays the leader */
     world_start_all(w);
     leader = world_leader(w, 20000);
     return leader ? 0 : -1;

@@ -458,7 +458,8 @@ static void forget_strangers(struct core *c, struct core_effects *fx) {
     }
 }
 
-/* Ends the streams of members that were removed or whose cluster was replaced, so that they learn it. */
+/* Ends the streams of members that were removed or whose cluster was replaced, so that they learn
+ * it. */
 static void refuse_removed(struct core *c, struct core_effects *fx) {
     if (c->bootstrap.state != WAL_BOOTSTRAPPED) return;
     for (unsigned i = 0; i < c->n_peers; i++) {

@@ -158,7 +158,7 @@ struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
     bool space_low;    /* it lacks disk space */
-    bool seeks_leader; /* its last message of Raft has shown that it hears no leader */
+    bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
@@ -343,6 +343,7 @@ struct handover {
 /* ---- vitals.c */
 
 struct vitals {
+    uint64_t log_until_ms, store_until_ms, reads_until_ms; /* ends of the stalls */
     struct core_stalls stalls;
     uint64_t reads_waited_ms;  /* of the last CORE_EV_READS_WAIT */
     uint64_t unheard_since_ms; /* since then, messages do not reach the leader; 0: they do */

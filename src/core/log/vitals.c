@@ -20,12 +20,22 @@ static bool has_relief(const struct core *c) {
     return false;
 }
 
-static struct core_stalls find_stalls(const struct core *c) {
+/* A stall lasts for stall_ms beyond its cause. Otherwise a very slow disk would get its clients
+ * back after each step. */
+static bool lasts(const struct core *c, bool has_cause, uint64_t *until_ms) {
+    if (has_cause) *until_ms = c->now_ms + c->options.stall_ms;
+    return c->now_ms < *until_ms;
+}
+
+static struct core_stalls find_stalls(struct core *c) {
     uint64_t stall_ms = c->options.stall_ms, write_since_ms = c->log.write_since_ms;
     struct core_stalls s = {.log = write_since_ms && c->now_ms >= write_since_ms + stall_ms,
                             .store = c->replay.lag_ms >= stall_ms &&
                                      c->now_ms >= c->replay.applied_ms + stall_ms,
                             .reads = c->vitals.reads_waited_ms >= stall_ms};
+    s.log = lasts(c, s.log, &c->vitals.log_until_ms);
+    s.store = lasts(c, s.store, &c->vitals.store_until_ms);
+    s.reads = lasts(c, s.reads, &c->vitals.reads_until_ms);
     s.has_relief = core_is_stalled(s) && has_relief(c);
     return s;
 }

@@ -319,8 +319,8 @@ void checkpoint_leader_lost(struct core *c, struct core_effects *fx) {
     c->checkpoints.drop_requested = 0;
 }
 
-/* Returns the seq up to which retain_ms permits to drop the log; 0: nothing. Each step costs a flush
- * and a record, so it takes whole segments, and others only ten times within retain_ms. */
+/* Returns the seq up to which retain_ms permits to drop the log; 0: nothing. Each step costs a
+ * flush and a record, so it takes whole segments, and others only ten times within retain_ms. */
 static uint64_t expired_seq(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
     struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};

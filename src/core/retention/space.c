@@ -11,7 +11,8 @@
 #include "core/log/leadership.h"
 #include "core/retention/checkpoint.h"
 
-/* Finds the members that are online, which of them lack disk space, and which even for deletes (members_list). */
+/* Finds the members that are online, which of them lack disk space, and which even for deletes
+ * (members_list). */
 static void look_at_disks(struct core *c, uint32_t *online, uint32_t *full, uint32_t *stuck) {
     const struct config *config = &c->members.current.config;
     *online = *full = *stuck = 0;

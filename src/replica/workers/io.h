@@ -21,7 +21,7 @@ enum worker_kind {
     WORKER_READ,  /* reads files for followers and clients; there are several */
     WORKER_FILL,  /* fills spare segments with zeros */
     WORKER_SCRUB, /* reads the whole log periodically to find damage */
-    WORKER_WATCH, /* notices if the loop or a reader stands still */
+    WORKER_WATCH, /* notices if the loop or a reader is stuck */
     WORKER_KINDS
 };
 
@@ -63,7 +63,8 @@ struct replica_io {
     void (*release)(void *ctx, struct worker *worker);
 };
 
-/* Sets start, wake, join, worked_ns and release to functions that run each worker on its own thread. */
+/* Sets start, wake, join, worked_ns and release to functions that run each worker on its own
+ * thread. */
 void replica_io_use_threads(struct replica_io *io);
 
 #endif
