@@ -90,8 +90,7 @@ int main(int argc, char **argv) {
                   log_text("status", replog_status_name(err.status)), log_text("error", err.text));
         /* If the settings are wrong, or do not match the directory, another start does not help,
          * and a service manager must not try again. Programs that start replogd themselves have
-         * always received 1. No append was acknowledged
-         * yet. */
+         * always received 1. No append was acknowledged yet. */
         bool is_final =
             err.status == REPLOG_FAILED_PRECONDITION || err.status == REPLOG_INVALID_ARGUMENT;
         server_exit(is_final && notify_is_wanted() ? WRONG_SETTINGS : 1);

@@ -342,8 +342,8 @@ replog_status server_start(struct server *s, replog_error *err) {
     if (status == REPLOG_OK) status = reads_start(s, err);
     if (status == REPLOG_OK) status = scans_start(s, err);
     if (status == REPLOG_OK) status = forwards_start(s, err);
-    /* must precede replica_run, which sets the health status of the rpc server; until then,
-     * requests wait */
+    /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
+     * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);

@@ -1,5 +1,6 @@
 #include "server/call/access_rules.h"
 
+#include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -49,6 +50,21 @@ static replog_status parse_role(struct access_rule *rule, const char *value, rep
     return REPLOG_OK;
 }
 
+/* Gives a serial number the form of rpc_identity: pairs of capital digits, without colons. */
+static void normalize_serial(char *name, size_t size) {
+    static const char prefix[] = "serial:";
+    if (strncmp(name, prefix, strlen(prefix)) != 0) return;
+    char *digits = name + strlen(prefix);
+    size_t n = 0;
+    if (digits[strspn(digits, "0123456789abcdefABCDEF:")]) return;
+    for (const char *at = digits; *at; at++)
+        if (*at != ':' && (n > 0 || *at != '0')) digits[n++] = (char)toupper((unsigned char)*at);
+    digits[n] = '\0';
+    if (n % 2 == 0 || strlen(name) + 1 >= size) return;
+    memmove(digits + 1, digits, n + 1);
+    digits[0] = '0';
+}
+
 static replog_status take_entry(void *user, const char *section, const char *name,
                                 const char *value, replog_error *err) {
     struct access_rules *rules = user;
@@ -63,8 +79,9 @@ static replog_status take_entry(void *user, const char *section, const char *nam
         return error_set(err, REPLOG_INVALID_ARGUMENT, "a name must have 1 to %zu characters",
                          sizeof rule.name - 1);
     memcpy(rule.name, name, name_bytes + 1);
+    if (!rule.is_token) normalize_serial(rule.name, sizeof rule.name);
     for (size_t i = 0; i < rules->n; i++)
-        if (rules->rules[i].is_token == rule.is_token && !strcmp(rules->rules[i].name, name))
+        if (rules->rules[i].is_token == rule.is_token && !strcmp(rules->rules[i].name, rule.name))
             return error_set(err, REPLOG_INVALID_ARGUMENT,
                              "\"%s\" has two rules, or this line begins with a space", name);
     if (rules->n == ACCESS_MAX_RULES)

@@ -33,7 +33,8 @@ void forwards_free(struct server *s) {
 
 /* ---- The first callback of a call */
 
-/* Returns false, after ending the call, if it is meant for another cluster. */
+/* Returns false, after ending the call, if it is meant for another cluster. The client libraries
+ * recognise the texts. */
 static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
     const char *wanted = rpc_call_metadata(call, "replog-cluster");
     if (!wanted) {

@@ -25,7 +25,7 @@ static struct target find_target(struct server *s) {
     replica_view(s->replica, &view);
     struct target t = {.id = view.leader,
                        .incarnation = view.leader_incarnation,
-                       .cluster_id = view.cluster_id,
+                       .cluster_id = view.bootstrap == WAL_BOOTSTRAPPED ? view.cluster_id : 0,
                        .level = view.leader_level,
                        .is_superseded = view.successor_id,
                        .is_cut_off = view.cut_off};

@@ -26,7 +26,7 @@ static bool is_for_another_cluster(struct passage *p, struct slice request, stru
     struct pb_field f;
     uint64_t id = 0, own = p->entry->s->forwards->target.cluster_id;
     if (!p->entry->is_append || !request_find(request, PB_APPEND_REQUEST_CLUSTER_ID, &f) ||
-        !pb_get_u64(&f, &id) || id == 0 || id == own)
+        !pb_get_u64(&f, &id) || id == 0 || id == own || own == 0)
         return false;
     (void)snprintf(p->text, sizeof p->text,
                    "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64

@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "rpc/tls.h"
 #include "replica/peer/inspect.h"
 
 enum {
-    EXPIRY_WARNING_S = 14 * 24 * 3600,
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
 
@@ -40,14 +40,16 @@ static const struct {
     [SUPERSEDED] =
         {"superseded", "superseded", "critical", "belongs to a replaced cluster",
          "belong to a replaced cluster",
-         "'replog recover' has made a new cluster. Empty these members, and add them there."},
+         "'replog recover' has made a new cluster. Save what it lacks with 'replog read --node', "
+         "then empty these members, and add them there."},
     [DIVERGED] = {"diverged", "diverged", "critical", "has committed records that the leader lacks",
                   "have committed records that the leader lacks",
                   "Stop the writers, and save both histories. Then keep these records with 'replog "
                   "recover', or give them up with 'replog member replace'. Follow \"The logs "
                   "have diverged\" in recovery.md."},
     [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
-              "Free disk space, or shorten the log with 'replog truncate'."},
+              "Free disk space, shorten the log with 'replog truncate', or delete keys: the store "
+              "needs up to its own size to compact."},
     [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",
                  "Check the disk. If the automatic repair fails, use 'replog member replace'."},
     [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
@@ -67,7 +69,8 @@ static const struct {
                  "have expired certificates",
                  "New connections fail. Renew certificates with 'replog tls init'."},
     [LOW] = {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
-             "Free disk space, or shorten the log with 'replog truncate'."},
+             "Free disk space, shorten the log with 'replog truncate', or delete keys: the store "
+             "needs up to its own size to compact."},
     [STORE_LAGS] = {"store_lagging", "store_lagging", "warning", "has a store that lags",
                     "have stores that lag",
                     "Gets and scans wait for the store. Check the load of the disk and the CPU."},
@@ -90,7 +93,7 @@ struct sets {
 };
 
 bool health_expires_soon(uint64_t expires_s, uint64_t now_s) {
-    return expires_s && expires_s <= now_s + EXPIRY_WARNING_S;
+    return expires_s && expires_s <= now_s + RPC_TLS_WARNING_S;
 }
 
 /* ---- Counting */

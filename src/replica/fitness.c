@@ -14,7 +14,7 @@ enum {
     OWN = BIT(NEED_OWN_LOG) | BIT(NEED_COPY)
 };
 
-/* Released versions compare the text of AILMENT_LOG_STALLED. */
+/* Programs compare the texts of AILMENT_LOG_STALLED, AILMENT_REMOVED and AILMENT_SUPERSEDED. */
 static const struct {
     unsigned defeats;
     const char *text;

@@ -216,7 +216,12 @@ static replog_status open_log(struct replica *r, replog_error *err) {
     status = wal_open(&options, &r->wal, &why);
     if (status == REPLOG_RESOURCE_EXHAUSTED && reserve_use(&r->log_reserve))
         status = wal_open(&options, &r->wal, &why);
+    if (status == REPLOG_OK)
+        status = lineage_load(disk, path, wal_identity(r->wal).cluster_id, &r->options.core.lineage,
+                              &why);
     if (status == REPLOG_DATA_LOSS && damage_is_repairable(r->io, o)) {
+        wal_close(r->wal);
+        r->wal = NULL;
         status = begin_anew(r, &options, why.text, err);
         if (status != REPLOG_OK) return status;
     }
@@ -300,17 +305,12 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     if (options.seed == 0) options.seed = random_u64();
     options.log = r->io->log;
     options.acks_are_durable = r->options.sync != REPLOG_SYNC_NONE;
-    char path[PATH_BYTES];
-    (void)snprintf(path, sizeof path, "%s/wal", r->options.dir);
-    replog_status status =
-        lineage_load(r->io->disk, path, wal_identity(r->wal).cluster_id, &options.lineage, err);
-    if (status != REPLOG_OK) return status;
     struct ages ages = {0};
     r->ages = age_file_new(r->io->disk, r->options.dir);
     if (!r->ages) return error_no_memory(err, "the ages of the records");
     if (age_file_load(r->ages, &ages, clock_mono_ms())) options.ages = &ages;
     options.wall_us = clock_wall_us();
-    status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
+    replog_status status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
     if (status != REPLOG_OK) return status;
     core_view(r->core, &r->view);
     publish_ailments(r);

@@ -124,6 +124,7 @@ void rpc_allow_silence(struct rpc_call *call, uint32_t silence_ms) {
 }
 
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
+    if (atomic_load(&call->hides_metadata)) return NULL;
     for (uint32_t i = 0; i < call->n_metadata; i++)
         if (strcmp(call->metadata[i].name, name) == 0) return call->metadata[i].value;
     return NULL;
@@ -295,11 +296,9 @@ void call_close(struct rpc_call *call, replog_status status, const char *text, b
         /* a server still sends its queued messages, and the trailers after them */
         if (!call->is_server) call_drop_queue(call);
     }
-    if (abort && !call->is_server) {
-        /* The trailers describe the state after all messages, and some may have been dropped. */
-        metadata_free(call->metadata, call->n_metadata);
-        call->n_metadata = 0;
-    }
+    /* The trailers describe the state after all messages, and some may have been dropped. They are
+     * not freed yet, because a running callback may use them. */
+    if (abort && !call->is_server) atomic_store(&call->hides_metadata, true);
     conn_add_ready(call->conn, call, READY_CLOSED);
 }
 

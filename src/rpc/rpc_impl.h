@@ -273,6 +273,7 @@ struct rpc_call {
     uint32_t max_message_bytes; /* 0: only the limit of the connection applies */
     struct rpc_metadata metadata[METADATA_MAX];
     uint32_t n_metadata;
+    atomic_bool hides_metadata;
     void *_Atomic attached;      /* freed with the call */
     struct rpc_call *visit_next; /* for rpc_server_each_call */
 

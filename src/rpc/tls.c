@@ -197,6 +197,7 @@ static replog_status refresh(struct rpc_tls *tls, replog_error *err) {
     tls->report = report;
     tls->version++;
     mutex_unlock(&tls->mu);
+    if (!is_first) rpc_tls_units_changed(tls);
     SSL_CTX_free(old); /* open connections have references */
     if (!is_first)
         log_event(tls->options.log, LOG_INFO, "certificates_reloaded",
@@ -312,6 +313,9 @@ unsigned rpc_tls_version(struct rpc_tls *tls) {
 struct rpc_tls_expiry rpc_tls_expiry(struct rpc_tls *tls) {
     refresh_if_due(tls);
     mutex_lock(&tls->mu);
+    /* That may have been an authority that nobody needs any more. */
+    if (tls->report.expiry.at_s < (int64_t)(clock_wall_us() / 1000000))
+        tls_examine(tls->context, tls->options.address, &tls->report);
     struct rpc_tls_expiry expiry = tls->report.expiry;
     mutex_unlock(&tls->mu);
     return expiry;
@@ -376,6 +380,23 @@ bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity,
 
 void rpc_tls_units_changed(struct rpc_tls *tls) {
     atomic_fetch_add(&tls->units_version, 1);
+}
+
+bool tls_still_trusts(struct rpc_tls *tls, SSL *ssl) {
+    X509 *cert = SSL_get0_peer_certificate(ssl);
+    if (!cert) return true;
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    bool is_trusted = true; /* also if out of memory */
+    mutex_lock(&tls->mu);
+    if (check && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(tls->context), cert,
+                                     SSL_get0_verified_chain(ssl)) == 1) {
+        X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME);
+        is_trusted = X509_verify_cert(check) == 1;
+    }
+    X509_STORE_CTX_free(check);
+    mutex_unlock(&tls->mu);
+    ERR_clear_error();
+    return is_trusted;
 }
 
 unsigned tls_units_version(const struct rpc_tls *tls) {

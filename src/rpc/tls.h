@@ -1,7 +1,8 @@
 /* tls.h: credentials for TLS connections: a certificate with its key, and the authority that signs
  * the certificates of the other side. One object serves any number of servers and channels.
  *
- * The files are read again when they change, at most once a second. Open connections continue. If
+ * The files are read again when they change, at most once a second. Open connections continue,
+ * unless their authority was removed. If
  * the new files are wrong, or have a flaw that the old ones lack, the old certificates stay in use,
  * and the reason is logged once a minute. The files therefore need not be replaced at one moment.
  * While one thread reads them, all others use the old certificates.
@@ -48,6 +49,7 @@ void rpc_tls_close(struct rpc_tls *tls);
 /* Returns a number that changes when the files were read again. Reads changed files first, unless
  * another thread does so. */
 unsigned rpc_tls_version(struct rpc_tls *tls);
+enum { RPC_TLS_WARNING_S = 14 * 24 * 3600 }; /* a certificate expires soon within this time */
 /* The certificate that expires first: the own one, an issuer of it, or an authority. */
 struct rpc_tls_expiry {
     int64_t at_s; /* since 1970; 0: there is no own certificate */
@@ -64,5 +66,8 @@ void rpc_tls_units_changed(struct rpc_tls *tls);
 /* Returns the own certificates and the key that are in use, as one string in PEM format. The caller
  * frees it. Returns NULL if out of memory. */
 char *rpc_tls_export(struct rpc_tls *tls);
+struct x509_st;
+/* Reads the owner of a certificate of OpenSSL. */
+void rpc_tls_identify(const struct x509_st *cert, struct rpc_identity *identity);
 
 #endif

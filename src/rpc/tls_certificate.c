@@ -10,8 +10,6 @@
 #include "base/logger.h"
 #include "rpc/tls_impl.h"
 
-enum { DAY_S = 24 * 3600, WARNING_DAYS = 14 };
-
 /* ---- The owner */
 
 /* Returns false if the text does not fit, or has a character that has a meaning elsewhere, such as
@@ -50,7 +48,7 @@ static void read_other_name(const X509 *cert, char name[RPC_NAME_BYTES]) {
         (void)snprintf(name + n, 3, "%02X", ASN1_STRING_get0_data(serial)[i]);
 }
 
-void tls_read_identity(const X509 *cert, struct rpc_identity *identity) {
+void rpc_tls_identify(const X509 *cert, struct rpc_identity *identity) {
     memset(identity, 0, sizeof *identity);
     const X509_NAME *subject = X509_get_subject_name(cert);
     int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
@@ -89,7 +87,7 @@ static void note_expiry(const X509 *cert, struct rpc_tls_expiry *first) {
     struct rpc_identity identity;
     int64_t at_s = seconds_of(X509_get0_notAfter(cert));
     if (first->at_s && first->at_s <= at_s) return;
-    tls_read_identity(cert, &identity);
+    rpc_tls_identify(cert, &identity);
     first->at_s = at_s;
     memcpy(first->name, identity.name, sizeof first->name);
 }
@@ -123,10 +121,10 @@ void tls_warn_of_expiry(SSL *ssl, struct logger *log, const char *address) {
         struct rpc_identity identity;
         int64_t end_s = seconds_of(X509_get0_notAfter(cert)), left_s = end_s - now_s();
         /* Certificates with a short life are renewed after two thirds of it. */
-        if (left_s > (int64_t)WARNING_DAYS * DAY_S ||
+        if (left_s > RPC_TLS_WARNING_S ||
             left_s > (end_s - seconds_of(X509_get0_notBefore(cert))) / 4)
             continue;
-        tls_read_identity(cert, &identity);
+        rpc_tls_identify(cert, &identity);
         log_problem(log, LOG_WARN, "caller_certificate_expires",
                     log_object(log_text("name", identity.name)),
                     log_u64("hours_left", (uint64_t)(left_s > 0 ? left_s / 3600 : 0)),
@@ -199,7 +197,7 @@ void tls_examine(SSL_CTX *context, const char *address, struct tls_report *repor
     const X509 *cert = SSL_CTX_get0_certificate(context);
     memset(report, 0, sizeof *report);
     if (!cert) return;
-    tls_read_identity(cert, &report->identity);
+    rpc_tls_identify(cert, &report->identity);
     note_expiry(cert, &report->expiry);
     if (report->expiry.at_s <= now_s()) add_flaw(report, FLAW_TIME, "has expired", "");
     if (seconds_of(X509_get0_notBefore(cert)) > now_s())

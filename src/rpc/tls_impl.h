@@ -23,7 +23,9 @@ bool tls_out_of_memory(void);
 struct logger *tls_log(const struct rpc_tls *tls);
 /* Returns true if the owner of a certificate has that unit, according to `has_unit`. */
 bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity, const char *unit);
-/* Returns a number that changes with rpc_tls_units_changed. */
+/* Returns false if the authority of the other side is no longer in the file. */
+bool tls_still_trusts(struct rpc_tls *tls, SSL *ssl);
+/* Returns a number that changes with rpc_tls_units_changed, and with new files. */
 unsigned tls_units_version(const struct rpc_tls *tls);
 
 /* ---- tls_certificate.c */
@@ -38,7 +40,6 @@ struct tls_report {
 };
 /* Examines the own certificate. `address`: as in rpc_tls_options. */
 void tls_examine(SSL_CTX *context, const char *address, struct tls_report *report);
-void tls_read_identity(const X509 *cert, struct rpc_identity *identity);
 /* Returns true if the subject has that organizational unit. */
 bool tls_has_unit(const struct rpc_identity *identity, const char *unit);
 /* Logs the certificates of the other side that expire soon. */

@@ -302,10 +302,10 @@ static bool accepts_identity(struct tls_stream *s) {
     s->units_version = tls_units_version(s->transport->tls);
     if (!unit || tls_accepts(s->transport->tls, &s->identity, unit)) return true;
     char text[300];
-    (void)snprintf(
-        text, sizeof text,
-        "the certificate of the server (%s) has not the organizational unit \"%s\", or the access file denies it",
-        s->identity.name, unit);
+    (void)snprintf(text, sizeof text,
+                   "the certificate of the server (%s) has not the organizational unit \"%s\", "
+                   "or the access file denies it",
+                   s->identity.name, unit);
     s->base.is_rejected = !s->is_open;
     (void)fail(s, text);
     return false;
@@ -334,7 +334,7 @@ static ssize_t shake_hands(struct tls_stream *s) {
     if (waits || status) return status ? status : STREAM_AGAIN;
     const X509 *cert = SSL_get0_peer_certificate(s->ssl);
     if (cert) {
-        tls_read_identity(cert, &s->identity);
+        rpc_tls_identify(cert, &s->identity);
         s->base.identity = &s->identity;
     }
     if (!accepts_identity(s)) return STREAM_FAILED;
@@ -355,6 +355,15 @@ static ssize_t read_plain(struct tls_stream *s, void *bytes, size_t capacity) {
     return (ssize_t)n;
 }
 
+/* Checks the other side again after a change of the rules or the authorities. */
+static bool is_still_accepted(struct tls_stream *s) {
+    if (s->units_version == tls_units_version(s->transport->tls)) return true;
+    if (!accepts_identity(s)) return false;
+    if (tls_still_trusts(s->transport->tls, s->ssl)) return true;
+    (void)fail(s, "the authority of the other side is no longer trusted");
+    return false;
+}
+
 /* Finds out why OpenSSL returns no more bytes. */
 static ssize_t end_of_input(struct tls_stream *s) {
     int error = SSL_get_error(s->ssl, 0);
@@ -369,6 +378,7 @@ static ssize_t tls_read(struct byte_stream *stream, void *bytes, size_t capacity
     ssize_t status = s->base.error ? STREAM_FAILED : shake_hands(s);
     if (status) return status;
     if (s->is_plain) return read_plain(s, bytes, capacity);
+    if (!is_still_accepted(s)) return STREAM_FAILED;
     size_t total = 0, got = 0;
     unsigned n = 0;
     ERR_clear_error();
@@ -425,8 +435,7 @@ static ssize_t tls_writev(struct byte_stream *stream, const struct iovec *iov, u
         ssize_t written = s->inner->ops->writev(s->inner, iov, n);
         return written == STREAM_FAILED ? fail(s, s->inner->error) : written;
     }
-    if (s->units_version != tls_units_version(s->transport->tls) && !accepts_identity(s))
-        return STREAM_FAILED;
+    if (!is_still_accepted(s)) return STREAM_FAILED;
     status = flush(s);
     if (status) return status;
     size_t total_bytes = 0, written_bytes = s->owed_bytes;

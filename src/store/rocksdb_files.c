@@ -96,8 +96,9 @@ static replog_status merge_at_once(struct store_rocksdb *r, bool is_on, replog_e
 
 /* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
  * moves entries down by one level. */
-replog_status rocks_reclaim(struct store *s, replog_error *err) {
+replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
+    if (!is_short) return merge_at_once(r, false, err);
     struct levels l = measure(r);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {

@@ -45,7 +45,7 @@ uint64_t rocks_property(const struct store_rocksdb *r, const char *name);
 replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err);
 /* Implements the function of store_ops, as the next two do. */
 uint64_t rocks_room_bytes(const struct store *s);
-replog_status rocks_reclaim(struct store *s, replog_error *err);
+replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err);
 replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
                           replog_error *err);
 

@@ -80,8 +80,9 @@ struct store_ops {
      * NULL, and `reclaim` with it. */
     uint64_t (*room_bytes)(const struct store *s);
     /* Starts background work that frees the space of deleted and overwritten values, which needs
-     * room_bytes. Does not wait: call it regularly while space is short. For the writing thread. */
-    replog_status (*reclaim)(struct store *s, replog_error *err);
+     * room_bytes. Does not wait: call it regularly while space is short, and once after that.
+     * For the writing thread. */
+    replog_status (*reclaim)(struct store *s, bool is_short, replog_error *err);
     /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
      * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.
      * May be NULL. */

@@ -107,6 +107,32 @@ def test_a_right_that_is_taken_away_ends_running_calls(t):
     c.cli("get", "a1").fails("NOT_FOUND")
 
 
+def test_a_certificate_without_a_name_is_blocked_by_its_number(t):
+    keys = Company(t)
+    keys.issue("app", "/OU=admin")
+    c = t.cluster(1, tls=keys, extra=["--access", keys.write_access("")])
+    shown = t.run(t.replog, "--json", "tls", "show", t.dir).json
+    name = next(x["name"] for x in shown if x["file"].endswith("app.crt"))
+    run_as(c, keys, "app", "status").ok()
+    keys.write_access(f"[certificates]\n{name.lower()} = none\n")
+    wait(lambda: f'"{name}" has no role' in run_as(c, keys, "app", "checkpoint").text, 10, name)
+
+
+def test_connections_end_when_their_authority_is_removed(t):
+    keys = Company(t)
+    keys.issue("bob", "/CN=bob/OU=admin", by="theirs")
+    ours = (keys.dir / "ours.crt").read_text()
+    (keys.dir / "ours.crt").write_text(ours + (keys.dir / "theirs.crt").read_text())
+    c = t.cluster(1, tls=keys)
+    clients = {name: Driver(t, "c", c.endpoints, tls_ca=f"{t.dir}/root.crt", timeout_ms=1000,
+                            tls_cert=f"{t.dir}/{name}.crt", tls_key=f"{t.dir}/{name}.key")
+               for name in ("bob", "client")}
+    wait(lambda: all(x.status("get", b"k") == "NOT_FOUND" for x in clients.values()), 10, "gets")
+    (keys.dir / "ours.crt").write_text(ours)
+    wait(lambda: clients["bob"].status("get", b"k") == "UNAUTHENTICATED", 5, "bob is refused")
+    equal(clients["client"].status("get", b"k"), "NOT_FOUND", "the get of another client")
+
+
 def test_new_files_with_a_flaw_are_not_used(t):
     keys = Company(t)
     c = t.cluster(1, tls=keys, http=True)

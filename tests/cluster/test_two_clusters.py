@@ -12,6 +12,8 @@ def test_the_old_members_stop_when_they_meet_their_successor(t):
     c = t.cluster(3, http=True)
     c.append("k", "old", ack="all")
     old_id = c.status()["cluster_id"]
+    check(old_id.encode() in t.run(t.replog, "-e", c.endpoints, "status").out, "the id is shown")
+    t.run(t.replog, "recover", c[1].dir).fails("stop replogd first")
     c.stop()
     t.run(t.replog, "recover", c[1].dir).ok()
     c[1].start()

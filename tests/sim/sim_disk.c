@@ -109,9 +109,9 @@ static uint64_t store_room_bytes(const struct store *s) {
     (void)table->free_bytes(table->ctx, SIM_LOG_DIR, &free_bytes, NULL, NULL);
     return free_bytes;
 }
-static replog_status store_reclaim(struct store *s, replog_error *err) {
+static replog_status store_reclaim(struct store *s, bool is_short, replog_error *err) {
     (void)err;
-    ((struct full_store *)(void *)s)->disk->n_reclaims++;
+    ((struct full_store *)(void *)s)->disk->n_reclaims += is_short;
     return REPLOG_OK;
 }
 static replog_status store_check(struct store *s, struct buffer *position, uint64_t *bytes,

@@ -104,10 +104,11 @@ static void status_text(struct buffer *b, const replog_cluster_status *s) {
         buffer_printf(b, s->cluster_id ? "no leader known, "
                                        : "no cluster yet: create it with 'replog init'; ");
     }
-    buffer_printf(b,
-                  "term %" PRIu64 "; log from seq %" PRIu64 " to %" PRIu64
-                  ", committed up to %" PRIu64 "\n",
-                  s->term, s->first_seq, s->last_seq, s->commit_seq);
+    buffer_printf(
+        b, "term %" PRIu64 "; log from seq %" PRIu64 " to %" PRIu64 ", committed up to %" PRIu64,
+        s->term, s->first_seq, s->last_seq, s->commit_seq);
+    if (s->cluster_id) buffer_printf(b, "; cluster %016" PRIx64, s->cluster_id);
+    buffer_u8(b, '\n');
     buffer_printf(b, "%4s %-21s %-8s %-11s %12s %12s %12s %12s %12s  %s\n", "id", "address", "role",
                   "state", "durable", "committed", "applied", "checkpoint", "lag bytes", "chain");
     for (uint32_t i = 0; i < s->n_members; i++) {

@@ -42,8 +42,6 @@ replog_status bench_make_room(const struct cli *cli, uint64_t n, replog_error *e
 
 replog_status bench_open_client(const struct cli *cli, const replog_client_options *options,
                                 replog_client **client, replog_error *err) {
-    replog_client_options o = options ? *options : (replog_client_options){0};
-    o.timeout_ms = cli->timeout_ms;
-    const replog_client_options_v2 all = cli_client_options(cli, &o);
+    const replog_client_options_v2 all = cli_client_options(cli, options);
     return replog_client_open_v2(cli->endpoints, &all, client, err);
 }

@@ -310,6 +310,9 @@ static int copy(struct backup *b) {
         char endpoint[ENDPOINT_BYTES];
         struct backup_request request = make_request(b);
         bool continues = request.from_seq > 0;
+        if (b->cli->cluster_id && request.cluster_id != b->cli->cluster_id)
+            return cli_failed(REPLOG_FAILED_PRECONDITION,
+                              "the file is a backup of another cluster than --cluster-id names");
         if (!continues && b->size_bytes > 0) {
             if (!b->partial[0]) return cli_failed(b->err.status, b->err.text);
             if (!restart_file(b)) return CLI_FAILED;

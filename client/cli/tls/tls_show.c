@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/json.h"
 #include "client/cli/tls/tls_issue.h"
+#include "rpc/tls.h"
 
 enum { DAY_S = 24 * 3600 };
 
@@ -49,7 +50,9 @@ static void text_member(struct buffer *b, const char *name, const char *text) {
 static void describe_json(struct buffer *b, X509 *certificate) {
     struct certificate_subject subject;
     certificate_subject(certificate, &subject);
-    text_member(b, "name", subject.name);
+    struct rpc_identity identity;
+    rpc_tls_identify(certificate, &identity);
+    text_member(b, "name", identity.name);
     text_member(b, "role", subject.role);
     json_member(b, "hosts");
     buffer_u8(b, '[');
@@ -102,11 +105,13 @@ static void print_text(const char *path, X509 *certificate) {
     struct certificate_subject subject;
     int64_t left_s = certificate_expires_s(certificate) - now_s();
     certificate_subject(certificate, &subject);
+    struct rpc_identity identity;
+    rpc_tls_identify(certificate, &identity);
     format_date(certificate, date);
     printf("%-24s  %-9s  until %s  %s", path, subject.role[0] ? subject.role : "no role", date,
-           subject.name);
+           identity.name);
     for (size_t i = 0; i < subject.n_hosts; i++)
-        if (strcmp(subject.hosts[i], subject.name) != 0) printf(", %s", subject.hosts[i]);
+        if (strcmp(subject.hosts[i], identity.name) != 0) printf(", %s", subject.hosts[i]);
     if (left_s <= 0)
         printf("  (has expired)");
     else if (certificate_expires_soon(certificate, now_s()))

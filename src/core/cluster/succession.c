@@ -16,7 +16,8 @@ static void note_successor(struct core *c, uint64_t successor) {
     c->publish = true;
     log_event(c->options.log, LOG_ERROR, "cluster_superseded",
               log_hex("cluster", c->bootstrap.cluster_id), log_hex("successor", successor),
-              log_text("action", "appends are refused: empty this member, and add it there"));
+              log_text("action", "appends are refused: save its records with 'replog read --node', "
+                                 "empty it, and add it there"));
 }
 
 void succession_load(struct core *c) {

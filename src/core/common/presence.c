@@ -84,7 +84,7 @@ static void look_for_leader(struct core *c) {
         s->lost_ms = 0;
         return;
     }
-    if (gone_ms < AWAY_MS) return;
+    if (gone_ms < AWAY_MS || c->successor) return;
     char silent[NAMES_BYTES];
     bool is_majority_lost = find_silent(c, silent, sizeof silent);
     if (!s->lost_ms) s->lost_ms = c->now_ms - gone_ms;

@@ -120,7 +120,8 @@ void leadership_tick(struct core *c, struct core_effects *fx) {
     if (!why && is_late) why = h->has_begun ? "it has not taken over yet" : "it is catching up";
     if (why) {
         fx_fail(c, fx, h->token, is_late ? REPLOG_DEADLINE_EXCEEDED : REPLOG_FAILED_PRECONDITION,
-                "member %" PRIu64 " cannot lead now, because %s", h->id, why);
+                "member %" PRIu64 " cannot lead now, because %s; member %" PRIu64 " leads on",
+                h->id, why, c->options.self);
         *h = (struct handover){0};
         return;
     }

@@ -35,6 +35,8 @@ replog_status wal_adopt_dir(const struct disk *disk, const char *dir, uint64_t n
     /* The same locks as in wal_open. Then reads again, because the log may have changed. */
     wal_file_path(wal, "LOCK", &path);
     status = disk->lock(disk->ctx, path.text, &lock, err);
+    if (status == REPLOG_FAILED_PRECONDITION)
+        error_set(err, status, "%s is locked by another process: stop replogd first", path.text);
     wal_file_path(wal, "VOTE", &path);
     if (!status) status = disk->lock(disk->ctx, path.text, &vote_lock, err);
     wal_close(wal);
