@@ -121,7 +121,10 @@ static void identify_certificate(const struct access_rules *rules,
     caller->role = role_of_units(identity->units);
     for (size_t i = 0; i < rules->n; i++) {
         const struct access_rule *rule = &rules->rules[i];
-        if (!rule->is_token && strcmp(rule->name, identity->name) == 0) caller->role = rule->role;
+        if (rule->is_token) continue;
+        bool has_serial = strcmp(rule->name, identity->serial) == 0;
+        if (has_serial || strcmp(rule->name, identity->name) == 0) caller->role = rule->role;
+        if (has_serial) return;
     }
 }
 

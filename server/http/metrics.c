@@ -157,7 +157,8 @@ static void put_log(struct buffer *out, struct server *s) {
             stats_get(&t->scrubbed_store_bytes));
     counter(out, "scrub_errors_total", "Damage and other errors found by the background check.",
             stats_get(&t->scrub_errors));
-    gauge(out, "damaged", "1 if damage was found in the log.", replica_is_damaged(s->replica));
+    gauge(out, "damaged", "1 if damage was found in the log or the store.",
+          replica_is_damaged(s->replica));
 }
 
 static void put_disk(struct buffer *out, const struct replica_stats *t) {

@@ -604,7 +604,7 @@ void replica_view(struct replica *r, struct replica_view *view) {
 
 enum ailment replica_lacks(const struct replica *r, enum need need) {
     uint32_t ailments = atomic_load(&r->ailments);
-    if (atomic_load(&r->damaged)) ailments |= 1u << AILMENT_DAMAGED;
+    if (replica_is_damaged(r)) ailments |= 1u << AILMENT_DAMAGED;
     return ailments ? fitness_lack(ailments, need) : AILMENT_NONE;
 }
 
@@ -621,7 +621,7 @@ struct store_lags replica_store_lags(const struct replica *r) {
 }
 
 bool replica_is_damaged(const struct replica *r) {
-    return atomic_load(&r->damaged);
+    return atomic_load(&r->damaged) || atomic_load(&r->has_lost_data);
 }
 
 void replica_report_damage(struct replica *r, const char *text) {

@@ -12,6 +12,7 @@
 enum {
     NEXT_ROUND_MS = 6 * 3600 * 1000,
     SLICE_BYTES = 1 << 20,
+    SMALL_FILE_BYTES = 16 << 10,
     SLICE_WAIT_MS = 62, /* about 16 MiB a second */
     READER_SLICES = 16  /* number of slices after which the reader is closed, to release its
                            segment */
@@ -92,6 +93,25 @@ static bool run_slice(struct scrub_worker *s) {
     return false;
 }
 
+/* Reports small files that the next start could not read. In a cluster, it then copies the log. */
+static void check_small_files(const struct scrub_worker *s) {
+    static const char *const names[] = {"MANIFEST", "VOTE", "END", "LINEAGE"};
+    const struct disk *disk = s->options.io->disk;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        struct wal_path path;
+        struct disk_file *file = NULL;
+        uint8_t bytes[SMALL_FILE_BYTES];
+        size_t got;
+        replog_error err;
+        (void)snprintf(path.text, sizeof path.text, "%s/wal/%s", s->options.dir, names[i]);
+        if (disk->open(disk->ctx, path.text, DISK_READ, &file, NULL) != REPLOG_OK) continue;
+        if (disk->uncache) disk->uncache(file);
+        if (disk->read(file, bytes, sizeof bytes, 0, &got, &err) == REPLOG_DATA_LOSS)
+            report(s, REPLOG_DATA_LOSS, &err);
+        disk->close(file);
+    }
+}
+
 /* Checks the next slice of the store. Returns false at its end, and after an error. */
 static bool run_store_slice(struct scrub_worker *s) {
     struct store *store = s->options.store;
@@ -113,6 +133,7 @@ static uint64_t run_round(struct scrub_worker *s) {
     uint64_t wait_ms = SLICE_WAIT_MS;
     if (!s->is_at_store && !run_slice(s)) {
         close_reader(s);
+        check_small_files(s);
         s->is_at_store = true;
     }
     if (s->is_at_store && !run_store_slice(s)) {

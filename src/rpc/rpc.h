@@ -76,12 +76,13 @@ const char *rpc_call_peer(const struct rpc_call *call);
  * "replog-" are kept, and "authorization" on a server. Valid as long as the call. */
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name);
 
-enum { RPC_NAME_BYTES = 128, RPC_UNITS_BYTES = 256 };
+enum { RPC_NAME_BYTES = 128, RPC_UNITS_BYTES = 256, RPC_SERIAL_BYTES = 64 };
 /* The subject of a certificate that the authority has signed (tls.h). */
 struct rpc_identity {
-    /* The common name; else the first DNS name, URI or mail address; else serial:HEX. */
+    /* The common name; else the first DNS name, URI or mail address; else `serial`. */
     char name[RPC_NAME_BYTES];
-    char units[RPC_UNITS_BYTES]; /* organizational units, each followed by a newline */
+    char units[RPC_UNITS_BYTES];   /* organizational units, each followed by a newline */
+    char serial[RPC_SERIAL_BYTES]; /* "serial:" and pairs of capital hexadecimal digits */
 };
 /* Returns the identity of the other side, or NULL if it has presented no certificate. Valid as long
  * as the call. */

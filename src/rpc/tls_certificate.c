@@ -41,10 +41,12 @@ static void read_other_name(const X509 *cert, char name[RPC_NAME_BYTES]) {
             (void)copy_text(one->d.ia5, name, RPC_NAME_BYTES);
     }
     GENERAL_NAMES_free(names);
-    if (name[0]) return;
+}
+
+static void read_serial(const X509 *cert, char name[RPC_SERIAL_BYTES]) {
     const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
-    size_t n = (size_t)snprintf(name, RPC_NAME_BYTES, "serial:");
-    for (int i = 0; i < ASN1_STRING_length(serial) && n + 2 < RPC_NAME_BYTES; i++, n += 2)
+    size_t n = (size_t)snprintf(name, RPC_SERIAL_BYTES, "serial:");
+    for (int i = 0; i < ASN1_STRING_length(serial) && n + 2 < RPC_SERIAL_BYTES; i++, n += 2)
         (void)snprintf(name + n, 3, "%02X", ASN1_STRING_get0_data(serial)[i]);
 }
 
@@ -54,6 +56,8 @@ void rpc_tls_identify(const X509 *cert, struct rpc_identity *identity) {
     int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     if (at >= 0) (void)copy_entry(subject, at, identity->name, sizeof identity->name);
     if (!identity->name[0]) read_other_name(cert, identity->name);
+    read_serial(cert, identity->serial);
+    if (!identity->name[0]) memcpy(identity->name, identity->serial, sizeof identity->serial);
     size_t used = 0;
     for (at = -1;
          (at = X509_NAME_get_index_by_NID(subject, NID_organizationalUnitName, at)) >= 0;) {

@@ -12,7 +12,7 @@
 #include "base/error.h"
 #include "store/rocksdb_impl.h"
 
-enum { LEVELS = 7, CHECK_BYTES = 1 << 20 };
+enum { LEVELS = 7, CHECK_BYTES = 1 << 20, SMALL_CACHE_BYTES = 64 << 20 };
 
 uint64_t rocks_property(const struct store_rocksdb *r, const char *name) {
     char *text = rocksdb_property_value(r->db, name);
@@ -126,6 +126,11 @@ static void drop_from_cache(const struct store_rocksdb *r, const char *name) {
     if (fd < 0) return;
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     (void)close(fd);
+    /* No read bypasses the block cache. Emptying a large one would slow down gets for long. */
+    size_t cache_bytes = rocksdb_cache_get_capacity(r->cache);
+    if (cache_bytes > SMALL_CACHE_BYTES) return;
+    rocksdb_cache_set_capacity(r->cache, 0);
+    rocksdb_cache_set_capacity(r->cache, cache_bytes);
 }
 
 /* Drops the files that begin at `from` from the page cache. Stores the key at which the next file

@@ -17,6 +17,7 @@ struct store_rocksdb {
     struct store base;
     rocksdb_t *db;
     rocksdb_options_t *options;
+    rocksdb_cache_t *cache;
     rocksdb_writeoptions_t *write_options;
     rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
     rocksdb_flushoptions_t *flush_options, *start_options;

@@ -359,6 +359,7 @@ static void rocks_close(struct store *s) {
     if (r->scan_options) rocksdb_readoptions_destroy(r->scan_options);
     if (r->read_options) rocksdb_readoptions_destroy(r->read_options);
     if (r->write_options) rocksdb_writeoptions_destroy(r->write_options);
+    if (r->cache) rocksdb_cache_destroy(r->cache);
     if (r->options) rocksdb_options_destroy(r->options);
     free(r);
 }
@@ -403,7 +404,7 @@ static replog_status check_space(const char *dir, replog_error *err) {
                      strerror(errnum));
 }
 
-static void set_tables(rocksdb_options_t *options, uint64_t cache_bytes) {
+static rocksdb_cache_t *set_tables(rocksdb_options_t *options, uint64_t cache_bytes) {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_lru_cache_options_t *lru = rocksdb_lru_cache_options_create();
     rocksdb_lru_cache_options_set_capacity(lru, cache_bytes);
@@ -425,10 +426,10 @@ static void set_tables(rocksdb_options_t *options, uint64_t cache_bytes) {
     rocksdb_options_set_block_based_table_factory(options, table);
     /* The options have their own references to the table options and the cache. */
     rocksdb_block_based_options_destroy(table);
-    rocksdb_cache_destroy(cache);
+    return cache;
 }
 
-static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cache_bytes) {
+static rocksdb_options_t *make_options(uint64_t write_buffer_bytes) {
     rocksdb_options_t *o = rocksdb_options_create();
     rocksdb_options_set_create_if_missing(o, 1);
     rocksdb_options_set_write_buffer_size(o, write_buffer_bytes);
@@ -450,7 +451,6 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes, uint64_t cac
     /* Writes files back in small amounts, to keep syncs of the log short. */
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
-    set_tables(o, cache_bytes);
     return o;
 }
 
@@ -507,7 +507,8 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     memcpy(r->dir, options->dir, dir_bytes);
     r->base.ops = &ops;
     r->memory_bytes = WRITE_BUFFERS * write_buffer_bytes + cache_bytes;
-    r->options = make_options(write_buffer_bytes, cache_bytes);
+    r->options = make_options(write_buffer_bytes);
+    r->cache = set_tables(r->options, cache_bytes);
     r->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(r->write_options, 1);
     r->read_options = rocksdb_readoptions_create();

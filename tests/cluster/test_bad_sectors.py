@@ -73,6 +73,20 @@ def test_the_scrub_replaces_a_store_with_an_unreadable_sector(t):
     check_whole(c, node)
 
 
+def test_a_single_member_reports_damage_that_its_caches_hide(t):
+    c, node = filled(t, 1)
+    system = FaultySystem.of(node)
+    node.extra += ["--scrub-start-ms", "3000"]
+    node.start()
+    c.cli("truncate", "--upto", "100").ok()
+    c.cli("get", "k1200").ok()
+    system.break_sector(f"{node.dir}/wal/MANIFEST", 0)
+    for path in pathlib.Path(node.dir, "store").glob("*.sst"):
+        path.write_bytes(path.read_bytes().replace(LINES[1200][6:14].encode(), b"damaged!"))
+    wait(lambda: c.status()["health"]["state"] == "damaged", 10, "the health shows the damage")
+    equal((metric(node, "damaged"), metric(node, "scrub_errors_total")), (1, 2), "the metrics")
+
+
 def test_the_scrub_reads_the_disk_and_not_the_page_cache(t):
     c, node = filled(t, 1)
     for path in glob.glob(os.path.join(node.dir, "*/*.s*")):

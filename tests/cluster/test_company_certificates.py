@@ -118,6 +118,17 @@ def test_a_certificate_without_a_name_is_blocked_by_its_number(t):
     wait(lambda: f'"{name}" has no role' in run_as(c, keys, "app", "checkpoint").text, 10, name)
 
 
+def test_one_of_several_certificates_with_a_name_is_blocked_by_its_number(t):
+    keys = Company(t)
+    for name in ("alice", "bob"):
+        keys.issue(name, f"/CN=Users/CN={name}/OU=admin")
+    serial = t.run("openssl", "x509", "-in", f"{t.dir}/alice.crt", "-noout", "-serial").out.decode()
+    rules = f"[certificates]\n{serial.strip().replace('=', ':')} = none\nUsers = read\n"
+    c = t.cluster(1, tls=keys, extra=["--access", keys.write_access(rules)])
+    run_as(c, keys, "alice", "scan").fails("has no role")
+    run_as(c, keys, "bob", "scan").ok()
+
+
 def test_connections_end_when_their_authority_is_removed(t):
     keys = Company(t)
     keys.issue("bob", "/CN=bob/OU=admin", by="theirs")

@@ -42,9 +42,11 @@ const char *rpc_call_peer(const struct rpc_call *call) {
     return "10.0.0.9:555";
 }
 
-static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n"},
-                                 appender = {"billing", "append\n"}, admin = {"ann", "admin\n"},
-                                 member = {"10.0.0.1", "member\n"}, stranger = {"eve", "readers\n"};
+static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n", ""},
+                                 appender = {"billing", "append\n", ""},
+                                 admin = {"ann", "admin\n", ""},
+                                 member = {"10.0.0.1", "member\n", ""},
+                                 stranger = {"eve", "readers\n", ""};
 
 static void on_log(enum log_level level, const char *text) {
     (void)level;
@@ -290,7 +292,7 @@ static void administrative_calls_are_logged(void **state) {
     assert_string_equal(last_line, "admin_call method=Truncate caller=anonymous "
                                    "address=10.0.0.9:555 forwarded_by=\"\" request=\"upto=7\"");
     assert_int_equal(access_start(&s, &err), REPLOG_OK);
-    const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n"};
+    const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n", ""};
     access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=\"?J??rg B?\" "));
     access_log_call(&s, &(struct rpc_call){&member, NULL, "3", "ann", "admin"}, truncate, "upto=7");

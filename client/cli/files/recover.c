@@ -1,5 +1,6 @@
 /* replog recover: makes a new cluster from one surviving directory. */
 #include <inttypes.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/owner.h"
@@ -54,6 +55,14 @@ static replog_status save_lineage(const char *path, const struct wal_adoption *a
     return status ? status : lineage_save(disk_posix(), path, cluster_id, &lineage, err);
 }
 
+/* A copy by `cp -l` has the same files as its original. */
+static bool has_hard_links(const char *log_dir) {
+    char path[CLI_PATH_BYTES + 8];
+    struct stat st;
+    (void)snprintf(path, sizeof path, "%s/VOTE", log_dir);
+    return stat(path, &st) == 0 && st.st_nlink > 1;
+}
+
 int cmd_recover(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {
         {"supersede", no_argument, NULL, 's'}, {"rehearsal", no_argument, NULL, 'r'}, {0}};
@@ -76,7 +85,7 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     replog_status status = owner_become(argv[optind], &err);
     if (status == REPLOG_OK) status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
     if (status) return cli_failed(status, err.text);
-    bool supersedes = is_forced || (!is_rehearsal && !a.is_copy);
+    bool supersedes = is_forced || (!is_rehearsal && !a.is_copy && !has_hard_links(path));
     if (supersedes && save_lineage(path, &a, cluster_id, &err) != REPLOG_OK) {
         fprintf(stderr, "replog recover: %s\n", err.text);
         supersedes = false;
