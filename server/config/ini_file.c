@@ -16,7 +16,7 @@ struct reader {
     replog_error *err;
     replog_status status;
     int line;
-    char name[INI_MAX_LINE]; /* that was taken out of the present line; empty: none */
+    char name[INI_MAX_LINE]; /* that was taken out of the present entry; empty: none */
 };
 
 /* Returns the '=' that ends the name of an entry, or NULL. */
@@ -37,7 +37,8 @@ static char *find_separator(char *text) {
 /* Keeps the name of an entry from inih, which would end it at a colon. */
 static void take_name(struct reader *r, char *text) {
     char *separator = find_separator(text), *first = text, *end = separator;
-    r->name[0] = '\0';
+    /* For inih, an indented line continues the last entry, also after a comment. */
+    if (!strchr(" \t\r\n;#", text[0])) r->name[0] = '\0';
     if (!separator || separator == text) return;
     while (end > first && isspace((unsigned char)end[-1])) end--;
     if (end - first > 2 && first[0] == '"' && end[-1] == '"') {

@@ -187,6 +187,7 @@ static void file_errors_name_the_line(void **state) {
         {"[certificates]\n = read\n", ":2: a name must have 1 to 127 characters"},
         {"[certificates]\na = read\nb = read\na = admin\n", ":4: \"a\" has two rules"},
         {"[certificates]\na = read\n  b = read\n", ":3: \"a\" has two rules, or this line begins"},
+        {"[certificates]\na = read\n# c\n  admin\n", ":4: \"a\" has two rules, or this line"},
         {"[tokens]\na = read\n", ":2: token \"a\" needs ROLE and the SHA-256"},
         {"[tokens]\na = read " HASH "0\n", ":2: token \"a\" needs"},
         {"[tokens]\na = read 2bb80d\n", ":2: token \"a\" needs"},
