@@ -32,10 +32,10 @@ static const struct {
     [AILMENT_NO_CLUSTER] = {OWN | CURRENT | LEADER, "this member belongs to no cluster yet",
                             ": create one with 'replog init', or ask another member"},
     [AILMENT_MAJORITY_LOST] = {CURRENT | LEADER, "no leader is known",
-                               " (a majority of the members is unreachable): ask another member, "
-                               "or retry later"},
+                               " (a majority of the members is unreachable): while this member "
+                               "knows no leader, ask another one, or retry later"},
     [AILMENT_CUT_OFF] = {CURRENT | LEADER, "no leader is known",
-                         ": ask another member, or retry later"},
+                         ": while this member knows no leader, ask another one, or retry later"},
     [AILMENT_NO_LEADER] = {LEADER, "no leader is known"}, /* calls wait for an election */
     [AILMENT_LOG_STALLED] = {CURRENT, "a write to its log takes longer than stall_ms"},
     [AILMENT_STORE_STALLED] = {STORE, "its store has applied nothing for stall_ms"},

@@ -112,7 +112,7 @@ def test_a_certificate_without_a_name_is_blocked_by_its_number(t):
     keys.issue("app", "/OU=admin")
     c = t.cluster(1, tls=keys, extra=["--access", keys.write_access("")])
     shown = t.run(t.replog, "--json", "tls", "show", t.dir).json
-    name = next(x["name"] for x in shown if x["file"].endswith("app.crt"))
+    name = next(x["access_name"] for x in shown if x["file"].endswith("app.crt"))
     run_as(c, keys, "app", "status").ok()
     keys.write_access(f"[certificates]\n{name.lower()} = none\n")
     wait(lambda: f'"{name}" has no role' in run_as(c, keys, "app", "checkpoint").text, 10, name)

@@ -38,6 +38,7 @@ const char help_tls[] =
     "  file, file_b64  its path; the second, in Base64, if that is not UTF-8\n"
     "  action          created, renewed or kept; absent for show\n"
     "  name, role      the owner of a certificate\n"
+    "  access_name     its name for the access file; the first in the last column of the text\n"
     "  hosts           an array of the hosts for which it is valid\n"
     "  expires_us      its end, in microseconds since 1970\n"
     "  expires_soon    true if it should be renewed\n"

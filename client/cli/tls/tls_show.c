@@ -52,7 +52,8 @@ static void describe_json(struct buffer *b, X509 *certificate) {
     certificate_subject(certificate, &subject);
     struct rpc_identity identity;
     rpc_tls_identify(certificate, &identity);
-    text_member(b, "name", identity.name);
+    text_member(b, "name", subject.name);
+    text_member(b, "access_name", identity.name);
     text_member(b, "role", subject.role);
     json_member(b, "hosts");
     buffer_u8(b, '[');
