@@ -17,7 +17,7 @@ server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
     keys.push(`${records[0].key}`);
     const code = failures.shift();
     if (code) return fail(call, code, notApplied);
-    if (!isLeader && call.metadata.get("replog-forward").length) {
+    if (!isLeader && call.metadata.get("replog-forward")[0] === "no") {
       const hint = grpc.Metadata.fromHttp2Headers({ "replog-leader": "2 127.0.0.1:1" });
       return fail(call, UNAVAILABLE, hint);
     }
