@@ -148,6 +148,7 @@ static replog_status write_pid(const struct server *s, replog_error *err) {
 struct core_limits server_limits(const struct server *s) {
     const struct options *o = &s->options;
     return (struct core_limits){.stall_ms = (uint32_t)o->stall_ms,
+                                .priority = (uint32_t)o->leader_priority + 1,
                                 .checkpoint_ms = (uint32_t)o->checkpoint_ms,
                                 .tail_bytes = o->tail_bytes,
                                 .pending_bytes = o->pending_bytes,
@@ -236,6 +237,7 @@ static replog_status start_rpc(struct server *s, replog_error *err) {
     struct rpc_server_options options = {.listen = s->options.listen,
                                          .limits = limits_of_clients(&s->options),
                                          .send_queue_bytes = SEND_QUEUE_BYTES,
+                                         .handshake_ms = (uint32_t)s->options.handshake_ms,
                                          .inflate = gzip_inflate,
                                          .delivered = on_delivered,
                                          .permit = on_call,

@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/probe.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"
 #include "wire/read.h"
@@ -117,16 +118,22 @@ replog_status replog_change_member(replog_client *client, const replog_change *c
     return finish(&reply, "ChangeMember", valid, err);
 }
 
-replog_status replog_get_status(replog_client *client, uint32_t timeout_ms,
-                                replog_cluster_status *status, replog_error *err) {
+replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
+                                struct status_reply *status, replog_error *err) {
     struct client_reply reply;
-    struct status_reply got;
     replog_status outcome =
         client_unary(client, "Status", &no_fields, timeout_ms, true, &reply, err);
     if (outcome) return outcome;
-    bool valid = status_decode_reply(reply.message->data, reply.message->size_bytes, &got);
-    if (valid) *status = got.cluster;
+    bool valid = status_decode_reply(reply.message->data, reply.message->size_bytes, status);
     return finish_large(&reply, "Status", valid, err);
+}
+
+replog_status replog_get_status(replog_client *client, uint32_t timeout_ms,
+                                replog_cluster_status *status, replog_error *err) {
+    struct status_reply got;
+    replog_status outcome = client_get_status(client, timeout_ms, &got, err);
+    if (!outcome) *status = got.cluster;
+    return outcome;
 }
 
 replog_status replog_verify(replog_client *client, uint64_t seq, uint32_t timeout_ms,

@@ -82,7 +82,7 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     if (status == REPLOG_NOT_FOUND) (void)is_of_cluster_locked(call, rpc);
     /* After an unusable reply, the trailers would be applied to the wrong append. */
     if (!call->closed) keep_end_locked(call, rpc, status, text);
-    if (call->lane || call->kind == CALL_COMMIT) {
+    if (call->lane || call->kind == CALL_COMMIT || call->kind == CALL_SCOUT) {
         client_wake_locked(c);
     } else if (call->waiter) {
         cond_signal(&call->waiter->cond);
@@ -111,7 +111,10 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
     size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
     mutex_unlock(&c->mu);
     char path[96];
-    snprintf(path, sizeof path, "/replog.v1.%s%s", strchr(method, '/') ? "" : "Log/", method);
+    const char *service = *method == '/'        ? ""
+                          : strchr(method, '/') ? "/replog.v1."
+                                                : "/replog.v1.Log/";
+    snprintf(path, sizeof path, "%s%s", service, method);
     struct rpc_call *rpc =
         channel ? rpc_start_with(channel, path, timeout_ms, &handlers, call, headers, n_headers)
                 : NULL;

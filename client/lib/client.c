@@ -38,6 +38,8 @@ static void *worker_main(void *arg) {
         }
         uint64_t at = client_positions_step_locked(c, now);
         if (at < wake) wake = at;
+        at = client_scouts_step_locked(c, now);
+        if (at < wake) wake = at;
         /* While another thread runs callbacks, expired appends must wait. A busy loop here would
          * prevent that thread from taking the lock. */
         if (c->delivering)
@@ -49,6 +51,7 @@ static void *worker_main(void *arg) {
     }
     for (int i = 0; i < 2; i++) leave_call_locked(&c->lanes[i]);
     client_positions_stop_locked(c);
+    client_scouts_stop_locked(c);
     client_cancel_all_locked(c);
     mutex_unlock(&c->mu);
     return NULL;

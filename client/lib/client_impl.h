@@ -45,6 +45,7 @@ enum {
     CLIENT_KEEPALIVE_MS = 1000,                /* a dead member is detected after twice this time */
     CLIENT_READ_SILENCE_MS = 2500, /* a member sends a waiting reader something every 2 s */
     CLIENT_CONNECT_MS = 1000,
+    CLIENT_FAR_CONNECT_MS = 4000,
     /* Time for which other endpoints are preferred to an unreachable one. It doubles with each
      * failure, because the member may have moved for good. */
     CLIENT_AVOID_MS = 1000,
@@ -73,6 +74,9 @@ struct client_endpoint {
     uint32_t avoid_ms;
     uint64_t avoid_until_ms;
     uint64_t down_since_ms; /* time of the first failed connection since the last reply; 0: none */
+    uint64_t far_until_ms;  /* see scouts.c */
+    bool is_far;            /* until then, others are preferred unless they fail */
+    bool is_silent;         /* its last connection was not established in time */
     bool is_foreign;        /* it belongs to another cluster */
     bool is_refused; /* this member and this client do not accept each other's certificates */
 };
@@ -93,6 +97,7 @@ enum client_call_kind {
     CALL_PROBE,    /* a lane's CloseSession, to prove the feature level (features.h) */
     CALL_STREAM,   /* a lane's AppendStream */
     CALL_APPEND,   /* a lane's Append */
+    CALL_SCOUT,    /* a health check of the worker (scouts.c) */
     CALL_COMMIT    /* CommitPosition, made by the worker */
 };
 struct client_lane;
@@ -129,6 +134,20 @@ struct client_call {
     bool has_outcome;    /* a member has ended the call, and reported any outcome */
     uint64_t actual_seq; /* from the trailers, if a condition did not hold */
 };
+
+/* ---- Looking for a nearer member (scouts.c) */
+
+struct client_scouts {
+    uint64_t due_ms; /* the connection to `endpoint` should be open by then; 0: none is watched */
+    int endpoint;
+    bool are_out;
+    struct client_call *calls[CLIENT_MAX_ENDPOINTS];
+};
+/* Watches the connection to an endpoint that is about to be used, although any other would do. */
+void client_scouts_watch_locked(replog_client *c, int endpoint);
+/* Does the worker's part. Returns the time of the next step, unless the worker is woken. */
+uint64_t client_scouts_step_locked(replog_client *c, uint64_t now_ms);
+void client_scouts_stop_locked(replog_client *c);
 
 /* ---- Appends (lane.c, stream.c) */
 
@@ -227,6 +246,7 @@ struct replog_client {
     char cluster_text[17];
 
     struct client_endpoint endpoints[CLIENT_MAX_KNOWN];
+    struct client_scouts scouts;
     int n_endpoints, next_endpoint;
     int n_given;               /* the first ones, which the application has named */
     uint64_t forward_until_ms; /* until then, members forward calls to the leader */

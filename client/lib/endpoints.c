@@ -65,8 +65,10 @@ int client_endpoint_other_locked(replog_client *c, int but) {
     for (int k = 0; k < n; k++) {
         int i = (c->next_endpoint + k) % n;
         if (i == but && n > 1) continue;
-        if (now >= c->endpoints[i].avoid_until_ms) {
+        const struct client_endpoint *e = &c->endpoints[i];
+        if (now >= e->avoid_until_ms && !(e->is_far && now < e->far_until_ms)) {
             c->next_endpoint = (i + 1) % n;
+            client_scouts_watch_locked(c, i);
             return i;
         }
         if (fallback < 0) fallback = i;
@@ -79,6 +81,13 @@ int client_endpoint_pick_locked(replog_client *c) {
     return c->leader >= 0 ? c->leader : client_endpoint_other_locked(c, -1);
 }
 
+/* If no endpoint connects in time, the way may be long: then all get more time. */
+static uint32_t connect_ms_locked(const replog_client *c) {
+    for (int i = 0; i < c->n_given; i++)
+        if (!c->endpoints[i].is_silent) return CLIENT_CONNECT_MS;
+    return CLIENT_FAR_CONNECT_MS;
+}
+
 struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, replog_error *err) {
     struct client_endpoint *e = &c->endpoints[endpoint];
     if (!e->channel) {
@@ -86,14 +95,18 @@ struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, replog
                                               .connect_ms = CLIENT_CONNECT_MS,
                                               .keepalive_ms = CLIENT_KEEPALIVE_MS,
                                               .send_queue_bytes = CLIENT_SEND_QUEUE_BYTES,
+                                              .reads_far_ahead = true,
                                               .tls = c->tls,
                                               .token = c->token};
         if (rpc_channel_open(&options, &e->channel, err)) e->channel = NULL;
     }
+    if (e->is_silent) rpc_channel_allow(e->channel, connect_ms_locked(c));
     return e->channel;
 }
 
 void client_endpoint_noted_locked(struct client_endpoint *e, bool reachable) {
+    if (e->is_silent) rpc_channel_allow(e->channel, CLIENT_CONNECT_MS);
+    e->is_silent = false;
     if (reachable) {
         e->avoid_ms = 0;
         e->down_since_ms = 0;
@@ -120,6 +133,8 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
     bool is_down = status == REPLOG_UNAVAILABLE && !is_connected;
     uint64_t now_ms = clock_mono_ms();
     client_endpoint_noted_locked(e, !is_down);
+    e->is_silent = is_down && e->channel && (strstr(text, "timed out") || strstr(text, "in time"));
+    for (int i = 0; i < c->n_endpoints && !e->is_far; i++) c->endpoints[i].is_far = false;
     enum client_cause cause = is_down ? CAUSE_UNREACHABLE : CAUSE_REPLY;
     if (e->is_foreign) cause = CAUSE_FOREIGN;
     if (e->is_refused) cause = CAUSE_TLS;

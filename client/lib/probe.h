@@ -2,9 +2,12 @@
 #ifndef CLIENT_LIB_PROBE_H
 #define CLIENT_LIB_PROBE_H
 
-#include "replog/client.h"
+#include "wire/status.h"
 
 /* Makes unary calls fail at once if they reach no member. Call it before the first call. */
 void client_skip_refusing(replog_client *c);
+/* Does the same as replog_get_status, but returns all fields of the reply. */
+replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
+                                struct status_reply *status, replog_error *err);
 
 #endif

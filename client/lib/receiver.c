@@ -114,10 +114,11 @@ static void start_locked(struct client_receiver *r) {
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
-        struct rpc_header header;
-        size_t n_headers = client_cluster_header_locked(c, &header);
+        bool forwards = r->only >= 0 || client_forwards_locked(c) || c->n_endpoints == 1;
+        struct rpc_header headers[2] = {{"replog-forward", forwards ? "brief" : "no"}};
+        size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
         mutex_unlock(&c->mu);
-        rpc = rpc_start_with(channel, r->options.path, 0, &handlers, call, &header, n_headers);
+        rpc = rpc_start_with(channel, r->options.path, 0, &handlers, call, headers, n_headers);
         if (rpc) {
             rpc_send(rpc, &(struct rpc_piece){message.data, message.size_bytes, NULL}, 1);
             rpc_end(rpc);

@@ -448,6 +448,7 @@ static void open_ended_locked(struct client_lane *lane, struct client_call *call
     }
     if (is_named) client_level_found_locked(lane);
     lane->client->last_failure_status = REPLOG_OK; /* earlier failures no longer matter */
+    lane->client->last_failure[0] = '\0';
     lane->open_ms = CLIENT_OPEN_MS;
     lane->session = opened.session;
     lane->cluster_id = opened.cluster_id;
@@ -525,6 +526,7 @@ static void end_locked(struct client_lane *lane) {
         break;
     case CALL_STREAM:
     case CALL_UNARY:
+    case CALL_SCOUT:
     case CALL_COMMIT:
         append_call_ended_locked(lane, call);
         break;

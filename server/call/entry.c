@@ -66,7 +66,7 @@ static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
 }
 
 static bool may_forward(const struct entry *e, const struct rpc_call *call, const char *choice) {
-    return e->needs_leader && !rpc_call_metadata(call, "replog-forwarded") &&
+    return (e->needs_leader || e->is_read) && !rpc_call_metadata(call, "replog-forwarded") &&
            !(choice && strcmp(choice, "no") == 0);
 }
 
@@ -95,7 +95,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     p->entry = e;
     p->call = call;
     p->may_forward = stores;
-    p->is_brief = choice && strcmp(choice, "brief") == 0;
+    p->is_brief = e->is_read || (choice && strcmp(choice, "brief") == 0);
     p->text[0] = '\0';
     p->size_bytes = stores ? size_bytes : 0;
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
@@ -134,7 +134,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     rpc_call_attach(call, p);
     p->is_refused = !(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP);
     if (p->is_refused) return;
-    if (is_here || !p->may_forward)
+    if (is_here || !p->may_forward || e->is_read)
         e->handlers.message(call, bytes, size_bytes);
     else
         forward_begin(p);
@@ -166,7 +166,7 @@ static void on_end(struct rpc_call *call) {
 
 static void on_writable(struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
-    if (p && p->is_relayed)
+    if (p && (p->is_relayed || atomic_load(&p->is_detour)))
         relay_writable(p);
     else if (p && !p->is_refused && p->entry->handlers.writable)
         p->entry->handlers.writable(call);
@@ -193,6 +193,7 @@ struct rpc_method forward_register(struct server *s, const struct method *method
                         .handlers = *method->handlers,
                         .is_stream = method->flags & METHOD_STREAM_IN,
                         .needs_leader = method->flags & METHOD_LEADER,
+                        .is_read = method->flags & METHOD_READS,
                         .is_append = method->flags & METHOD_APPENDS,
                         .is_administrative = method->role == ROLE_ADMIN};
     return (struct rpc_method){.name = strrchr(method->path, '/') + 1,

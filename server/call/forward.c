@@ -89,7 +89,7 @@ void forward_fail_locked(struct passage *p, const struct failure *why) {
     char leader[SERVER_LEADER_BYTES];
     if (!last.leader) last.leader = leader_text(p, leader);
     correct(p, &last);
-    server_fail(p->call, &last, true);
+    server_fail(p->call, &last, p->entry->needs_leader);
     if (p->out) rpc_cancel(p->out);
     remove_locked(p, PHASE_OVER);
 }
@@ -147,12 +147,13 @@ static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_byt
     if (p->phase == PHASE_SENT && p->entry->is_stream)
         relay_reply_locked(p, bytes, size_bytes);
     else if (p->phase == PHASE_SENT)
-        (void)rpc_send(p->call, &(struct rpc_piece){bytes, size_bytes, NULL}, 1);
+        relay_pass_locked(p, bytes, size_bytes);
     mutex_unlock(&f->lock);
 }
 
 static replog_outcome outcome_of(const struct passage *p, const struct rpc_call *out) {
     const char *name = rpc_call_metadata(out, "replog-outcome");
+    if (p->entry->is_read) return REPLOG_OUTCOME_NOT_APPLIED;
     if (name && strcmp(name, "applied") == 0) return REPLOG_OUTCOME_APPLIED;
     bool has_reply_to_all = p->is_relayed && p->relay.n_replied == p->relay.n_sent;
     if ((name && strcmp(name, "not-applied") == 0) || rpc_call_is_unprocessed(out) ||
@@ -190,7 +191,8 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
                                 .outcome = outcome_of(p, out),
                                 .leader = rpc_call_metadata(out, "replog-leader"),
                                 .actual_seq = rpc_call_metadata(out, "replog-actual-seq")};
-    if (p->is_relayed || !wait_again_locked(p, why.status, why.outcome, why.text))
+    bool has_replied = p->is_relayed || (p->entry->is_read && p->relay.n_replied > 0);
+    if (has_replied || !wait_again_locked(p, why.status, why.outcome, why.text))
         forward_fail_locked(p, &why);
 }
 
@@ -279,10 +281,35 @@ void forward_begin(struct passage *p) {
 
 /* ---- Calls that the handlers of this member have */
 
+bool forward_read(struct passage *p) {
+    struct forwards *f = p->entry->s->forwards;
+    if (!p->may_forward) return false;
+    uint64_t now_ms = clock_mono_ms();
+    mutex_lock(&f->lock);
+    /* An older leader would ignore filters. */
+    bool goes = f->target.kind == TARGET_OTHER && f->target.level >= LEVEL_NAMES && !p->is_closed &&
+                f->n_passages < FORWARD_MAX_CALLS / 2;
+    if (goes) {
+        atomic_store(&p->need, NEED_LOOP);
+        atomic_store(&p->is_detour, true);
+        if (!p->give_up_ms) p->give_up_ms = give_up_ms(p->call, now_ms);
+        p->phase = PHASE_WAITS;
+        add_locked(p);
+        /* The loop still uses the passage while it starts the handlers. */
+        if (!p->is_starting) send_locked(p, now_ms);
+    }
+    mutex_unlock(&f->lock);
+    return goes;
+}
+
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
     struct passage *p = rpc_call_attached(call);
     if (!p || !p->may_forward) return false;
     struct forwards *f = s->forwards;
+    if (p->entry->is_read)
+        return why->status == REPLOG_UNAVAILABLE &&
+               !(p->entry->method->flags & METHOD_STREAM_OUT) &&
+               replica_lacks(s->replica, atomic_load(&p->need)) != AILMENT_NONE && forward_read(p);
     if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
         mutex_lock(&f->lock);
         correct(p, why);
@@ -306,6 +333,8 @@ static void process_here(struct passage *p) {
     const struct entry *e = p->entry;
     struct forwards *f = e->s->forwards;
     struct rpc_call *call = p->call;
+    atomic_store(&p->is_detour, false);
+    if (e->is_read) rpc_call_set_user(call, e->s);
     e->handlers.message(call, p->message, p->size_bytes);
     mutex_lock(&f->lock);
     p->is_starting = false;
@@ -397,7 +426,10 @@ void forward_drain(struct server *s) {
     mutex_lock(&f->lock);
     for (struct passage *p = f->passages, *next; p; p = next) {
         next = p->next;
-        if (p->phase == PHASE_SENT && (p->is_relayed || p->entry->is_stream)) relay_drain_locked(p);
+        if (p->phase == PHASE_SENT && (p->is_relayed || p->entry->is_stream))
+            relay_drain_locked(p);
+        else if (p->entry->is_read)
+            forward_fail_locked(p, &relay_stopping);
     }
     mutex_unlock(&f->lock);
 }

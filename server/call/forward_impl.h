@@ -26,7 +26,7 @@ struct entry {
     const struct method *method;
     /* Copied from `method`, because each append needs them. */
     struct rpc_handlers handlers;
-    bool is_stream, needs_leader, is_append, is_administrative;
+    bool is_stream, needs_leader, is_append, is_administrative, is_read;
 };
 
 enum phase {
@@ -54,9 +54,10 @@ struct passage {
     struct rpc_call *call;  /* of the client; frees this object with itself */
     _Atomic enum need need; /* see needs.h */
     bool is_brief; /* the client can ask other members, and must not wait at one that is cut off */
-    bool may_forward; /* the client permits it, and the request is stored */
-    bool is_refused;  /* the call has ended before the method has seen it */
-    bool is_relayed;  /* a stream whose first request has a reply from the leader */
+    bool may_forward;      /* the client permits it, and the request is stored */
+    bool is_refused;       /* the call has ended before the method has seen it */
+    atomic_bool is_detour; /* a read that the handlers of this member do not have */
+    bool is_relayed;       /* a stream whose first request has a reply from the leader */
     enum phase phase;
     bool may_be_logged; /* the outcome of an earlier attempt is unknown */
     bool is_starting;   /* a thread of the loop is calling the handlers of this member */
@@ -113,6 +114,9 @@ extern const struct failure forward_reserved_field; /* see wire/request.h */
 
 /* Forwards a call, or lets it wait for a leader. */
 void forward_begin(struct passage *p);
+/* Forwards a read that this member cannot serve, of which its handlers keep nothing. Returns false
+ * if that is not possible. */
+bool forward_read(struct passage *p);
 /* Handles the end of the client's call. Returns true if the handlers of this member have the call,
  * whose `closed` must then be called. */
 bool forward_closed(struct passage *p, replog_status status);
@@ -139,5 +143,10 @@ void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_byt
 void relay_drain_locked(struct passage *p);
 /* Returns the stream's share of the limits. Locked. */
 void relay_free_locked(struct passage *p);
+
+/* Passes a reply to the client, of any call. Pauses the leader if the client does not read.
+ * Locked. */
+void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+extern const struct failure relay_stopping;
 
 #endif

@@ -25,7 +25,9 @@ enum method_flag {
     /* Its calls read, and may stay open for ever. They leave some connections to others. */
     METHOD_FOLLOWS = 1 << 7,
     /* It works while the run loop is stuck (needs.h). */
-    METHOD_ALWAYS = 1 << 8
+    METHOD_ALWAYS = 1 << 8,
+    /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
+    METHOD_READS = 1 << 9
 };
 
 struct method {

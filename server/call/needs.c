@@ -35,9 +35,24 @@ bool needs_require(struct server *s, struct rpc_call *call, enum need need) {
     return !refuses(s, p, REPLOG_OUTCOME_NOT_APPLIED);
 }
 
+bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
+    bool is_current = need == NEED_LOG || need == NEED_STORE;
+    if (is_current && replica_lacks(s->replica, need) != AILMENT_NONE &&
+        forward_read(rpc_call_attached(call)))
+        return false;
+    return needs_require(s, call, need);
+}
+
+/* The core ends the unary calls that wait for a member which is behind, so they can be
+ * forwarded. */
+static bool is_left_to_core(struct server *s, struct passage *p) {
+    return p->may_forward && p->entry->is_read && !(p->entry->method->flags & METHOD_STREAM_OUT) &&
+           replica_lacks(s->replica, atomic_load(&p->need)) == AILMENT_BEHIND;
+}
+
 static void review(void *user, struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
-    if (p) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
+    if (p && !is_left_to_core(user, p)) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
 }
 
 void needs_review(struct server *s) {

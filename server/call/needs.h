@@ -8,6 +8,9 @@
 /* Sets what a client's call needs from now on. Every call begins with NEED_LOOP. Returns false,
  * after ending the call with UNAVAILABLE, if this member lacks it. */
 bool needs_require(struct server *s, struct rpc_call *call, enum need need);
+/* Does the same for the first message of a method with METHOD_READS. If another member can meet the
+ * need, the call may be forwarded instead of ended. After false, the handler must not use it. */
+bool needs_admit(struct server *s, struct rpc_call *call, enum need need);
 /* Handles a change of this member's ailments: sets the status of the gRPC health service, and ends
  * the calls whose need is not met. Called by the replica's watchdog. */
 void needs_review(struct server *s);

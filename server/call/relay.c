@@ -78,7 +78,7 @@ void relay_end(struct passage *p) {
 
 /* ---- Replies */
 
-void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct relay *r = &p->relay;
     r->n_replied++;
     if (rpc_send(p->call, &(struct rpc_piece){bytes, size_bytes, NULL}, 1) ==
@@ -87,6 +87,11 @@ void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_byt
         r->replies_wait = true;
         rpc_pause(p->out);
     }
+}
+
+void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+    struct relay *r = &p->relay;
+    relay_pass_locked(p, bytes, size_bytes);
     if (r->n_replied == r->n_sent) {
         relay_free_locked(p);
         r->n_first = r->n_sent;
@@ -110,11 +115,12 @@ void relay_writable(struct passage *p) {
 
 /* ---- Ends */
 
+const struct failure relay_stopping = {.status = REPLOG_UNAVAILABLE,
+                                       .text = "this member is stopping; try another one",
+                                       .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+
 void relay_drain_locked(struct passage *p) {
-    static const struct failure stopping = {.status = REPLOG_UNAVAILABLE,
-                                            .text = "this member is stopping; try another one",
-                                            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
-    if (!p->relay.ending.status) p->relay.ending = stopping;
+    if (!p->relay.ending.status) p->relay.ending = relay_stopping;
     end_if_answered_locked(p);
 }
 

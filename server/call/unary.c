@@ -36,7 +36,7 @@ void unary_ask(struct unary *u, const struct core_event *question) {
 }
 
 bool unary_requires(struct unary *u, enum need need) {
-    if (needs_require(u->s, u->call, need)) return true;
+    if (needs_admit(u->s, u->call, need)) return true;
     unary_free(u);
     return false;
 }

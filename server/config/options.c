@@ -102,8 +102,10 @@ static const struct spec specs[] = {
     {"stall_ms", KIND_NUMBER, AT(stall_ms), 0, 100, 60000, "MS", "2000",
      "a member whose disk needs longer for a request leaves its clients and\n"
      "                              leadership to members with a faster one"},
+    {"leader_priority", KIND_NUMBER, AT(leader_priority), 0, 0, 100, "N", "50",
+     "0 to 100; a fit member takes over from a leader with a lower priority"},
     {"peer_window_bytes", KIND_SIZE, AT(peer_window_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
-     "unacknowledged log in flight to each follower"},
+     "limit of the log in flight to each follower; a slow link gets less"},
     {"tail_bytes", KIND_SIZE, AT(tail_bytes), 0, 64 * KIB, 256 * MIB, "SIZE", "8M",
      "recent log kept in memory for followers"},
     {"pending_bytes", KIND_SIZE, AT(pending_bytes), 0, 4 * MIB, 256 * MIB, "SIZE", "16M",
@@ -127,6 +129,8 @@ static const struct spec specs[] = {
      "4160K", "size of one message of a client"},
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
      "size of the metadata of one call"},
+    {"handshake_ms", KIND_NUMBER, AT(handshake_ms), 0, 100, 600000, "MS", "120000",
+     "time of a new connection for TLS and the preface of HTTP/2"},
     {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
      "check the log and the store for damage in the background"},
     {"scrub_start_ms", KIND_NUMBER, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "MS", "60000",
@@ -142,7 +146,7 @@ static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkp
                                    "stall_ms",      "tail_bytes",        "pending_bytes",
                                    "reserve_bytes", "max_connections",   "max_calls",
                                    "max_readers",   "max_message_bytes", "max_metadata_bytes",
-                                   "log_level",     "retain_beyond"};
+                                   "log_level",     "retain_beyond",     "leader_priority"};
 /* The options that each release has added. They decide what an abbreviation means. A new option
  * needs no entry until it is released. */
 static const char *const releases[] = {

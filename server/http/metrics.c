@@ -1,6 +1,7 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
 
+#include "replica/peer/inspect.h"
 #include "server/http/http.h"
 #include "server/methods/services.h"
 
@@ -107,6 +108,16 @@ static void put_peers(struct buffer *out, const struct replica_view *v) {
             buffer_printf(out, "replog_%s{peer=\"%" PRIu64 "\"} %.15g\n", families[f].name, p->id,
                           values[f]);
         }
+    }
+}
+
+static void put_round_trips(struct buffer *out, struct replica *r, const struct replica_view *v) {
+    head(out, "round_trip_seconds", "gauge", "Round trip of the connection to the member.");
+    for (unsigned i = 0; i < v->n_peers; i++) {
+        uint64_t us = inspect_round_trip_us(r, v->peers[i].incarnation);
+        if (us && represents_id(v, i))
+            buffer_printf(out, "replog_round_trip_seconds{to=\"%" PRIu64 "\"} %.6f\n",
+                          v->peers[i].id, (double)us / 1e6);
     }
 }
 
@@ -239,6 +250,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_identity(out, &view);
     put_node(out, s->replica, &view);
     if (view.role == RAFT_LEADER) put_peers(out, &view);
+    put_round_trips(out, s->replica, &view);
     put_holders(out, s, &view);
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);

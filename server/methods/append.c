@@ -91,6 +91,7 @@ struct appends {
     LIST_HEAD(, append_stream) streams;
     uint64_t n_streams;
     _Atomic uint64_t max_streams, max_parked_bytes;
+    _Atomic uint64_t gate_bytes; /* the limit of `gate` while the links are fast enough */
     atomic_uint spare_shares; /* number of spare appends that all streams together may keep now */
     struct pace *pace;
     uint64_t swept_ms; /* only used by appends_tick */
@@ -114,6 +115,7 @@ replog_status appends_start(struct server *s, replog_error *err) {
 void appends_set_limit(struct server *s) {
     /* the sum is below the replica's limit, so that streams are paused before appends are
      * rejected */
+    atomic_store(&s->appends->gate_bytes, s->options.pending_bytes / 2);
     atomic_store(&s->appends->gate.limit_bytes, s->options.pending_bytes / 2);
     atomic_store(&s->appends->gate_all.limit_bytes, s->options.pending_bytes / 4);
     atomic_store(&s->appends->max_parked_bytes, 2 * s->options.pending_bytes);
@@ -647,9 +649,17 @@ static void refuse_parked(struct pace_entry *list, replog_status status, const c
     }
 }
 
+/* Lets only twice as much wait for the links as they have in flight. A new client then waits for a
+ * fraction of a second, however much the others send. */
+static void follow_links(struct server *s) {
+    uint64_t bytes = replica_quorum_bytes(s->replica), most = atomic_load(&s->appends->gate_bytes);
+    atomic_store(&s->appends->gate.limit_bytes, bytes < most / 3 ? 3 * bytes : most);
+}
+
 void appends_tick(struct server *s) {
     struct appends *all = s->appends;
     if (!all) return;
+    follow_links(s);
     const struct replica_stats *stats = replica_stats(s->replica);
     struct pace_sample sample = {.now_ns = clock_mono_ns(),
                                  .cost = stats_get(&stats->store_cost),

@@ -282,7 +282,8 @@ static void backup_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed request, or from_seq without follow");
         return;
     }
-    if (!needs_require(s, call, NEED_COPY)) return;
+    bool is_behind = !request.stale && replica_lacks(s->replica, NEED_STORE) == AILMENT_BEHIND;
+    if (!needs_admit(s, call, is_behind ? NEED_STORE : NEED_COPY)) return;
     uint64_t own_id = wal_identity(replica_log(s->replica)).cluster_id;
     if (request.cluster_id && request.cluster_id != own_id) {
         error_set(&err, REPLOG_FAILED_PRECONDITION,

@@ -573,7 +573,8 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     bool asks = needs_index(s, &ask);
-    if (!needs_require(s, call, asks ? NEED_LOG : own_need(&ask))) return;
+    bool is_behind = !ask.local && replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND;
+    if (!needs_admit(s, call, asks || is_behind ? NEED_LOG : own_need(&ask))) return;
     struct read *r = read_new(s, call, &ask, asks);
     if (!r) {
         refuse_read(s, call);

@@ -279,7 +279,7 @@ static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         rpc_finish(call, err.status, err.text);
         return;
     }
-    if (!needs_require(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;
+    if (!needs_admit(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;
     struct scan *scan = scan_new(s, call, &request);
     if (scan && !transfer_start(s->replica, call, &source, scan)) {
         scan->refs = 1; /* there is no question either */

@@ -27,16 +27,17 @@ static bool always(const uint8_t *request, size_t size_bytes) {
 static const struct method table[] = {
     {LOG "Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
      append_is_repeatable},
-    {LOG "Get", ROLE_READ, 0, &get_handlers, NULL},
+    {LOG "Get", ROLE_READ, METHOD_READS, &get_handlers, NULL},
     {LOG "AppendStream", ROLE_APPEND,
      METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS, &append_stream_handlers,
      append_is_repeatable},
-    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS, &read_handlers, NULL},
-    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT, &scan_handlers, NULL},
+    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
+     NULL},
+    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS, &scan_handlers, NULL},
     {LOG "Status", ROLE_READ, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
     {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
      &commit_position_handlers, NULL},
-    {LOG "ListConsumers", ROLE_READ, 0, &list_consumers_handlers, NULL},
+    {LOG "ListConsumers", ROLE_READ, METHOD_READS, &list_consumers_handlers, NULL},
     /* ROLE_READ is not enough, because a consumer may hold back truncation. */
     {LOG "CreateConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
      &create_consumer_handlers, NULL},
@@ -46,7 +47,7 @@ static const struct method table[] = {
      has_no_name},
     {LOG "CloseSession", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER, &close_session_handlers,
      NULL},
-    {LOG "ListSessions", ROLE_APPEND, 0, &list_sessions_handlers, NULL},
+    {LOG "ListSessions", ROLE_APPEND, METHOD_READS, &list_sessions_handlers, NULL},
     {LOG "Checkpoint", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &checkpoint_handlers, NULL},
     {LOG "Truncate", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &truncate_handlers, NULL},
 
@@ -56,7 +57,8 @@ static const struct method table[] = {
     {ADMIN "MoveLeader", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &move_leader_handlers,
      always},
     {ADMIN "Verify", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &verify_handlers, always},
-    {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED, &backup_handlers, NULL},
+    {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED | METHOD_READS,
+     &backup_handlers, NULL},
     {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED | METHOD_ALWAYS, &log_level_handlers, NULL},
 
     /* The replica and rpc provide the remaining methods. Their rows only control the access. */

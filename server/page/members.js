@@ -1,6 +1,6 @@
 // One card for each member, and for each directory that waits to become one.
 import { byId, el, facts, prose, update } from "./dom.js";
-import { bytes, capitalized, count, date, duration } from "./format.js";
+import { bytes, capitalized, count, date, duration, micros } from "./format.js";
 import { icon } from "./icons.js";
 
 const FINDINGS = {
@@ -65,6 +65,7 @@ function details(m) {
   return el("details", {}, el("summary", { "aria-label": `Details of member ${m.id}` }, "Details"),
     facts(
       ["Role", m.role],
+      ["Leader priority", count(m.leader_priority)],
       ["Replicated up to", count(m.match_seq)],
       ["Applied up to", count(m.applied_seq)],
       ["Checkpoint at", count(m.checkpoint_seq)],
@@ -88,6 +89,7 @@ function memberCard(m, status, isStale) {
   return card(m, m.online && m.role === "voter" ? m.state : m.role,
     isStale ? ["unknown", "Unknown"] : condition(m, status),
     replication(m, status),
+    facts(["Round trip", micros(m.round_trip_us)]),
     disk(m) || facts(["Disk", "unknown"]),
     facts(["Certificate", certificate(m, status.time_ms)]),
     m.problem && el("p", { class: "note" }, prose(capitalized(m.problem))),

@@ -9,6 +9,8 @@
 #include "replica/peer/inspect.h"
 
 enum {
+    FAR_US = 10000,
+    FAR_FACTOR = 4,         /* see advise_place */
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
 
@@ -300,6 +302,29 @@ static void judge_without_leader(const struct survey *s, const struct sets *sets
     add(h, "%u reachable", list_ids(s->config, sets->all, ids));
 }
 
+/* Points out a leader that is far from all other voters, while these are near each other. */
+static void advise_place(const struct survey *s, const struct member_report *leader,
+                         replog_cluster_health *h) {
+    const struct config_member *m = s->config->members;
+    uint64_t nearest_us = UINT64_MAX, widest_us = 0;
+    for (unsigned i = 0; i < s->config->n_members; i++) {
+        for (unsigned k = 0; k < s->config->n_members; k++) {
+            if (i == k || m[i].role != MEMBER_VOTER || m[k].role != MEMBER_VOTER ||
+                s->reports[k] == leader)
+                continue;
+            uint64_t us = survey_round_trip_us(s->reports[i], m[k].incarnation);
+            if (!us) return;
+            if (s->reports[i] == leader && us < nearest_us) nearest_us = us;
+            if (s->reports[i] != leader && us > widest_us) widest_us = us;
+        }
+    }
+    if (!widest_us || nearest_us < FAR_US || nearest_us / FAR_FACTOR < widest_us) return;
+    (void)snprintf(h->advice, sizeof h->advice,
+                   "The leader is %" PRIu64 " ms from the other members, which are near each "
+                   "other. Appends are faster if member %" PRIu64 " has a lower leader_priority.",
+                   nearest_us / 1000, leader->id);
+}
+
 static void judge_with_leader(const struct survey *s, const struct sets *sets,
                               const struct member_report *leader, replog_cluster_health *h) {
     uint64_t ids[CONFIG_MAX_MEMBERS];
@@ -323,6 +348,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     } else {
         set_state(h, "healthy", "ok", "");
         add(h, "Healthy");
+        advise_place(s, leader, h);
     }
     unsigned n = list_ids(s->config, sets->all, ids);
     add(h, ": %u of %u member%s, can lose %u", h->available, n, n == 1 ? "" : "s", h->can_lose);

@@ -202,6 +202,9 @@ static void compose(const struct status_op *op, const struct survey *survey,
         fill_addresses(&c->members[i], member, r, op->s->replica);
         fill_member(&c->members[i], member, r,
                     survey_view(leader, member->id, member->incarnation));
+        if (op->answered[i])
+            reply->places[i] = (struct member_place){
+                survey_round_trip_us(leader, member->incarnation), r->priority};
     }
     c->n_members = op->members.n_members;
     c->leader = leader ? leader->id : 0;

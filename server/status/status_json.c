@@ -66,7 +66,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     buffer_u8(b, '{');
     json_number_member(b, "time_ms", survey->time_ms);
     json_number_member(b, "answered_by", reply->answered_by);
-    status_json_fields(b, c, details);
+    status_json_fields(b, reply, details);
     status_json_truncation(b, c, false); /* this document also has them at its top level */
     json_number_member(b, "retain_bytes", atomic_load(&s->retain_bytes));
     json_number_member(b, "retain_ms", atomic_load(&s->retain_ms));

@@ -31,3 +31,9 @@ void survey_seeding(const struct config_member *member, const struct member_repo
     /* The size of the store is unknown until its first part arrives. */
     if (report->is_seeding && !report->seeded_bytes) *done_bytes = 0;
 }
+
+uint64_t survey_round_trip_us(const struct member_report *from, uint64_t incarnation) {
+    for (uint32_t i = 0; from && i < from->n_reached; i++)
+        if (from->reached[i] == incarnation) return from->round_trips_us[i];
+    return 0;
+}

@@ -19,6 +19,9 @@ const struct member_report *survey_leader(const struct survey *survey);
 /* Returns the leader's view of a member, or NULL. `leader` may be NULL. Incarnation 0 means any. */
 const struct member_view *survey_view(const struct member_report *leader, uint64_t id,
                                       uint64_t incarnation);
+/* Returns the round trip to a member that another one has measured; 0: unknown. `from` may be
+ * NULL. */
+uint64_t survey_round_trip_us(const struct member_report *from, uint64_t incarnation);
 /* Computes the progress of a member that is being seeded: *done_bytes < *total_bytes. Both are 0
  * for other members. `report` and `view` may be NULL. */
 void survey_seeding(const struct config_member *member, const struct member_report *report,

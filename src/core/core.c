@@ -45,6 +45,7 @@ static void set_defaults(struct core_options *o) {
     o->election_ms = (uint32_t)or_default(o->election_ms, 500);
     o->stall_ms = (uint32_t)or_default(o->stall_ms, 2000);
     o->session_use_ms = (uint32_t)or_default(o->session_use_ms, 10000);
+    o->priority = (uint32_t)or_default(o->priority, 50 + 1);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
     o->apply_given_bytes = or_default(o->apply_given_bytes, 8u << 20);
@@ -55,6 +56,7 @@ static void set_defaults(struct core_options *o) {
 
 void core_set_limits(struct core_options *options, const struct core_limits *limits) {
     options->stall_ms = limits->stall_ms;
+    options->priority = limits->priority;
     options->checkpoint_ms = limits->checkpoint_ms;
     options->tail_bytes = limits->tail_bytes;
     options->pending_bytes = limits->pending_bytes;
@@ -324,6 +326,10 @@ bool core_wants_pump(const struct core *c) {
     return replication_holds_back(c);
 }
 
+uint64_t core_quorum_bytes(struct core *c) {
+    return core_is_leader(c) ? replication_quorum_bytes(c) : UINT64_MAX;
+}
+
 struct store_lags core_store_lags(const struct core *c) {
     if (!core_is_leader(c)) return (struct store_lags){0};
     return (struct store_lags){true, c->replay.lag_ms, replay_follower_lag_ms(c)};
@@ -424,6 +430,9 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
     out->successor_id = c->successor;
     out->stalls = c->vitals.stalls;
     out->is_unheard = c->vitals.is_unheard;
+    out->is_behind = c->vitals.is_behind;
+    out->priority = c->options.priority;
+    out->seeks_lead = c->handover_claim.is_made;
     out->lacks_links = c->vitals.lacks_links;
     out->cut_off = reads_cut_off(c);
     out->lacks_majority = out->cut_off && presence_lacks_majority((struct core *)c);

@@ -38,6 +38,8 @@ struct store_lags {
     uint64_t follower_ms; /* the largest one of the followers that are online and have disk space */
 };
 struct store_lags core_store_lags(const struct core *core);
+/* Returns the bytes that the links to a majority can have in flight; UINT64_MAX: no limit. */
+uint64_t core_quorum_bytes(struct core *core);
 
 /* ---- View */
 
@@ -61,9 +63,12 @@ struct replica_view {
     enum wal_bootstrap bootstrap;
     bool ready; /* this member is a leader that serves reads and accepts appends */
     struct core_stalls stalls;
-    bool is_unheard;  /* its messages do not reach the leader */
-    bool lacks_links; /* it is not connected to all running voters, in both directions */
-    bool is_settled;  /* it is a member that neither joins nor leaves */
+    uint32_t priority; /* as in struct core_limits */
+    bool seeks_lead;   /* it is fit to take over from a leader with a lower priority */
+    bool is_behind;    /* reads would wait long for records that the leader has */
+    bool is_unheard;   /* its messages do not reach the leader */
+    bool lacks_links;  /* it is not connected to all running voters, in both directions */
+    bool is_settled;   /* it is a member that neither joins nor leaves */
     bool is_removed;
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;

@@ -14,7 +14,9 @@
 #include "core/common/queries.h"
 #include "core/common/times.h"
 #include "core/consensus.h"
+#include "core/log/replication.h"
 #include "core/log/validate.h"
+#include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
@@ -161,6 +163,8 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->heard_ms = c->now_ms;
     times_received(c, p, msg);
     report->space_low = msg->space_low;
+    if (msg->wall_ms) report->priority = msg->priority;
+    if (msg->wall_ms) report->seeks_lead = msg->seeks_lead;
     report->takes_deletes = msg->takes_deletes;
     report->store_lag_ms = msg->store_lag_ms;
     report->is_stalled = msg->is_stalled;
@@ -171,6 +175,10 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         refuse(c, p, &violation, fx);
         return;
     }
+    if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND_REPLY)
+        replication_answered(c, p, &msg->raft);
+    if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND && c->leader == p->incarnation)
+        vitals_leader_commits(c, msg->raft.commit_seq);
     if (msg->hold_seq != report->hold_seq) {
         report->hold_seq = msg->hold_seq;
         checkpoint_advance(c, fx);

@@ -387,7 +387,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *m, struct raft_effect
     r->leader_contact_ms = r->now_ms;
     r->fast_prevotes = 0;
     raft_election_ended(r);
-    bool repeats = m->n_entries == 0 && m->round <= r->leader_round;
+    bool is_new_round = m->round > r->leader_round;
     r->leader_round = max_u64(r->leader_round, m->round);
     raft_reset_election_timer(r);
     if (!position_matches(r, m)) {
@@ -408,8 +408,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *m, struct raft_effect
         r->commit = commit;
         raft_fx_push(fx, RAFT_FX_COMMIT)->commit.seq = commit;
     }
-    /* The reply to blocks is sent once they are durable. An empty message with a known round only
-     * carries the commit seq. It needs no reply: its round has been answered, or will be answered
-     * together with the blocks. */
-    if (!accepted && !repeats) send_accept(r, m->round, fx);
+    /* The reply to blocks is sent once they are durable, but a new round does not wait for the
+     * disk. An empty message with a known round only carries the commit seq, and needs no reply. */
+    if (is_new_round || (!accepted && m->n_entries > 0)) send_accept(r, m->round, fx);
 }

@@ -46,6 +46,8 @@ static const struct {
     [AILMENT_DAMAGED] = {READY, "the log is damaged"},
     [AILMENT_SPACE_LOW] = {READY, "disk space is low"},
     [AILMENT_CATCHING_UP] = {READY, "the log is catching up"},
+    /* It is healthy, because it forwards these calls. */
+    [AILMENT_BEHIND] = {BIT(NEED_LOG) | BIT(NEED_STORE) | READY, "it is behind the leader"},
     [AILMENT_LACKS_LINKS] = {READY, "it is not connected to all running voters in both directions"},
 };
 
@@ -75,6 +77,7 @@ uint32_t fitness_examine(const struct replica_view *v) {
     if (v->is_seeding) set |= BIT(AILMENT_SEEDING);
     if (v->space_low) set |= BIT(AILMENT_SPACE_LOW);
     if (!v->is_current) set |= BIT(AILMENT_CATCHING_UP);
+    if (v->is_behind) set |= BIT(AILMENT_BEHIND);
     if (v->lacks_links) set |= BIT(AILMENT_LACKS_LINKS);
     return set;
 }

@@ -43,6 +43,7 @@ enum ailment {
     AILMENT_DAMAGED,
     AILMENT_SPACE_LOW,
     AILMENT_CATCHING_UP,
+    AILMENT_BEHIND,
     AILMENT_LACKS_LINKS,
     AILMENT_NONE,
     /* Only in a set: no other member is known to be better, so calls wait for a stalled disk. */

@@ -18,6 +18,7 @@
 #include "wal/offline/adopt.h"
 #include "record/levels.h"
 #include "wal/repair.h"
+#include "replica/workers/seed_shelf.h"
 
 enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, PATH_BYTES = 4096 };
 
@@ -43,6 +44,7 @@ struct replica {
     struct lookup_worker lookups;
     struct seed_target *seed;
     struct snapshots *snapshots;
+    struct seed_shelf *seeds;
     struct scrub_worker *scrub;
     struct age_file *ages;
     struct streams *streams;
@@ -124,6 +126,7 @@ static void sweep(void *user) {
     const struct replica *r = user;
     feed_worker_sweep(r->feeds);
     snapshots_sweep(r->snapshots);
+    seed_shelf_sweep(r->seeds, false);
 }
 
 static void fail(void *user, const char *text) {
@@ -347,7 +350,8 @@ static bool make_workers(struct replica *r) {
                                                                 .fill = r->fill});
     r->seed = seed_target_new(r->wal, r->store, wake_store_worker, r);
     r->snapshots = snapshots_new(r->store);
-    if (!r->seed || !r->snapshots) return false;
+    r->seeds = seed_shelf_new(r->store);
+    if (!r->seed || !r->snapshots || !r->seeds) return false;
     apply_on_checkpoint(r->applier, take_snapshot, r);
     r->applying = store_worker_new(&(struct store_worker_options){.applier = r->applier,
                                                                   .store = r->store,
@@ -507,6 +511,7 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
     if (all) {
         apply_close(r->applier);
         snapshots_clear(r->snapshots);
+        if (r->seeds) seed_shelf_sweep(r->seeds, true);
         r->applier = NULL;
         r->io->close_store(r->io->ctx, r->store);
         r->store = NULL;
@@ -533,6 +538,7 @@ void replica_free(struct replica *r) {
     core_close(r->core);
     apply_close(r->applier);
     snapshots_free(r->snapshots);
+    seed_shelf_free(r->seeds);
     if (r->store) r->io->close_store(r->io->ctx, r->store);
     wal_close(r->wal);
     reserve_destroy(&r->log_reserve);
@@ -614,6 +620,10 @@ uint64_t replica_readable_seq(const struct replica *r) {
 
 bool replica_is_draining(const struct replica *r) {
     return atomic_load(&r->draining);
+}
+
+uint64_t replica_quorum_bytes(const struct replica *r) {
+    return core_quorum_bytes(r->core);
 }
 
 struct store_lags replica_store_lags(const struct replica *r) {
@@ -700,6 +710,10 @@ struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind
 
 struct logger *replica_logger(const struct replica *r) {
     return r->io->log;
+}
+
+struct seed_shelf *replica_seeds(struct replica *r) {
+    return r->seeds;
 }
 
 struct snapshots *replica_snapshots(struct replica *r) {

@@ -138,6 +138,8 @@ uint64_t replica_readable_seq(const struct replica *r);
 bool replica_is_draining(const struct replica *r);
 /* Returns the lags of the stores. Only for the owner's callback `tick`. */
 struct store_lags replica_store_lags(const struct replica *r);
+/* Returns core_quorum_bytes, with the same restriction. */
+uint64_t replica_quorum_bytes(const struct replica *r);
 /* Returns true if damage was found in the log. */
 bool replica_is_damaged(const struct replica *r);
 /* Returns true after a fatal error that a new start solves: the cluster has dropped records that
@@ -177,6 +179,7 @@ replog_status replica_get(struct replica *r, struct slice key, struct buffer *va
 struct store *replica_store(struct replica *r);
 struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind);
 struct snapshots *replica_snapshots(struct replica *r);
+struct seed_shelf *replica_seeds(struct replica *r);
 struct logger *replica_logger(const struct replica *r);
 
 /* ---- Other members */

@@ -112,9 +112,11 @@ static struct rpc_channel *find_channel(struct streams *s, const char *address) 
                                           /* the address of a member may change */
                                           .tls_unit = "member",
                                           .tls_is_optional = s->options.tls_is_optional};
+    struct rpc_channel_options measured = options;
+    measured.measures = true;
     struct rpc_channel *channel = NULL, *forward = NULL;
     replog_error err = {.text = "too many addresses were used since the start of this process"};
-    if (s->n_channels < MAX_CHANNELS && rpc_channel_open(&options, &channel, &err) == REPLOG_OK &&
+    if (s->n_channels < MAX_CHANNELS && rpc_channel_open(&measured, &channel, &err) == REPLOG_OK &&
         rpc_channel_open(&options, &forward, &err) != REPLOG_OK) {
         rpc_channel_close(channel);
         channel = NULL;

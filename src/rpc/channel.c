@@ -44,15 +44,19 @@ static uint64_t backoff_ms(struct rpc_channel *channel) {
     return rng_between(&channel->jitter, ms / 2 + 1, ms);
 }
 
-/* Returns how much longer a new connection may take, because this process opens many at once. If
- * they timed out while they wait for each other, their retries would add to the queue. */
-static uint32_t crowd_delay_ms(void) {
-    static _Atomic uint64_t
-        busy_until_ms; /* each connection adds 2 ms; a lost update is harmless */
+/* If many new connections timed out while they wait for each other, their retries would add to the
+ * queue. Each one adds 2 ms to this time; a lost update is harmless. */
+static _Atomic uint64_t busy_until_ms;
+
+uint32_t rpc_crowd_delay_ms(void) {
     uint64_t now_ms = clock_mono_ms(), until_ms = atomic_load(&busy_until_ms);
-    uint64_t delay_ms = until_ms > now_ms ? until_ms - now_ms : 0;
-    if (delay_ms < CROWD_DELAY_MAX_MS) atomic_store(&busy_until_ms, now_ms + delay_ms + 2);
-    return (uint32_t)delay_ms;
+    return (uint32_t)(until_ms > now_ms ? until_ms - now_ms : 0);
+}
+
+static uint32_t join_crowd(void) {
+    uint32_t delay_ms = rpc_crowd_delay_ms();
+    if (delay_ms < CROWD_DELAY_MAX_MS) atomic_store(&busy_until_ms, clock_mono_ms() + delay_ms + 2);
+    return delay_ms;
 }
 
 static bool takes_calls(const struct rpc_conn *conn) {
@@ -67,7 +71,7 @@ static struct rpc_conn *replace_conn(struct rpc_channel *channel) {
     struct rpc_conn *conn = conn_new(false, &channel->limits);
     if (!conn) return NULL;
     conn->channel = channel;
-    conn->limits.handshake_ms += crowd_delay_ms();
+    conn->limits.handshake_ms += join_crowd();
     memcpy(conn->peer, channel->address, sizeof conn->peer);
     bool without_tls = old && old->is_not_tls && channel->tls_is_optional;
     conn->transport = channel->uses_tls && !without_tls ? &channel->tls.base : &transport_tcp;
@@ -144,10 +148,12 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
     snprintf(channel->address, sizeof channel->address, "%s", options->address);
     channel->limits = (struct rpc_conn_limits){
         .send_queue_bytes = options->send_queue_bytes ? options->send_queue_bytes : (size_t)1 << 20,
-        .max_bytes = CLIENT_BYTES_MAX,
+        .max_bytes = (uint64_t)CLIENT_BYTES_MAX << options->reads_far_ahead,
+        .window_bytes = (uint32_t)WINDOW_MAX_BYTES << options->reads_far_ahead,
         .max_message_bytes = RPC_MAX_MESSAGE_BYTES,
         .max_metadata_bytes = RPC_MAX_METADATA_BYTES,
         .handshake_ms = options->connect_ms ? options->connect_ms : 2000,
+        .measures = options->measures,
         .keepalive_ms = options->keepalive_ms ? options->keepalive_ms : 10000};
     channel->jitter = random_u64();
     mutex_init(&channel->mu);
@@ -198,6 +204,45 @@ bool rpc_channel_connected(const struct rpc_channel *channel) {
     bool connected = c->current && atomic_load(&c->current->greeted) && takes_calls(c->current);
     mutex_unlock(&c->mu);
     return connected;
+}
+
+/* Returns the connection for new calls with a reference, or NULL. */
+static struct rpc_conn *peek_conn(struct rpc_channel *channel) {
+    mutex_lock(&channel->mu);
+    struct rpc_conn *conn = channel->current;
+    if (conn) conn_ref(conn);
+    mutex_unlock(&channel->mu);
+    return conn;
+}
+
+bool rpc_channel_is_dialling(struct rpc_channel *channel) {
+    struct rpc_conn *conn = peek_conn(channel);
+    bool is_dialling = conn && atomic_load(&conn->state) < CONN_OPEN;
+    if (conn) conn_unref(conn);
+    return is_dialling;
+}
+
+void rpc_channel_stop_dialling(struct rpc_channel *channel) {
+    struct rpc_conn *conn = peek_conn(channel);
+    if (!conn) return;
+    mutex_lock(&conn->mu);
+    if (conn->state < CONN_OPEN)
+        conn_fail(conn, REPLOG_UNAVAILABLE, "another member has answered sooner");
+    mutex_unlock(&conn->mu);
+    conn_unref(conn);
+}
+
+void rpc_channel_allow(struct rpc_channel *channel, uint32_t connect_ms) {
+    mutex_lock(&channel->mu);
+    channel->limits.handshake_ms = connect_ms;
+    mutex_unlock(&channel->mu);
+}
+
+uint64_t rpc_channel_round_trip_us(struct rpc_channel *channel) {
+    struct rpc_conn *conn = peek_conn(channel);
+    uint64_t us = conn && takes_calls(conn) ? atomic_load(&conn->round_trip_us) : 0;
+    if (conn) conn_unref(conn);
+    return us;
 }
 
 /* ---- Starting calls */

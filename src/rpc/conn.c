@@ -19,6 +19,7 @@ enum {
                               connections */
     TX_TIMEOUT_MS = 20000, /* time after which a peer that does not read is disconnected */
     QUIET_NS = 200000,     /* see has_gathered */
+    MEASURE_MS = 1000,
     /* See show_life. Clients send a PING after 1 s of silence, and servers after 10 s. */
     SERVER_LIFE_MS = 400,
     CLIENT_LIFE_MS = 3000,
@@ -555,6 +556,17 @@ static void check_silence(struct rpc_conn *conn, uint64_t now, uint64_t late_ms)
     }
 }
 
+/* Sends a PING with the present time, which the peer returns. */
+static void measure(struct rpc_conn *conn, uint64_t now) {
+    if (now >= conn->measure_at_ms) {
+        uint64_t now_ns = clock_mono_ns();
+        if (!conn->write_waits)
+            (void)nghttp2_submit_ping(conn->session, NGHTTP2_FLAG_NONE, (uint8_t *)&now_ns);
+        conn->measure_at_ms = now + MEASURE_MS;
+    }
+    conn_due(conn, conn->measure_at_ms);
+}
+
 /* Limits the time for connecting, and then for the peer's SETTINGS. */
 static void check_handshake(struct rpc_conn *conn, uint64_t now) {
     if (now < conn->handshake_due_ms) {
@@ -604,6 +616,7 @@ void conn_tick(struct rpc_conn *conn, uint64_t now_ms) {
     } else if (conn->state == CONN_OPEN) {
         check_silence(conn, now_ms, late_ms);
     }
+    if (conn->state == CONN_OPEN && conn->limits.measures) measure(conn, now_ms);
     if (conn->state == CONN_OPEN) check_blocked(conn, now_ms);
     if (conn->state == CONN_OPEN) check_closing(conn, now_ms);
     if (conn->state != CONN_DEAD) check_calls(conn, now_ms);

@@ -293,6 +293,8 @@ struct rpc_channel_options {
     /* NULL: the server's certificate must name the host of `address`. Otherwise its subject must
      * have this organizational unit, and may name any host. */
     const char *tls_unit;
+    bool reads_far_ahead; /* doubles the windows of calls, and their memory, for long links */
+    bool measures;        /* sends a PING every second, for rpc_channel_round_trip_us */
     bool tls_is_optional; /* if the server does not use TLS, connects without */
     const char *token;    /* sent with each call as "authorization: Bearer TOKEN"; NULL: none */
 };
@@ -303,6 +305,17 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
 void rpc_channel_close(struct rpc_channel *channel);
 const char *rpc_channel_address(const struct rpc_channel *channel);
 bool rpc_channel_connected(const struct rpc_channel *channel);
+/* Returns true if calls wait for a connection of which nothing has been sent yet. */
+bool rpc_channel_is_dialling(struct rpc_channel *channel);
+/* Ends such a connection. Its calls fail with UNAVAILABLE, and are unprocessed. */
+void rpc_channel_stop_dialling(struct rpc_channel *channel);
+/* Replaces connect_ms for later connections. */
+void rpc_channel_allow(struct rpc_channel *channel, uint32_t connect_ms);
+/* Returns how much longer a new connection may take, because this process opens many at once. */
+uint32_t rpc_crowd_delay_ms(void);
+/* Returns the shortest recent round trip of the connection, in microseconds; 0: unknown. Only for a
+ * channel with `measures`. */
+uint64_t rpc_channel_round_trip_us(struct rpc_channel *channel);
 
 /* Starts a call of `path`, "/package.Service/Method". timeout_ms 0: no deadline. The handlers are
  * copied. Returns the call with a reference for the caller, or NULL if out of memory or the channel

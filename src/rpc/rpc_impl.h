@@ -73,6 +73,7 @@ struct rpc_conn_limits {
     uint32_t max_message_bytes, max_metadata_bytes; /* limits of what the peer sends */
     uint32_t handshake_ms; /* timeout for connecting, and then the same for the peer's SETTINGS */
     uint32_t keepalive_ms;
+    bool measures; /* the round trip */
 };
 
 /* The state of header_block.c, which parses long header blocks of a client. */
@@ -156,9 +157,12 @@ struct rpc_conn {
     bool is_flooded; /* session_take_token has failed */
     uint64_t last_rx_ms, ping_at_ms, handshake_due_ms, dial_at_ms, close_at_ms;
     uint64_t flood_tokens, flood_at_ms;
-    char reason[160];          /* why an nghttp2 callback failed */
-    _Atomic uint64_t buffered; /* undelivered bytes of its calls */
-    _Atomic uint64_t due_ms;   /* when loop.c has to call conn_tick */
+    uint64_t measure_at_ms;
+    uint32_t round_trips_us[5], n_round_trips; /* a ring of the last ones */
+    _Atomic uint32_t round_trip_us;            /* the shortest of them; 0: none */
+    char reason[160];                          /* why an nghttp2 callback failed */
+    _Atomic uint64_t buffered;                 /* undelivered bytes of its calls */
+    _Atomic uint64_t due_ms;                   /* when loop.c has to call conn_tick */
 
     /* Only for a server. */
     struct admission_entry admission; /* guarded by the server's lock */

@@ -275,13 +275,31 @@ static void end_own_side(struct rpc_call *call) {
     session_send_queue(call);
 }
 
+/* Takes the reply to a PING of conn.c's `measure`. Other PINGs contain 0. */
+static void take_round_trip(struct rpc_conn *conn, const uint8_t sent[8]) {
+    enum { N = sizeof conn->round_trips_us / sizeof conn->round_trips_us[0] };
+    uint64_t sent_ns, now_ns = clock_mono_ns();
+    memcpy(&sent_ns, sent, sizeof sent_ns);
+    if (!sent_ns || sent_ns > now_ns || (now_ns - sent_ns) / 1000 >= UINT32_MAX) return;
+    uint32_t least_us = (uint32_t)((now_ns - sent_ns) / 1000) + 1;
+    conn->round_trips_us[conn->n_round_trips++ % N] = least_us;
+    for (unsigned i = 0; i < N; i++)
+        if (conn->round_trips_us[i] && conn->round_trips_us[i] < least_us)
+            least_us = conn->round_trips_us[i];
+    atomic_store(&conn->round_trip_us, least_us);
+}
+
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *user) {
     struct rpc_conn *conn = user;
     struct rpc_call *call;
     switch (frame->hd.type) {
     case NGHTTP2_SETTINGS:
         atomic_store(&conn->greeted, true);
-        conn_due(conn, conn->last_rx_ms + conn->limits.keepalive_ms);
+        conn_due(conn, conn->last_rx_ms + (conn->limits.measures ? 0 : conn->limits.keepalive_ms));
+        return 0;
+    case NGHTTP2_PING:
+        if (conn->limits.measures && (frame->hd.flags & NGHTTP2_FLAG_ACK))
+            take_round_trip(conn, frame->ping.opaque_data);
         return 0;
     case NGHTTP2_GOAWAY:
         conn->goaway_seen = true;

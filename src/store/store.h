@@ -70,6 +70,10 @@ struct store_ops {
     /* Sets *entry to the next entry, as a STORE_PUT or STORE_META_PUT that is valid until the next
      * call. NOT_FOUND: there are no more, without an error text. */
     replog_status (*scan_next)(struct store_scan *scan, struct store_op *entry, replog_error *err);
+    /* Makes a scan of everything continue after an entry that it has returned. Uses only its type
+     * and its key. INVALID_ARGUMENT: the scan has no such entry. */
+    replog_status (*scan_rewind)(struct store_scan *scan, const struct store_op *last,
+                                 replog_error *err);
     void (*scan_close)(struct store_scan *scan);
     /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read
      * from the disk. NULL: the store has no estimate. */

@@ -326,6 +326,22 @@ static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *e
     return REPLOG_OK;
 }
 
+static replog_status rocks_scan_rewind(struct store_scan *scan, const struct store_op *last,
+                                       replog_error *err) {
+    size_t key_bytes = last->key.size_bytes + 1, found_bytes = 0;
+    char *key = malloc(key_bytes), *text = NULL;
+    if (!key) return error_no_memory(err, "a key of %zu bytes", key_bytes);
+    put_bound(key, last->type == STORE_META_PUT ? PREFIX_META : PREFIX_USER, last->key);
+    rocksdb_iter_seek(scan->iterator, key, key_bytes);
+    scan->is_started = rocksdb_iter_valid(scan->iterator);
+    const char *found = scan->is_started ? rocksdb_iter_key(scan->iterator, &found_bytes) : NULL;
+    bool is_there = found && found_bytes == key_bytes && memcmp(found, key, key_bytes) == 0;
+    free(key);
+    rocksdb_iter_get_error(scan->iterator, &text);
+    if (text) return rocks_fail(scan->store, err, text, "scan");
+    return is_there ? REPLOG_OK : error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
+}
+
 static uint64_t rocks_applied(const struct store *s) {
     return atomic_load(&rocks_of(s)->applied);
 }
@@ -486,6 +502,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .each = rocks_each,
         .scan_open = rocks_scan_open,
         .scan_next = rocks_scan_next,
+        .scan_rewind = rocks_scan_rewind,
         .scan_close = rocks_scan_close,
         .content_bytes = rocks_content_bytes,
         .memory_bytes = rocks_memory_bytes,

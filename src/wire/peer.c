@@ -100,6 +100,8 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     }
     pb_put_varint(out, PB_PEER_MESSAGE_SPACE_LOW, msg->space_low);
     pb_put_varint(out, PB_PEER_MESSAGE_TAKES_DELETES, msg->takes_deletes);
+    pb_put_varint(out, PB_PEER_MESSAGE_PRIORITY, msg->priority);
+    pb_put_varint(out, PB_PEER_MESSAGE_SEEKS_LEAD, msg->seeks_lead);
     pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
     pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
@@ -229,6 +231,10 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_bool(f, &msg->misses_receiver);
     case PB_PEER_MESSAGE_N_ONLINE:
         return pb_get_u32(f, &msg->n_online);
+    case PB_PEER_MESSAGE_PRIORITY:
+        return pb_get_u32(f, &msg->priority);
+    case PB_PEER_MESSAGE_SEEKS_LEAD:
+        return pb_get_bool(f, &msg->seeks_lead);
     case PB_PEER_MESSAGE_STORE_LAG_MS:
         return pb_get_u64(f, &msg->store_lag_ms);
     case PB_PEER_MESSAGE_DATA_SEQ:

@@ -55,6 +55,8 @@ struct peer_msg {
     bool takes_deletes;   /* with space_low: it still has space for deletes */
     bool is_stalled;      /* the sender's disk or store hangs */
     bool misses_receiver; /* from the leader: the receiver's messages do not arrive */
+    bool seeks_lead;      /* the sender has been fit to lead for some time */
+    uint32_t priority;    /* as in struct core_limits */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
     uint64_t store_lag_ms;    /* of the sender's store */
     uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */

@@ -3,20 +3,30 @@
 #include "base/hash.h"
 #include "base/protobuf.h"
 #include "peer.fields.h"
-#include "peer.pb-c.h"
-#include "wire/message.h"
 
 enum { ENTRY_HEADER_BYTES = 17 };
 
-void seed_encode_request(struct buffer *out, uint64_t min_seq) {
-    MESSAGE_PACK(out, seed_request, .min_seq = min_seq);
+void seed_encode_request(struct buffer *out, const struct seed_request *request) {
+    const struct slice *last = &request->last_entry;
+    pb_put_varint(out, PB_SEED_REQUEST_MIN_SEQ, request->min_seq);
+    pb_put_fixed64(out, PB_SEED_REQUEST_ID, request->id);
+    pb_put_varint(out, PB_SEED_REQUEST_N_ENTRIES, request->n_entries);
+    if (last->size_bytes)
+        pb_put_bytes(out, PB_SEED_REQUEST_LAST_ENTRY, last->data, last->size_bytes);
 }
 
-bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *min_seq) {
-    struct unpacked u = {0};
-    const Replog__V1__SeedRequest *m = MESSAGE_UNPACK(&u, seed_request, bytes, size_bytes);
-    *min_seq = m->min_seq;
-    return message_finish(&u);
+bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, struct seed_request *request) {
+    struct pb_reader r = pb_read(bytes, size_bytes);
+    struct pb_field f;
+    bool ok = true;
+    *request = (struct seed_request){0};
+    while (ok && pb_next(&r, &f)) {
+        if (f.number == PB_SEED_REQUEST_MIN_SEQ) ok = pb_get_u64(&f, &request->min_seq);
+        if (f.number == PB_SEED_REQUEST_ID) ok = pb_get_fixed64(&f, &request->id);
+        if (f.number == PB_SEED_REQUEST_N_ENTRIES) ok = pb_get_u64(&f, &request->n_entries);
+        if (f.number == PB_SEED_REQUEST_LAST_ENTRY) ok = pb_get_bytes(&f, &request->last_entry);
+    }
+    return ok && !r.failed;
 }
 
 /* ---- Entries */
@@ -67,6 +77,7 @@ void seed_encode_reply(struct buffer *out, const struct seed_reply *reply) {
     pb_put_varint(out, PB_SEED_REPLY_N_ENTRIES, reply->sum.n_entries);
     pb_put_fixed64(out, PB_SEED_REPLY_HASH, reply->sum.hash);
     pb_put_varint(out, PB_SEED_REPLY_TOTAL_BYTES, reply->total_bytes);
+    pb_put_fixed64(out, PB_SEED_REPLY_ID, reply->id);
 }
 
 static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
@@ -85,6 +96,8 @@ static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
         return pb_get_fixed64(f, &reply->sum.hash);
     case PB_SEED_REPLY_TOTAL_BYTES:
         return pb_get_u64(f, &reply->total_bytes);
+    case PB_SEED_REPLY_ID:
+        return pb_get_fixed64(f, &reply->id);
     default:
         return true;
     }

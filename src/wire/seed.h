@@ -10,8 +10,12 @@
 #include "store/store.h"
 #include "record/types.h"
 
-void seed_encode_request(struct buffer *out, uint64_t min_seq);
-bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *min_seq);
+struct seed_request {
+    uint64_t min_seq, id, n_entries;
+    struct slice last_entry;
+};
+void seed_encode_request(struct buffer *out, const struct seed_request *request);
+bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, struct seed_request *request);
 
 /* The number and the hash of entries. Stores with the same content have the same sum. */
 struct seed_sum {
@@ -27,6 +31,7 @@ bool seed_next_entry(struct slice *entries, struct store_op *entry, struct seed_
 struct seed_reply {
     struct slice entries;
     uint64_t total_bytes; /* estimated size of the entries of all messages; 0: unknown */
+    uint64_t id;          /* of the transfer; 0: it cannot be continued */
     /* in the last message only; pos.seq is 0 otherwise */
     struct wal_pos pos;
     struct seed_sum sum;

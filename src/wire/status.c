@@ -21,7 +21,7 @@
 #define REPORT(N, T) N(id) N(term) N(leader) N(first_seq) N(last_seq) N(durable_seq) \
     N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
-    T(state) T(problem) T(client_address)
+    N(priority) T(state) T(problem) T(client_address)
 /* clang-format on */
 
 /* PUT copies such fields from the struct `from` to the message `to`, which then points into the
@@ -37,7 +37,7 @@
     (to->n = take_numbers(to->name, from->name, MESSAGE_FIT(to->name, from->n_##name)))
 
 enum {
-    MAX_MEMBERS = sizeof((replog_cluster_status *)0)->members / sizeof(replog_member_status),
+    MAX_MEMBERS = STATUS_MAX_MEMBERS,
     MAX_WAITING = sizeof((replog_cluster_status *)0)->waiting / sizeof(replog_waiting)
 };
 
@@ -102,6 +102,8 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         replog__v1__member_status__init(to);
         PUT(MEMBER);
         to->figures = put_figures(&figures[i], &from->figures);
+        to->round_trip_us = reply->places[i].round_trip_us;
+        to->priority = reply->places[i].priority;
     }
     for (uint32_t i = 0; i < c->n_waiting; i++) {
         const replog_waiting *from = &c->waiting[i];
@@ -137,7 +139,11 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
         take_numbers(to->latency_bounds_us, from->latency_bounds_us,
                      message_min(STATUS_MAX_BUCKETS - 1, from->n_latency_bounds_us));
     to->n_members = MESSAGE_FIT(to->members, from->n_members);
-    for (uint32_t i = 0; i < to->n_members; i++) take_member(&to->members[i], from->members[i]);
+    for (uint32_t i = 0; i < to->n_members; i++) {
+        const Replog__V1__MemberStatus *m = from->members[i];
+        take_member(&to->members[i], m);
+        reply->places[i] = (struct member_place){m->round_trip_us, m->priority};
+    }
     to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
     for (uint32_t i = 0; i < to->n_waiting; i++) take_waiting(&to->waiting[i], from->waiting[i]);
     to->n_held_by = holders_from_messages(to->held_by, from->held_by, from->n_held_by);
@@ -163,6 +169,8 @@ bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
 static void put_report(Replog__V1__InspectReply *to, const struct member_report *from) {
     PUT(REPORT);
     PUT_LIST(held_by, n_held_by);
+    PUT_LIST(reached, n_reached);
+    PUT_LIST(round_trips_us, n_reached);
     to->seeding = from->is_seeding;
     to->lagging = from->is_lagging;
     to->n_members = from->n_views;
@@ -227,6 +235,8 @@ bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member
     *to = (struct member_report){.is_seeding = from->seeding, .is_lagging = from->lagging};
     TAKE(REPORT);
     TAKE_LIST(held_by, n_held_by);
+    TAKE_LIST(round_trips_us, n_reached);
+    TAKE_LIST(reached, n_reached);
     to->n_views = MESSAGE_FIT(to->views, from->n_members);
     for (uint32_t i = 0; i < to->n_views; i++) take_view(&to->views[i], from->members[i]);
     to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);

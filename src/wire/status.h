@@ -13,11 +13,21 @@
 
 /* ---- StatusReply */
 
-enum { STATUS_MAX_BUCKETS = sizeof((replog_member_figures *)0)->sync_buckets / sizeof(uint64_t) };
+enum {
+    STATUS_MAX_BUCKETS = sizeof((replog_member_figures *)0)->sync_buckets / sizeof(uint64_t),
+    STATUS_MAX_MEMBERS = sizeof((replog_cluster_status *)0)->members / sizeof(replog_member_status)
+};
+
+/* The fields of MemberStatus that replog_member_status lacks, whose size is fixed. */
+struct member_place {
+    uint64_t round_trip_us; /* from the leader; 0: unknown, or it leads */
+    uint32_t priority;      /* leader_priority plus 1; 0: unknown */
+};
 
 struct status_reply {
     replog_cluster_status cluster;
-    uint64_t answered_by; /* id of the member that composed the reply */
+    struct member_place places[STATUS_MAX_MEMBERS]; /* as in cluster.members */
+    uint64_t answered_by;                           /* id of the member that composed the reply */
 };
 void status_encode_reply(struct buffer *out, const struct status_reply *reply);
 bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply);
@@ -56,7 +66,9 @@ struct member_report {
     char problem[256];         /* why it does not serve; empty: it does */
     char client_address[256];  /* empty: from an older version */
     uint64_t chain_seq, chain; /* hash of the log up to chain_seq; 0: not requested or unknown */
-    uint32_t n_views, n_held_by;
+    uint32_t priority;         /* as in struct member_place */
+    uint64_t reached[RAFT_MAX_MEMBERS], round_trips_us[RAFT_MAX_MEMBERS]; /* by incarnation */
+    uint32_t n_reached, n_views, n_held_by;
     struct member_view views[RAFT_MAX_MEMBERS];
     uint64_t held_by[RAFT_MAX_MEMBERS]; /* ids of the members that truncation waits for */
 };

@@ -129,8 +129,9 @@ void status_health_json(struct buffer *b, const replog_cluster_health *health) {
     buffer_u8(b, '}');
 }
 
-void status_json_fields(struct buffer *b, const replog_cluster_status *c,
+void status_json_fields(struct buffer *b, const struct status_reply *reply,
                         const struct status_details *details) {
+    const replog_cluster_status *c = &reply->cluster;
     json_number_member(b, "leader", c->leader);
     json_number_member(b, "term", c->term);
     json_number_member(b, "first_seq", c->first_seq);
@@ -142,6 +143,9 @@ void status_json_fields(struct buffer *b, const replog_cluster_status *c,
     for (uint32_t i = 0; i < c->n_members; i++) {
         begin_element(b, i);
         put_member(b, &c->members[i], details ? &details[i] : NULL);
+        struct member_place place = reply->places[i];
+        json_optional_member(b, "round_trip_us", place.round_trip_us, place.round_trip_us);
+        json_optional_member(b, "leader_priority", place.priority, place.priority - 1);
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');

@@ -3,7 +3,7 @@
 #define WIRE_STATUS_JSON_H
 
 #include "base/bytes.h"
-#include "replog/client.h"
+#include "wire/status.h"
 
 /* The facts about a member that the server knows, and that StatusReply lacks. */
 struct status_details {
@@ -19,7 +19,7 @@ struct status_details {
 /* Writes the status as members of an open JSON object. `details` has an element for each member of
  * the cluster; unknown positions and an unknown cluster id are then null. If `details` is NULL,
  * they are zero, and the chain values are written instead of the details. */
-void status_json_fields(struct buffer *b, const replog_cluster_status *c,
+void status_json_fields(struct buffer *b, const struct status_reply *reply,
                         const struct status_details *details);
 /* Writes safe_seq, drop_upto and held_by, which status_json_fields puts into the object
  * "truncation". consumers_have_id: a consumer in held_by has the id 0, instead of no id. */

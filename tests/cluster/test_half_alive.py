@@ -196,7 +196,8 @@ def test_leadership_moves_on_request_without_a_failed_append(t):
     appender = Appender(c, batch=5)
     with appender.feeding():
         for node in c.nodes * 2:
-            equal(c.cli("member", "lead", str(node.id)).ok().json, [{"leader": node.id}], "output")
+            equal(c.cli("member", "lead", str(node.id)).ok().json,
+                  [{"leader": node.id, "undone_by": 0}], "output")
             check(c.leader() is node, f"member {node.id} leads")
     check_once(c, appender, appender.finish())
     c.cli("member", "lead", "9").fails("there is no member 9")

@@ -56,7 +56,7 @@ def test_garbage_in_messages(t):
 
 
 def test_half_open_and_silent_connections_are_closed(t):
-    c = t.cluster(3)
+    c = t.cluster(3, extra=["--handshake-ms", "3000"])
     leader = c.leader()
     traffic = Traffic(c)
     silent = [connect(leader) for _ in range(50)]
@@ -76,6 +76,13 @@ def test_half_open_and_silent_connections_are_closed(t):
     for s in quiet:
         check(closed_within(s, 40), "a connection that never answers is closed")
     traffic.finish(leader)
+
+
+def test_a_late_preface_is_accepted(t):
+    s = connect(t.cluster(1)[1])
+    check(not closed_within(s, 6 / PATIENCE), "grpcio may need 5 s for its preface")
+    s.sendall(HELLO + frame(HEADERS, 5, 1, request_headers(b"/replog.v1.Log/Status")))
+    check(ended_within(s, 1, 5), "its call is answered")
 
 
 def test_slow_connections_do_not_hold_up_others(t):

@@ -30,7 +30,7 @@ def descriptors(node):
 def attacked(t):
     """Yields certificates and a member of a cluster. Checks the cluster afterwards."""
     keys = Certificates(t).for_cluster()
-    c = t.cluster(3, tls=keys)
+    c = t.cluster(3, tls=keys, extra=["--handshake-ms", "3000"])
     traffic = Traffic(c)
     leader = c.leader()
     before = descriptors(leader)

@@ -53,6 +53,19 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
 bool rpc_channel_connected(const struct rpc_channel *channel) {
     return channel->connected;
 }
+bool rpc_channel_is_dialling(struct rpc_channel *channel) {
+    return !channel->connected;
+}
+void rpc_channel_stop_dialling(struct rpc_channel *channel) {
+    (void)channel;
+}
+void rpc_channel_allow(struct rpc_channel *channel, uint32_t connect_ms) {
+    (void)channel;
+    CHECK(connect_ms > 0);
+}
+uint32_t rpc_crowd_delay_ms(void) {
+    return 0;
+}
 struct rpc_call *rpc_start(struct rpc_channel *channel, const char *path, uint32_t timeout_ms,
                            const struct rpc_handlers *handlers, void *user) {
     return rpc_start_with(channel, path, timeout_ms, handlers, user, NULL, 0);

@@ -8,6 +8,7 @@
 
 enum {
     WORN_US = 1500000,
+    SLOW_BYTES_PER_S = 50000,
     NOTICE_MS = 4000, /* the longest stall_ms of a run, and some looks of the watchdog */
     MOVE_MS = 4000    /* for an election, and for the clients to find the new leader */
 };
@@ -21,15 +22,16 @@ enum ailing {
     HUNG_DISK,
     HUNG_LOOP,
     FROZEN,
-    DEAF, /* receives nothing from other members */
-    MUTE, /* they receive nothing from it */
+    BEHIND, /* receives less than the clients append */
+    DEAF,   /* receives nothing from other members */
+    MUTE,   /* they receive nothing from it */
     REMOVED,
     AILINGS
 };
-static const char *const names[AILINGS] = {
-    "is dead",          "has a slow disk", "has a hung log",  "has a hung store",
-    "has hung reads",   "has a hung disk", "has a hung loop", "is frozen",
-    "receives nothing", "sends nothing",   "is removed"};
+static const char *const names[AILINGS] = {"is dead",          "has a slow disk", "has a hung log",
+                                           "has a hung store", "has hung reads",  "has a hung disk",
+                                           "has a hung loop",  "is frozen",       "has a slow link",
+                                           "receives nothing", "sends nothing",   "is removed"};
 
 static struct {
     uint64_t rng;
@@ -76,7 +78,8 @@ static void strike(struct sim_member *m, enum ailing how) {
     struct sim *sim = m->sim;
     sim_trace(sim, (unsigned)m->id, "%s from now on", names[how]);
     m->excused = m->lost = true;
-    m->is_useless = how != REMOVED && how != HUNG_READS; /* it may not have to read */
+    m->is_useless =
+        how != REMOVED && how != HUNG_READS && how != BEHIND; /* it may have little to do */
     if (how == DEAD) sim_member_end(m, SIM_KILL, DISK_LOSE_NONE);
     if (how == SLOW_DISK) {
         sim->has_slow_disk = true;
@@ -93,6 +96,8 @@ static void strike(struct sim_member *m, enum ailing how) {
         if (id != m->id)
             sim_net_block(sim, how == DEAF ? id : (unsigned)m->id,
                           how == DEAF ? (unsigned)m->id : id, SIM_CUT);
+    for (unsigned id = 1; id <= sim->n_nodes && how == BEHIND; id++)
+        sim_net_limit(sim, id, (unsigned)m->id, SLOW_BYTES_PER_S);
     if (how == REMOVED) remove_member(sim, m, 6);
 }
 

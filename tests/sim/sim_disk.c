@@ -148,6 +148,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
     disk->is_store_rotten = false;
     CHECK(s->inner);
     ops.scan_next = s->inner->ops->scan_next; /* a scan belongs to the inner store */
+    ops.scan_rewind = s->inner->ops->scan_rewind;
     ops.scan_close = s->inner->ops->scan_close;
     return &s->base;
 }

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "sim_net.h"
 #include "sim_node.h"
+#include "sim_priority.h"
 #include "sim_ailing.h"
 #include "sim_depose.h"
 #include "sim_versions.h"
@@ -130,6 +131,7 @@ static void draw_options(struct sim *sim, uint64_t *rng) {
     unsigned mode = (unsigned)rng_between(rng, 1, 100);
     sim->sync = mode <= 64 ? SIM_SYNC_ALWAYS : mode <= 90 ? SIM_SYNC_BATCH : SIM_SYNC_NONE;
     bool small = rng_between(rng, 0, 1);
+    sim_priority_plan(sim);
     o->heartbeat_ms = heartbeat_ms;
     o->election_ms = election_ms;
     o->stall_ms = (uint32_t)rng_between(rng, 500, 3000);

@@ -17,6 +17,7 @@
 #include "sim_operator.h"
 #include "sim_rpc.h"
 #include "sim_node.h"
+#include "sim_priority.h"
 #include "sim_watch.h"
 #include "sim_witness.h"
 
@@ -78,6 +79,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_watch_find_damage(sim);
     sim_run_until(sim, sim->healed_us);
     sim_watch_healed(sim);
+    sim_priority_watch(sim);
     while (sim->now_us < sim->end_us) sim_run_until(sim, sim->end_us); /* it may be put off */
     sim_clients_finish(sim);
     sim_watch_finish(sim);

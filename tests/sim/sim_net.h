@@ -36,6 +36,8 @@ void sim_net_unblock(struct sim *sim, unsigned from, unsigned to);
 void sim_net_block_for(struct sim *sim, unsigned from, unsigned to, enum sim_block how,
                        uint64_t length_us);
 void sim_net_delay(struct sim *sim, unsigned from, unsigned to, uint64_t extra_us);
+/* Sets the rate of a direction for good. */
+void sim_net_limit(struct sim *sim, unsigned from, unsigned to, uint64_t bytes_per_s);
 /* Adds a delay to that of other faults. */
 void sim_net_delay_for(struct sim *sim, unsigned from, unsigned to, uint64_t extra_us,
                        uint64_t length_us);

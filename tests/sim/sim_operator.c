@@ -177,8 +177,10 @@ static void change_settings(struct sim *sim, void *arg, uint64_t rng) {
     struct core_event ev = {.type = CORE_EV_LIMITS, .limits = draw_limits(&rng, arg != NULL)};
     sim_trace(sim, 0, "the settings change");
     core_set_limits(&sim->core_options, &ev.limits);
-    for (uint64_t id = 1; id <= sim->n_nodes; id++) /* the operator forgets some members */
+    for (uint64_t id = 1; id <= sim->n_nodes; id++) { /* the operator forgets some members */
+        ev.limits.priority = sim->priorities[id];
         if (rng_between(&rng, 1, 100) <= 80) sim_node_post(sim, id, &ev);
+    }
     sim_after(sim, rng_between(&rng, 200000, 4000000), change_settings, arg, rng_next(&rng));
 }
 

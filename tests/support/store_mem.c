@@ -250,6 +250,16 @@ static replog_status mem_scan_open(struct store *s, const struct store_range *ra
     return REPLOG_OK;
 }
 
+static replog_status mem_scan_rewind(struct store_scan *scan, const struct store_op *last,
+                                     replog_error *err) {
+    for (scan->next = 0; scan->next < scan->n;) {
+        const struct store_op *entry = &scan->entries[scan->next++];
+        if (entry->type == last->type && slice_compare(entry->key, last->key) == 0)
+            return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
+}
+
 static replog_status mem_scan_next(struct store_scan *scan, struct store_op *entry,
                                    replog_error *err) {
     (void)err;
@@ -307,6 +317,7 @@ struct store *store_mem_new(void) {
         .each = mem_each,
         .scan_open = mem_scan_open,
         .scan_next = mem_scan_next,
+        .scan_rewind = mem_scan_rewind,
         .scan_close = mem_scan_close,
         .memory_bytes = mem_memory_bytes,
         .close = mem_close,

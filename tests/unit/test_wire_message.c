@@ -155,8 +155,13 @@ static void requests_for_copies(void **state) {
     (void)state;
     struct buffer b = {0};
     uint64_t from, to;
-    seed_encode_request(&b, 5);
-    assert_true(seed_decode_request(b.data, b.size_bytes, &from) && from == 5);
+    struct seed_request seed = {5, 6, 7, {(const uint8_t *)"entry", 5}};
+    seed_encode_request(&b, &seed);
+    assert_true(seed_decode_request(b.data, b.size_bytes, &seed));
+    assert_true(seed.min_seq == 5 && seed.id == 6 && seed.n_entries == 7);
+    assert_memory_equal(seed.last_entry.data, "entry", 5);
+    buffer_free(&b);
+    seed_encode_request(&b, &(struct seed_request){.min_seq = 5});
     assert_bytes(&b, BYTES("\10\5"));
     log_encode_request(&b, 6, 7);
     assert_true(log_decode_request(b.data, b.size_bytes, &from, &to) && from == 6 && to == 7);

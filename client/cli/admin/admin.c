@@ -51,6 +51,8 @@ const char help_status[] =
     "  members[].incarnation                identifies its directory, in hexadecimal\n"
     "  members[].seeded_bytes               the size that it has received while it is seeded\n"
     "  members[].seeding_bytes              the size that it will receive; 0: complete\n"
+    "  members[].round_trip_us              from the leader to it; null: unknown, or it leads\n"
+    "  members[].leader_priority            its setting; null: unknown\n"
     "  members[].version                    its version. This and the next seven may be null\n"
     "  members[].disk                       ok, low or full\n"
     "  members[].disk_free_bytes            the free space of its disk\n"
@@ -95,7 +97,20 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
 
 /* ---- Status ---------------------------------------------------------------------------------- */
 
-static void status_text(struct buffer *b, const replog_cluster_status *s) {
+static void places_text(struct buffer *b, const struct status_reply *reply) {
+    const char *title = "round trip from the leader:";
+    bool has_any = false;
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        if (!reply->places[i].round_trip_us) continue;
+        buffer_printf(b, "%s member %" PRIu64 " %.1f ms", has_any ? "," : title,
+                      reply->cluster.members[i].id, (double)reply->places[i].round_trip_us / 1000);
+        has_any = true;
+    }
+    if (has_any) buffer_u8(b, '\n');
+}
+
+static void status_text(struct buffer *b, const struct status_reply *reply) {
+    const replog_cluster_status *s = &reply->cluster;
     if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
     if (s->health.advice[0]) buffer_printf(b, "%s\n", s->health.advice);
     if (s->leader) {
@@ -124,6 +139,7 @@ static void status_text(struct buffer *b, const replog_cluster_status *s) {
                       m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
                       m->checkpoint_seq, m->lag_bytes, chain);
     }
+    places_text(b, reply);
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);
     for (uint32_t i = 0; i < s->n_held_by; i++) {
@@ -158,7 +174,7 @@ static void add_disagreement(void *user, const char *endpoint, const char *text)
 int cmd_status(struct cli *cli, int argc, char **argv) {
     int status = no_arguments(cli, argc, argv);
     if (status || cli->help) return status;
-    replog_cluster_status s;
+    struct status_reply s;
     struct disagreements others = {.json = cli->json};
     status = cli_ask_cluster(cli, &s, add_disagreement, &others);
     if (status) return status;

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/lib/probe.h"
 
 const char help_init[] =
     "usage: replog init\n"
@@ -68,7 +69,8 @@ const char help_member[] =
     "  config_seq  the CONFIG record of the change\n"
     "\n"
     "lead prints one object.\n"
-    "  leader  the number of the member\n";
+    "  leader     the number of the member\n"
+    "  undone_by  a member with a higher leader_priority that will take over; 0: none\n";
 
 /* Waits until the members have elected a leader, for LEADER_MS at most. `replog status`, which
  * usually follows, would otherwise report a problem. Does not wait for a member that lacks the
@@ -161,14 +163,14 @@ static void list_text(struct buffer *b, const replog_cluster_status *s) {
 }
 
 static int list(struct cli *cli) {
-    replog_cluster_status s;
+    struct status_reply s;
     struct buffer b = {0};
     int status = cli_ask_cluster(cli, &s, NULL, NULL);
     if (status) return status;
     if (cli->json)
-        list_json(&b, &s);
+        list_json(&b, &s.cluster);
     else
-        list_text(&b, &s);
+        list_text(&b, &s.cluster);
     cli_print(&b);
     buffer_free(&b);
     return CLI_DONE;
@@ -271,15 +273,15 @@ static bool is_missing(const replog_cluster_status *s, const replog_change *chan
 }
 
 static int change_member(struct cli *cli, replog_change *change, bool wait) {
-    replog_cluster_status s;
+    struct status_reply s;
     replog_error err;
     uint64_t config_seq, start_ms = clock_mono_ms();
     int status;
     for (;; thread_sleep_ms(LOOK_EVERY_MS)) {
         status = cli_ask_cluster(cli, &s, NULL, NULL);
-        if (!status) status = find_directory(&s, change);
+        if (!status) status = find_directory(&s.cluster, change);
         if (status) return status;
-        if (!is_missing(&s, change) || clock_mono_ms() - start_ms > APPEAR_MS) break;
+        if (!is_missing(&s.cluster, change) || clock_mono_ms() - start_ms > APPEAR_MS) break;
     }
     replog_status outcome =
         replog_change_member(cli->client, change, cli->timeout_ms, &config_seq, &err);
@@ -293,6 +295,22 @@ static int change_member(struct cli *cli, replog_change *change, bool wait) {
     return CLI_DONE;
 }
 
+/* Returns the running voter with the highest priority above that of member `id`; 0: none. */
+static uint64_t find_preferred(const struct cli *cli, uint64_t id) {
+    struct status_reply s;
+    uint32_t own = 0, best = 0;
+    uint64_t best_id = 0;
+    if (client_get_status(cli->client, cli->timeout_ms, &s, NULL)) return 0;
+    for (uint32_t i = 0; i < s.cluster.n_members; i++) {
+        const replog_member_status *m = &s.cluster.members[i];
+        if (m->id == id) own = s.places[i].priority;
+        if (strcmp(m->role, "voter") != 0 || s.places[i].priority <= best) continue;
+        best = s.places[i].priority;
+        best_id = m->id;
+    }
+    return own && best > own ? best_id : 0;
+}
+
 static int lead(struct cli *cli, uint64_t id) {
     replog_error err;
     replog_status outcome = replog_move_leader(cli->client, id, cli->timeout_ms, &err);
@@ -300,7 +318,15 @@ static int lead(struct cli *cli, uint64_t id) {
         return cli_failed(outcome, "a member is older than version 0.4: stop the leader with "
                                    "SIGTERM instead, which also hands over");
     if (outcome) return cli_failed(outcome, err.text);
-    printf(cli->json ? "{\"leader\":%" PRIu64 "}\n" : "member %" PRIu64 " leads\n", id);
+    uint64_t next = find_preferred(cli, id);
+    if (cli->json)
+        printf("{\"leader\":%" PRIu64 ",\"undone_by\":%" PRIu64 "}\n", id, next);
+    else if (next)
+        printf("member %" PRIu64 " leads, but member %" PRIu64 " has a higher leader_priority, and "
+               "takes over when it is fit: to prevent that, change the setting\n",
+               id, next);
+    else
+        printf("member %" PRIu64 " leads\n", id);
     return CLI_DONE;
 }
 

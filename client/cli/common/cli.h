@@ -102,10 +102,11 @@ replog_client_options_v2 cli_client_options(const struct cli *cli,
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);
 
+struct status_reply;
 /* Asks all endpoints for the state of the cluster, at the same time, and returns the answer of the
  * one that knows most. Calls tell (may be NULL) for each endpoint that does not answer, or
  * contradicts that. Returns CLI_DONE, or the exit status after an error message if none answers. */
-int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
+int cli_ask_cluster(const struct cli *cli, struct status_reply *best,
                     void (*tell)(void *user, const char *endpoint, const char *text), void *user);
 /* Does the same, but prints nothing. cli_connect must have accepted the endpoints. */
 replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *best,

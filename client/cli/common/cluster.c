@@ -4,12 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/lib/probe.h"
 
-enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200 };
+enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200, CLI_TIMEOUT_MS = 10000 };
 
 struct question {
     struct thread thread;
@@ -19,7 +20,7 @@ struct question {
     replog_client_options_v2 options;
     replog_status outcome;
     replog_error err;
-    replog_cluster_status answer;
+    struct status_reply answer;
 };
 
 static void *ask(void *arg) {
@@ -27,14 +28,14 @@ static void *ask(void *arg) {
     replog_client *client = NULL;
     q->outcome = replog_client_open_v2(q->endpoint, &q->options, &client, &q->err);
     if (!q->outcome && !q->waits) client_skip_refusing(client);
-    if (!q->outcome) q->outcome = replog_get_status(client, q->timeout_ms, &q->answer, &q->err);
+    if (!q->outcome) q->outcome = client_get_status(client, q->timeout_ms, &q->answer, &q->err);
     replog_client_close(client);
     return NULL;
 }
 
-static size_t ask_each(const struct cli *cli, struct question *questions, bool waits) {
+static size_t ask_each(const struct cli *cli, struct question *questions, bool waits,
+                       uint32_t limit_ms) {
     size_t n = 0;
-    uint32_t limit_ms = cli->timeout_ms && cli->timeout_ms < LIMIT_MS ? cli->timeout_ms : LIMIT_MS;
     for (const char *at = cli->endpoints; *at && n < MAX_ENDPOINTS; at += *at == ',') {
         size_t length = strcspn(at, ",");
         struct question *q = &questions[n];
@@ -54,12 +55,21 @@ static size_t ask_each(const struct cli *cli, struct question *questions, bool w
     return n;
 }
 
-/* Waits for endpoints that refuse connections only if all do: the members may be starting. */
+/* Asks again only if no endpoint answers. If all refuse connections, the members may be starting.
+ * If some are silent, they may be far away, and get the rest of the timeout. */
 static size_t ask_all(const struct cli *cli, struct question *questions) {
-    size_t n = ask_each(cli, questions, false);
-    for (size_t i = 0; i < n; i++)
-        if (questions[i].outcome != REPLOG_UNAVAILABLE) return n;
-    return ask_each(cli, questions, true);
+    uint32_t all_ms = cli->timeout_ms ? cli->timeout_ms : CLI_TIMEOUT_MS;
+    uint32_t limit_ms = all_ms < LIMIT_MS ? all_ms : LIMIT_MS;
+    uint64_t start_ms = clock_mono_ms();
+    size_t n = ask_each(cli, questions, false, limit_ms);
+    for (size_t i = 0; i < n; i++) {
+        replog_status outcome = questions[i].outcome;
+        if (outcome != REPLOG_UNAVAILABLE && outcome != REPLOG_DEADLINE_EXCEEDED) return n;
+    }
+    uint64_t took_ms = clock_mono_ms() - start_ms;
+    if (took_ms >= all_ms) return n;
+    bool is_silent = took_ms >= limit_ms / 2;
+    return ask_each(cli, questions, true, is_silent ? all_ms - (uint32_t)took_ms : limit_ms);
 }
 
 /* Returns true if `a` knows the cluster better than `b`. */
@@ -74,7 +84,7 @@ static bool is_better(const replog_cluster_status *a, const replog_cluster_statu
 /* Returns true, and writes how, if the answer contradicts the best one. */
 static bool disagrees(const struct question *q, const replog_cluster_status *best, char *text,
                       size_t size) {
-    const replog_cluster_status *s = &q->answer;
+    const replog_cluster_status *s = &q->answer.cluster;
     if (q->outcome)
         snprintf(text, size, "does not answer: %.200s", q->err.text);
     else if (!s->cluster_id && best->cluster_id)
@@ -95,7 +105,8 @@ static const struct question *choose(const struct question *questions, size_t n)
     const struct question *found = NULL, *failed = questions;
     for (size_t i = 0; i < n; i++) {
         const struct question *q = &questions[i];
-        if (!q->outcome && (!found || is_better(&q->answer, &found->answer))) found = q;
+        if (!q->outcome && (!found || is_better(&q->answer.cluster, &found->answer.cluster)))
+            found = q;
         /* A refusal explains more than a member that is down. */
         if (q->outcome != REPLOG_UNAVAILABLE && q->outcome != REPLOG_DEADLINE_EXCEEDED) failed = q;
     }
@@ -108,13 +119,13 @@ replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *bes
     if (!questions) return error_no_memory(err, "the status");
     const struct question *chosen = choose(questions, ask_all(cli, questions));
     replog_status outcome = chosen->outcome;
-    *best = chosen->answer;
+    *best = chosen->answer.cluster;
     *err = chosen->err;
     free(questions);
     return outcome;
 }
 
-int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
+int cli_ask_cluster(const struct cli *cli, struct status_reply *best,
                     void (*tell)(void *user, const char *endpoint, const char *text), void *user) {
     struct question *questions = calloc(MAX_ENDPOINTS, sizeof *questions);
     if (!questions) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
@@ -130,7 +141,7 @@ int cli_ask_cluster(const struct cli *cli, replog_cluster_status *best,
         status = cli_usage(NULL, "-e needs HOST:PORT, or several separated by commas");
     for (size_t i = 0; found && tell && i < n; i++) {
         char text[300];
-        if (disagrees(&questions[i], best, text, sizeof text))
+        if (disagrees(&questions[i], &best->cluster, text, sizeof text))
             tell(user, questions[i].endpoint, text);
     }
     free(questions);

@@ -37,7 +37,7 @@ struct import {
 
     struct mutex mu; /* guards the rest; only the main thread changes `sent` */
     struct cond answer;
-    struct ticket tickets[CLIENT_WINDOW];
+    struct ticket tickets[REPLOG_MAX_INFLIGHT];
     uint64_t sent, answered, in_flight_bytes;
     uint64_t deadline_ms; /* of the next answer */
     uint64_t batches, records, first_seq, last_seq;
@@ -82,7 +82,7 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
     struct import *im = user;
     if (!status && im->cli->json) print_answer(im, result);
     mutex_lock(&im->mu);
-    const struct ticket *ticket = &im->tickets[im->answered++ % CLIENT_WINDOW];
+    const struct ticket *ticket = &im->tickets[im->answered++ % REPLOG_MAX_INFLIGHT];
     replog_outcome outcome = status ? error->outcome : REPLOG_OUTCOME_APPLIED;
     if (outcome == REPLOG_OUTCOME_APPLIED && !im->has_failed_append)
         im->safe_line = ticket->last_line;
@@ -156,13 +156,13 @@ static void warn_of_split(struct import *im) {
 
 static bool send_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
     struct import *im = user;
-    if (!wait_for_window(im, is_serial(im) ? 0 : CLIENT_WINDOW - 1, CLIENT_WINDOW_BYTES))
+    if (!wait_for_window(im, is_serial(im) ? 0 : REPLOG_MAX_INFLIGHT - 1, CLIENT_WINDOW_BYTES))
         return false;
     warn_of_split(im);
     struct ticket ticket = {last_line, replog_batch_count(batch), replog_batch_bytes(batch)};
     mutex_lock(&im->mu);
     if (im->sent == im->answered) im->deadline_ms = clock_mono_ms() + im->timeout_ms;
-    im->tickets[im->sent++ % CLIENT_WINDOW] = ticket;
+    im->tickets[im->sent++ % REPLOG_MAX_INFLIGHT] = ticket;
     im->in_flight_bytes += ticket.size_bytes;
     mutex_unlock(&im->mu);
     replog_append_options options = {
@@ -272,7 +272,8 @@ static int report(struct import *im, const replog_error *input_error, const char
 
 int import_run(struct cli *cli, const struct import_options *options, int fd) {
     /* wait_for_window limits the bytes instead, because a signal can end that wait. */
-    int status = cli_connect(cli, &(replog_client_options){.window_bytes = UINT64_MAX});
+    int status = cli_connect(
+        cli, &(replog_client_options){.window = REPLOG_MAX_INFLIGHT, .window_bytes = UINT64_MAX});
     if (status) return status;
     struct import im = {.cli = cli,
                         .options = options,

@@ -22,6 +22,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/dev_control.h"
+#include "wire/status.h"
 
 const char help_dev[] =
     "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE]\n"
@@ -338,9 +339,10 @@ static bool serves(struct cli *cli, uint64_t *leader) {
 /* Takes in nodes that are new, because --nodes was lower before. Sets *n_members, to 0 if no node
  * answers. Returns false after an error message if the cluster has more members than --nodes. */
 static bool adjust_members(struct cli *cli, const struct dev *d, uint32_t *n_members) {
-    replog_cluster_status s;
+    struct status_reply reply;
     *n_members = 0;
-    if (cli_ask_cluster(cli, &s, NULL, NULL)) return true;
+    if (cli_ask_cluster(cli, &reply, NULL, NULL)) return true;
+    const replog_cluster_status s = reply.cluster;
     *n_members = s.n_members;
     for (uint32_t i = 0; i < s.n_waiting && s.leader; i++) {
         replog_change change = {.change = REPLOG_MEMBER_ADD,

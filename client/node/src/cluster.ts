@@ -9,6 +9,8 @@ import { decode, encode, type Method, type Replies, validateUint64 } from "./wir
 
 const ADDRESS = /^([\w.-]+|\[[\w:.%]+\]):\d{1,5}$/;
 const MAX_MEMBERS = 64;
+const NEAR_MS = 25; // if a connection takes longer, the other members are tried
+const FAR_MS = 30000; // a slower member is avoided for this time
 const FORWARD_MS = 30000; // an unreachable leader is tried again after this time
 
 /** Chooses the member for each call, and follows the leader. */
@@ -21,7 +23,11 @@ export class Cluster {
   readonly #calls = new Set<Call>();
   readonly #identity: Identity;
   #preferred?: Member;
-  #turn = 0;
+  #leader?: Member;
+  #turn = Math.floor(Math.random() * 2 ** 20);
+  /** The members that have lost against another one, and when. */
+  readonly #lostMs = new Map<Member, number>();
+  #avoidsFar = false;
   #forwardUntilMs = 0;
 
   constructor(addresses: readonly string[], readonly options: ClientOptions) {
@@ -68,7 +74,8 @@ export class Cluster {
     this.checkOpen();
     const metadata = new grpc.Metadata();
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
-    if (!isRead) metadata.set("replog-forward", this.forwards ? "brief" : "no");
+    const forwards = this.forwards || (isRead && this.members.length === 1);
+    metadata.set("replog-forward", forwards ? "brief" : "no");
     const startMs = performance.now(), leftMs = deadlineMs - startMs;
     const path = `/replog.v1.Log/${method}`;
     this.#identity.name(metadata);
@@ -77,6 +84,7 @@ export class Cluster {
     call.stream.on("status", () => {
       this.#calls.delete(call);
       member.noteEnd(channel, call.end!, performance.now() - startMs);
+      if (call.end!.code === grpc.status.UNAVAILABLE) this.#avoidsFar = false;
       if (!isRead) this.#follow(member, call.end!);
     });
     return call;
@@ -127,14 +135,40 @@ export class Cluster {
   #next(): Member {
     for (let left = this.members.length; ; left--) {
       const member = this.members[this.#turn++ % this.members.length];
-      if (!member.isAvoided || !left) return member;
+      if (!(member.isAvoided || (this.#avoidsFar && this.#isFar(member))) || !left) return member;
     }
+  }
+
+  #isFar(member: Member): boolean {
+    return performance.now() < (this.#lostMs.get(member) ?? -Infinity) + FAR_MS;
+  }
+
+  /** Connects to a member. Throws if another one, which would also do, answers sooner. */
+  async #race(member: Member, deadlineMs: number): Promise<grpc.Client> {
+    const connect = (m: Member) => m.connect(deadlineMs - performance.now());
+    if (member.isReady || member === this.#leader || this.#isFar(member)) return connect(member);
+    let timer: NodeJS.Timeout | undefined;
+    const other = new Promise<Member>((resolve) => {
+      timer = setTimeout(() => {
+        for (const m of this.members) {
+          if (m === member || m.isAvoided || this.#isFar(m) || this.isClosed) continue;
+          connect(m).then(() => resolve(m), () => undefined);
+        }
+      }, NEAR_MS);
+    });
+    const first = await Promise.race([connect(member), other]).finally(() => clearTimeout(timer));
+    if (!(first instanceof Member)) return first;
+    this.#lostMs.set(member, performance.now());
+    this.#avoidsFar = true;
+    this.#turn = this.members.indexOf(first);
+    throw new ReplogError("UNAVAILABLE", `${member.address}: another member has answered sooner`);
   }
 
   async #connect(member: Member, deadlineMs: number): Promise<grpc.Client> {
     try {
-      return await member.connect(deadlineMs - performance.now());
+      return await this.#race(member, deadlineMs);
     } catch (error) {
+      if (!this.#isFar(member)) this.#avoidsFar = false;
       if (this.#preferred === member) this.#preferred = undefined;
       if (!this.members.every((m) => m.isRefused)) throw error;
       for (const m of this.members) m.isRefused = false; // certificates may be replaced
@@ -146,14 +180,14 @@ export class Cluster {
   #follow(member: Member, { code, metadata }: grpc.StatusObject): void {
     const { UNAVAILABLE, DEADLINE_EXCEEDED, INTERNAL, DATA_LOSS } = grpc.status;
     const hasFailed = [UNAVAILABLE, DEADLINE_EXCEEDED, INTERNAL, DATA_LOSS].includes(code);
-    if (hasFailed && this.#preferred === member) this.#preferred = undefined;
+    if (hasFailed && this.#preferred === member) this.#preferred = this.#leader = undefined;
     const address = String(metadata.get("replog-leader")[0]).split(" ")[1] ?? "";
     if (this.forwards || !ADDRESS.test(address)) return;
     let leader = this.members.find((m) => m.address === address);
     if (!leader && this.members.length < MAX_MEMBERS)
       this.members.push((leader = new Member(address, this.options.tls)));
     if (leader && !leader.isUnreachable) {
-      this.#preferred = leader;
+      this.#preferred = this.#leader = leader;
     } else {
       this.#preferred = member;
       this.#forwardUntilMs = performance.now() + FORWARD_MS;

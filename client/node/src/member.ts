@@ -50,9 +50,14 @@ export class Member {
 
   constructor(readonly address: string, readonly tls?: Tls) {}
 
+  /** True if a call can start at once. */
+  get isReady(): boolean {
+    return this.#state() === grpc.connectivityState.READY;
+  }
+
   /** True if a connection attempt has failed recently. */
   get isAvoided(): boolean {
-    return !!this.#down && performance.now() < this.#down.lastMs + AVOID_MS && !this.#isReady();
+    return !!this.#down && performance.now() < this.#down.lastMs + AVOID_MS && !this.isReady;
   }
 
   /** True if all connection attempts have failed for some time. */
@@ -62,7 +67,7 @@ export class Member {
 
   /** Returns a connected channel, or throws UNAVAILABLE. */
   async connect(timeoutMs: number): Promise<grpc.Client> {
-    const channel = this.#isReady()
+    const channel = this.isReady
       ? this.#channel!
       : await (this.#connecting ??= this.#probe(Math.min(timeoutMs, CONNECT_MS))
         .finally(() => (this.#connecting = undefined)));
@@ -83,10 +88,6 @@ export class Member {
   close(): void {
     this.#channel?.close();
     this.#channel = undefined;
-  }
-
-  #isReady(): boolean {
-    return this.#state() === grpc.connectivityState.READY;
   }
 
   #state(): grpc.connectivityState | undefined {
@@ -114,7 +115,7 @@ export class Member {
       await new Call(channel, this.address, "/grpc.health.v1.Health/Check", undefined, timeoutMs)
         .exchange(Buffer.alloc(0));
     } catch (error) {
-      if (this.#isReady()) return channel;
+      if (this.isReady) return channel;
       const { status, message } = expected(error);
       if (status !== "DEADLINE_EXCEEDED" || this.#pingMs > PING_MS) this.close();
       this.#pingMs = PING_MS;

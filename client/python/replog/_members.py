@@ -1,6 +1,7 @@
 """Connections to the members, and the choice among them. Only this file uses gRPC."""
 
 import contextlib
+import queue
 import random
 import re
 import threading
@@ -24,6 +25,9 @@ Reply = TypeVar("Reply", bound=Message)
 MAX_MEMBERS = 64  # the endpoints, and the leaders that members have named
 AVOID_S = 10.0  # for this time after its failure, a leader is reached through other members
 FORWARD_S = 2.0  # after this time of forwarding, the client looks for the leader again
+NEAR_S = 0.025  # the next endpoint is tried after this time
+CHOICE_S = 1.0  # limit of the search for a near member
+SERVING = b"\x08\x01"  # a HealthCheckResponse
 FOREIGN = "the call is for cluster "  # begins the refusal of another cluster
 CHANNEL_OPTIONS = (
     # A silent member is detected after two seconds.
@@ -153,7 +157,8 @@ class Members:
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
         self._lock = threading.RLock()  # a signal handler may close a reader or the client
         self._known = {address: _Member(address) for address in endpoints}
-        self._current = self._known[endpoints[0]]
+        self._current = self._known[random.choice(endpoints)]
+        self._may_choose = True  # nothing speaks for `_current`
         self._forward_until = inf if fixed else -inf
         self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
 
@@ -167,10 +172,14 @@ class Members:
 
     def start(self, method: str, requests: Iterator[bytes], forward: bool,
               timeout_s: float | None = None, avoid: Collection[str] = ()) -> Call:
-        """Starts a call without waiting, if possible at an address that is not in `avoid`.
+        """Starts a call, if possible at an address that is not in `avoid`.
 
-        A thread of gRPC consumes `requests`.
+        Waits only to find a near member. A thread of gRPC consumes `requests`.
         """
+        if self._may_choose:
+            self._may_choose, start = False, monotonic()
+            self._choose_near(start + min(CHOICE_S, inf if timeout_s is None else timeout_s / 2))
+            timeout_s = timeout_s and timeout_s - (monotonic() - start)
         metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
         if self._cluster:
             metadata.append(("replog-cluster", self._cluster))
@@ -179,15 +188,53 @@ class Members:
                 raise closed_error()
             member = next((m for m in (self._current, *self._known.values())
                            if m.address not in avoid), self._current)
-            self.owner.connects()
-            channel = member.channel = member.channel or never_free_in_child(
-                self._connect(f"dns:///{member.address}"))
+            channel = member.channel = member.channel or self._new_channel(member)
             rpc = self._invoke(channel, method, requests, timeout_s, metadata)
             call = Call(self, member, channel, never_free_in_child(rpc))
             self._calls.add(call)
             if self.closed.is_set():  # by a signal handler
                 channel.close()
             return call
+
+    def _choose_near(self, deadline: float) -> None:
+        """Asks one member after another, with short delays, and takes the first that serves."""
+        left = [m for m in list(self._known.values()) if monotonic() > m.failed_at + AVOID_S]
+        if len(left) < 2:
+            return
+        random.shuffle(left)
+        ended: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        checks: dict[Any, tuple[_Member, Any]] = {}
+        try:
+            while (left or checks) and monotonic() < deadline and not self.closed.is_set():
+                if left:
+                    member = left.pop()
+                    channel = self._new_channel(member)
+                    check = never_free_in_child(channel.unary_unary(
+                        "/grpc.health.v1.Health/Check").future(b"", CHOICE_S))
+                    checks[check] = member, channel
+                    check.add_done_callback(ended.put)
+                with contextlib.suppress(queue.Empty):
+                    check = ended.get(timeout=NEAR_S)
+                    if check.code().name == "OK" and check.result() == SERVING:
+                        self._adopt(*checks.pop(check))
+                        return
+                    checks.pop(check)[1].close()
+        finally:
+            for _, channel in checks.values():
+                channel.close()
+
+    def _new_channel(self, member: _Member) -> Any:
+        with self._lock:
+            self.owner.connects()
+            return never_free_in_child(self._connect(f"dns:///{member.address}"))
+
+    def _adopt(self, member: _Member, channel: Any) -> None:
+        with self._lock:
+            self._current = member
+            if not member.channel and not self.closed.is_set():
+                member.channel = channel
+                return
+        channel.close()
 
     def _invoke(self, channel: Any, method: str, *arguments: object) -> Any:
         try:
@@ -266,6 +313,7 @@ class Members:
             self._forward_until = monotonic() + FORWARD_S
         else:
             ring = list(self._known.values())
+            self._may_choose = self._current.channel is None  # its connection has failed
             self._current = ring[(ring.index(self._current) + 1) % len(ring)]
 
     def ask(self, method: str, request: Message, timeout_s: float,

@@ -119,6 +119,10 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         msg->flush_seq = c->checkpoints.flush_target;
     }
     times_send(c, p, msg);
+    if (msg->wall_ms) {
+        msg->priority = c->options.priority;
+        msg->seeks_lead = c->handover_claim.is_made;
+    }
     struct core_effect *e = fx_add(fx, CORE_FX_SEND);
     e->send.peer = p->incarnation;
     e->send.msg = *msg;

@@ -64,12 +64,14 @@ struct core_options {
      * replica_open sets it. */
     uint32_t max_level;
     struct logger *log; /* for log lines, whose term the core sets; borrowed; may be NULL */
+    uint32_t priority;  /* as in struct core_limits */
 };
 
 /* Options that can change while the member runs (CORE_EV_LIMITS), with the meaning and the defaults
  * that they have in core_options. */
 struct core_limits {
     uint32_t stall_ms, checkpoint_ms;
+    uint32_t priority; /* leader_priority plus 1; 0: the default */
     uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
     uint64_t retain_bytes, retain_ms, absent_limit_bytes;
     bool retention_needs_both;

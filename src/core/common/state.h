@@ -11,6 +11,7 @@
 #include "record/levels.h"
 #include "state/consumer_table.h"
 #include "state/window.h"
+#include "core/common/link_flow.h"
 
 enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
 
@@ -158,6 +159,8 @@ struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
     bool space_low;    /* it lacks disk space */
+    uint32_t priority; /* as in struct peer_msg, and so is the next one */
+    bool seeks_lead;
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t n_online;
@@ -208,6 +211,7 @@ struct replication {
     struct wal_pos probed;  /* of the last probe: its chain value may cost a read of the disk */
     uint64_t next_seq;      /* the first seq of the next block to send */
     struct window inflight; /* unacknowledged messages with blocks */
+    struct link_flow flow;  /* the limit of `inflight` */
     uint64_t sent_ms;       /* time at which the last message with blocks was sent */
     bool gathering;         /* blocks are delayed, to send more of them together */
     bool read_pending;      /* a FEED effect has no result yet */
@@ -332,10 +336,18 @@ struct replay {
 
 /* ---- leadership.c */
 
-/* A client's MoveLeader call. */
+/* Whether this member asks for leadership, if it has a higher priority than the leader. */
+struct claim {
+    uint64_t from_ms;  /* it does from this time on, if it stays fit */
+    uint64_t rest_ms;  /* the pause after it has last given way for a fault */
+    uint64_t retry_ms; /* on a leader: no handover for a claim before this time */
+    bool is_made;
+};
+
+/* An orderly transfer, for a client's MoveLeader call or for a claim. */
 struct handover {
-    uint64_t token, deadline_ms; /* token 0: there is none */
-    uint64_t id;                 /* of the member that should lead */
+    uint64_t token, deadline_ms; /* token 0: for a claim */
+    uint64_t id;                 /* of the member that should lead; 0: there is no handover */
     uint64_t closed_ms;          /* since then, appends are refused; 0: they are accepted */
     bool has_begun;              /* the raft core was asked to transfer leadership */
 };
@@ -347,9 +359,12 @@ struct vitals {
     struct core_stalls stalls;
     uint64_t reads_waited_ms;  /* of the last CORE_EV_READS_WAIT */
     uint64_t unheard_since_ms; /* since then, messages do not reach the leader; 0: they do */
-    bool is_unheard;           /* that has lasted for some time */
-    bool lacks_links;          /* a running voter and this member could not elect each other */
-    uint32_t n_online;         /* on a leader: the voters that answer it, and itself */
+    /* The leader had committed owed_seq at owed_ms; owed_seq 0: this member has all of that. */
+    uint64_t owed_seq, owed_ms, behind_until_ms;
+    bool is_behind;    /* its log or its store lacks records for longer than a client waits */
+    bool is_unheard;   /* that has lasted for some time */
+    bool lacks_links;  /* a running voter and this member could not elect each other */
+    uint32_t n_online; /* on a leader: the voters that answer it, and itself */
 };
 
 /* ---- holds.c */
@@ -493,6 +508,7 @@ struct core {
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;
+    struct claim handover_claim;
     struct vitals vitals;
     struct holds holds;
     struct checkpointing checkpoints;

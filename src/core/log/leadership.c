@@ -11,6 +11,10 @@
 #include "core/log/local_log.h"
 
 enum {
+    FIT_MS = 3000,   /* a member claims leadership after it was fit for this time */
+    REST_MS = 60000, /* but not for this time after it has given way; it doubles each time */
+    REST_MAX_MS = 3600000,
+    RETRY_MS = 10000,
     SHORT_LAG_BYTES = 1 << 20 /* a member that lacks at most this much log takes over at once */
 };
 
@@ -49,7 +53,17 @@ static void start(struct core *c, uint64_t to, enum log_level level, const char 
 
 void leadership_transfer(struct core *c, const struct core_peer *to, const char *reason,
                          struct core_effects *fx) {
-    if (!raft_transferring(c->raft)) start(c, to->incarnation, LOG_WARN, reason, fx);
+    struct claim *claim = &c->handover_claim;
+    if (raft_transferring(c->raft)) return;
+    /* The fault may show only while this member leads. */
+    if (c->now_ms >= claim->from_ms) {
+        bool is_repeated = c->now_ms - claim->from_ms < REST_MAX_MS && claim->rest_ms;
+        claim->rest_ms = is_repeated ? 2 * claim->rest_ms : REST_MS;
+        if (claim->rest_ms > REST_MAX_MS) claim->rest_ms = REST_MAX_MS;
+    }
+    if (claim->rest_ms < REST_MS) claim->rest_ms = REST_MS;
+    claim->from_ms = c->now_ms + claim->rest_ms;
+    start(c, to->incarnation, LOG_WARN, reason, fx);
 }
 
 void leadership_give_up(struct core *c, const char *reason, struct core_effects *fx) {
@@ -60,6 +74,7 @@ void leadership_give_up(struct core *c, const char *reason, struct core_effects 
 
 void leadership_request(struct core *c, uint64_t id, struct core_effects *fx) {
     const struct config_member *to = id ? config_find(&c->members.current.config, id) : NULL;
+    if (!id) c->handover_claim.from_ms = c->now_ms + REST_MS; /* it is about to stop */
     if (!core_is_leader(c) || (id && !to)) return;
     const struct core_peer *best = id ? NULL : leadership_find_successor(c, true);
     start(c, to ? to->incarnation : best ? best->incarnation : 0, LOG_INFO, "requested", fx);
@@ -84,7 +99,7 @@ void leadership_move(struct core *c, const struct core_event *event, struct core
     uint64_t id = event->transfer.id;
     if (!core_is_leader(c)) {
         core_not_leader(c, fx, event->token);
-    } else if (!core_can_serve(c) || c->handover.token || raft_transferring(c->raft)) {
+    } else if (!core_can_serve(c) || c->handover.id || raft_transferring(c->raft)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "leadership is changing; retry");
     } else if (!config_find(&c->members.current.config, id)) {
         fx_refuse(c, fx, event->token, REPLOG_NOT_FOUND, "there is no member %" PRIu64, id);
@@ -110,10 +125,40 @@ static bool is_close(const struct core *c, const struct core_peer *to) {
                c->log.pending_bytes + c->options.peer_window_bytes;
 }
 
+/* ---- Priorities */
+
+static void update_claim(struct core *c) {
+    struct claim *claim = &c->handover_claim;
+    const struct vitals *v = &c->vitals;
+    bool is_fit = c->leader && !core_is_stalled(v->stalls) && !v->is_behind && !v->is_unheard &&
+                  !v->lacks_links && !c->space.is_low && !c->seeding.is_needed;
+    if (!is_fit && claim->from_ms < c->now_ms + FIT_MS) claim->from_ms = c->now_ms + FIT_MS;
+    claim->is_made = c->now_ms >= claim->from_ms;
+}
+
+/* Begins a handover to the member with the highest priority above this one's. */
+static void grant_claim(struct core *c) {
+    const struct core_peer *best = NULL;
+    if (!core_can_serve(c) || raft_transferring(c->raft) || c->now_ms < c->handover_claim.retry_ms)
+        return;
+    for (unsigned i = 0; i < c->n_peers; i++) {
+        const struct core_peer *p = &c->peers[i], *voter;
+        if (p->report.seeks_lead &&
+            p->report.priority > (best ? best->report.priority : c->options.priority) &&
+            !obstacle(c, p->id, &voter) && voter == p && is_close(c, p))
+            best = p;
+    }
+    if (!best) return;
+    c->handover_claim.retry_ms = c->now_ms + RETRY_MS;
+    c->handover = (struct handover){0, c->now_ms + RETRY_MS / 2, best->id, 0, false};
+}
+
 void leadership_tick(struct core *c, struct core_effects *fx) {
     struct handover *h = &c->handover;
     const struct core_peer *to;
-    if (!h->token) return;
+    update_claim(c);
+    if (!h->id) grant_claim(c);
+    if (!h->id) return;
     const char *why = obstacle(c, h->id, &to);
     bool is_late = c->now_ms >= h->deadline_ms;
     if (!why && h->has_begun && !raft_transferring(c->raft)) why = "it has not taken over in time";
@@ -130,7 +175,7 @@ void leadership_tick(struct core *c, struct core_effects *fx) {
     /* An append with ACK_ALL may wait for an absent member. */
     if (!is_all_answered(c, to) && c->now_ms - h->closed_ms < 2ull * c->options.election_ms) return;
     h->has_begun = true;
-    start(c, to->incarnation, LOG_INFO, "requested", fx);
+    start(c, to->incarnation, LOG_INFO, h->token ? "requested" : "priority", fx);
 }
 
 void leadership_lost(struct core *c, struct core_effects *fx) {

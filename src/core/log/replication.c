@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "core/common/effects.h"
+#include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/upcalls.h"
 #include "core/log/leadership.h"
@@ -39,6 +40,7 @@ void replication_start(struct core *c, uint64_t peer, uint64_t match_seq, bool c
     r->next_seq = match_seq + 1;
     r->acked_seq = match_seq;
     window_clear(&r->inflight);
+    link_flow_start(&r->flow);
     r->read_pending = false;
     r->ticket++;
 }
@@ -70,6 +72,31 @@ void replication_acked(struct core *c, uint64_t peer, uint64_t seq) {
     if (!p) return;
     window_acked(&p->replication.inflight, seq);
     count_overtake(c, &p->replication, seq);
+}
+
+void replication_answered(struct core *c, struct core_peer *p, const struct raft_msg *reply) {
+    if (p->replication.streaming && reply->term == raft_term(c->raft))
+        link_flow_answered(&p->replication.flow, reply->round, reply->durable_seq,
+                           c->options.peer_window_bytes, c->now_ms);
+}
+
+uint64_t replication_quorum_bytes(struct core *c) {
+    const struct config *config = &c->members.current.config;
+    uint64_t limits[RAFT_MAX_MEMBERS], best = 0;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
+        limits[i] = p && p->replication.streaming ? p->replication.flow.limit_bytes : 0;
+        if (config->members[i].incarnation == c->bootstrap.incarnation ||
+            limits[i] >= c->options.peer_window_bytes)
+            limits[i] = UINT64_MAX;
+    }
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        uint32_t reach = 0;
+        for (uint32_t k = 0; k < config->n_members; k++)
+            reach |= (uint32_t)(limits[k] >= limits[i]) << k;
+        if (limits[i] > best && members_are_quorum(c, reach)) best = limits[i];
+    }
+    return best ? best : UINT64_MAX;
 }
 
 /* If all disks are equally slow, a follower may still be the first to complete a write, because it
@@ -137,13 +164,18 @@ void replication_send(struct core *c, const struct raft_msg *msg, struct core_ef
     fx_send(c, fx, p, &out);
 }
 
+static void note_round(const struct core *c, struct replication *r, uint64_t round) {
+    if (round > r->sent_round) link_flow_asked(&r->flow, round, r->inflight.bytes, c->now_ms);
+    r->sent_round = round;
+}
+
 static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effects *fx) {
     struct replication *r = &p->replication;
     if (!r->heartbeat_held) return;
     bool only_commit = r->heartbeat.round == r->sent_round;
     if (only_commit && c->now_ms - r->held_since_ms < HEARTBEAT_HELD_MS) return;
     r->heartbeat_held = false;
-    r->sent_round = r->heartbeat.round;
+    note_round(c, r, r->heartbeat.round);
     struct peer_msg msg = {.kind = PEER_RAFT, .raft = r->heartbeat};
     fx_send(c, fx, p, &msg);
 }
@@ -155,12 +187,13 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
     struct replication *r = &p->replication;
     struct peer_msg msg = {.kind = PEER_RAFT, .blocks = blocks};
     msg.raft = raft_append_header(c->raft, p->incarnation, r->next_seq - 1);
+    note_round(c, r, msg.raft.round);
     window_add(&r->inflight, last_seq, blocks.size_bytes);
+    link_flow_sent(&r->flow, last_seq, r->inflight.bytes, c->now_ms);
     r->copied_bytes += blocks.size_bytes;
     r->sent_ms = c->now_ms;
     r->next_seq = last_seq + 1;
     r->heartbeat_held = false;
-    r->sent_round = msg.raft.round;
     fx_send(c, fx, p, &msg);
     consensus_step(c, (struct raft_event){.type = RAFT_EV_SENT, .sent = {p->incarnation, last_seq}},
                    fx);
@@ -181,6 +214,12 @@ static uint64_t last_allowed(const struct core *c, const struct replication *r) 
     return r->committed_only ? raft_commit(c->raft) : UINT64_MAX;
 }
 
+/* Returns the size of one message. A follower must receive several within an election timeout. */
+static uint32_t message_bytes(const struct replication *r) {
+    uint64_t bytes = r->flow.limit_bytes / 4;
+    return bytes < PEER_MAX_BLOCK_BYTES ? (uint32_t)bytes : PEER_MAX_BLOCK_BYTES;
+}
+
 static void request_read(struct core *c, struct core_peer *p, struct core_effects *fx) {
     struct replication *r = &p->replication;
     struct core_effect *e = fx_add(fx, CORE_FX_FEED);
@@ -189,7 +228,7 @@ static void request_read(struct core *c, struct core_peer *p, struct core_effect
     e->feed.seq = r->next_seq;
     uint64_t persisted_seq = raft_persisted(c->raft), limit_seq = last_allowed(c, r);
     e->feed.limit_seq = persisted_seq < limit_seq ? persisted_seq : limit_seq;
-    e->feed.max_bytes = PEER_MAX_BLOCK_BYTES;
+    e->feed.max_bytes = message_bytes(r);
     r->read_pending = true;
 }
 
@@ -211,17 +250,18 @@ static bool must_rest(const struct core *c, struct replication *r) {
 static void send_next(struct core *c, struct core_peer *p, struct core_effects *fx) {
     struct replication *r = &p->replication;
     const struct tail *tail = &c->log.tail;
+    uint64_t window_bytes = link_flow_window(&r->flow, c->now_ms);
+    if (window_bytes > c->options.peer_window_bytes) window_bytes = c->options.peer_window_bytes;
     r->gathering = false;
     while (r->streaming && p->link.up && !r->read_pending &&
-           window_open(&r->inflight, c->options.peer_window_bytes)) {
+           window_open(&r->inflight, window_bytes)) {
         struct blob_slice run;
         uint64_t last_seq;
         bool in_memory = r->next_seq > tail->base.seq && r->next_seq <= tail_end(tail).seq;
         r->gathering = in_memory && should_gather(c, r);
         if (r->gathering) break;
         if (r->next_seq > last_allowed(c, r)) break;
-        if (tail_run(tail, r->next_seq, last_allowed(c, r), PEER_MAX_BLOCK_BYTES, &run,
-                     &last_seq)) {
+        if (tail_run(tail, r->next_seq, last_allowed(c, r), message_bytes(r), &run, &last_seq)) {
             send_blocks(c, p, run, last_seq, fx);
             continue;
         }

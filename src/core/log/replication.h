@@ -21,4 +21,10 @@ const struct core_peer *replication_faster_voter(const struct core *c, uint64_t 
 /* Returns true if a heartbeat or blocks are delayed. */
 bool replication_holds_back(const struct core *c);
 
+/* Adapts the limit of the bytes in flight to a follower's reply. */
+void replication_answered(struct core *c, struct core_peer *p, const struct raft_msg *reply);
+/* Returns the bytes that the links to a majority can have in flight. UINT64_MAX: they are not the
+ * limit. */
+uint64_t replication_quorum_bytes(struct core *c);
+
 #endif

@@ -4,6 +4,7 @@
 #include "core/log/leadership.h"
 
 enum {
+    BEHIND_MS = 300,
     UNHEARD_ELECTIONS = 2 /* in units of election_ms; new connections need less time */
 };
 
@@ -55,6 +56,25 @@ static void give_way(struct core *c, struct core_effects *fx) {
 
 /* ---- The network */
 
+void vitals_leader_commits(struct core *c, uint64_t seq) {
+    struct vitals *v = &c->vitals;
+    uint64_t own_seq = raft_commit(c->raft);
+    if (v->owed_seq > own_seq) return;
+    v->owed_seq = seq > own_seq ? seq : 0;
+    v->owed_ms = c->now_ms;
+}
+
+/* Stays true for some time, because each step of a catch-up begins the measurement again. */
+static bool is_behind(struct core *c, const struct core_peer *leader) {
+    struct vitals *v = &c->vitals;
+    if (!leader || !c->raft) return false;
+    bool lacks_log = v->owed_seq > raft_commit(c->raft);
+    if ((lacks_log && (v->is_behind || c->now_ms - v->owed_ms >= BEHIND_MS)) ||
+        c->replay.lag_ms >= leader->report.store_lag_ms + 2 * (uint64_t)BEHIND_MS)
+        v->behind_until_ms = c->now_ms + BEHIND_MS;
+    return c->now_ms < v->behind_until_ms;
+}
+
 static bool is_unheard(struct core *c, const struct core_peer *leader) {
     uint64_t *since_ms = &c->vitals.unheard_since_ms;
     if (!leader || (leader->link.up && !leader->report.misses_receiver))
@@ -91,8 +111,9 @@ void vitals_tick(struct core *c, struct core_effects *fx) {
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     v->stalls = find_stalls(c);
     v->is_unheard = is_unheard(c, leader);
+    v->is_behind = is_behind(c, leader);
     look_at_links(c, leader);
-    if (memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
+    if (v->is_behind != old.is_behind || memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
         v->is_unheard != old.is_unheard || v->lacks_links != old.lacks_links)
         c->publish = true;
     give_way(c, fx);

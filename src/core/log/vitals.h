@@ -9,4 +9,7 @@ void vitals_tick(struct core *c, struct core_effects *fx);
 /* Carries out CORE_EV_READS_WAIT. */
 void vitals_reads_wait(struct core *c, uint64_t waited_ms);
 
+/* Notes the commit seq in a message of the leader, after that was processed. */
+void vitals_leader_commits(struct core *c, uint64_t seq);
+
 #endif

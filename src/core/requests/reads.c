@@ -272,6 +272,15 @@ static bool end_leaderless(struct core *c, enum read_stage stage, const struct r
     return true;
 }
 
+static bool end_behind(struct core *c, enum read_stage stage, const struct read_wait *r,
+                       struct core_effects *fx) {
+    (void)stage;
+    if (r->token == 0 || is_refusal(r)) return false;
+    fx_fail(c, fx, r->token, REPLOG_UNAVAILABLE,
+            "this member is behind the leader: ask another one");
+    return true;
+}
+
 static bool end_late(struct core *c, enum read_stage stage, const struct read_wait *r,
                      struct core_effects *fx) {
     if (r->deadline_ms > c->now_ms) return false;
@@ -287,6 +296,7 @@ static bool end_late(struct core *c, enum read_stage stage, const struct read_wa
 
 void reads_tick(struct core *c, struct core_effects *fx) {
     if (reads_cut_off(c)) sweep(c, end_leaderless, fx);
+    if (c->vitals.is_behind) sweep(c, end_behind, fx);
     sweep(c, end_late, fx);
     if (c->reads.queues[READS_ASKING].first && c->now_ms - c->reads.asked_ms >= ASK_AGAIN_MS)
         c->reads.is_due = true;

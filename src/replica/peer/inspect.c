@@ -46,6 +46,22 @@ static void fill_figures(const struct replica *r, const struct replica_view *v,
     f->n_sync_buckets = copy_buckets(&stats->sync, f->sync_buckets);
 }
 
+uint64_t inspect_round_trip_us(struct replica *r, uint64_t incarnation) {
+    struct rpc_channel *channel = replica_channel(r, incarnation);
+    return channel ? rpc_channel_round_trip_us(channel) : 0;
+}
+
+static void fill_place(struct replica *r, const struct replica_view *v,
+                       struct member_report *report) {
+    report->priority = v->priority;
+    for (unsigned i = 0; i < v->n_peers; i++) {
+        uint64_t us = inspect_round_trip_us(r, v->peers[i].incarnation);
+        if (!us) continue;
+        report->reached[report->n_reached] = v->peers[i].incarnation;
+        report->round_trips_us[report->n_reached++] = us;
+    }
+}
+
 void inspect_self(struct replica *r, struct member_report *report) {
     struct replica_view v;
     replica_view(r, &v);
@@ -80,6 +96,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
     (void)snprintf(report->problem, sizeof report->problem, "%s", problem_text(r, &v));
     (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
     fill_figures(r, &v, &report->figures);
+    fill_place(r, &v, report);
     if (v.role != RAFT_LEADER) return;
     for (unsigned i = 0; i < v.n_peers; i++) {
         const struct replica_member *p = &v.peers[i];
@@ -187,6 +204,8 @@ static void ask_closed(struct rpc_call *call, replog_status status, const char *
 
 static const struct rpc_handlers ask_handlers = {.message = ask_message, .closed = ask_closed};
 
+enum { MAX_TRIP_MS = 1000 };
+
 /* Returns the size of the store that this member receives, or of the log that it has to send. */
 static uint64_t backlog_bytes(struct replica *r, uint64_t incarnation) {
     struct replica_view v;
@@ -208,6 +227,8 @@ bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_requ
                                       : replica_forward_channel(r, incarnation);
     if (!channel) return false;
     ask->answered = false;
+    uint64_t trip_ms = inspect_round_trip_us(r, incarnation) / 1000;
+    timeout_ms += 2 * (uint32_t)(trip_ms < MAX_TRIP_MS ? trip_ms : MAX_TRIP_MS);
     struct rpc_call *call =
         rpc_start(channel, "/replog.v1.Peer/Inspect", timeout_ms, &ask_handlers, ask);
     if (!call) return false;

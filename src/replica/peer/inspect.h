@@ -37,4 +37,8 @@ bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_requ
 /* The handlers of Peer.Inspect; their user is the replica. */
 extern const struct rpc_handlers inspect_handlers;
 
+/* Returns the round trip of the connection to a member; 0: unknown. inspect_member allows two of
+ * them beyond its timeout. */
+uint64_t inspect_round_trip_us(struct replica *r, uint64_t incarnation);
+
 #endif

@@ -19,7 +19,12 @@ struct seed_target {
     struct mutex lock; /* guards is_active, for seed_target_start */
     bool is_active;
 
-    /* only used in a step */
+    /* Used in a step, and by seed_target_start while the transfer is not active. */
+    struct rpc_channel *source;
+    uint64_t id;         /* of the transfer, which can be continued; 0: none can */
+    struct buffer last;  /* the last entry that was written, without its value */
+    unsigned n_failures; /* calls that have ended since then */
+    _Atomic uint64_t received_bytes;
     bool is_cleared, is_received;
     struct wal_pos pos;
     struct seed_sum sum;
@@ -32,6 +37,9 @@ struct seed_target {
 /* Limit of the time for which the log neither reaches the store's position nor comes closer, or has
  * another history there. After a loss of data, the source may have records that no log gets. */
 enum { SEAL_WAIT_MS = 5000 };
+/* A transfer is continued with a member that no longer leads, until this number of calls has
+ * failed. */
+enum { OLD_SOURCE_TRIES = 3 };
 
 struct seed_target *seed_target_new(struct wal *wal, struct store *store, void (*wake)(void *user),
                                     void *user) {
@@ -53,28 +61,57 @@ void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint6
     mutex_unlock(&t->lock);
     if (is_busy) return;
     struct buffer request = {0};
-    seed_encode_request(&request, min_seq);
-    intake_start(t->intake, channel, "/replog.v1.Peer/Seed",
+    struct seed_request asked = {.min_seq = min_seq};
+    if (channel != t->source && t->n_failures > OLD_SOURCE_TRIES) t->id = 0;
+    if (t->id) {
+        asked = (struct seed_request){
+            min_seq, t->id, t->sum.n_entries, {t->last.data, t->last.size_bytes}};
+    } else {
+        t->source = channel;
+        t->is_cleared = false;
+        t->sum = (struct seed_sum){0};
+        atomic_store(&t->received_bytes, 0);
+    }
+    seed_encode_request(&request, &asked);
+    intake_start(t->intake, t->source, "/replog.v1.Peer/Seed",
                  (struct slice){request.data, request.size_bytes});
     buffer_free(&request);
 }
 
 uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes) {
     *total_bytes = atomic_load(&t->total_bytes);
-    return intake_bytes(t->intake);
+    return atomic_load(&t->received_bytes);
 }
 
-/* Ends the transfer. Waits for the end of the call first, because its handlers use the intake. */
-static enum seed_state end(struct seed_target *t, enum seed_state state) {
+/* Ends the call. Waits for its end first, because its handlers use the intake. */
+static enum seed_state end_call(struct seed_target *t, enum seed_state state) {
     if (!intake_end(t->intake)) return SEED_WAITS;
-    t->is_cleared = t->is_received = false;
-    t->sum = (struct seed_sum){0};
+    t->is_received = false;
+    t->n_failures++;
     t->n_ops = 0;
     t->stuck_ms = t->differs_ms = 0;
     mutex_lock(&t->lock);
     t->is_active = false;
     mutex_unlock(&t->lock);
     return state;
+}
+
+/* Ends the transfer for good. */
+static enum seed_state end(struct seed_target *t, enum seed_state state) {
+    t->id = 0;
+    return end_call(t, state);
+}
+
+/* Remembers where a later call can continue. */
+static void note_progress(struct seed_target *t, const struct seed_reply *reply, size_t bytes) {
+    struct store_op last = t->n_ops ? t->ops[t->n_ops - 1] : (struct store_op){.type = STORE_CLEAR};
+    struct seed_sum ignored = {0};
+    last.value = (struct slice){0};
+    buffer_free(&t->last);
+    if (last.type != STORE_CLEAR) seed_add_entry(&t->last, &last, &ignored);
+    t->id = t->last.size_bytes && !t->last.failed ? reply->id : 0;
+    t->n_failures = 0;
+    atomic_fetch_add(&t->received_bytes, bytes);
 }
 
 static replog_status decode(struct seed_target *t, struct slice message, struct seed_reply *reply,
@@ -110,6 +147,7 @@ static enum seed_state write_piece(struct seed_target *t, struct slice message, 
     t->sum = sum;
     t->pos = reply.pos;
     t->is_received = reply.pos.seq > 0;
+    note_progress(t, &reply, message.size_bytes);
     intake_drop(t->intake);
     return SEED_AGAIN;
 }
@@ -150,13 +188,16 @@ enum seed_state seed_target_step(struct seed_target *t, replog_error *err) {
     if (state == INTAKE_IDLE) return SEED_NONE;
     if (t->is_received) return seal(t, err);
     if (state == INTAKE_MESSAGE) return write_piece(t, message, err);
-    return state == INTAKE_ENDED ? end(t, SEED_FAILED) : SEED_WAITS;
+    if (state != INTAKE_ENDED) return SEED_WAITS;
+    bool is_broken = err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_CANCELLED;
+    return is_broken ? end_call(t, SEED_FAILED) : end(t, SEED_FAILED);
 }
 
 void seed_target_free(struct seed_target *t) {
     if (!t) return;
     intake_free(t->intake);
     free(t->ops);
+    buffer_free(&t->last);
     mutex_destroy(&t->lock);
     free(t);
 }

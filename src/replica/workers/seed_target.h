@@ -2,8 +2,9 @@
  * member needs this, and one whose store was lost and cannot be built again from the log.
  *
  * The store is written in many steps, with an applied seq of 0. Only the last step sets the applied
- * seq, so an interrupted transfer leaves a store that is recognised as incomplete, and is filled
- * again from the beginning. The last step waits until this member's log contains the position as of
+ * seq, so an interrupted transfer leaves a store that is recognised as incomplete. After a broken
+ * connection the transfer continues, if the source still has its snapshot. After a restart it
+ * begins again. The last step waits until this member's log contains the position as of
  * which the store was sent: from there on, the log continues the store. */
 #ifndef REPLICA_WORKERS_SEED_TARGET_H
 #define REPLICA_WORKERS_SEED_TARGET_H
