@@ -10,6 +10,7 @@ import tempfile
 
 import crowd
 import crowd_report
+import distance
 import options
 import picture
 import report
@@ -21,7 +22,7 @@ LIMIT_S = 2  # for each limit of the machine
 ROUNDS, SECONDS = 3, 5
 WRITE_SECONDS = 3  # minimum for results in docs/performance.md
 ONE_CLIENT = "one"
-GROUPS = [ONE_CLIENT, *crowd.GROUPS]
+GROUPS = [ONE_CLIENT, *crowd.GROUPS, distance.GROUP]
 PAGE = os.path.join(ROOT, "docs", "performance.md")
 
 
@@ -269,8 +270,10 @@ def main():
             comparison.run()
             write_out(o, comparison.results)
             ok = not comparison.results["failures"]
-        if set(o.loads) - {ONE_CLIENT}:
+        if set(o.loads) & set(crowd.GROUPS):
             ok = compare_crowds(o, reasons, data_dir) and ok
+        if distance.GROUP in o.loads:
+            ok = distance.compare(o, reasons, data_dir, PAGE) and ok
     finally:
         shutil.rmtree(data_dir, ignore_errors=True)
     return 0 if ok else 1

@@ -153,10 +153,14 @@ class Etcd(System):
         self.base = free_ports(range(6))
         url = [f"http://127.0.0.1:{self.base + i}" for i in range(6)]
         self.urls = url[:3]
+        self.start_nodes(url[3:])
+
+    def start_nodes(self, peer_urls, on=lambda _: []):
+        url = self.urls + peer_urls
         members = ",".join(f"n{k}={url[2 + k]}" for k in NODES)
         for k in NODES:
             self.group.start(f"node{k}", [
-                "etcd", "--name", f"n{k}", "--data-dir", self.node_dir(k),
+                *on(k), "etcd", "--name", f"n{k}", "--data-dir", self.node_dir(k),
                 "--listen-client-urls", url[k - 1], "--advertise-client-urls", url[k - 1],
                 "--listen-peer-urls", url[2 + k], "--initial-advertise-peer-urls", url[2 + k],
                 "--initial-cluster", members, "--initial-cluster-state", "new",
