@@ -35,6 +35,7 @@ static const char *const names[AILINGS] = {"is dead",          "has a slow disk"
 
 static struct {
     uint64_t rng;
+    bool needs_backlog;
     unsigned n; /* of the members that are still to fail */
 } plan;
 
@@ -98,6 +99,7 @@ static void strike(struct sim_member *m, enum ailing how) {
                           how == DEAF ? (unsigned)m->id : id, SIM_CUT);
     for (unsigned id = 1; id <= sim->n_nodes && how == BEHIND; id++)
         sim_net_limit(sim, id, (unsigned)m->id, SLOW_BYTES_PER_S);
+    plan.needs_backlog |= how == BEHIND;
     if (how == REMOVED) remove_member(sim, m, 6);
 }
 
@@ -119,7 +121,14 @@ void sim_ailing_begin(struct sim *sim) {
     }
 }
 
+bool sim_ailing_needs_backlog(void) {
+    bool needs = plan.needs_backlog;
+    plan.needs_backlog = false;
+    return needs;
+}
+
 void sim_ailing_plan(struct sim *sim) {
+    plan.needs_backlog = false;
     plan.rng = sim_fork_rng(sim, "last loss");
     bool is_drawn = rng_between(&plan.rng, 1, 100) <= 85 && sim->sync != SIM_SYNC_NONE;
     plan.n = is_drawn ? (unsigned)rng_between(&plan.rng, 1, 2) : 0;

@@ -474,6 +474,20 @@ static void verify_append(struct sim_client *c, enum replog_ack ack) {
     replog_batch_free(batch);
 }
 
+/* Appends more than a slow link carries in the time that a client may have to wait. */
+static void make_backlog(struct sim_client *c) {
+    struct sim_style *s = &c->style;
+    replog_batch *batch = replog_batch_new();
+    CHECK(batch != NULL);
+    s->value_min = s->value_max = 3000;
+    for (int i = 0; i < 150; i++) {
+        replog_batch_clear(batch);
+        append_sync(c, 0, batch);
+    }
+    s->value_min = 0;
+    replog_batch_free(batch);
+}
+
 /* Reads every record from the first seq on. */
 static void verify_log(struct sim_client *c) {
     replog_read_options options = {.markers = true};
@@ -522,6 +536,7 @@ static void verify_follow(struct sim_client *c) {
     (void)follow_to(c, reader, &read, UINT64_MAX, CATCHES_UP_MS, &err);
     sim_ailing_begin(c->sim);
     verify_append(c, REPLOG_ACK_QUORUM);
+    if (sim_ailing_needs_backlog()) make_backlog(c);
     uint64_t asked_us = sim_now_us(c->sim);
     uint32_t timeout_ms = sim_client_timeout_ms(c);
     replog_status status = REPLOG_DEADLINE_EXCEEDED;
