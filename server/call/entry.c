@@ -96,6 +96,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     p->call = call;
     p->may_forward = stores;
     p->is_brief = e->is_read || (choice && strcmp(choice, "brief") == 0);
+    p->can_continue = choice != NULL;
     p->text[0] = '\0';
     p->size_bytes = stores ? size_bytes : 0;
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);

@@ -44,6 +44,15 @@ static struct target find_target(struct server *s) {
 
 /* ---- The list of passages. Locked, like all functions whose names say so. */
 
+static bool lasts(const struct passage *p) {
+    return p->entry->method->flags & (METHOD_STREAM_IN | METHOD_STREAM_OUT);
+}
+
+static unsigned max_streams(const struct forwards *f) {
+    bool is_old = f->target.kind == TARGET_OTHER && f->target.level < LEVEL_PROOFS;
+    return is_old ? FORWARD_MAX_OLD_STREAMS : FORWARD_MAX_STREAMS;
+}
+
 static void add_locked(struct passage *p) {
     struct forwards *f = p->entry->s->forwards;
     p->next = f->passages;
@@ -51,7 +60,7 @@ static void add_locked(struct passage *p) {
     if (p->next) p->next->at = &p->next;
     f->passages = p;
     f->n_passages++;
-    f->n_streams += p->entry->is_stream;
+    f->n_streams += lasts(p);
 }
 
 static void remove_locked(struct passage *p, enum phase phase) {
@@ -62,7 +71,7 @@ static void remove_locked(struct passage *p, enum phase phase) {
     if (p->next) p->next->at = p->at;
     p->at = NULL;
     f->n_passages--;
-    f->n_streams -= p->entry->is_stream;
+    f->n_streams -= lasts(p);
     relay_free_locked(p);
 }
 
@@ -144,6 +153,7 @@ static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_byt
     struct passage *p = rpc_call_user(out);
     struct forwards *f = p->entry->s->forwards;
     mutex_lock(&f->lock);
+    if (p->entry->is_read) p->replaced_at_ms = 0; /* a former leader can complete a read */
     if (p->phase == PHASE_SENT && p->entry->is_stream)
         relay_reply_locked(p, bytes, size_bytes);
     else if (p->phase == PHASE_SENT)
@@ -262,10 +272,8 @@ void forward_begin(struct passage *p) {
     mutex_lock(&f->lock);
     p->phase = PHASE_WAITS;
     p->give_up_ms = give_up_ms(p->call, now_ms);
-    bool is_old = f->target.kind == TARGET_OTHER && f->target.level < LEVEL_PROOFS;
-    unsigned max_streams = is_old ? FORWARD_MAX_OLD_STREAMS : FORWARD_MAX_STREAMS;
-    bool has_room =
-        f->n_passages < FORWARD_MAX_CALLS && (!p->entry->is_stream || f->n_streams < max_streams);
+    bool has_room = f->n_passages < FORWARD_MAX_CALLS &&
+                    (!p->entry->is_stream || f->n_streams < max_streams(f));
     if (!has_room) {
         static const struct failure full = {
             .status = REPLOG_RESOURCE_EXHAUSTED,
@@ -286,9 +294,10 @@ bool forward_read(struct passage *p) {
     if (!p->may_forward) return false;
     uint64_t now_ms = clock_mono_ms();
     mutex_lock(&f->lock);
-    /* An older leader would ignore filters. */
+    /* An older leader would ignore filters. Half of the places are left to appends. */
     bool goes = f->target.kind == TARGET_OTHER && f->target.level >= LEVEL_NAMES && !p->is_closed &&
-                f->n_passages < FORWARD_MAX_CALLS / 2;
+                f->n_passages < FORWARD_MAX_CALLS / 2 &&
+                (!lasts(p) || f->n_streams < max_streams(f) / 2);
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);
         atomic_store(&p->is_detour, true);
@@ -307,9 +316,8 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
     if (!p || !p->may_forward) return false;
     struct forwards *f = s->forwards;
     if (p->entry->is_read)
-        return why->status == REPLOG_UNAVAILABLE &&
-               !(p->entry->method->flags & METHOD_STREAM_OUT) &&
-               replica_lacks(s->replica, atomic_load(&p->need)) != AILMENT_NONE && forward_read(p);
+        return why->status == REPLOG_UNAVAILABLE && !lasts(p) &&
+               atomic_load(&p->need) != NEED_COPY && forward_read(p);
     if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
         mutex_lock(&f->lock);
         correct(p, why);

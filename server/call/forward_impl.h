@@ -56,6 +56,7 @@ struct passage {
     bool is_brief; /* the client can ask other members, and must not wait at one that is cut off */
     bool may_forward;      /* the client permits it, and the request is stored */
     bool is_refused;       /* the call has ended before the method has seen it */
+    bool can_continue;     /* it has the header replog-forward, as the calls of the libraries do */
     atomic_bool is_detour; /* a read that the handlers of this member do not have */
     bool is_relayed;       /* a stream whose first request has a reply from the leader */
     enum phase phase;

@@ -43,16 +43,17 @@ bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
     return needs_require(s, call, need);
 }
 
-/* The core ends the unary calls that wait for a member which is behind, so they can be
- * forwarded. */
-static bool is_left_to_core(struct server *s, struct passage *p) {
-    return p->may_forward && p->entry->is_read && !(p->entry->method->flags & METHOD_STREAM_OUT) &&
+/* Returns true if a call goes on although this member is behind. The core ends a unary call, which
+ * is then forwarded. A stream waits, unless its client is a library that continues elsewhere. */
+static bool outlasts_lag(struct server *s, struct passage *p) {
+    bool is_unary = !(p->entry->method->flags & METHOD_STREAM_OUT);
+    return p->entry->is_read && (is_unary ? p->may_forward : !p->can_continue) &&
            replica_lacks(s->replica, atomic_load(&p->need)) == AILMENT_BEHIND;
 }
 
 static void review(void *user, struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
-    if (p && !is_left_to_core(user, p)) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
+    if (p && !outlasts_lag(user, p)) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
 }
 
 void needs_review(struct server *s) {

@@ -99,7 +99,7 @@ static void found_end(struct replica_request *request, const struct replica_repl
 
 /* Asks for the last record that the backup must contain. */
 static replog_status ask_for_end(struct backup *b, replog_error *err) {
-    struct core_event event = {.type = CORE_EV_READ_INDEX};
+    struct core_event event = {.type = CORE_EV_READ_INDEX, .read_index.outlasts_lag = true};
     b->end_request = (struct end_request){.request.done = found_end, .backup = b};
     atomic_fetch_add(&b->refs, 1);
     replog_status status = replica_ask(b->s->replica, &b->end_request.request, &event,

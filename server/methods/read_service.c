@@ -488,7 +488,8 @@ static void ask_index(struct read *r) {
     q->request.done = index_done;
     q->read = r;
     r->refs++; /* needs no lock: no other thread can access the read yet */
-    struct core_event ev = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = r->consumer[0]};
+    struct core_event ev = {.type = CORE_EV_READ_INDEX,
+                            .read_index = {.needs_names = r->consumer[0], .outlasts_lag = true}};
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);

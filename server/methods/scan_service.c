@@ -140,7 +140,8 @@ static void held(struct replica_request *request, const struct replica_reply *re
         settle(scan, reply->status, replica_reply_error(reply));
     else
         ask(scan, &scan->index,
-            &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true},
+            &(struct core_event){.type = CORE_EV_READ_INDEX,
+                                 .read_index = {.wait_applied = true, .outlasts_lag = true}},
             indexed);
 }
 

@@ -35,7 +35,7 @@ static const char *const names[AILINGS] = {"is dead",          "has a slow disk"
 
 static struct {
     uint64_t rng;
-    bool needs_backlog;
+    bool has_slow_link, needs_backlog;
     unsigned n; /* of the members that are still to fail */
 } plan;
 
@@ -99,7 +99,7 @@ static void strike(struct sim_member *m, enum ailing how) {
                           how == DEAF ? (unsigned)m->id : id, SIM_CUT);
     for (unsigned id = 1; id <= sim->n_nodes && how == BEHIND; id++)
         sim_net_limit(sim, id, (unsigned)m->id, SLOW_BYTES_PER_S);
-    plan.needs_backlog |= how == BEHIND;
+    if (how == BEHIND) plan.has_slow_link = plan.needs_backlog = true;
     if (how == REMOVED) remove_member(sim, m, 6);
 }
 
@@ -121,6 +121,10 @@ void sim_ailing_begin(struct sim *sim) {
     }
 }
 
+bool sim_ailing_has_slow_link(void) {
+    return plan.has_slow_link;
+}
+
 bool sim_ailing_needs_backlog(void) {
     bool needs = plan.needs_backlog;
     plan.needs_backlog = false;
@@ -128,7 +132,7 @@ bool sim_ailing_needs_backlog(void) {
 }
 
 void sim_ailing_plan(struct sim *sim) {
-    plan.needs_backlog = false;
+    plan.has_slow_link = plan.needs_backlog = false;
     plan.rng = sim_fork_rng(sim, "last loss");
     bool is_drawn = rng_between(&plan.rng, 1, 100) <= 85 && sim->sync != SIM_SYNC_NONE;
     plan.n = is_drawn ? (unsigned)rng_between(&plan.rng, 1, 2) : 0;

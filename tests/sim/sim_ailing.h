@@ -9,6 +9,7 @@
 void sim_ailing_plan(struct sim *sim);
 /* Makes the members fail, if that is planned and has not happened, and the others are whole. */
 void sim_ailing_begin(struct sim *sim);
+bool sim_ailing_has_slow_link(void);
 /* Returns true once after a member has got a slow link. The caller should make it fall behind. */
 bool sim_ailing_needs_backlog(void);
 

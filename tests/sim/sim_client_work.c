@@ -391,7 +391,8 @@ static uint64_t checkpoint_one(struct sim_client *c, uint32_t timeout_ms) {
     if (c->process.dead) return 0;
     sim_trace(c->sim, c->process.who, "checkpoint: %s %" PRIu64 " safe %" PRIu64,
               replog_status_name(status), seq, safe_seq);
-    if (!sim_has_slow_disk(c->sim)) /* that member's store is flushed too late */
+    /* That member's store is flushed too late. */
+    if (!sim_has_slow_disk(c->sim) && !sim_ailing_has_slow_link())
         check_progress(c, asked_us, timeout_ms, "checkpoint", status, err.text);
     return status == REPLOG_OK ? safe_seq : 0;
 }

@@ -269,6 +269,7 @@ struct core_event {
             bool keeps_holds; /* fail if the consumer holds back truncation */
         } consumer;
         struct {
+            bool outlasts_lag; /* do not fail because this member is behind */
             bool wait_applied; /* reply only after the store has applied the index */
             bool needs_names; /* fail if this member does not know the consumers and sessions yet */
         } read_index;

@@ -20,7 +20,7 @@ struct link_flow {
 
 /* Begins with a small limit, for a new stream. */
 void link_flow_start(struct link_flow *f);
-/* Notes a message with a new round. `ahead_bytes` are in flight before it. */
+/* Notes a message with a new round. `ahead_bytes` are in flight, with those of the message. */
 void link_flow_asked(struct link_flow *f, uint64_t round, uint64_t ahead_bytes, uint64_t now_ms);
 /* Notes a reply of the follower. `most_bytes` is the highest limit. */
 void link_flow_answered(struct link_flow *f, uint64_t round, uint64_t durable_seq,

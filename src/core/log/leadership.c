@@ -130,8 +130,8 @@ static bool is_close(const struct core *c, const struct core_peer *to) {
 static void update_claim(struct core *c) {
     struct claim *claim = &c->handover_claim;
     const struct vitals *v = &c->vitals;
-    bool is_fit = c->leader && !core_is_stalled(v->stalls) && !v->is_behind && !v->is_unheard &&
-                  !v->lacks_links && !c->space.is_low && !c->seeding.is_needed;
+    bool is_fit = c->leader && !core_is_leader(c) && !core_is_stalled(v->stalls) && !v->is_behind &&
+                  !v->is_unheard && !v->lacks_links && !c->space.is_low && !c->seeding.is_needed;
     if (!is_fit && claim->from_ms < c->now_ms + FIT_MS) claim->from_ms = c->now_ms + FIT_MS;
     claim->is_made = c->now_ms >= claim->from_ms;
 }
@@ -160,6 +160,7 @@ void leadership_tick(struct core *c, struct core_effects *fx) {
     if (!h->id) grant_claim(c);
     if (!h->id) return;
     const char *why = obstacle(c, h->id, &to);
+    if (!why && !h->token && !h->has_begun && !to->report.seeks_lead) why = "it has withdrawn";
     bool is_late = c->now_ms >= h->deadline_ms;
     if (!why && h->has_begun && !raft_transferring(c->raft)) why = "it has not taken over in time";
     if (!why && is_late) why = h->has_begun ? "it has not taken over yet" : "it is catching up";

@@ -187,8 +187,8 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
     struct replication *r = &p->replication;
     struct peer_msg msg = {.kind = PEER_RAFT, .blocks = blocks};
     msg.raft = raft_append_header(c->raft, p->incarnation, r->next_seq - 1);
-    note_round(c, r, msg.raft.round);
     window_add(&r->inflight, last_seq, blocks.size_bytes);
+    note_round(c, r, msg.raft.round);
     link_flow_sent(&r->flow, last_seq, r->inflight.bytes, c->now_ms);
     r->copied_bytes += blocks.size_bytes;
     r->sent_ms = c->now_ms;

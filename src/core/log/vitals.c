@@ -69,7 +69,7 @@ static bool is_behind(struct core *c, const struct core_peer *leader) {
     struct vitals *v = &c->vitals;
     if (!leader || !c->raft) return false;
     bool lacks_log = v->owed_seq > raft_commit(c->raft);
-    if ((lacks_log && (v->is_behind || c->now_ms - v->owed_ms >= BEHIND_MS)) ||
+    if ((lacks_log && c->now_ms - v->owed_ms >= (v->is_behind ? BEHIND_MS / 3 : BEHIND_MS)) ||
         c->replay.lag_ms >= leader->report.store_lag_ms + 2 * (uint64_t)BEHIND_MS)
         v->behind_until_ms = c->now_ms + BEHIND_MS;
     return c->now_ms < v->behind_until_ms;

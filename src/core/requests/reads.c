@@ -38,7 +38,7 @@ struct read_wait {
     uint64_t term;          /* in which it was rejected */
     uint64_t peer, peer_context; /* the other member, and the context of its request */
     uint64_t deadline_ms;
-    bool wait_applied, needs_names;
+    bool wait_applied, needs_names, outlasts_lag;
 };
 
 /* ---- Queues */
@@ -142,6 +142,7 @@ void reads_request(struct core *c, const struct core_event *event, struct core_e
     }
     r->wait_applied = event->read_index.wait_applied;
     r->needs_names = event->read_index.needs_names;
+    r->outlasts_lag = event->read_index.outlasts_lag;
 }
 
 void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
@@ -275,7 +276,7 @@ static bool end_leaderless(struct core *c, enum read_stage stage, const struct r
 static bool end_behind(struct core *c, enum read_stage stage, const struct read_wait *r,
                        struct core_effects *fx) {
     (void)stage;
-    if (r->token == 0 || is_refusal(r)) return false;
+    if (r->token == 0 || r->outlasts_lag || is_refusal(r)) return false;
     fx_fail(c, fx, r->token, REPLOG_UNAVAILABLE,
             "this member is behind the leader: ask another one");
     return true;

@@ -140,6 +140,8 @@ static enum seed_state write_piece(struct seed_target *t, struct slice message, 
     struct seed_reply reply;
     struct seed_sum sum = t->sum;
     replog_status status = decode(t, message, &reply, &sum, err);
+    if (status == REPLOG_OK && t->id && reply.id != t->id)
+        status = error_set(err, REPLOG_ABORTED, "the source has begun another transfer");
     if (status == REPLOG_OK) status = t->store->ops->write(t->store, t->ops, t->n_ops, 0, err);
     if (status == REPLOG_RESOURCE_EXHAUSTED) return SEED_FULL;
     if (status != REPLOG_OK) return end(t, SEED_FAILED);
