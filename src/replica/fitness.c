@@ -20,15 +20,17 @@ static const struct {
     const char *text;
     const char *advice; /* NULL: ask another member */
 } table[AILMENT_NONE] = {
-    [AILMENT_LOOP_STANDS] = {BIT(NEED_LOOP) | OWN | CURRENT | LEADER, "its run loop is stuck"},
-    [AILMENT_STOPPING] = {PROBES, "stopping"}, /* the methods end their calls in order */
+    [AILMENT_LOOP_STANDS] = {BIT(NEED_LOOP) | OWN | CURRENT | LEADER,
+                             .text = "its run loop is stuck"},
+    [AILMENT_STOPPING] = {PROBES, .text = "stopping"}, /* the methods end their calls in order */
     [AILMENT_SUPERSEDED] = {BIT(NEED_COPY) | CURRENT | LEADER,
-                            "'replog recover' has replaced its cluster by a new one"},
-    [AILMENT_DIVERGED] = {CURRENT | LEADER, "the leader lacks records that are committed here"},
+                            .text = "'replog recover' has replaced its cluster by a new one"},
+    [AILMENT_DIVERGED] = {CURRENT | LEADER,
+                          .text = "the leader lacks records that are committed here"},
     [AILMENT_REMOVED] = {BIT(NEED_COPY) | CURRENT | LEADER,
-                         "this member was removed from the cluster"},
-    [AILMENT_LEADER_REFUSES] = {CURRENT | LEADER, "other members refuse this one"},
-    [AILMENT_REFUSED] = {LEADER, "other members refuse this one"},
+                         .text = "this member was removed from the cluster"},
+    [AILMENT_LEADER_REFUSES] = {CURRENT | LEADER, .text = "other members refuse this one"},
+    [AILMENT_REFUSED] = {LEADER, .text = "other members refuse this one"},
     [AILMENT_NO_CLUSTER] = {OWN | CURRENT | LEADER, "this member belongs to no cluster yet",
                             ": create one with 'replog init', or ask another member"},
     [AILMENT_MAJORITY_LOST] = {CURRENT | LEADER, "no leader is known",
@@ -36,19 +38,22 @@ static const struct {
                                "knows no leader, ask another one, or retry later"},
     [AILMENT_CUT_OFF] = {CURRENT | LEADER, "no leader is known",
                          ": while this member knows no leader, ask another one, or retry later"},
-    [AILMENT_NO_LEADER] = {LEADER, "no leader is known"}, /* calls wait for an election */
-    [AILMENT_LOG_STALLED] = {CURRENT, "a write to its log takes longer than stall_ms"},
-    [AILMENT_STORE_STALLED] = {STORE, "its store has applied nothing for stall_ms"},
-    [AILMENT_READS_STALLED] = {OWN | CURRENT, "a read from its disk takes longer than stall_ms"},
-    [AILMENT_UNHEARD] = {CURRENT | LEADER, "its messages do not reach the leader"},
-    [AILMENT_JOINING] = {READY, "this member is joining or leaving the cluster"},
-    [AILMENT_SEEDING] = {BIT(NEED_COPY) | STORE, "the store is being filled"},
-    [AILMENT_DAMAGED] = {READY, "the log is damaged"},
-    [AILMENT_SPACE_LOW] = {READY, "disk space is low"},
-    [AILMENT_CATCHING_UP] = {READY, "the log is catching up"},
+    [AILMENT_NO_LEADER] = {LEADER, .text = "no leader is known"}, /* calls wait for an election */
+    [AILMENT_LOG_STALLED] = {CURRENT, .text = "a write to its log takes longer than stall_ms"},
+    [AILMENT_STORE_STALLED] = {STORE, .text = "its store has applied nothing for stall_ms"},
+    [AILMENT_READS_STALLED] = {OWN | CURRENT,
+                               .text = "a read from its disk takes longer than stall_ms"},
+    [AILMENT_UNHEARD] = {CURRENT | LEADER, .text = "its messages do not reach the leader"},
+    [AILMENT_JOINING] = {READY, .text = "this member is joining or leaving the cluster"},
+    [AILMENT_SEEDING] = {BIT(NEED_COPY) | STORE, .text = "the store is being filled"},
+    [AILMENT_DAMAGED] = {READY, .text = "the log is damaged"},
+    [AILMENT_SPACE_LOW] = {READY, .text = "disk space is low"},
+    [AILMENT_CATCHING_UP] = {READY, .text = "the log is catching up"},
     /* It is healthy, because it forwards these calls. */
-    [AILMENT_BEHIND] = {BIT(NEED_LOG) | BIT(NEED_STORE) | READY, "it is behind the leader"},
-    [AILMENT_LACKS_LINKS] = {READY, "it is not connected to all running voters in both directions"},
+    [AILMENT_BEHIND] = {BIT(NEED_LOG) | BIT(NEED_STORE) | READY, .text = "it is behind the leader"},
+    [AILMENT_LACKS_LINKS] = {READY,
+                             .text =
+                                 "it is not connected to all running voters in both directions"},
 };
 
 static const uint32_t stalls =
