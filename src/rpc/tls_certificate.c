@@ -140,8 +140,9 @@ void tls_warn_of_expiry(SSL *ssl, struct logger *log, const char *address) {
 
 static void add_flaw(struct tls_report *report, enum tls_flaw flaw, const char *what,
                      const char *why) {
+    const struct rpc_identity identity = report->identity; /* gcc suspects an overlap otherwise */
     (void)snprintf(report->flaws[flaw], sizeof report->flaws[flaw],
-                   "the certificate (%.80s) %s%.100s", report->identity.name, what, why);
+                   "the certificate (%.80s) %s%.100s", identity.name, what, why);
 }
 
 /* Verifies the certificate as the other side does, but at any time. Returns OpenSSL's result. */
