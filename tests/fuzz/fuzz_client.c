@@ -74,8 +74,11 @@ struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, u
                                 const struct rpc_handlers *handlers, void *user,
                                 const struct rpc_header *headers, size_t n) {
     (void)timeout_ms;
-    CHECK(n == 0 || (n == 1 && strcmp(headers[0].name, "replog-forward") == 0));
-    CHECK(channel && strncmp(path, "/replog.v1.Log/", 15) == 0 && n_calls < MAX_CALLS);
+    for (size_t i = 0; i < n; i++)
+        CHECK(!strcmp(headers[i].name, "replog-forward") ||
+              !strcmp(headers[i].name, "replog-cluster"));
+    CHECK(!strncmp(path, "/replog.v1.Log/", 15) || !strcmp(path, "/grpc.health.v1.Health/Check"));
+    CHECK(channel && n_calls < MAX_CALLS);
     struct rpc_call *call = calloc(1, sizeof *call);
     CHECK(call != NULL);
     *call = (struct rpc_call){.channel = channel, .handlers = *handlers, .user = user, .refs = 2};
@@ -97,7 +100,7 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     if (strcmp(name, "replog-outcome") == 0) return outcomes[strlen(call->leader) % 4];
     if (strcmp(name, "replog-actual-seq") == 0)
         return outcomes[strlen(call->leader) % 4] ? "7" : NULL;
-    CHECK(strcmp(name, "replog-leader") == 0);
+    CHECK(strcmp(name, "replog-leader") == 0 || strcmp(name, "replog-cluster") == 0);
     return call->leader[0] ? call->leader : NULL;
 }
 static bool is_open(const struct rpc_call *call) {

@@ -587,13 +587,15 @@ static bool answers_get(const struct sim_client *c, uint64_t id) {
     replog_client *lib;
     void *value = NULL;
     size_t value_bytes;
-    uint64_t seq;
+    uint64_t seq, n_before = sim_gets_served(c->sim, id);
     CHECK(replog_client_open(sim_rpc_client_address(id), &options, &lib, NULL) == REPLOG_OK);
     replog_status status = replog_get(lib, key.data, key.size_bytes, false, PROBE_MS, &value,
                                       &value_bytes, &seq, NULL);
     replog_client_close(lib);
     if (status == REPLOG_OK) free(value);
-    return status == REPLOG_OK || status == REPLOG_NOT_FOUND;
+    /* A member with a slow link is well, although it may have to forward. */
+    bool is_own = sim_gets_served(c->sim, id) > n_before || sim_ailing_has_slow_link();
+    return is_own && (status == REPLOG_OK || status == REPLOG_NOT_FOUND);
 }
 
 static bool has_time_to_probe(const struct sim_client *c) {

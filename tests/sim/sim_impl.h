@@ -48,8 +48,9 @@ struct sim {
 
     /* random, but constant during the run */
     enum sim_sync sync;
-    uint32_t priorities[SIM_MAX_NODES + 1]; /* by id, as in struct core_limits */
-    struct core_options core_options;       /* without self and seed */
+    uint64_t gets_served[SIM_MAX_NODES + 1]; /* by id, from its own store */
+    uint32_t priorities[SIM_MAX_NODES + 1];  /* by id, as in struct core_limits */
+    struct core_options core_options;        /* without self and seed */
     uint32_t segment_bytes, pool_segments;
     uint64_t pace_floor_ns; /* a high one makes leaders park appends; 0: as in replogd */
     size_t slice_bytes;     /* of the store worker: small steps make stores lag; 0: as in replogd */
