@@ -41,7 +41,7 @@ build() {
     etcd) compile_go etcd etcd.go && compile_go crowd_etcd crowd.go crowd_etcd.go ;;
     limits) compile limits -lxxhash -lpthread ;;
     floor) compile floor ;;
-    store) compile store src/store/store_rocksdb.c src/base/*.c -lrocksdb -lxxhash -lpthread ;;
+    store) compile store src/store/*rocksdb*.c src/{disk,base}/*.c -lrocksdb -lxxhash -lpthread ;;
     esac
 }
 
