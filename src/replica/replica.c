@@ -538,6 +538,7 @@ void replica_free(struct replica *r) {
     core_close(r->core);
     apply_close(r->applier);
     snapshots_free(r->snapshots);
+    if (r->seeds && r->store) seed_shelf_sweep(r->seeds, true);
     seed_shelf_free(r->seeds);
     if (r->store) r->io->close_store(r->io->ctx, r->store);
     wal_close(r->wal);
