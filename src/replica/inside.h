@@ -1,5 +1,5 @@
-/* inside.h: access to the internal state of a replica, for the simulator and tests. Only replica.c,
- * which implements it, may include it in src/ and server/. */
+/* inside.h: access to the internal state of a replica, for the simulator and tests. Only
+ * replica_queries.c, which implements it, may include it in src/ and server/. */
 #ifndef REPLICA_INSIDE_H
 #define REPLICA_INSIDE_H
 

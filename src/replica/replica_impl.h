@@ -1,0 +1,58 @@
+/* replica_impl.h: the parts of a replica. replica.c assembles them, and replica_queries.c lets other
+ * threads read their state. */
+#ifndef REPLICA_REPLICA_IMPL_H
+#define REPLICA_REPLICA_IMPL_H
+
+#include "replica/replica.h"
+#include "replica/run_loop.h"
+#include "replica/workers/store_space.h"
+
+struct replica {
+    struct replica_options options;
+    const struct replica_io *io;
+    struct replica_owner owner;
+    const struct replica_observer *observer;
+
+    struct wal *wal;
+    struct reserve log_reserve;
+    struct store_space store_space;
+    struct store *store;
+    struct applier *applier;
+    struct core *core; /* only used within a turn */
+    struct inbox inbox;
+
+    struct fill_worker *fill;
+    struct write_worker *writer;
+    struct store_worker *applying;
+    struct read_workers *readers[READ_KINDS];
+    struct feed_worker *feeds;
+    struct lookup_worker lookups;
+    struct seed_target *seed;
+    struct snapshots *snapshots;
+    struct seed_shelf *seeds;
+    struct scrub_worker *scrub;
+    struct age_file *ages;
+    struct streams *streams;
+    struct run_loop *loop;
+    struct watchdog *watchdog;
+
+    struct mutex view_lock;
+    struct replica_view view;
+    struct replica_waiting waiting[REPLICA_MAX_WAITING]; /* under the same lock */
+    unsigned n_waiting;
+    struct replica_holding holding[REPLICA_MAX_HOLDING]; /* under the same lock */
+    unsigned n_holding;
+    struct replica_client_address client_addresses[CORE_MAX_PEERS]; /* under the same lock */
+    /* Copies of members of the view, which can be read without its lock. */
+    _Atomic uint64_t readable_seq;
+    _Atomic uint32_t ailments; /* see fitness.h; without AILMENT_DAMAGED */
+    uint32_t view_ailments;    /* those that the last view has shown; only used within a turn */
+    atomic_bool is_seeding, draining, damaged;
+    struct mutex damage_lock;  /* held while the store is set aside */
+    atomic_bool must_restart;  /* the store was set aside, or has to be opened again */
+    atomic_bool can_repair;    /* other members may have copies of damaged data */
+    atomic_bool has_lost_data; /* the store is damaged, and nobody can repair it */
+    struct replica_stats stats;
+};
+
+#endif

@@ -1,0 +1,213 @@
+/* replica_queries.c: the functions of replica.h and inside.h that read the state of a replica. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "base/logger.h"
+#include "replica/inside.h"
+#include "replica/replica_impl.h"
+
+/* ---- State */
+
+void replica_view(struct replica *r, struct replica_view *view) {
+    mutex_lock(&r->view_lock);
+    *view = r->view;
+    mutex_unlock(&r->view_lock);
+}
+
+enum ailment replica_lacks(const struct replica *r, enum need need) {
+    uint32_t ailments = atomic_load(&r->ailments);
+    if (replica_is_damaged(r)) ailments |= 1u << AILMENT_DAMAGED;
+    return ailments ? fitness_lack(ailments, need) : AILMENT_NONE;
+}
+
+uint64_t replica_readable_seq(const struct replica *r) {
+    return atomic_load(&r->readable_seq);
+}
+
+bool replica_is_draining(const struct replica *r) {
+    return atomic_load(&r->draining);
+}
+
+uint64_t replica_quorum_bytes(const struct replica *r) {
+    return core_quorum_bytes(r->core);
+}
+
+struct store_lags replica_store_lags(const struct replica *r) {
+    return core_store_lags(r->core);
+}
+
+bool replica_is_damaged(const struct replica *r) {
+    return atomic_load(&r->damaged) || atomic_load(&r->has_lost_data);
+}
+
+void replica_report_damage(struct replica *r, const char *text) {
+    log_problem(r->io->log, LOG_ERROR, "read_found_damage", log_text("error", text));
+    atomic_store(&r->damaged, true);
+}
+
+bool replica_client_address(struct replica *r, uint64_t member, char *address, size_t size) {
+    mutex_lock(&r->view_lock);
+    const struct config_member *m = config_find(&r->view.config, member);
+    const char *text = m ? m->address : "", *own = r->options.core.client_address;
+    /* If this member advertises an address, the others probably do, too. */
+    bool is_known = m && (member == r->view.self || own[0] == '\0');
+    if (member == r->view.self && own[0]) text = own;
+    for (unsigned i = 0; m && i < CORE_MAX_PEERS; i++) {
+        const struct replica_client_address *a = &r->client_addresses[i];
+        if (a->incarnation != m->incarnation) continue;
+        is_known = true;
+        if (a->address[0]) text = a->address;
+    }
+    (void)snprintf(address, size, "%s", text);
+    mutex_unlock(&r->view_lock);
+    return is_known;
+}
+
+const struct replica_stats *replica_stats(const struct replica *r) {
+    return &r->stats;
+}
+
+size_t replica_inbox_bytes(struct replica *r) {
+    return queue_size_bytes(&r->inbox.events);
+}
+
+bool replica_must_reopen(const struct replica *r) {
+    return r->wal && (wal_must_reopen(r->wal) || atomic_load(&r->must_restart));
+}
+
+size_t replica_write_queue_bytes(struct replica *r) {
+    return write_worker_queue_bytes(r->writer);
+}
+
+uint64_t replica_store_memory_bytes(const struct replica *r) {
+    return r->store->ops->memory_bytes(r->store);
+}
+
+struct wal *replica_log(struct replica *r) {
+    return r->wal;
+}
+
+replog_status replica_get(struct replica *r, struct slice key, struct buffer *value, uint64_t *seq,
+                          replog_error *err) {
+    if (!r->store) return error_set(err, REPLOG_UNAVAILABLE, "this member has stopped");
+    if (atomic_load(&r->is_seeding))
+        return error_set(err, REPLOG_UNAVAILABLE,
+                         "the store of this member is being filled: ask another member");
+    replog_status status = r->store->ops->get(r->store, key, value, seq, err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    return status;
+}
+
+uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes) {
+    return seed_target_bytes(r->seed, total_bytes);
+}
+
+void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s) {
+    atomic_store(&r->stats.certificate_expires_s, expires_s);
+}
+
+struct store *replica_store(struct replica *r) {
+    return atomic_load(&r->is_seeding) ? NULL : r->store;
+}
+
+struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind) {
+    return r->readers[kind];
+}
+
+struct logger *replica_logger(const struct replica *r) {
+    return r->io->log;
+}
+
+struct seed_shelf *replica_seeds(struct replica *r) {
+    return r->seeds;
+}
+
+struct snapshots *replica_snapshots(struct replica *r) {
+    return r->snapshots;
+}
+
+/* ---- Other members */
+
+struct rpc_channel *replica_channel(struct replica *r, uint64_t incarnation) {
+    return streams_channel(r->streams, incarnation);
+}
+
+struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation) {
+    return streams_forward_channel(r->streams, incarnation);
+}
+
+unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_MAX_WAITING]) {
+    mutex_lock(&r->view_lock);
+    unsigned n = r->n_waiting;
+    memcpy(out, r->waiting, n * sizeof *out);
+    mutex_unlock(&r->view_lock);
+    return n;
+}
+
+unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_MAX_HOLDING]) {
+    mutex_lock(&r->view_lock);
+    unsigned n = r->n_holding;
+    memcpy(out, r->holding, n * sizeof *out);
+    mutex_unlock(&r->view_lock);
+    return n;
+}
+
+static void describe(struct replica *r, struct peer_hello *hello) {
+    struct wal_identity identity = wal_identity(r->wal);
+    mutex_lock(&r->view_lock);
+    *hello = (struct peer_hello){.from = r->view.self,
+                                 .incarnation = identity.incarnation,
+                                 .cluster_id = identity.cluster_id,
+                                 .bootstrap = (uint32_t)identity.bootstrap,
+                                 .config_seq = r->view.config_seq,
+                                 .version = PEER_VERSION,
+                                 .level = r->options.core.max_level,
+                                 .address = r->options.core.address};
+    mutex_unlock(&r->view_lock);
+}
+
+static void introduce_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct replica *r = rpc_call_user(call);
+    char texts[PEER_TEXT_BYTES] = "";
+    struct peer_hello hello;
+    struct buffer reply = {0};
+    if (!peer_decode_hello(bytes, size_bytes, texts, &hello)) {
+        rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed introduction");
+        return;
+    }
+    streams_introduced(&r->inbox, &hello, texts);
+    describe(r, &hello);
+    peer_encode_hello(&reply, &hello);
+    (void)rpc_send(call, &(struct rpc_piece){reply.data, reply.size_bytes, NULL}, 1);
+    rpc_finish(call, reply.failed ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_OK, NULL);
+    buffer_free(&reply);
+}
+
+const struct rpc_handlers replica_introduce_handlers = {.message = introduce_message};
+
+struct streams *replica_streams(struct replica *r) {
+    return r->streams;
+}
+
+/* ---- For checkers and tests (inside.h) */
+
+const struct core *replica_core(const struct replica *r) {
+    return r->core;
+}
+
+const struct applier *replica_applier(const struct replica *r) {
+    return r->applier;
+}
+
+struct inbox *replica_inbox(struct replica *r) {
+    return &r->inbox;
+}
+
+bool replica_hears(struct replica *r, uint64_t incarnation) {
+    return streams_hears(r->streams, incarnation);
+}
+
+struct rpc_call *replica_stream_call(struct replica *r, uint64_t stream) {
+    return streams_inbound_call(r->streams, stream);
+}
