@@ -17,8 +17,7 @@ target_include_directories(sim_world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_
 
 # The simulator with faults, clients of the real library, and the oracle that checks their answers.
 add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c sim_versions.c
-               sim_ailing.c
-               sim_priority.c
+               sim_shape.c sim_ailing.c sim_priority.c
                sim_client.c sim_client_work.c sim_backup.c sim_scan.c sim_intruder.c
                ${CMAKE_SOURCE_DIR}/client/cli/files/backup_stream.c
                sim_oracle.c sim_oracle_content.c sim_oracle_read.c sim_oracle_names.c

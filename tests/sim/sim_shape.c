@@ -1,0 +1,94 @@
+#include "sim_shape.h"
+
+#include <stdio.h>
+
+#include "sim_node.h"
+#include "sim_priority.h"
+#include "sim_versions.h"
+
+static void draw_options(struct sim *sim, uint64_t *rng) {
+    struct core_options *o = &sim->core_options;
+    uint32_t election_ms = (uint32_t)rng_between(rng, 200, 800);
+    uint32_t heartbeat_ms = (uint32_t)rng_between(rng, 20, election_ms / 4);
+    sim->segment_bytes = (uint32_t)rng_between(rng, 1, 3) * 65536;
+    sim->pool_segments = (uint32_t)rng_between(rng, 0, 3);
+    unsigned mode = (unsigned)rng_between(rng, 1, 100);
+    sim->sync = mode <= 64 ? SIM_SYNC_ALWAYS : mode <= 90 ? SIM_SYNC_BATCH : SIM_SYNC_NONE;
+    bool small = rng_between(rng, 0, 1);
+    sim_priority_plan(sim);
+    o->heartbeat_ms = heartbeat_ms;
+    o->election_ms = election_ms;
+    o->stall_ms = (uint32_t)rng_between(rng, 500, 3000);
+    o->peer_window_bytes = small ? rng_between(rng, 4096, 65536) : 8u << 20;
+    o->tail_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 2048, 65536) : 8u << 20;
+    o->apply_given_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 1024, 65536) : 8u << 20;
+    o->pending_bytes = rng_between(rng, 0, 3) ? 16u << 20 : rng_between(rng, 20000, 200000);
+    o->checkpoint_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 2000, 200000) : 64u << 20;
+    o->checkpoint_ms = rng_between(rng, 0, 1) ? rng_between(rng, 100, 3000) : 60000;
+    o->acks_are_durable = sim->sync != SIM_SYNC_NONE;
+    if (rng_between(rng, 1, 100) <= 30) o->retain_bytes = rng_between(rng, 50000, 400000);
+    if (rng_between(rng, 1, 100) <= 10) o->retain_ms = rng_between(rng, 500, 5000);
+    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
+        struct config_member *c = &o->cluster.members[o->cluster.n_members++];
+        c->id = id;
+        snprintf(c->address, sizeof c->address, "node%u:7400", (unsigned)id);
+    }
+}
+
+/* Some runs have a retention by time that is much longer than the run. Whatever the wall clocks do,
+ * it must drop nothing. */
+static void draw_retention(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "retention");
+    if (rng_between(&rng, 1, 100) > 40) return;
+    sim->core_options.retain_bytes = 0;
+    sim->core_options.retain_ms =
+        rng_between(&rng, SIM_LONG_RETENTION_MS, 40 * SIM_LONG_RETENTION_MS);
+}
+
+static unsigned draw_n_nodes(uint64_t *rng) {
+    static const unsigned often[] = {3, 3, 3, 3, 5, 5, 5, 4, 2, 1, 7, 6};
+    return often[rng_between(rng, 0, sizeof often / sizeof *often - 1)];
+}
+
+/* Draws how spare segments are filled. Some segments are so large that this takes several steps. */
+static void draw_spares(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "spares");
+    sim->fills_ahead = rng_between(&rng, 1, 100) <= 80;
+    if (rng_between(&rng, 1, 100) <= 10)
+        sim->segment_bytes = (uint32_t)rng_between(&rng, 17, 32) * 65536;
+}
+
+/* Lets some leaders take their stores for slow, so that they park appends. Lets some stores apply
+ * the log in small steps, so that they lag. */
+static void draw_slices(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "slices"), pace_rng = sim_fork_rng(sim, "pace");
+    if (rng_between(&pace_rng, 1, 100) <= 30)
+        sim->pace_floor_ns = rng_between(&pace_rng, 500, 20000);
+    if (rng_between(&rng, 1, 100) > 40) return;
+    sim->slice_bytes = rng_between(&rng, 500, 8000);
+}
+
+/* Lets some runs read the whole log early. replogd does so after an hour. */
+static void draw_scrub(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "scrub");
+    if (rng_between(&rng, 1, 100) <= 30) sim->scrub_ms = rng_between(&rng, 200, 8000);
+}
+
+/* Lets some runs keep so few sessions that old ones are evicted. */
+static void draw_sessions(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "sessions");
+    if (rng_between(&rng, 1, 100) <= 20) sim->max_sessions = rng_between(&rng, 1, 6);
+    sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
+}
+
+void sim_shape_draw(struct sim *sim, uint64_t *rng) {
+    unsigned n_nodes = draw_n_nodes(rng);
+    sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
+    draw_options(sim, rng);
+    draw_spares(sim);
+    draw_slices(sim);
+    draw_sessions(sim);
+    draw_scrub(sim);
+    sim_versions_draw(sim);
+    draw_retention(sim);
+}
