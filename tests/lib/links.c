@@ -120,7 +120,7 @@ static void take(long from, unsigned char *ip, size_t size_bytes) {
     l->carried_bytes += size_bytes;
 }
 
-/* Delivers what is due. Returns the microseconds until the next packet is. */
+/* Delivers the packets that are due. Returns the delay of the next one, in microseconds. */
 static long deliver(void) {
     long now = now_us(), wait_us = IDLE_US;
     for (long from = 1; from <= n_hosts; from++) {

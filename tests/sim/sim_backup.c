@@ -49,7 +49,7 @@ uint64_t sim_backup_member(void) {
     return backup.asked;
 }
 
-/* Checks that a call delivers what was committed, or ends, so that another member is asked. */
+/* Checks that a call delivers the committed records, or ends, so that another member is asked. */
 static void check_progress(struct sim *sim) {
     uint64_t now_us = sim_now_us(sim);
     if (!backup.asked || now_us < sim_healed_us(sim) || !sim_must_progress(sim) ||

@@ -41,8 +41,8 @@ void store_space_destroy(struct store_space *s);
 void store_space_set_low(struct store_space *s, uint64_t low_bytes);
 
 /* Updates is_short if that is due, and frees the space of deleted values while it is true.
- * `applied_bytes` counts what was written to the store. Returns the time until the next call is
- * needed without a write, or WORKER_SLEEPS. */
+ * `applied_bytes` counts what was written to the store. Returns the delay after which it must be
+ * called again even without a write, or WORKER_SLEEPS. */
 uint64_t store_space_measure(struct store_space *s, struct store *store, uint64_t applied_bytes);
 
 /* Frees the reserve, because the store needs some space while it is opened. */
