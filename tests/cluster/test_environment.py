@@ -12,7 +12,8 @@ def check_slow_link(t, language):
     Driver(t, language, "127.0.0.1:1").close()  # installs the client while there is a network
     run = own_network(t)
     c = t.cluster(1)
-    needs(run("tc qdisc add dev lo root tbf rate 2mbit burst 16k latency 50ms").rc == 0, "no tbf")
+    needs(run("tc qdisc add dev lo root tbf rate 2mbit burst 16k latency 50ms").rc == 0,
+          "this kernel has no tbf")
     client, value = Driver(t, language, c.endpoints), os.urandom(1000000)
     seq, _ = client.append(("put", b"large", value))
     check(client.value("get", b"large") == (value, seq), "the value and its seq")

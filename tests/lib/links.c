@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 enum { MAX_HOSTS = 7, MTU = 9000, QUEUE_US = 40000, IDLE_US = 100000, BURST = 32 };
+enum { NOT_PERMITTED = 77 }; /* exit status: this machine grants no namespaces or no TUN devices */
 static const uint32_t network = 0x0a4d0000;
 
 struct packet {
@@ -60,7 +61,7 @@ static void set_address(int control, unsigned long request, uint32_t address) {
 }
 
 static void make_host(unsigned id) {
-    require(!unshare(CLONE_NEWNET), "namespace");
+    if (unshare(CLONE_NEWNET) || access("/dev/net/tun", R_OK | W_OK)) exit(NOT_PERMITTED);
     int name = open("/proc/self/ns/net", O_RDONLY), control = socket(AF_INET, SOCK_DGRAM, 0);
     files[id] = (struct pollfd){.fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK), .events = POLLIN};
     struct ifreq tun = {.ifr_name = "link0", .ifr_flags = IFF_TUN | IFF_NO_PI};

@@ -10,6 +10,7 @@ from harness import check, needs, spawn
 
 SOURCE = os.path.splitext(os.path.abspath(__file__))[0] + ".c"
 CLIENT = 5  # the host of the clients; the members are on the hosts with their ids
+NOT_PERMITTED = 77  # the exit status of links.c
 
 
 def address_of(host):
@@ -26,7 +27,9 @@ class Links:
         self.process = spawn([program, str(CLIENT)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                              text=True)
         self.files = {i + 1: self.process.stdout.readline().strip() for i in range(CLIENT)}
-        needs(self.files[CLIENT], "no network namespaces here")
+        status = None if self.files[CLIENT] else self.process.wait()
+        needs(status != NOT_PERMITTED, "no network namespaces here")
+        check(status is None, f"links.c has ended with status {status}")
         with open(self.files[CLIENT], "rb") as namespace:
             check(ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0, "setns")
 
