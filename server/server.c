@@ -80,6 +80,7 @@ static void on_tick(void *user) {
 
 static void on_fitness(void *user) {
     needs_review(user);
+    reads_review(user);
 }
 
 static replog_status open_store(void *ctx, const char *dir, struct store **store,

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/probe.h"
 #include "rpc/tls.h"
 #include "wire/consumer.h"
 
@@ -217,10 +218,11 @@ static replog_status wait_room_locked(replog_client *c, struct client_append *a,
     bool in_time = true;
     while (!c->stopping && !has_room(c, size_bytes)) {
         if (in_callback || !in_time) {
+            const char *cause = client_delay_text_locked(c);
             return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
                              "window is full: %u appends, %llu bytes in flight%s%s", c->in_flight,
                              (unsigned long long)c->in_flight_bytes,
-                             c->last_failure[0] ? "; last failure: " : "", c->last_failure);
+                             cause[0] ? "; last failure: " : "", cause);
         }
         c->room_waiters++;
         uint64_t deadline_ms = a->deadline_ms;

@@ -38,9 +38,9 @@ enum {
     CLIENT_MAX_ENDPOINTS = 15, /* limit of those that the application names */
     CLIENT_MAX_KNOWN = 64,     /* the same with those that members name, also before they moved */
     CLIENT_MAX_ADDRESS = 255,
-    CLIENT_TIMEOUT_MS = 10000,
     CLIENT_WINDOW = 256,
     CLIENT_WINDOW_BYTES = 16 * 1024 * 1024,
+    CLIENT_READ_AHEAD_BYTES = 8 << 20,         /* fills a long link */
     CLIENT_SEND_QUEUE_BYTES = 4 * 1024 * 1024, /* limit of the send queue of one call */
     CLIENT_KEEPALIVE_MS = 1000,                /* a dead member is detected after twice this time */
     CLIENT_READ_SILENCE_MS = 2500, /* a member sends a waiting reader something every 2 s */
@@ -334,6 +334,9 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
 /* Does the same, and records the leader if the reply names one. Returns true if the leader is
  * another member, which the caller should try at once. */
 bool client_endpoint_failed_locked(replog_client *c, const struct client_call *call);
+/* Returns the failure that explains why appends are late, or "". A leader that is connected has not
+ * failed: it holds appends back while its links or its disk are full. */
+const char *client_delay_text_locked(const replog_client *c);
 /* Returns the status with which a call has ended for this library. If a member and this client do
  * not accept each other's certificates, another member may be fine. That is therefore UNAVAILABLE,
  * until all endpoints have refused this client, or were refused by it. The same holds for

@@ -95,7 +95,7 @@ struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, replog
                                               .connect_ms = CLIENT_CONNECT_MS,
                                               .keepalive_ms = CLIENT_KEEPALIVE_MS,
                                               .send_queue_bytes = CLIENT_SEND_QUEUE_BYTES,
-                                              .reads_far_ahead = true,
+                                              .window_bytes = CLIENT_READ_AHEAD_BYTES,
                                               .tls = c->tls,
                                               .token = c->token};
         if (rpc_channel_open(&options, &e->channel, err)) e->channel = NULL;
@@ -188,6 +188,12 @@ static void note_redirect_locked(replog_client *c, int from, int leader) {
     snprintf(c->last_failure, sizeof c->last_failure,
              "%.200s, the leader according to %.200s, does not answer",
              c->endpoints[leader].address, c->endpoints[from].address);
+}
+
+const char *client_delay_text_locked(const replog_client *c) {
+    const struct rpc_channel *leader = c->leader >= 0 ? c->endpoints[c->leader].channel : NULL;
+    bool was_redirected = c->last_failure_status == REPLOG_OK && c->last_failure[0];
+    return was_redirected && leader && rpc_channel_connected(leader) ? "" : c->last_failure;
 }
 
 bool client_endpoint_failed_locked(replog_client *c, const struct client_call *call) {

@@ -192,11 +192,12 @@ static size_t overdue_locked(struct client_lane *lane, struct client_append *a, 
         bool full =
             never_sent && (a->no_space || c->last_failure_status == REPLOG_RESOURCE_EXHAUSTED);
         replog_status status = full ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_DEADLINE_EXCEEDED;
+        const char *cause = client_delay_text_locked(c);
         client_append_fail(a, status,
                            never_sent ? REPLOG_OUTCOME_NOT_APPLIED : REPLOG_OUTCOME_UNKNOWN,
                            "not answered within %u ms%s%s%s", a->timeout_ms,
                            never_sent ? ", nothing was appended" : ", outcome unknown",
-                           c->last_failure[0] ? "; last failure: " : "", c->last_failure);
+                           cause[0] ? "; last failure: " : "", cause);
         a->done = false;
         if (never_sent) a->dropped = true;
     }

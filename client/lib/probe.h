@@ -4,6 +4,8 @@
 
 #include "wire/status.h"
 
+enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
+
 /* Makes unary calls fail at once if they reach no member. Call it before the first call. */
 void client_skip_refusing(replog_client *c);
 /* Does the same as replog_get_status, but returns all fields of the reply. */

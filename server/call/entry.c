@@ -167,10 +167,13 @@ static void on_end(struct rpc_call *call) {
 
 static void on_writable(struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
-    if (p && (p->is_relayed || atomic_load(&p->is_detour)))
+    if (!p) return;
+    atomic_fetch_add(&p->n_in_writable, 1);
+    if (p->is_relayed || atomic_load(&p->is_detour))
         relay_writable(p);
-    else if (p && !p->is_refused && p->entry->handlers.writable)
+    else if (!p->is_refused && p->entry->handlers.writable)
         p->entry->handlers.writable(call);
+    atomic_fetch_sub(&p->n_in_writable, 1);
 }
 
 static void on_closed(struct rpc_call *call, replog_status status, const char *text) {

@@ -36,8 +36,11 @@ static struct target find_target(struct server *s) {
                           view.is_unheard || view.bootstrap != WAL_BOOTSTRAPPED;
         t.kind = is_refused ? TARGET_NEVER : TARGET_NONE;
     } else {
-        t.channel = replica_forward_channel(s->replica, t.incarnation);
-        t.kind = t.channel ? TARGET_OTHER : TARGET_NONE;
+        for (int k = 0; k < FORWARD_KINDS; k++)
+            t.channels[k] =
+                replica_forward_channel(s->replica, t.incarnation, (enum forward_kind)k);
+        t.kind =
+            t.channels[FORWARD_CALLS] && t.channels[FORWARD_READS] ? TARGET_OTHER : TARGET_NONE;
     }
     return t;
 }
@@ -158,6 +161,8 @@ static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_byt
         relay_reply_locked(p, bytes, size_bytes);
     else if (p->phase == PHASE_SENT)
         relay_pass_locked(p, bytes, size_bytes);
+    if (p->phase == PHASE_SENT && p->detour.follows)
+        detour_note_reply_locked(p, (struct slice){bytes, size_bytes});
     mutex_unlock(&f->lock);
 }
 
@@ -176,7 +181,7 @@ static replog_outcome outcome_of(const struct passage *p, const struct rpc_call 
 static void answered_locked(struct passage *p, const struct rpc_call *out, replog_status status,
                             const char *text) {
     char leader[SERVER_LEADER_BYTES];
-    if (status == REPLOG_OK) {
+    if (status == REPLOG_OK || detour_is_complete(p)) {
         const struct rpc_trailer trailer = {"replog-leader", leader_text(p, leader)};
         rpc_finish_with(p->call, REPLOG_OK, NULL, &trailer, trailer.value ? 1 : 0);
         remove_locked(p, PHASE_OVER);
@@ -201,7 +206,9 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
                                 .outcome = outcome_of(p, out),
                                 .leader = rpc_call_metadata(out, "replog-leader"),
                                 .actual_seq = rpc_call_metadata(out, "replog-actual-seq")};
-    bool has_replied = p->is_relayed || (p->entry->is_read && p->relay.n_replied > 0);
+    bool has_replied =
+        p->is_relayed || (p->entry->is_read && !p->detour.follows && p->relay.n_replied > 0);
+    if (!p->give_up_ms) p->give_up_ms = give_up_ms(p->call, clock_mono_ms());
     if (has_replied || !wait_again_locked(p, why.status, why.outcome, why.text))
         forward_fail_locked(p, &why);
 }
@@ -250,9 +257,14 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     if (deadline_ms != UINT64_MAX) left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
     if (left_ms > UINT32_MAX) left_ms = UINT32_MAX;
     /* Under the lock: the call may end at once, and on_answer needs p->out. */
-    p->out = rpc_start_with(to->channel, p->entry->method->path, (uint32_t)left_ms, &handlers, p,
-                            headers, n_headers);
+    struct buffer continued = {0};
+    struct slice request = detour_request(p, &continued);
+    enum forward_kind kind = p->entry->is_read && lasts(p) ? FORWARD_READS : FORWARD_CALLS;
+    p->out = continued.failed ? NULL
+                              : rpc_start_with(to->channels[kind], p->entry->method->path,
+                                               (uint32_t)left_ms, &handlers, p, headers, n_headers);
     if (!p->out) {
+        buffer_free(&continued);
         p->retry_ms = now_ms + RETRY_MS;
         return;
     }
@@ -261,7 +273,9 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     p->sent_to = to->incarnation;
     p->replaced_at_ms = 0;
     p->relay.n_sent = 1;
-    (void)rpc_send(p->out, &(struct rpc_piece){p->message, p->size_bytes, NULL}, 1);
+    p->relay.replies_wait = false;
+    (void)rpc_send(p->out, &(struct rpc_piece){request.data, request.size_bytes, NULL}, 1);
+    buffer_free(&continued);
     if (!p->entry->is_stream) rpc_end(p->out);
 }
 
@@ -289,9 +303,9 @@ void forward_begin(struct passage *p) {
 
 /* ---- Calls that the handlers of this member have */
 
-bool forward_read(struct passage *p) {
+bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     struct forwards *f = p->entry->s->forwards;
-    if (!p->may_forward) return false;
+    if (!p->may_forward || (is_held && replica_is_draining(p->entry->s->replica))) return false;
     uint64_t now_ms = clock_mono_ms();
     mutex_lock(&f->lock);
     /* An older leader would ignore filters. Half of the places are left to appends. */
@@ -301,7 +315,9 @@ bool forward_read(struct passage *p) {
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);
         atomic_store(&p->is_detour, true);
-        if (!p->give_up_ms) p->give_up_ms = give_up_ms(p->call, now_ms);
+        if (!p->give_up_ms || next_seq) p->give_up_ms = give_up_ms(p->call, now_ms);
+        p->is_held = is_held;
+        detour_begin_locked(p, next_seq, now_ms);
         p->phase = PHASE_WAITS;
         add_locked(p);
         /* The loop still uses the passage while it starts the handlers. */
@@ -311,13 +327,17 @@ bool forward_read(struct passage *p) {
     return goes;
 }
 
+bool forward_instead(struct rpc_call *call) {
+    return forward_read(rpc_call_attached(call), true, 0);
+}
+
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
     struct passage *p = rpc_call_attached(call);
     if (!p || !p->may_forward) return false;
     struct forwards *f = s->forwards;
     if (p->entry->is_read)
         return why->status == REPLOG_UNAVAILABLE && !lasts(p) &&
-               atomic_load(&p->need) != NEED_COPY && forward_read(p);
+               atomic_load(&p->need) != NEED_COPY && forward_read(p, false, 0);
     if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
         mutex_lock(&f->lock);
         correct(p, why);
@@ -341,9 +361,17 @@ static void process_here(struct passage *p) {
     const struct entry *e = p->entry;
     struct forwards *f = e->s->forwards;
     struct rpc_call *call = p->call;
-    atomic_store(&p->is_detour, false);
+    struct buffer continued = {0};
+    struct slice request = detour_request(p, &continued);
+    if (p->is_held) e->handlers.closed(call, REPLOG_CANCELLED, "");
+    p->is_held = false;
     if (e->is_read) rpc_call_set_user(call, e->s);
-    e->handlers.message(call, p->message, p->size_bytes);
+    atomic_store(&p->is_detour, false);
+    if (continued.failed)
+        rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    else
+        e->handlers.message(call, request.data, request.size_bytes);
+    buffer_free(&continued);
     mutex_lock(&f->lock);
     p->is_starting = false;
     bool is_closed = p->is_closed;
@@ -358,7 +386,7 @@ bool forward_closed(struct passage *p, replog_status status) {
     mutex_lock(&f->lock);
     p->is_closed = true;
     p->closed_with = status;
-    bool is_here = p->phase == PHASE_HERE && !p->is_starting;
+    bool is_here = !p->is_starting && (p->phase == PHASE_HERE || p->is_held);
     if (p->out) rpc_cancel(p->out);
     if (p->phase != PHASE_HERE) remove_locked(p, PHASE_OVER);
     mutex_unlock(&f->lock);
@@ -373,6 +401,7 @@ static void check_sent_locked(struct passage *p, uint64_t now_ms) {
     const struct target *target = &p->entry->s->forwards->target;
     uint64_t grace_ms = target->incarnation ? GRACE_MS : WAIT_MS;
     if (p->is_brief && target->is_cut_off) grace_ms = 0;
+    if (p->out && p->relay.n_replied > 0 && detour_may_end_locked(p, now_ms)) rpc_cancel(p->out);
     if (target->incarnation == p->sent_to && target->kind != TARGET_NEVER) {
         p->replaced_at_ms = 0;
         p->level = target->level; /* it may rise while a stream is open */
@@ -391,8 +420,10 @@ static bool check_waiting_locked(struct passage *p, uint64_t now_ms) {
     bool is_in_vain = p->is_brief && target == TARGET_NONE && s->forwards->target.is_cut_off;
     if (now_ms >= p->give_up_ms || is_stopping || is_in_vain)
         give_up_locked(p);
-    else if (now_ms < p->retry_ms)
+    else if (now_ms < p->retry_ms || atomic_load(&p->n_in_writable) > 0)
         return false;
+    else if (detour_may_end_locked(p, now_ms))
+        return true;
     else if (target == TARGET_OTHER)
         send_locked(p, now_ms);
     return p->phase == PHASE_WAITS && (target == TARGET_HERE || target == TARGET_NEVER);

@@ -1,4 +1,5 @@
-/* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c and relay.c.
+/* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c, detour.c and
+ * relay.c.
  *
  * Each call of a client has a `struct passage`, which is freed with the call. forwards.lock guards
  * the passages that may be forwarded. The lock is also held around calls of rpc.h, but never while
@@ -48,6 +49,15 @@ struct relay {
     struct failure ending;
 };
 
+/* The state of a forwarded Read. */
+struct detour {
+    bool follows;       /* it can be continued anywhere, from next_seq on */
+    bool seeks_time;    /* no record at or after since_us has been sent yet */
+    uint64_t next_seq;  /* 0: the start that the client has requested */
+    uint64_t to_seq;    /* 0: no end */
+    uint64_t return_ms; /* from then on, this member takes the call back if it can serve it */
+};
+
 /* The way of one call. */
 struct passage {
     const struct entry *entry;
@@ -57,8 +67,10 @@ struct passage {
     bool may_forward;      /* the client permits it, and the request is stored */
     bool is_refused;       /* the call has ended before the method has seen it */
     bool can_continue;     /* it has the header replog-forward, as the calls of the libraries do */
-    atomic_bool is_detour; /* a read that the handlers of this member do not have */
-    bool is_relayed;       /* a stream whose first request has a reply from the leader */
+    atomic_bool is_detour; /* a read that the handlers of this member do not serve */
+    atomic_uint n_in_writable; /* not 0: the handlers' object of a read may be in use */
+    bool is_held;    /* the handlers keep their object during the detour, until `closed` */
+    bool is_relayed; /* a stream whose first request has a reply from the leader */
     enum phase phase;
     bool may_be_logged; /* the outcome of an earlier attempt is unknown */
     bool is_starting;   /* a thread of the loop is calling the handlers of this member */
@@ -71,6 +83,7 @@ struct passage {
     uint32_t level;          /* target.level of that leader */
     uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
     struct relay relay;
+    struct detour detour;
     char text[200]; /* of the last refusal */
     size_t size_bytes;
     uint8_t message[]; /* the first request */
@@ -79,14 +92,14 @@ struct passage {
 enum target_kind {
     TARGET_NONE,  /* no leader is known, or this member leads and is not ready */
     TARGET_HERE,  /* this member leads */
-    TARGET_OTHER, /* `channel` leads to the leader */
+    TARGET_OTHER, /* `channels` lead to the leader */
     TARGET_NEVER  /* this member has no cluster, or its cluster refuses it or does not hear it */
 };
 struct target {
     enum target_kind kind;
     uint64_t id, incarnation, cluster_id;
     uint32_t level; /* the leader understands requests up to this feature level */
-    struct rpc_channel *channel;
+    struct rpc_channel *channels[FORWARD_KINDS];
     bool is_superseded;
     bool is_cut_off; /* no leader has been known for some time */
 };
@@ -115,9 +128,9 @@ extern const struct failure forward_reserved_field; /* see wire/request.h */
 
 /* Forwards a call, or lets it wait for a leader. */
 void forward_begin(struct passage *p);
-/* Forwards a read that this member cannot serve, of which its handlers keep nothing. Returns false
- * if that is not possible. */
-bool forward_read(struct passage *p);
+/* Forwards a read that this member cannot serve. A Read that has sent records continues at next_seq;
+ * otherwise that is 0. Returns false if forwarding is not possible. */
+bool forward_read(struct passage *p, bool is_held, uint64_t next_seq);
 /* Handles the end of the client's call. Returns true if the handlers of this member have the call,
  * whose `closed` must then be called. */
 bool forward_closed(struct passage *p, replog_status status);
@@ -129,6 +142,20 @@ void forward_fail_locked(struct passage *p, const struct failure *why);
 /* Returns true if a leader with p->level would ignore a field that matters. Sets *why, whose text
  * is p->text. Its status is UNAVAILABLE if the request can succeed after an upgrade. Locked. */
 bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why);
+
+/* ---- detour.c: the position of a followed Read, which moves between this member and the leader */
+
+/* Locked, like the next two functions. */
+void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms);
+/* Notes the position in a reply that the client was sent. */
+void detour_note_reply_locked(struct passage *p, struct slice reply);
+/* Returns true if this member should serve the call again. */
+bool detour_may_end_locked(const struct passage *p, uint64_t now_ms);
+/* Returns true if the client was sent all records up to to_seq. */
+bool detour_is_complete(const struct passage *p);
+/* Returns the request for the next attempt of any call. It is in `room` if it differs from the
+ * client's. */
+struct slice detour_request(const struct passage *p, struct buffer *room);
 
 /* ---- relay.c: streams, after the first reply of the leader */
 

@@ -38,17 +38,24 @@ bool needs_require(struct server *s, struct rpc_call *call, enum need need) {
 bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
     bool is_current = need == NEED_LOG || need == NEED_STORE;
     if (is_current && replica_lacks(s->replica, need) != AILMENT_NONE &&
-        forward_read(rpc_call_attached(call)))
+        forward_read(rpc_call_attached(call), false, 0))
         return false;
     return needs_require(s, call, need);
 }
 
 /* Returns true if a call goes on although this member is behind. The core ends a unary call, which
- * is then forwarded. A stream waits, unless its client is a library that continues elsewhere. */
+ * is then forwarded. So is a stream, unless its client is a library that continues elsewhere. */
 static bool outlasts_lag(struct server *s, struct passage *p) {
     bool is_unary = !(p->entry->method->flags & METHOD_STREAM_OUT);
     return p->entry->is_read && (is_unary ? p->may_forward : !p->can_continue) &&
            replica_lacks(s->replica, atomic_load(&p->need)) == AILMENT_BEHIND;
+}
+
+bool needs_follow(struct server *s, struct rpc_call *call, uint64_t next_seq) {
+    struct passage *p = rpc_call_attached(call);
+    atomic_store(&p->need, NEED_LOG);
+    if (outlasts_lag(s, p)) return !forward_read(p, true, next_seq);
+    return !refuses(s, p, REPLOG_OUTCOME_NOT_APPLIED);
 }
 
 static void review(void *user, struct rpc_call *call) {

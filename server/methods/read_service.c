@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/methods/live_reads.h"
 #include "server/methods/services.h"
@@ -153,6 +154,10 @@ static void wake_all(struct server *s, bool also_live) {
     for (struct read *r = all->all; r; r = r->next)
         if (also_live || !r->live.group) wake(r);
     mutex_unlock(&all->lock);
+}
+
+void reads_review(struct server *s) {
+    if (replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND) wake_all(s, true);
 }
 
 void reads_idle(struct server *s) {
@@ -358,17 +363,20 @@ static enum need own_need(const struct read_request *ask) {
     return ask->local ? NEED_OWN_LOG : NEED_COPY;
 }
 
-/* Returns false if the stream was ended, so that the client continues at another member. */
-static bool requires(struct read *r, enum need need) {
-    if (needs_require(r->s, r->live.out.call, need)) return true;
+/* Stops serving a stream that was ended or forwarded. */
+static enum run_result give_up(struct read *r) {
     r->over = true;
-    close_reader(r);
-    return false;
+    drop_buffers(r);
+    return RUN_PARK;
 }
 
 /* Called at the end of this member's log. */
 static enum run_result caught_up(struct read *r) {
-    if (!r->live.out.ask.local && !requires(r, NEED_LOG)) return RUN_PARK;
+    const struct read_outlet *o = &r->live.out;
+    bool may_stay = o->ask.local ||
+                    (o->ask.follow ? needs_follow(r->s, o->call, o->ask.since_us ? 0 : o->next_seq)
+                                   : needs_require(r->s, o->call, NEED_LOG));
+    if (!may_stay) return give_up(r);
     replog_status st = live_join(r->s->reads->live, &r->live);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
     if (st != REPLOG_OK) return finish(r, st, "out of memory");
@@ -416,15 +424,15 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (!indexed) return RUN_PARK;
     if (r->index_status != REPLOG_OK) {
-        r->over = true;
-        server_refuse(s, o->call, r->index_status, r->index_text, r->index_leader);
-        return RUN_PARK;
+        if (r->index_status != REPLOG_UNAVAILABLE || !forward_instead(o->call))
+            server_refuse(s, o->call, r->index_status, r->index_text, r->index_leader);
+        return give_up(r);
     }
     if (read_outlet_is_full(&r->live.out)) {
         if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
         return RUN_PARK;
     }
-    if (!requires(r, own_need(&o->ask))) return RUN_PARK;
+    if (!needs_require(s, o->call, own_need(&o->ask))) return give_up(r);
     if (!r->started && !start(r, replica_readable_seq(s->replica))) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
@@ -488,8 +496,7 @@ static void ask_index(struct read *r) {
     q->request.done = index_done;
     q->read = r;
     r->refs++; /* needs no lock: no other thread can access the read yet */
-    struct core_event ev = {.type = CORE_EV_READ_INDEX,
-                            .read_index = {.needs_names = r->consumer[0], .outlasts_lag = true}};
+    struct core_event ev = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = r->consumer[0]};
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);

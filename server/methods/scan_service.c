@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "replica/peer/transfer.h"
 #include "server/call/calls.h"
+#include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/methods/services.h"
 #include "wire/scan.h"
@@ -49,6 +50,7 @@ struct scan {
     struct store *store;
     struct store_scan *entries; /* NULL: there is no snapshot yet */
     uint64_t as_of_seq;
+    bool is_forwarded;
 };
 
 struct scans {
@@ -84,6 +86,12 @@ static void leave_locked(struct scan *scan) {
     scan->call = NULL;
     replica_end_hold(scan->s->replica, scan->hold_id, true);
     atomic_fetch_sub(&scan->s->stats.scans_open, 1);
+}
+
+static void leave(struct scan *scan) {
+    mutex_lock(&scan->s->scans->lock);
+    leave_locked(scan);
+    mutex_unlock(&scan->s->scans->lock);
 }
 
 static bool is_too_slow(const struct scan *scan, uint64_t waited_ms) {
@@ -140,8 +148,7 @@ static void held(struct replica_request *request, const struct replica_reply *re
         settle(scan, reply->status, replica_reply_error(reply));
     else
         ask(scan, &scan->index,
-            &(struct core_event){.type = CORE_EV_READ_INDEX,
-                                 .read_index = {.wait_applied = true, .outlasts_lag = true}},
+            &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true},
             indexed);
 }
 
@@ -193,8 +200,13 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     struct rpc_call *call = scan->call;
     *err = scan->err;
     mutex_unlock(&scan->s->scans->lock);
-    if (!is_ready) return TRANSFER_PARKS;
     replog_status status = err->status;
+    if (!is_ready || scan->is_forwarded) return TRANSFER_PARKS;
+    if (status == REPLOG_UNAVAILABLE && !scan->is_stale && forward_instead(call)) {
+        scan->is_forwarded = true;
+        leave(scan);
+        return TRANSFER_PARKS;
+    }
     if (status == REPLOG_OK && replica_is_draining(r))
         status = error_set(err, REPLOG_UNAVAILABLE,
                            "this member is stopping: start the scan again at another one");
@@ -215,9 +227,7 @@ static void close_scan(void *user, bool is_whole) {
     struct scan *scan = user;
     (void)is_whole;
     free_snapshot(scan);
-    mutex_lock(&scan->s->scans->lock);
-    leave_locked(scan);
-    mutex_unlock(&scan->s->scans->lock);
+    leave(scan);
     unref(scan);
 }
 

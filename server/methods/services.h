@@ -57,6 +57,8 @@ void reads_wake(struct server *s);
  * second. */
 void reads_idle(struct server *s);
 void reads_drain(struct server *s);
+/* Lets the leader continue the streams that wait, if this member has fallen behind. */
+void reads_review(struct server *s);
 extern const struct rpc_handlers read_handlers;
 
 /* ---- scan_service.c */

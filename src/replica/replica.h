@@ -10,6 +10,7 @@
 #define REPLICA_REPLICA_H
 
 #include "replica/fitness.h"
+#include "replica/streams.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/io.h"
 #include "replica/workers/read_workers.h"
@@ -187,9 +188,9 @@ struct logger *replica_logger(const struct replica *r);
 /* Returns the channel for calls to the member with that directory. Returns NULL for this member and
  * for unknown ones. */
 struct rpc_channel *replica_channel(struct replica *r, uint64_t incarnation);
-/* Does the same for calls that this member forwards for clients, which have their own
- * connection. */
-struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation);
+/* Does the same for calls that this member forwards for clients. */
+struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation,
+                                            enum forward_kind kind);
 /* Lists the directories that wait to be taken into the cluster, and returns their number. */
 unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_MAX_WAITING]);
 /* Lists consumers for which truncation has to wait, and returns their number. */

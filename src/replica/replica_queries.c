@@ -133,8 +133,9 @@ struct rpc_channel *replica_channel(struct replica *r, uint64_t incarnation) {
     return streams_channel(r->streams, incarnation);
 }
 
-struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation) {
-    return streams_forward_channel(r->streams, incarnation);
+struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation,
+                                            enum forward_kind kind) {
+    return streams_forward_channel(r->streams, incarnation, kind);
 }
 
 unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_MAX_WAITING]) {

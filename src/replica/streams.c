@@ -59,7 +59,7 @@ struct streams {
     /* One for each address that was ever used. They are closed at the end only, because other
      * threads use them without a lock. */
     struct rpc_channel *channels[MAX_CHANNELS];
-    struct rpc_channel *forward_channels[MAX_CHANNELS]; /* to the same addresses */
+    struct rpc_channel *forward_channels[MAX_CHANNELS][FORWARD_KINDS]; /* to the same addresses */
     unsigned n_channels;
     uint64_t rng;
     struct buffer head; /* for the encoded message, without its blocks; only used in a turn */
@@ -93,7 +93,7 @@ void streams_free(struct streams *s) {
         if (s->outbound[i].call) rpc_call_unref(s->outbound[i].call);
     for (unsigned i = 0; i < s->n_channels; i++) {
         rpc_channel_close(s->channels[i]);
-        rpc_channel_close(s->forward_channels[i]);
+        for (int k = 0; k < FORWARD_KINDS; k++) rpc_channel_close(s->forward_channels[i][k]);
     }
     buffer_free(&s->head);
     mutex_destroy(&s->lock);
@@ -101,6 +101,8 @@ void streams_free(struct streams *s) {
 }
 
 /* ---- Addresses */
+
+enum { READS_WINDOW_BYTES = 512 << 10 }; /* small, because many clients may stop reading */
 
 /* Returns the channel to an address, or NULL after logging an error. */
 static struct rpc_channel *find_channel(struct streams *s, const char *address) {
@@ -112,18 +114,22 @@ static struct rpc_channel *find_channel(struct streams *s, const char *address) 
                                           /* the address of a member may change */
                                           .tls_unit = "member",
                                           .tls_is_optional = s->options.tls_is_optional};
-    struct rpc_channel_options measured = options;
+    struct rpc_channel_options measured = options, narrow = options;
     measured.measures = true;
-    struct rpc_channel *channel = NULL, *forward = NULL;
+    narrow.window_bytes = READS_WINDOW_BYTES;
+    struct rpc_channel *channel = NULL, *calls = NULL, *reads = NULL;
     replog_error err = {.text = "too many addresses were used since the start of this process"};
     if (s->n_channels < MAX_CHANNELS && rpc_channel_open(&measured, &channel, &err) == REPLOG_OK &&
-        rpc_channel_open(&options, &forward, &err) != REPLOG_OK) {
+        (rpc_channel_open(&options, &calls, &err) != REPLOG_OK ||
+         rpc_channel_open(&narrow, &reads, &err) != REPLOG_OK)) {
+        rpc_channel_close(calls);
         rpc_channel_close(channel);
         channel = NULL;
     }
     if (channel) {
         mutex_lock(&s->lock);
-        s->forward_channels[s->n_channels] = forward;
+        s->forward_channels[s->n_channels][FORWARD_CALLS] = calls;
+        s->forward_channels[s->n_channels][FORWARD_READS] = reads;
         s->channels[s->n_channels++] = channel;
         mutex_unlock(&s->lock);
     } else {
@@ -180,12 +186,13 @@ struct rpc_channel *streams_channel(struct streams *s, uint64_t peer) {
     return channel;
 }
 
-struct rpc_channel *streams_forward_channel(struct streams *s, uint64_t peer) {
+struct rpc_channel *streams_forward_channel(struct streams *s, uint64_t peer,
+                                            enum forward_kind kind) {
     mutex_lock(&s->lock);
     const struct outbound *out = find_outbound(s, peer);
     unsigned i = 0;
     while (out && i < s->n_channels && s->channels[i] != out->channel) i++;
-    struct rpc_channel *channel = out && i < s->n_channels ? s->forward_channels[i] : NULL;
+    struct rpc_channel *channel = out && i < s->n_channels ? s->forward_channels[i][kind] : NULL;
     mutex_unlock(&s->lock);
     return channel;
 }

@@ -54,12 +54,15 @@ void streams_resume(struct streams *s);
 
 /* Posts an INTRODUCED event. */
 void streams_introduced(struct inbox *inbox, const struct peer_hello *hello, const char *address);
+/* Each kind of forwarded call has a connection of its own. So it cannot use up the limits of the
+ * other kind, or of the connection that carries the members' messages. */
+enum forward_kind { FORWARD_CALLS, FORWARD_READS /* with a stream of replies */, FORWARD_KINDS };
 /* Returns the channel for other calls to a member. Returns NULL for this member and for unknown
  * ids. The channel exists as long as the streams object. */
 struct rpc_channel *streams_channel(struct streams *s, uint64_t peer);
-/* Does the same for calls that this member forwards for clients. They have a connection of their
- * own, so that they cannot use up the limits of the one that carries the members' messages. */
-struct rpc_channel *streams_forward_channel(struct streams *s, uint64_t peer);
+/* Does the same for calls that this member forwards for clients. */
+struct rpc_channel *streams_forward_channel(struct streams *s, uint64_t peer,
+                                            enum forward_kind kind);
 /* Returns true if a stream from that member has been accepted. */
 bool streams_hears(struct streams *s, uint64_t peer);
 /* Returns the call of an inbound stream, without a reference; NULL if it has ended. */

@@ -146,10 +146,11 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
         return error_set(err, REPLOG_RESOURCE_EXHAUSTED, "out of memory or threads");
     }
     snprintf(channel->address, sizeof channel->address, "%s", options->address);
+    uint64_t windows_bytes = 16 * (uint64_t)options->window_bytes;
     channel->limits = (struct rpc_conn_limits){
         .send_queue_bytes = options->send_queue_bytes ? options->send_queue_bytes : (size_t)1 << 20,
-        .max_bytes = (uint64_t)CLIENT_BYTES_MAX << options->reads_far_ahead,
-        .window_bytes = (uint32_t)WINDOW_MAX_BYTES << options->reads_far_ahead,
+        .max_bytes = windows_bytes > CLIENT_BYTES_MAX ? windows_bytes : CLIENT_BYTES_MAX,
+        .window_bytes = options->window_bytes,
         .max_message_bytes = RPC_MAX_MESSAGE_BYTES,
         .max_metadata_bytes = RPC_MAX_METADATA_BYTES,
         .handshake_ms = options->connect_ms ? options->connect_ms : 2000,

@@ -323,3 +323,15 @@ bool read_decode_member(struct read_record *record, struct read_member *member) 
     }
     return false;
 }
+
+uint64_t read_decode_position(struct slice reply, bool *has_records) {
+    struct pb_reader r = pb_read(reply.data, reply.size_bytes);
+    struct pb_field f;
+    uint64_t next_seq = 0;
+    *has_records = false;
+    while (pb_next(&r, &f)) {
+        if (f.number == PB_READ_REPLY_RECORDS) *has_records = true;
+        if (f.number == PB_READ_REPLY_NEXT_SEQ) (void)pb_get_u64(&f, &next_seq);
+    }
+    return next_seq;
+}

@@ -44,6 +44,9 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
 void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next_seq,
                           uint64_t cluster_id);
 
+/* Returns next_seq of a ReadReply, or 0, without decoding its records. */
+uint64_t read_decode_position(struct slice reply, bool *has_records);
+
 /* A ReadReply that is being decoded in place; begin with {.at = pb_read(bytes, size_bytes)}. */
 struct read_reply {
     struct pb_reader at;                       /* `failed` is set if the message is malformed */

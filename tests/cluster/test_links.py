@@ -8,7 +8,9 @@ import time
 import node_client
 import python_client
 from client_driver import Driver
+from faulty_system import FaultySystem
 from harness import Appender, check, check_once, checkpoint_of, equal, wait
+from http_port import metric
 from links import CLIENT, Links
 from small_disks import healthy_disk
 from stock_grpc import Stub, T, grpc, messages_of
@@ -23,7 +25,7 @@ def linked_cluster(t, extra=()):
     for client in (node_client, python_client):
         client.driver(t)  # may install packages, which the hosts cannot reach
     links = Links(t.dir)
-    c = t.cluster(3, start=False, extra=extra)
+    c = t.cluster(3, start=False, extra=extra, http=True)
     for node in c.nodes:
         links.place(node)
         links.join(node.id, MEMBERS, round_trip_ms=2)
@@ -60,6 +62,86 @@ def test_a_member_that_is_behind_forwards_reads(t):
     equal(reply.records[0].value, b"new", "the record for grpcio")
     equal(c.cli("get", "key", "--stale", at=node).ok().json[0]["value"], "old", "its own value")
     check(c.member(node.id)["match_seq"] < seq, "the member is still behind")
+
+
+def test_an_open_stream_moves_to_the_leader_and_back(t):
+    c, links = linked_cluster(t)
+    leader = c.leader()
+    node, other = c.others(leader)
+    s = Stub(t, node)
+    replies = s.Read(s.pb.ReadRequest(from_end=True, follow=True, key_prefix=b"key"), timeout=120)
+    next(replies)
+    values = (record.value for reply in replies for record in reply.records)
+
+    def check_next(value):
+        seq = c.append("key", value)["last_seq"]
+        equal(next(values), value.encode(), "the next record")
+        return seq
+
+    check_next("here")
+    links.join(node.id, MEMBERS, mbit=2)
+    fill(c, 30)
+    check_next("at the leader")
+    equal(c.status()["health"]["state"], "lagging", "the health")
+    c.cli("member", "lead", str(other.id)).ok()
+    leader.kill()
+    leader.start()
+    seq = check_next("at the next leader")
+    check(c.member(node.id)["match_seq"] < seq, "the member is still behind")
+    links.join(node.id, MEMBERS, mbit=0)
+    wait(lambda: metric(other, "reads_open") == 0, 30, "the stream has returned")
+    check_next("here again")
+    equal([metric(n, "reads_open") for n in (node, leader, other)], [1, 0, 0], "open reads")
+
+
+def test_forwarded_readers_that_stall_do_not_disturb_other_calls(t):
+    c = t.cluster(3, start=False, http=True)
+    systems = {node: FaultySystem.of(node) for node in c.nodes}
+    c.start().ready()
+    leader = c.leader()
+    node = c.others(leader)[0]
+    s = Stub(t, node)
+    with systems[node].having("sync"):
+        c.append("unsynced", "there")
+        wait(lambda: c.member(node.id)["problem"], 10, "the member has stalled")
+        request = s.pb.ReadRequest(from_end=True, follow=True)
+        readers = [Stub(t, node).Read(request) for _ in range(30)]
+        wait(lambda: metric(leader, "reads_open") == len(readers), 10, "they are forwarded")
+        fill(c, 10)
+        for n in range(20):
+            s.Append(s.batch([(b"key", b"%d" % n * 100000)]), timeout=T)
+            check(s.Get(s.pb.GetRequest(key=b"key"), timeout=T).value == b"%d" % n * 100000, "get")
+        for reader in readers:
+            check(any(r.key == b"key" for reply in reader for r in reply.records), "the last key")
+
+
+def test_a_member_that_loses_large_packets_keeps_nobody_waiting(t):
+    c, links = linked_cluster(t)
+    node = c.others(c.leader())[0]
+    clients = [Driver(t, language, f"{node.address},{c.endpoints}") for language in LANGUAGES]
+    for client in clients:
+        client.call("open", prefix=b"key", follow=1)
+    for other in c.others(node):
+        links.set(other.id, node.id, "mtu", 1400)
+    for n in range(3):
+        fill(c, 1)
+        c.append("key", str(n))
+        for client in clients:
+            check(b"%d" % n in client.value("get", b"key"), "the value")
+            check(b"%d" % n in client.rows("next", 1)[0], "the record")
+    check(c.status()["health"]["state"] != "healthy", "the health")
+
+
+def test_an_append_that_is_held_back_does_not_blame_the_leader(t):
+    c, links = linked_cluster(t)
+    leader, term = c.leader(), c.status()["term"]
+    links.join(leader.id, MEMBERS, mbit=4)
+    client = Driver(t, "c", c.others(leader)[0].address, timeout_ms=1500)
+    client.call("submit", ("put", b"large", b"v" * 1000000), ("put", b"more", b"v" * 1000000))
+    result = " ".join(map(str, client.rows("results")[0]))
+    check("not answered within" in result and "does not answer" not in result, result)
+    c.append("after", "the large block", call_ms=60000)
+    equal(c.status(at=leader)["term"], term, "the term")
 
 
 def test_catch_up_on_a_slow_link_needs_no_election(t):

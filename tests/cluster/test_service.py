@@ -58,6 +58,17 @@ def test_sighup_changes_settings(t):
     equal(node.stop(), 0, "exit status")
 
 
+def test_a_reload_changes_the_leader_priority(t):
+    c = t.cluster(3, start=False)
+    for node in c.nodes:
+        configure(node, f"{node.dir}.ini", "")
+    c.start().ready()
+    node = c.others(c.leader())[0]
+    configure(node, f"{node.dir}.ini", "leader_priority = 60")
+    reload(node, "settings_reloaded")
+    wait(lambda: c.leader() is node, 15, "the preferred member leads")
+
+
 def blocks_sighup(node):
     with open(f"/proc/{node.pid}/status", encoding="utf-8") as f:
         blocked = int(re.search(r"SigBlk:\s+(\w+)", f.read()).group(1), 16)

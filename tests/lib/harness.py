@@ -177,7 +177,7 @@ class Node:
         self.test, self.id, self.dir, self.port = test, node_id, directory, port
         self.host = "127.0.0.1"
         self.listen = None  # None: the address itself
-        self.http_port = None
+        self.http_host, self.http_port = "127.0.0.1", None
         self.extra = []
         self.members = None
         self.program = None  # None: the replogd of this build
@@ -194,7 +194,7 @@ class Node:
                 "--listen", self.listen or self.address,
                 "--cluster", self.members, "--dir", self.dir]
         if self.http_port:
-            argv += ["--http", f"127.0.0.1:{self.http_port}"]
+            argv += ["--http", f"{self.http_host}:{self.http_port}"]
         return argv + self.extra
 
     def start(self):

@@ -10,7 +10,7 @@ from harness import check
 def fetch(node, path, keys=None):
     """Returns the body. Raises urllib.error.HTTPError for a status such as 503."""
     context = ssl.create_default_context(cafile=keys.path("ca.crt")) if keys else None
-    url = f"{'https' if keys else 'http'}://127.0.0.1:{node.http_port}{path}"
+    url = f"{'https' if keys else 'http'}://{node.http_host}:{node.http_port}{path}"
     with urllib.request.urlopen(url, timeout=20, context=context) as reply:
         return reply.read()
 

@@ -47,6 +47,7 @@ class Links:
         script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         script.chmod(0o755)
         node.program, node.host = str(script), address_of(node.id)
+        node.http_host = node.host
         node.extra.append("--insecure")
 
     def set(self, source, target, what, value=0):

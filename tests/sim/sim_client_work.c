@@ -593,8 +593,7 @@ static bool answers_get(const struct sim_client *c, uint64_t id) {
                                       &value_bytes, &seq, NULL);
     replog_client_close(lib);
     if (status == REPLOG_OK) free(value);
-    /* A member with a slow link is well, although it may have to forward. */
-    bool is_own = sim_gets_served(c->sim, id) > n_before || sim_ailing_has_slow_link();
+    bool is_own = sim_gets_served(c->sim, id) > n_before;
     return is_own && (status == REPLOG_OK || status == REPLOG_NOT_FOUND);
 }
 

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "sim_node.h"
 #include "sim_priority.h"
 #include "sim_versions.h"

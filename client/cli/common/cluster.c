@@ -10,7 +10,7 @@
 #include "client/cli/common/cli.h"
 #include "client/lib/probe.h"
 
-enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200, CLI_TIMEOUT_MS = 10000 };
+enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200 };
 
 struct question {
     struct thread thread;
@@ -58,7 +58,7 @@ static size_t ask_each(const struct cli *cli, struct question *questions, bool w
 /* Asks again only if no endpoint answers. If all refuse connections, the members may be starting.
  * If some are silent, they may be far away, and get the rest of the timeout. */
 static size_t ask_all(const struct cli *cli, struct question *questions) {
-    uint32_t all_ms = cli->timeout_ms ? cli->timeout_ms : CLI_TIMEOUT_MS;
+    uint32_t all_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
     uint32_t limit_ms = all_ms < LIMIT_MS ? all_ms : LIMIT_MS;
     uint64_t start_ms = clock_mono_ms();
     size_t n = ask_each(cli, questions, false, limit_ms);

@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/halt.h"
+#include "client/lib/probe.h"
 
 enum {
     PARTIAL_BATCH_MS = 50,

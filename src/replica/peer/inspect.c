@@ -81,7 +81,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                      .cluster_id = identity.cluster_id,
                                      .incarnation = identity.incarnation,
                                      .config_seq = v.config_seq,
-                                     .is_lagging = !v.is_current,
+                                     .is_lagging = !v.is_current || v.is_behind,
                                      .is_seeding = v.is_seeding};
     if (v.is_seeding) report->seeded_bytes = replica_seeded_bytes(r, &report->seeding_bytes);
     struct replica_waiting waiting[REPLICA_MAX_WAITING];
@@ -224,7 +224,7 @@ bool inspect_member(struct replica *r, uint64_t incarnation, struct inspect_requ
     /* The second connection bypasses a backlog, but it may have to be established first. */
     struct rpc_channel *channel = backlog_bytes(r, incarnation) < INSPECT_BACKLOG_BYTES
                                       ? replica_channel(r, incarnation)
-                                      : replica_forward_channel(r, incarnation);
+                                      : replica_forward_channel(r, incarnation, FORWARD_CALLS);
     if (!channel) return false;
     ask->answered = false;
     uint64_t trip_ms = inspect_round_trip_us(r, incarnation) / 1000;

@@ -1,0 +1,50 @@
+/* detour.c: keeps the position of a followed Read that the leader serves for this member. With it,
+ * the call survives a change of the leader, and returns when this member has caught up. */
+#include "server/call/forward_impl.h"
+#include "wire/read.h"
+
+enum { LEAST_MS = 3000 }; /* keeps a call from moving with each burst of appends */
+
+void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms) {
+    struct detour *d = &p->detour;
+    struct read_request ask;
+    if (!(p->entry->method->flags & METHOD_FOLLOWS) ||
+        read_decode_request(p->message, p->size_bytes, &ask, NULL) != REPLOG_OK)
+        return;
+    if (next_seq) d->next_seq = next_seq;
+    d->follows = ask.follow;
+    d->seeks_time = ask.since_us && !d->next_seq;
+    d->to_seq = ask.to_seq;
+    d->return_ms = now_ms + LEAST_MS;
+}
+
+void detour_note_reply_locked(struct passage *p, struct slice reply) {
+    struct detour *d = &p->detour;
+    bool has_records;
+    uint64_t next_seq = read_decode_position(reply, &has_records);
+    if (has_records) d->seeks_time = false;
+    if (next_seq && !d->seeks_time) d->next_seq = next_seq;
+    p->give_up_ms = 0; /* the wait for a leader begins again at the next break */
+}
+
+bool detour_may_end_locked(const struct passage *p, uint64_t now_ms) {
+    return p->detour.follows && now_ms >= p->detour.return_ms &&
+           replica_lacks(p->entry->s->replica, NEED_STORE) == AILMENT_NONE;
+}
+
+bool detour_is_complete(const struct passage *p) {
+    return p->detour.to_seq && p->detour.next_seq > p->detour.to_seq;
+}
+
+struct slice detour_request(const struct passage *p, struct buffer *room) {
+    struct read_request ask;
+    if (!p->detour.next_seq ||
+        read_decode_request(p->message, p->size_bytes, &ask, NULL) != REPLOG_OK)
+        return (struct slice){p->message, p->size_bytes};
+    ask.from_seq = p->detour.next_seq;
+    ask.since_us = 0;
+    ask.from_end = false;
+    ask.consumer = (struct slice){0};
+    read_encode_request(room, &ask);
+    return (struct slice){room->data, room->size_bytes};
+}
