@@ -206,6 +206,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_PEER_DOWN:
         on_peer_down(c, event->peer_down.peer, event->peer_down.reason, fx);
         break;
+    case CORE_EV_PEER_ARRIVING:
+        inbound_arriving(c, event, fx);
+        break;
     case CORE_EV_PEER_MESSAGE:
         inbound_message(c, event, fx);
         break;

@@ -13,6 +13,7 @@
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/times.h"
+#include "core/common/upcalls.h"
 #include "core/consensus.h"
 #include "core/log/replication.h"
 #include "core/log/validate.h"
@@ -226,4 +227,13 @@ void inbound_message(struct core *c, const struct core_event *event, struct core
     if (msg->kind == PEER_ADMIT) bootstrap_join(c, p, msg, fx);
     if (c->raft && is_of_cluster(c, p)) take_message(c, p, msg, fx);
     if (core_is_leader(c)) admission_settle(c, fx);
+}
+
+void inbound_arriving(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    uint64_t peer = event->peer_message.peer;
+    struct core_peer *p = peer && peer == c->leader ? core_find_peer(c, peer) : NULL;
+    if (!p || !c->raft || p->link.in_stream != event->peer_message.stream) return;
+    p->report.heard_ms = c->now_ms;
+    vitals_leader_sends(c, event->peer_message.for_ms);
+    consensus_step(c, (struct raft_event){.type = RAFT_EV_RECEIVING}, fx);
 }

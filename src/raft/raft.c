@@ -208,6 +208,9 @@ void raft_step(struct raft *r, const struct raft_event *event, struct raft_effec
     case RAFT_EV_DISCONNECTED:
         raft_on_disconnected(r, event->disconnected.peer, fx);
         break;
+    case RAFT_EV_RECEIVING:
+        raft_on_receiving(r, fx);
+        break;
     case RAFT_EV_TRANSFER:
         raft_on_transfer(r, event->transfer.peer, fx);
         break;

@@ -111,6 +111,7 @@ enum raft_event_type {
     RAFT_EV_SENT,         /* blocks up to seq were sent to the peer. An APPEND sent later must not
                              overtake them */
     RAFT_EV_DISCONNECTED, /* the connection to the peer broke; messages may be lost */
+    RAFT_EV_RECEIVING,    /* a long message of the leader is arriving, which delays heartbeats */
     RAFT_EV_TRANSFER,     /* transfer leadership to the peer, a voter; 0: to the voter with the
                              longest log */
     RAFT_EV_READ,         /* a client needs a read index; the result is READ_OK or READ_FAIL,

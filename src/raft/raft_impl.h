@@ -177,6 +177,7 @@ void raft_stop_leading(struct raft *r, struct raft_effects *fx);
 void raft_leader_tick(struct raft *r, struct raft_effects *fx);
 /* Starts a new round: sends an empty APPEND to every peer. */
 void raft_broadcast_round(struct raft *r, struct raft_effects *fx);
+void raft_on_receiving(struct raft *r, struct raft_effects *fx);
 void raft_on_append(struct raft *r, const struct raft_msg *m, struct raft_effects *fx);
 void raft_reject_append(struct raft *r, const struct raft_msg *m, struct raft_effects *fx);
 void raft_on_append_reply(struct raft *r, const struct raft_msg *m, struct raft_effects *fx);

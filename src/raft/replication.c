@@ -278,6 +278,14 @@ static void send_accept(struct raft *r, uint64_t round, struct raft_effects *fx)
     raft_send(r, &reply, fx);
 }
 
+/* The reply repeats a round that was answered, so it confirms no read. */
+void raft_on_receiving(struct raft *r, struct raft_effects *fx) {
+    if (r->role != RAFT_FOLLOWER || r->leader == 0) return;
+    r->leader_contact_ms = r->now_ms;
+    raft_reset_election_timer(r);
+    send_accept(r, r->leader_round, fx);
+}
+
 void raft_reject_append(struct raft *r, const struct raft_msg *m, struct raft_effects *fx) {
     struct raft_msg reply = raft_msg_to(r, RAFT_APPEND_REPLY, m->from);
     struct position hint =

@@ -178,7 +178,8 @@ static void step_core(struct run_loop *l, const struct core_event *ev) {
 
 static void step(struct run_loop *l, struct event *event, uint64_t now_ms, uint64_t wall_us) {
     struct core_event *ev = &event->ev;
-    bool of_peer = ev->type == CORE_EV_PEER_MESSAGE || ev->type == CORE_EV_PEER_DOWN;
+    bool of_peer = ev->type == CORE_EV_PEER_MESSAGE || ev->type == CORE_EV_PEER_DOWN ||
+                   ev->type == CORE_EV_PEER_ARRIVING;
     ev->now_ms = now_ms;
     ev->wall_us = wall_us;
     if (of_peer && !streams_admit(l->parts.streams, event)) return;

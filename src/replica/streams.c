@@ -479,6 +479,15 @@ static void exchange_message(struct rpc_call *call, const uint8_t *bytes, size_t
     if (inbox_put_quietly(inbox, event) > inbox->events.limit_bytes) hold_back(in);
 }
 
+static void exchange_arriving(struct rpc_call *call, uint64_t for_ms) {
+    const struct inbound *in = inbound_of(call);
+    struct event *event = in ? event_new(CORE_EV_PEER_ARRIVING) : NULL;
+    if (!event) return;
+    event->ev.peer_message.stream = in->id;
+    event->ev.peer_message.for_ms = for_ms;
+    (void)inbox_put_quietly(in->streams->options.inbox, event);
+}
+
 static void exchange_end(struct rpc_call *call) {
     rpc_finish(call, REPLOG_OK, NULL);
 }
@@ -506,8 +515,10 @@ static void exchange_closed(struct rpc_call *call, replog_status status, const c
     free(in);
 }
 
-const struct rpc_handlers streams_exchange_handlers = {
-    .message = exchange_message, .end = exchange_end, .closed = exchange_closed};
+const struct rpc_handlers streams_exchange_handlers = {.message = exchange_message,
+                                                       .end = exchange_end,
+                                                       .closed = exchange_closed,
+                                                       .arriving = exchange_arriving};
 
 static struct inbound *find_inbound_locked(struct streams *s, uint64_t id) {
     for (struct inbound *in = s->inbound; in; in = in->next)

@@ -10,12 +10,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/logger.h"
 #include "rpc/rpc_impl.h"
 
 enum {
     PENDING_STEP_BYTES = 1 << 20, /* a buffer doubles up to this size, and then grows by it */
     PENDING_FIRST_BYTES = 512,
+    ARRIVING_MS = 50,
     CONNECTION_RESERVE_BYTES = 64 * 1024 /* available to each connection, even if the total limit is
                                             reached */
 };
@@ -221,6 +223,7 @@ static void deliver_compressed(struct rpc_call *call, const uint8_t *data, size_
 
 static void deliver_message(struct rpc_call *call, const uint8_t *prefix, size_t size) {
     call->n_messages++;
+    call->arriving_ms = 0;
     call->user_called = true;
     if (!call->handlers.message) return;
     if (prefix[0] != 0)
@@ -283,6 +286,15 @@ static void check_front(struct rpc_call *call) {
         one_message_rule(call, pending_bytes(call) - MESSAGE_PREFIX_BYTES - size);
 }
 
+static void report_arriving(struct rpc_call *call) {
+    if (pending_bytes(call) == 0 || call->blocked || call->n_messages == 0) return;
+    uint64_t now_ms = clock_mono_ms();
+    if (!call->arriving_ms) call->arriving_ms = call->reported_ms = now_ms;
+    if (now_ms - call->reported_ms < ARRIVING_MS) return;
+    call->reported_ms = now_ms;
+    call->handlers.arriving(call, now_ms - call->arriving_ms);
+}
+
 static void give_back(struct rpc_call *call) {
     size_t keep = call->blocked && !atomic_load(&call->drop_input) ? pending_bytes(call) : 0;
     if (call->held_bytes <= keep) return;
@@ -308,6 +320,7 @@ void input_deliver(const struct rpc_input *input) {
     if (!atomic_load(&call->drop_input) && pending_bytes(call) > 0) {
         deliver_pending(call);
         check_front(call);
+        if (call->handlers.arriving && !atomic_load(&call->drop_input)) report_arriving(call);
     }
     if (call->is_server) deliver_end(call);
     give_back(call);

@@ -54,6 +54,9 @@ struct rpc_handlers {
      * Server: OK after rpc_finish, else CANCELLED, DEADLINE_EXCEEDED or UNAVAILABLE. Not called if
      * neither `message` nor `end` was called before. */
     void (*closed)(struct rpc_call *call, replog_status status, const char *text);
+    /* Called every 50 ms while parts of one message keep arriving, with the time since the first.
+     * Not called for the first message. May be NULL. */
+    void (*arriving)(struct rpc_call *call, uint64_t for_ms);
 };
 
 struct rpc_call *rpc_call_ref(struct rpc_call *call);

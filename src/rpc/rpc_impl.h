@@ -323,6 +323,7 @@ struct rpc_call {
     /* Accessed only by the thread that delivers. */
     uint8_t *pending; /* bytes not delivered yet: [pending_at, pending_size) */
     size_t pending_at, pending_size, pending_capacity;
+    uint64_t arriving_ms, reported_ms; /* of the incomplete message; 0: there is none */
     size_t held_bytes;   /* received, and not returned to the stream's flow-control window */
     size_t credit_bytes; /* delivered, and to be returned to that window */
     uint32_t n_messages;

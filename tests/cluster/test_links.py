@@ -132,7 +132,7 @@ def test_a_member_that_loses_large_packets_keeps_nobody_waiting(t):
     check(c.status()["health"]["state"] != "healthy", "the health")
 
 
-def test_an_append_that_is_held_back_does_not_blame_the_leader(t):
+def test_a_large_batch_on_slow_links_does_not_discredit_the_leader(t):
     c, links = linked_cluster(t)
     leader, term = c.leader(), c.status()["term"]
     links.join(leader.id, MEMBERS, mbit=4)

@@ -113,12 +113,12 @@ static void on_status(struct rpc_call *call, const uint8_t *bytes, size_t size_b
 }
 
 static const struct rpc_method methods[] = {
-    {"Append", false, false, {on_append, NULL, NULL, count_closed}, NULL},
-    {"AppendStream", true, true, {on_stream, on_stream_end, NULL, count_closed}, NULL},
-    {"Read", false, true, {on_read, NULL, feed, on_read_closed}, NULL},
-    {"Get", false, false, {on_get, NULL, NULL, count_closed}, NULL},
-    {"Status", false, false, {on_status, NULL, NULL, NULL}, NULL},
-    {"Truncate", false, false, {on_truncate, NULL, NULL, count_closed}, NULL}};
+    {"Append", false, false, {on_append, NULL, NULL, count_closed, NULL}, NULL},
+    {"AppendStream", true, true, {on_stream, on_stream_end, NULL, count_closed, NULL}, NULL},
+    {"Read", false, true, {on_read, NULL, feed, on_read_closed, NULL}, NULL},
+    {"Get", false, false, {on_get, NULL, NULL, count_closed, NULL}, NULL},
+    {"Status", false, false, {on_status, NULL, NULL, NULL, NULL}, NULL},
+    {"Truncate", false, false, {on_truncate, NULL, NULL, count_closed, NULL}, NULL}};
 static const struct rpc_service service = {.descriptor = &replog__v1__log__descriptor,
                                            .methods = methods,
                                            .n_methods = sizeof methods / sizeof methods[0]};

@@ -126,7 +126,8 @@ static void seen_closed(struct rpc_call *call, replog_status status, const char 
     pthread_mutex_unlock(&s->mu);
 }
 
-static const struct rpc_handlers seen_handlers = {seen_message, NULL, seen_writable, seen_closed};
+static const struct rpc_handlers seen_handlers = {seen_message, NULL, seen_writable, seen_closed,
+                                                  NULL};
 
 static bool wait_cond(struct seen *s, uint64_t *what, uint64_t value) {
     struct timespec ts;
@@ -645,7 +646,7 @@ static void test_more_than_max_streams(void **state) {
 
 /* Starts, uses and cancels calls in the callbacks of other calls. */
 static void chain_closed(struct rpc_call *call, replog_status status, const char *text);
-static const struct rpc_handlers chain_handlers = {seen_message, NULL, NULL, chain_closed};
+static const struct rpc_handlers chain_handlers = {seen_message, NULL, NULL, chain_closed, NULL};
 
 struct chain {
     struct seen s;

@@ -93,11 +93,12 @@ static inline bool core_is_stalled(struct core_stalls s) {
 enum ack_level { ACK_QUORUM = 0, ACK_LEADER = 1, ACK_ALL = 2 }; /* as on the wire */
 
 enum core_event_type {
-    CORE_EV_TICK,         /* sent at least every 20 ms, for everything that depends on time */
-    CORE_EV_PEER_UP,      /* this member has opened a new stream to another member */
-    CORE_EV_PEER_DOWN,    /* that stream has ended */
-    CORE_EV_PEER_MESSAGE, /* a message arrived on the stream of another member */
-    CORE_EV_INTRODUCED,   /* another member has sent its hello and its address */
+    CORE_EV_TICK,          /* sent at least every 20 ms, for everything that depends on time */
+    CORE_EV_PEER_UP,       /* this member has opened a new stream to another member */
+    CORE_EV_PEER_DOWN,     /* that stream has ended */
+    CORE_EV_PEER_MESSAGE,  /* a message arrived on the stream of another member */
+    CORE_EV_PEER_ARRIVING, /* a long one is still arriving; uses `peer_message` without `msg` */
+    CORE_EV_INTRODUCED,    /* another member has sent its hello and its address */
 
     /* from the write worker */
     CORE_EV_PERSISTED, /* all WRITEs up to seq are durable; with --sync none, only written */
@@ -214,6 +215,7 @@ struct core_event {
             uint64_t peer; /* 0: the stream has no accepted hello yet */
             uint64_t stream;
             const struct peer_msg *msg;
+            uint64_t for_ms; /* time for which it has been arriving */
         } peer_message;
         struct {
             const struct peer_hello *hello;

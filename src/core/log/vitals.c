@@ -64,6 +64,10 @@ void vitals_leader_commits(struct core *c, uint64_t seq) {
     v->owed_ms = c->now_ms;
 }
 
+void vitals_leader_sends(struct core *c, uint64_t for_ms) {
+    if (for_ms >= BEHIND_MS) c->vitals.behind_until_ms = c->now_ms + BEHIND_MS;
+}
+
 /* Stays true for some time, because each step of a catch-up begins the measurement again. */
 static bool is_behind(struct core *c, const struct core_peer *leader) {
     struct vitals *v = &c->vitals;

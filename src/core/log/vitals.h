@@ -11,5 +11,7 @@ void vitals_reads_wait(struct core *c, uint64_t waited_ms);
 
 /* Notes the commit seq in a message of the leader, after that was processed. */
 void vitals_leader_commits(struct core *c, uint64_t seq);
+/* Notes that a message of the leader has been arriving for some time. */
+void vitals_leader_sends(struct core *c, uint64_t for_ms);
 
 #endif
