@@ -26,8 +26,8 @@ struct rpc_method forward_register(struct server *s, const struct method *method
 /* Returns true if another attempt follows, here or on the leader. The caller must not answer the
  * call then. Otherwise corrects the failure if an earlier attempt may have been applied. */
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why);
-/* Lets the leader serve a stream with METHOD_READS that has sent nothing yet. Returns false if that is
- * not possible. After true, the handlers must not use the call. They still get its `closed`. */
+/* Lets the leader serve a stream with METHOD_READS that has sent nothing yet. Returns false if that
+ * is not possible. After true, the handlers must not use the call. They still get its `closed`. */
 bool forward_instead(struct rpc_call *call);
 /* Returns true if only the leader can process the call. Such calls write, and their failures have
  * an outcome. */

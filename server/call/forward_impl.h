@@ -128,8 +128,8 @@ extern const struct failure forward_reserved_field; /* see wire/request.h */
 
 /* Forwards a call, or lets it wait for a leader. */
 void forward_begin(struct passage *p);
-/* Forwards a read that this member cannot serve. A Read that has sent records continues at next_seq;
- * otherwise that is 0. Returns false if forwarding is not possible. */
+/* Forwards a read that this member cannot serve. A Read that has sent records continues at
+ * next_seq; otherwise that is 0. Returns false if forwarding is not possible. */
 bool forward_read(struct passage *p, bool is_held, uint64_t next_seq);
 /* Handles the end of the client's call. Returns true if the handlers of this member have the call,
  * whose `closed` must then be called. */
@@ -145,7 +145,7 @@ bool forward_is_misread_locked(struct passage *p, struct slice request, struct f
 
 /* ---- detour.c: the position of a followed Read, which moves between this member and the leader */
 
-/* Locked, like the next two functions. */
+/* Begins a detour, at next_seq unless that is 0. Locked, like the next two functions. */
 void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms);
 /* Notes the position in a reply that the client was sent. */
 void detour_note_reply_locked(struct passage *p, struct slice reply);

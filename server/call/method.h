@@ -22,8 +22,8 @@ enum method_flag {
     /* Its request is an AppendRequest, or an OpenSessionRequest (forward_check.c). */
     METHOD_APPENDS = 1 << 5,
     METHOD_OPENS_SESSION = 1 << 6,
-    /* Its request is a ReadRequest. Its calls may stay open for ever, so they leave some connections
-     * to others. */
+    /* Its request is a ReadRequest. Its calls may stay open for ever, so they leave some
+     * connections to others. */
     METHOD_FOLLOWS = 1 << 7,
     /* It works while the run loop is stuck (needs.h). */
     METHOD_ALWAYS = 1 << 8,

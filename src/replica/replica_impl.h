@@ -1,5 +1,5 @@
-/* replica_impl.h: the parts of a replica. replica.c assembles them, and replica_queries.c lets other
- * threads read their state. */
+/* replica_impl.h: the parts of a replica. replica.c assembles them, and replica_queries.c lets
+ * other threads read their state. */
 #ifndef REPLICA_REPLICA_IMPL_H
 #define REPLICA_REPLICA_IMPL_H
 

@@ -296,8 +296,8 @@ struct rpc_channel_options {
     /* NULL: the server's certificate must name the host of `address`. Otherwise its subject must
      * have this organizational unit, and may name any host. */
     const char *tls_unit;
-    /* What the server may send ahead on each call; 0 means 4 MiB. Calls fail if more than 16 windows
-     * or 64 MiB, whichever is more, cannot be delivered. */
+    /* What the server may send ahead on each call; 0 means 4 MiB. Calls fail if more than 16
+     * windows or 64 MiB, whichever is more, cannot be delivered. */
     uint32_t window_bytes;
     bool measures;        /* sends a PING every second, for rpc_channel_round_trip_us */
     bool tls_is_optional; /* if the server does not use TLS, connects without */
