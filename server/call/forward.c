@@ -64,6 +64,7 @@ static void add_locked(struct passage *p) {
     f->passages = p;
     f->n_passages++;
     f->n_streams += lasts(p);
+    f->n_reads += lasts(p) && p->entry->is_read;
 }
 
 static void remove_locked(struct passage *p, enum phase phase) {
@@ -75,6 +76,7 @@ static void remove_locked(struct passage *p, enum phase phase) {
     p->at = NULL;
     f->n_passages--;
     f->n_streams -= lasts(p);
+    f->n_reads -= lasts(p) && p->entry->is_read;
     relay_free_locked(p);
 }
 
@@ -195,6 +197,12 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
         forward_fail_locked(p, &too_old);
         return;
     }
+    if (status == REPLOG_RESOURCE_EXHAUSTED && p->detour.follows && !p->is_closed) {
+        p->phase = PHASE_WAITS; /* for room at the leader, or for the end of the catch-up */
+        p->retry_ms = clock_mono_ms() + GRACE_MS;
+        p->give_up_ms = p->retry_ms + WAIT_MS;
+        return;
+    }
     char lost[300];
     bool is_lost = !rpc_call_metadata(out, "replog-outcome") &&
                    (status == REPLOG_UNAVAILABLE || status == REPLOG_CANCELLED);
@@ -311,11 +319,11 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     /* An older leader would ignore filters. Half of the places are left to appends. */
     bool goes = f->target.kind == TARGET_OTHER && f->target.level >= LEVEL_NAMES && !p->is_closed &&
                 f->n_passages < FORWARD_MAX_CALLS / 2 &&
-                (!lasts(p) || f->n_streams < max_streams(f) / 2);
+                (!lasts(p) || f->n_reads < FORWARD_MAX_READS);
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);
         atomic_store(&p->is_detour, true);
-        if (!p->give_up_ms || next_seq) p->give_up_ms = give_up_ms(p->call, now_ms);
+        if (!p->give_up_ms || p->detour.follows) p->give_up_ms = give_up_ms(p->call, now_ms);
         p->is_held = is_held;
         detour_begin_locked(p, next_seq, now_ms);
         p->phase = PHASE_WAITS;

@@ -14,7 +14,9 @@ enum {
         RPC_MAX_PRIVILEGED_CALLS, /* limit of calls that wait or were sent to the leader */
     FORWARD_MAX_STREAMS = FORWARD_MAX_CALLS / 2, /* of these */
     /* The same for a leader before version 0.4, which permits only RPC_MAX_CALLS. */
-    FORWARD_MAX_OLD_STREAMS = 256
+    FORWARD_MAX_OLD_STREAMS = 256,
+    /* Limit of the streams that read. Each has a window in memory, and slows the catch-up down. */
+    FORWARD_MAX_READS = 64
 };
 /* Limit of stored requests, and of the bursts of relayed streams that wait for a reply. */
 #define FORWARD_MAX_BYTES (UINT64_C(32) << 20)
@@ -117,7 +119,7 @@ struct forwards {
     struct mutex lock; /* guards all fields below */
     struct target target;
     struct passage *passages;
-    unsigned n_passages, n_streams;
+    unsigned n_passages, n_streams, n_reads;
 };
 
 /* ---- entry.c */

@@ -12,10 +12,9 @@ static const char *leader_hint(struct server *s, enum need need, char text[SERVE
     return view.leader != view.self && server_leader_text(s, view.leader, text) ? text : NULL;
 }
 
-/* Returns true, after ending the call, if this member lacks its need. */
-static bool refuses(struct server *s, struct passage *p, replog_outcome outcome) {
-    enum need need = atomic_load(&p->need);
-    enum ailment ailment = replica_lacks(s->replica, need);
+/* Returns true, after ending the call, if there is an ailment that defeats its need. */
+static bool refuses(struct server *s, struct passage *p, enum need need, enum ailment ailment,
+                    replog_outcome outcome) {
     if (ailment == AILMENT_NONE) return false;
     char text[TEXT_BYTES], leader[SERVER_LEADER_BYTES];
     fitness_explain(ailment, text, sizeof text);
@@ -32,7 +31,7 @@ static bool refuses(struct server *s, struct passage *p, replog_outcome outcome)
 bool needs_require(struct server *s, struct rpc_call *call, enum need need) {
     struct passage *p = rpc_call_attached(call);
     atomic_store(&p->need, need);
-    return !refuses(s, p, REPLOG_OUTCOME_NOT_APPLIED);
+    return !refuses(s, p, need, replica_lacks(s->replica, need), REPLOG_OUTCOME_NOT_APPLIED);
 }
 
 bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
@@ -45,22 +44,27 @@ bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
 
 /* Returns true if a call goes on although this member is behind. The core ends a unary call, which
  * is then forwarded. So is a stream, unless its client is a library that continues elsewhere. */
-static bool outlasts_lag(struct server *s, struct passage *p) {
+static bool outlasts_lag(const struct passage *p, enum ailment ailment) {
     bool is_unary = !(p->entry->method->flags & METHOD_STREAM_OUT);
     return p->entry->is_read && (is_unary ? p->may_forward : !p->can_continue) &&
-           replica_lacks(s->replica, atomic_load(&p->need)) == AILMENT_BEHIND;
+           ailment == AILMENT_BEHIND;
 }
 
 bool needs_follow(struct server *s, struct rpc_call *call, uint64_t next_seq) {
     struct passage *p = rpc_call_attached(call);
     atomic_store(&p->need, NEED_LOG);
-    if (outlasts_lag(s, p)) return !forward_read(p, true, next_seq);
-    return !refuses(s, p, REPLOG_OUTCOME_NOT_APPLIED);
+    enum ailment ailment = replica_lacks(s->replica, NEED_LOG);
+    if (outlasts_lag(p, ailment)) return !forward_read(p, true, next_seq);
+    return !refuses(s, p, NEED_LOG, ailment, REPLOG_OUTCOME_NOT_APPLIED);
 }
 
 static void review(void *user, struct rpc_call *call) {
     struct passage *p = rpc_call_attached(call);
-    if (p && !outlasts_lag(user, p)) (void)refuses(user, p, REPLOG_OUTCOME_UNKNOWN);
+    struct server *s = user;
+    if (!p) return;
+    enum need need = atomic_load(&p->need);
+    enum ailment ailment = replica_lacks(s->replica, need);
+    if (!outlasts_lag(p, ailment)) (void)refuses(s, p, need, ailment, REPLOG_OUTCOME_UNKNOWN);
 }
 
 void needs_review(struct server *s) {

@@ -156,7 +156,8 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     enum ailment ailment = fitness_parse(r->problem);
     if (ailment == AILMENT_SUPERSEDED) with[SUPERSEDED] |= bit;
     if (ailment == AILMENT_LOOP_STANDS) with[STUCK] |= bit;
-    if (!follows(r, leader) || (with[DIVERGED] | with[STUCK]) & bit || ailment == AILMENT_UNHEARD) {
+    if (!follows(r, leader) || (with[DIVERGED] | with[STUCK]) & bit || ailment == AILMENT_UNHEARD ||
+        ailment == AILMENT_STARVED) {
         sets->detached |= bit;
         with[why_detached(s, r, is_new)] |= bit;
     }
@@ -313,7 +314,7 @@ static void advise_place(const struct survey *s, const struct member_report *lea
                 s->reports[k] == leader)
                 continue;
             uint64_t us = survey_round_trip_us(s->reports[i], m[k].incarnation);
-            if (!us) return;
+            if (!us || (s->reports[k] && s->reports[k]->priority > leader->priority)) return;
             if (s->reports[i] == leader && us < nearest_us) nearest_us = us;
             if (s->reports[i] != leader && us > widest_us) widest_us = us;
         }
@@ -342,6 +343,11 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
         add_finding(h, s, sets, worst);
         if (worst == SEEDING) add_progress(h, s, sets->with[SEEDING]);
         if (worst < AWAY) add_finding(h, s, sets, AWAY);
+        if (worst == AWAY && spare < 0 && sets->with[LAGGING]) {
+            add_finding(h, s, sets, LAGGING);
+            (void)snprintf(h->advice, sizeof h->advice, "Appends wait for the catch-up. %s",
+                           texts[AWAY].advice);
+        }
     } else if (!is_settled) {
         set_state(h, "lagging", "info", "Keep all members running until the change is complete.");
         add(h, "The members are changing");
@@ -352,6 +358,20 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     }
     unsigned n = list_ids(s->config, sets->all, ids);
     add(h, ": %u of %u member%s, can lose %u", h->available, n, n == 1 ? "" : "s", h->can_lose);
+}
+
+/* Returns true if a member receives from a leader whose report is missing. That report may be stuck
+ * behind the records of the catch-up. */
+static bool is_leader_late(const struct survey *s) {
+    bool is_late = false;
+    for (unsigned i = 0; i < s->config->n_members; i++) {
+        const struct member_report *r = s->reports[i];
+        if (!r || !r->is_lagging || !r->leader || r->problem[0]) continue;
+        is_late = true;
+        for (unsigned k = 0; k < s->config->n_members; k++)
+            if (s->reports[k] && s->reports[k]->id == r->leader) return false;
+    }
+    return is_late;
 }
 
 void health_judge(const struct survey *survey, replog_cluster_health *health) {
@@ -365,6 +385,9 @@ void health_judge(const struct survey *survey, replog_cluster_health *health) {
     } else if (survey->awaits_config) {
         set_state(health, "seeding", "info", "Request the status from another member.");
         add(health, "This member is being seeded, and has no list of the members yet");
+    } else if (!leader && is_leader_late(survey)) {
+        set_state(health, "lagging", "info", "Request the status from another member.");
+        add(health, "A member is catching up, and the leader's report has not arrived in time");
     } else if (!leader || joint_surplus(survey->config, sets.following) < 0) {
         judge_without_leader(survey, &sets, health);
     } else {

@@ -142,6 +142,7 @@ static void tick(struct core *c, struct core_effects *fx) {
 static void disconnect(struct core *c, struct core_peer *p, const char *text,
                        struct core_effects *fx) {
     succession_refused(c, p, text);
+    leadership_peer_down(c, p);
     peers_down(c, p, text);
     replication_reset(p);
     consensus_step(
@@ -434,6 +435,7 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
     out->stalls = c->vitals.stalls;
     out->is_unheard = c->vitals.is_unheard;
     out->is_behind = c->vitals.is_behind;
+    out->is_starved = c->vitals.is_starved;
     out->priority = c->options.priority;
     out->seeks_lead = c->handover_claim.is_made;
     out->lacks_links = c->vitals.lacks_links;

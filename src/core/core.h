@@ -65,6 +65,7 @@ struct replica_view {
     struct core_stalls stalls;
     uint32_t priority; /* as in struct core_limits */
     bool seeks_lead;   /* it is fit to take over from a leader with a lower priority */
+    bool is_starved;   /* it lacks committed records, and none have arrived for some time */
     bool is_behind;    /* reads would wait long for records that the leader has */
     bool is_unheard;   /* its messages do not reach the leader */
     bool lacks_links;  /* it is not connected to all running voters, in both directions */

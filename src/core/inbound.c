@@ -22,7 +22,11 @@
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 
-enum { MAX_MESSAGE_BLOCKS = 16384 };
+enum {
+    MAX_MESSAGE_BLOCKS = 16384,
+    /* In units of election_ms. If a message needs longer, another member may have better links. */
+    MAX_ARRIVING_ELECTIONS = 30
+};
 
 /* ---- Blocks */
 
@@ -179,7 +183,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND_REPLY)
         replication_answered(c, p, &msg->raft);
     if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND && c->leader == p->incarnation)
-        vitals_leader_commits(c, msg->raft.commit_seq);
+        vitals_leader_appends(c, msg);
     if (msg->hold_seq != report->hold_seq) {
         report->hold_seq = msg->hold_seq;
         checkpoint_advance(c, fx);
@@ -235,5 +239,6 @@ void inbound_arriving(struct core *c, const struct core_event *event, struct cor
     if (!p || !c->raft || p->link.in_stream != event->peer_message.stream) return;
     p->report.heard_ms = c->now_ms;
     vitals_leader_sends(c, event->peer_message.for_ms);
-    consensus_step(c, (struct raft_event){.type = RAFT_EV_RECEIVING}, fx);
+    if (event->peer_message.for_ms < MAX_ARRIVING_ELECTIONS * (uint64_t)c->options.election_ms)
+        consensus_step(c, (struct raft_event){.type = RAFT_EV_RECEIVING}, fx);
 }

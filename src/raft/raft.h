@@ -247,7 +247,7 @@ uint64_t raft_leader(const struct raft *r); /* 0: unknown */
 uint64_t raft_commit(const struct raft *r);
 enum { RAFT_CURRENT_MS = 2000 };
 /* Returns true if this follower had all records that its leader reported as committed, either in
- * the leader's last message or up to RAFT_CURRENT_MS before it. For monitoring only. */
+ * the last sign of the leader's life or up to RAFT_CURRENT_MS before it. For monitoring only. */
 bool raft_is_current(const struct raft *r);
 uint64_t raft_last(const struct raft *r);      /* last seq of the log; perhaps not durable yet */
 uint64_t raft_persisted(const struct raft *r); /* last durable seq of this member's log */

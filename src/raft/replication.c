@@ -280,7 +280,7 @@ static void send_accept(struct raft *r, uint64_t round, struct raft_effects *fx)
 
 /* The reply repeats a round that was answered, so it confirms no read. */
 void raft_on_receiving(struct raft *r, struct raft_effects *fx) {
-    if (r->role != RAFT_FOLLOWER || r->leader == 0) return;
+    if (r->role != RAFT_FOLLOWER || r->leader == 0 || r->fast_prevotes > 0) return;
     r->leader_contact_ms = r->now_ms;
     raft_reset_election_timer(r);
     send_accept(r, r->leader_round, fx);

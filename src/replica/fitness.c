@@ -46,6 +46,7 @@ static const struct {
     [AILMENT_UNHEARD] = {CURRENT | LEADER, .text = "its messages do not reach the leader"},
     [AILMENT_JOINING] = {READY, .text = "this member is joining or leaving the cluster"},
     [AILMENT_SEEDING] = {BIT(NEED_COPY) | STORE, .text = "the store is being filled"},
+    [AILMENT_STARVED] = {PROBES, .text = "the leader's records do not reach it"},
     [AILMENT_DAMAGED] = {READY, .text = "the log is damaged"},
     [AILMENT_SPACE_LOW] = {READY, .text = "disk space is low"},
     [AILMENT_CATCHING_UP] = {READY, .text = "the log is catching up"},
@@ -82,6 +83,7 @@ uint32_t fitness_examine(const struct replica_view *v) {
     if (v->is_seeding) set |= BIT(AILMENT_SEEDING);
     if (v->space_low) set |= BIT(AILMENT_SPACE_LOW);
     if (!v->is_current) set |= BIT(AILMENT_CATCHING_UP);
+    if (v->is_starved) set |= BIT(AILMENT_STARVED);
     if (v->is_behind) set |= BIT(AILMENT_BEHIND);
     if (v->lacks_links) set |= BIT(AILMENT_LACKS_LINKS);
     return set;

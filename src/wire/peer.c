@@ -105,6 +105,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
     pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
+    pb_put_varint(out, PB_PEER_MESSAGE_SENT_MS, msg->sent_ms);
     if (msg->blocks.blob) {
         pb_put_bytes_header(out, PB_PEER_MESSAGE_BLOCKS, msg->blocks.size_bytes);
     }
@@ -235,6 +236,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u32(f, &msg->priority);
     case PB_PEER_MESSAGE_SEEKS_LEAD:
         return pb_get_bool(f, &msg->seeks_lead);
+    case PB_PEER_MESSAGE_SENT_MS:
+        return pb_get_u64(f, &msg->sent_ms);
     case PB_PEER_MESSAGE_STORE_LAG_MS:
         return pb_get_u64(f, &msg->store_lag_ms);
     case PB_PEER_MESSAGE_DATA_SEQ:

@@ -59,6 +59,7 @@ struct peer_msg {
     uint32_t priority;    /* as in struct core_limits */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
     uint64_t store_lag_ms;    /* of the sender's store */
+    uint64_t sent_ms;         /* the monotonic clock of the leader; 0: not in this message */
     uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in
                                  this message */

@@ -56,7 +56,7 @@ struct member_report {
     bool is_seeding; /* its store is being filled, and seeded_bytes of it were received */
     uint64_t seeded_bytes;
     uint64_t seeding_bytes; /* estimated final value of seeded_bytes; 0: unknown */
-    bool is_lagging;        /* it has lacked committed records for some time */
+    bool is_lagging;        /* its log or its store has lacked committed records for some time */
     replog_member_figures figures;
     struct log_recent events[LOG_MAX_RECENT]; /* oldest first; on request only */
     uint32_t n_events;

@@ -129,7 +129,40 @@ def test_a_member_that_loses_large_packets_keeps_nobody_waiting(t):
         for client in clients:
             check(b"%d" % n in client.value("get", b"key"), "the value")
             check(b"%d" % n in client.rows("next", 1)[0], "the record")
-    check(c.status()["health"]["state"] != "healthy", "the health")
+    s = Stub(t, node)
+    wait(lambda: "do not reach" in c.member(node.id)["problem"], 20, "the member reports it")
+    for _ in range(20):
+        reply = s.Check(s.health_pb.HealthCheckRequest(), timeout=T)
+        equal(reply.status, reply.NOT_SERVING, "the health check")
+        time.sleep(0.2)
+
+
+def test_a_link_that_becomes_slow_keeps_nobody_waiting(t):
+    c, links = linked_cluster(t)
+    node = c.others(c.leader())[0]
+    s = Stub(t, node)
+    fill(c, 30)  # widens the window
+    c.wait_equal()
+    links.join(node.id, MEMBERS, mbit=1)
+    c.append_lines((VALUE * 20 for _ in range(100)), batch=1)
+    seq = c.append("key", "new")["last_seq"]
+    equal(s.Get(s.pb.GetRequest(key=b"key"), timeout=T).value, b"new", "the value")
+    check(c.member(node.id)["match_seq"] < seq, "the get has waited for the catch-up")
+
+
+def test_a_preferred_member_that_keeps_crashing_stops_taking_over(t):
+    c = t.cluster(3, start=False)
+    preferred = c[1]
+    preferred.extra += ["--leader-priority", "90"]
+    c.start().ready()
+    for _ in range(2):
+        wait(lambda: c.leader() is preferred, 15, "the preferred member leads")
+        c.append("key", "value", ack="all")
+        preferred.kill()
+        leader = c.leader(among=c.others(preferred))
+        preferred.start()
+    time.sleep(12)
+    check(c.leader() is leader, "the leader has changed again")
 
 
 def test_a_large_batch_on_slow_links_does_not_discredit_the_leader(t):

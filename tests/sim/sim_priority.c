@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
+#include "core/common/queries.h"
 #include "sim_node.h"
 
 enum {
@@ -26,6 +27,9 @@ static uint64_t find_claim(struct sim *sim) {
         if (!m->running || m->excused || sim->priorities[id] <= sim->priorities[leader->id])
             continue;
         core_view(m->node, &view);
+        const struct core_peer *p =
+            core_find_peer((struct core *)leader->node, m->node->bootstrap.incarnation);
+        if (p && p->barred_until_ms) continue; /* it has crashed twice as the leader */
         if (view.seeks_lead && view.is_settled && view.leader == leader->id) return id;
     }
     return 0;

@@ -132,6 +132,16 @@ static void a_deposed_leader_does_not_count(void **state) {
     expect("no_leader", "No leader, members 1 and 3 are away: 1 of 3 reachable");
 }
 
+static void a_slow_catch_up_is_not_mistaken_for_worse(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[1].is_lagging = true;
+    survey.reports[2] = NULL;
+    expect("member_away", "Member 3 is away, member 2 is catching up: 1 of 3 members, can lose 0");
+    survey.reports[0] = NULL;
+    expect("lagging", "A member is catching up, and the leader's report has not arrived in time");
+}
+
 static void a_replacement_shows_its_progress(void **state) {
     (void)state;
     begin("vvvj");
@@ -200,6 +210,7 @@ int main(void) {
         cmocka_unit_test(older_members_report_less),
         cmocka_unit_test(early_warnings_keep_the_count),
         cmocka_unit_test(a_deposed_leader_does_not_count),
+        cmocka_unit_test(a_slow_catch_up_is_not_mistaken_for_worse),
         cmocka_unit_test(a_replacement_shows_its_progress),
         cmocka_unit_test(a_late_report_behind_a_backlog_does_not_count),
         cmocka_unit_test(a_new_member_is_not_cut_off_before_its_first_contact),

@@ -119,6 +119,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         msg->flush_seq = c->checkpoints.flush_target;
     }
     times_send(c, p, msg);
+    if ((msg->wall_ms || msg->blocks.blob) && core_is_leader(c)) msg->sent_ms = c->now_ms;
     if (msg->wall_ms) {
         msg->priority = c->options.priority;
         msg->seeks_lead = c->handover_claim.is_made;

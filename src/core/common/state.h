@@ -361,6 +361,13 @@ struct vitals {
     uint64_t unheard_since_ms; /* since then, messages do not reach the leader; 0: they do */
     /* The leader had committed owed_seq at owed_ms; owed_seq 0: this member has all of that. */
     uint64_t owed_seq, owed_ms, behind_until_ms;
+    /* A message that the leader of `term` had sent at sent_ms was received at received_ms. It had
+     * waited for queued_ms longer than the quickest ones. */
+    struct {
+        uint64_t term, sent_ms, received_ms, queued_ms;
+    } transit;
+    uint64_t fed_seq, fed_ms; /* the end of the log, and when it last grew or lacked nothing */
+    bool is_starved;          /* none of the records that it lacks arrive */
     bool is_behind;    /* its log or its store lacks records for longer than a client waits */
     bool is_unheard;   /* that has lasted for some time */
     bool lacks_links;  /* a running voter and this member could not elect each other */
@@ -470,9 +477,11 @@ struct core_peer {
     bool is_announced;                           /* `address` comes from the member itself */
     uint64_t dialled_ms;                         /* since then this member connects to `address` */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: no other one */
-    uint64_t away_since_ms; /* it is silent, and the leader has logged that; 0: it is not */
-    uint64_t seen_ms;       /* last time at which it was a member, or connected */
-    uint64_t admitted_ms;   /* time of the last ADMIT that was sent to it */
+    uint64_t away_since_ms;   /* it is silent, and the leader has logged that; 0: it is not */
+    uint64_t seen_ms;         /* last time at which it was a member, or connected */
+    uint64_t vanished_ms;     /* when its connection last broke while it was the leader; 0: never */
+    uint64_t barred_until_ms; /* its claim for leadership is ignored until then */
+    uint64_t admitted_ms;     /* time of the last ADMIT that was sent to it */
     struct peer_clock clock;
     struct peer_link link;
     struct peer_report report;

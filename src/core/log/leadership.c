@@ -15,6 +15,7 @@ enum {
     REST_MS = 60000, /* but not for this time after it has given way; it doubles each time */
     REST_MAX_MS = 3600000,
     RETRY_MS = 10000,
+    RELAPSE_MS = 600000, /* a leader that vanishes again within this time is barred for as long */
     SHORT_LAG_BYTES = 1 << 20 /* a member that lacks at most this much log takes over at once */
 };
 
@@ -136,6 +137,13 @@ static void update_claim(struct core *c) {
     claim->is_made = c->now_ms >= claim->from_ms;
 }
 
+void leadership_peer_down(struct core *c, struct core_peer *p) {
+    if (p->incarnation != c->leader) return;
+    if (p->vanished_ms && c->now_ms - p->vanished_ms < RELAPSE_MS)
+        p->barred_until_ms = c->now_ms + RELAPSE_MS;
+    p->vanished_ms = c->now_ms;
+}
+
 /* Begins a handover to the member with the highest priority above this one's. */
 static void grant_claim(struct core *c) {
     const struct core_peer *best = NULL;
@@ -143,7 +151,7 @@ static void grant_claim(struct core *c) {
         return;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i], *voter;
-        if (p->report.seeks_lead &&
+        if (p->report.seeks_lead && c->now_ms >= p->barred_until_ms &&
             p->report.priority > (best ? best->report.priority : c->options.priority) &&
             !obstacle(c, p->id, &voter) && voter == p && is_close(c, p))
             best = p;

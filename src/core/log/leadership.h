@@ -22,6 +22,8 @@ void leadership_request(struct core *c, uint64_t id, struct core_effects *fx);
 /* Carries out CORE_EV_MOVE_LEADER. Only the member that should lead answers it with OK. */
 void leadership_move(struct core *c, const struct core_event *event, struct core_effects *fx);
 void leadership_tick(struct core *c, struct core_effects *fx);
+/* Notes a broken connection. A preferred member that keeps crashing must not keep taking over. */
+void leadership_peer_down(struct core *c, struct core_peer *p);
 void leadership_lost(struct core *c, struct core_effects *fx);
 /* Returns the number of the member that is about to lead, or 0. Appends are refused meanwhile. */
 uint64_t leadership_next(const struct core *c);

@@ -5,6 +5,9 @@
 
 enum {
     BEHIND_MS = 300,
+    STARVED_MS = 3000,
+    FORGETS_ONE_IN =
+        8, /* part of the time by which the estimate of a queue shrinks: clocks drift */
     UNHEARD_ELECTIONS = 2 /* in units of election_ms; new connections need less time */
 };
 
@@ -56,15 +59,30 @@ static void give_way(struct core *c, struct core_effects *fx) {
 
 /* ---- The network */
 
-void vitals_leader_commits(struct core *c, uint64_t seq) {
+/* If a link becomes slow, the commit seq waits in its queue, too. Only the delay shows the lag. */
+static void measure_transit(struct core *c, uint64_t sent_ms) {
     struct vitals *v = &c->vitals;
-    uint64_t own_seq = raft_commit(c->raft);
+    uint64_t term = raft_term(c->raft), here_ms = c->now_ms - v->transit.received_ms;
+    uint64_t there_ms = sent_ms - v->transit.sent_ms + here_ms / FORGETS_ONE_IN;
+    uint64_t queued_ms = v->transit.term == term ? v->transit.queued_ms + here_ms : 0;
+    v->transit.queued_ms = queued_ms > there_ms ? queued_ms - there_ms : 0;
+    v->transit.term = term;
+    v->transit.sent_ms = sent_ms;
+    v->transit.received_ms = c->now_ms;
+    if (v->transit.queued_ms >= BEHIND_MS) v->behind_until_ms = c->now_ms + BEHIND_MS;
+}
+
+void vitals_leader_appends(struct core *c, const struct peer_msg *msg) {
+    struct vitals *v = &c->vitals;
+    uint64_t seq = msg->raft.commit_seq, own_seq = raft_commit(c->raft);
+    if (msg->sent_ms) measure_transit(c, msg->sent_ms);
     if (v->owed_seq > own_seq) return;
     v->owed_seq = seq > own_seq ? seq : 0;
     v->owed_ms = c->now_ms;
 }
 
 void vitals_leader_sends(struct core *c, uint64_t for_ms) {
+    c->vitals.fed_ms = c->now_ms;
     if (for_ms >= BEHIND_MS) c->vitals.behind_until_ms = c->now_ms + BEHIND_MS;
 }
 
@@ -77,6 +95,16 @@ static bool is_behind(struct core *c, const struct core_peer *leader) {
         c->replay.lag_ms >= leader->report.store_lag_ms + 2 * (uint64_t)BEHIND_MS)
         v->behind_until_ms = c->now_ms + BEHIND_MS;
     return c->now_ms < v->behind_until_ms;
+}
+
+/* A link that loses only large packets lets heartbeats through after each new connection. */
+static bool is_starved(struct core *c) {
+    struct vitals *v = &c->vitals;
+    uint64_t last_seq = c->raft ? raft_last(c->raft) : 0;
+    if (last_seq != v->fed_seq || v->owed_seq <= last_seq || c->space.is_low || core_is_leader(c))
+        v->fed_ms = c->now_ms;
+    v->fed_seq = last_seq;
+    return c->now_ms - v->fed_ms >= STARVED_MS;
 }
 
 static bool is_unheard(struct core *c, const struct core_peer *leader) {
@@ -116,8 +144,10 @@ void vitals_tick(struct core *c, struct core_effects *fx) {
     v->stalls = find_stalls(c);
     v->is_unheard = is_unheard(c, leader);
     v->is_behind = is_behind(c, leader);
+    v->is_starved = is_starved(c);
     look_at_links(c, leader);
-    if (v->is_behind != old.is_behind || memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
+    if (v->is_behind != old.is_behind || v->is_starved != old.is_starved ||
+        memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
         v->is_unheard != old.is_unheard || v->lacks_links != old.lacks_links)
         c->publish = true;
     give_way(c, fx);

@@ -9,8 +9,8 @@ void vitals_tick(struct core *c, struct core_effects *fx);
 /* Carries out CORE_EV_READS_WAIT. */
 void vitals_reads_wait(struct core *c, uint64_t waited_ms);
 
-/* Notes the commit seq in a message of the leader, after that was processed. */
-void vitals_leader_commits(struct core *c, uint64_t seq);
+/* Notes an APPEND of the leader, after it was processed. */
+void vitals_leader_appends(struct core *c, const struct peer_msg *msg);
 /* Notes that a message of the leader has been arriving for some time. */
 void vitals_leader_sends(struct core *c, uint64_t for_ms);
 
