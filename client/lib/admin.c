@@ -189,20 +189,18 @@ replog_status replog_create_consumer(replog_client *client, const replog_consume
     return change_consumer(client, "CreateConsumer", &request, timeout_ms, result, err);
 }
 
-replog_status client_commit_position(replog_client *client, const char *name,
-                                     const replog_position *position, bool seek,
-                                     uint32_t timeout_ms, replog_consumer *result,
-                                     replog_error *err) {
+replog_status client_commit_position(replog_client *client, const struct client_position *p) {
     struct buffer request = {0};
-    commit_position_encode_request(&request, name, position, seek);
-    return change_consumer(client, "CommitPosition", &request, timeout_ms, result, err);
+    commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
+    return change_consumer(client, "CommitPosition", &request, 0, NULL, NULL);
 }
 
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
                                      bool seek, uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err) {
-    const replog_position position = {.next_seq = next_seq};
-    return client_commit_position(client, name, &position, seek, timeout_ms, result, err);
+    struct buffer request = {0};
+    commit_position_encode_request(&request, name, next_seq, seek, (struct position_origin){0});
+    return change_consumer(client, "CommitPosition", &request, timeout_ms, result, err);
 }
 
 /* Makes a call whose reply has no fields. */
@@ -260,8 +258,25 @@ static replog_status list_all(replog_client *client, const char *method, next_it
     return REPLOG_OK;
 }
 
-static bool next_consumer(struct pb_reader *at, void *item) {
+static bool next_consumer_v2(struct pb_reader *at, void *item) {
     return list_consumers_decode(at, item);
+}
+
+replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
+                                       replog_consumer_v2 **consumers, size_t *n,
+                                       replog_error *err) {
+    void *items;
+    replog_status status = list_all(client, "ListConsumers", next_consumer_v2,
+                                    sizeof(replog_consumer_v2), timeout_ms, &items, n, err);
+    if (!status) *consumers = items;
+    return status;
+}
+
+static bool next_consumer(struct pb_reader *at, void *item) {
+    replog_consumer_v2 consumer;
+    if (!list_consumers_decode(at, &consumer)) return false;
+    *(replog_consumer *)item = consumer.base;
+    return true;
 }
 
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,

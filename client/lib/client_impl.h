@@ -33,6 +33,7 @@
 #include "replog/client.h"
 #include "rpc/rpc.h"
 #include "wire/append.h"
+#include "wire/consumer.h"
 
 enum {
     CLIENT_MAX_ENDPOINTS = 15, /* limit of those that the application names */
@@ -211,8 +212,8 @@ struct client_position {
     struct client_position *next;
     char name[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t next_seq, sent_seq, confirmed_seq;
-    uint64_t cluster_id; /* of next_seq; 0: unknown */
-    uint64_t due_ms;     /* not sent before this time */
+    struct position_origin origin; /* of next_seq */
+    uint64_t due_ms;               /* not sent before this time */
     struct client_call *call;
     replog_status status; /* the cluster refuses the position for good */
     char text[200];
@@ -377,15 +378,16 @@ void client_leave_locked(replog_client *c);
 /* Adds the position of a reader to those that the worker sends. */
 void client_position_begin(replog_client *c, struct client_position *p, const char *name);
 /* Notes a new position. */
-void client_position_commit(replog_client *c, struct client_position *p,
-                            const replog_position *position);
-/* Does the same as replog_commit_position, for a position that names its cluster. */
-replog_status client_commit_position(replog_client *client, const char *name,
-                                     const replog_position *position, bool seek,
-                                     uint32_t timeout_ms, replog_consumer *result,
+void client_position_commit(replog_client *c, struct client_position *p, uint64_t next_seq,
+                            struct position_origin origin);
+/* Sends a position that the worker no longer has, and waits for the reply. */
+replog_status client_commit_position(replog_client *client, const struct client_position *p);
+/* Returns the status with which the cluster refuses the position for good, and the reason in *err.
+ * ABORTED: a seek has moved the consumer. */
+replog_status client_position_status(replog_client *c, const struct client_position *p,
                                      replog_error *err);
-/* Returns true, and the reason in *err, if the cluster refuses the position for good. */
-bool client_position_failed(replog_client *c, const struct client_position *p, replog_error *err);
+/* Forgets a position that was refused. */
+void client_position_reset(replog_client *c, struct client_position *p);
 /* Removes the position, after it was sent. */
 void client_position_end(replog_client *c, struct client_position *p);
 /* Sends the positions that are due, and processes replies. May release the lock. Returns the time

@@ -40,8 +40,7 @@ static void ended_locked(replog_client *c, struct client_position *p, uint64_t n
 static void start_locked(replog_client *c, struct client_position *p, uint64_t now_ms) {
     struct buffer request = {0};
     int endpoint = client_endpoint_pick_locked(c);
-    commit_position_encode_request(&request, p->name,
-                                   &(replog_position){p->cluster_id, p->next_seq}, false);
+    commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
     p->sent_seq = p->next_seq;
     p->due_ms = now_ms + COMMIT_EVERY_MS;
     c->busy_position = p;
@@ -100,24 +99,31 @@ void client_position_begin(replog_client *c, struct client_position *p, const ch
     mutex_unlock(&c->mu);
 }
 
-void client_position_commit(replog_client *c, struct client_position *p,
-                            const replog_position *position) {
+void client_position_commit(replog_client *c, struct client_position *p, uint64_t next_seq,
+                            struct position_origin origin) {
     mutex_lock(&c->mu);
-    if (position->next_seq > p->next_seq) {
+    if (next_seq > p->next_seq) {
         bool is_due = p->next_seq > p->confirmed_seq; /* the worker knows when to send it */
-        p->next_seq = position->next_seq;
-        p->cluster_id = position->cluster_id;
+        p->next_seq = next_seq;
+        p->origin = origin;
         if (!p->call && !is_due) client_wake_locked(c);
     }
     mutex_unlock(&c->mu);
 }
 
-bool client_position_failed(replog_client *c, const struct client_position *p, replog_error *err) {
+replog_status client_position_status(replog_client *c, const struct client_position *p,
+                                     replog_error *err) {
     mutex_lock(&c->mu);
-    bool has_failed = p->status != REPLOG_OK;
-    if (has_failed) (void)error_set(err, p->status, "%s", p->text);
+    replog_status status = p->status ? error_set(err, p->status, "%s", p->text) : REPLOG_OK;
     mutex_unlock(&c->mu);
-    return has_failed;
+    return status;
+}
+
+void client_position_reset(replog_client *c, struct client_position *p) {
+    mutex_lock(&c->mu);
+    p->next_seq = p->sent_seq = p->confirmed_seq = 0;
+    p->status = REPLOG_OK;
+    mutex_unlock(&c->mu);
 }
 
 void client_position_end(replog_client *c, struct client_position *p) {
@@ -133,7 +139,5 @@ void client_position_end(replog_client *c, struct client_position *p) {
     }
     bool is_late = p->next_seq > p->confirmed_seq && !p->status && !c->stopping;
     mutex_unlock(&c->mu);
-    if (is_late)
-        (void)client_commit_position(c, p->name, &(replog_position){p->cluster_id, p->next_seq},
-                                     false, 0, NULL, NULL);
+    if (is_late) (void)client_commit_position(c, p);
 }

@@ -8,10 +8,16 @@
 #include "client/lib/records.h"
 #include "wire/consumer.h"
 
+enum { CLOCKS_DIFFER_US = 60000000 }; /* at most, between this machine and the leader */
+
 struct replog_reader {
     replog_read_options options;
     struct buffer key_prefix;
-    uint64_t cluster_id; /* 0: unknown */
+    struct position_origin origin; /* the cluster, and the state of the consumer */
+    uint64_t n_left;               /* of the option `count` */
+    uint64_t truncated_before_us, n_seeks;
+    bool is_in_batch; /* the last record that was returned does not end its batch */
+    bool seeks_time;  /* since_us may still lie ahead, so each call needs it */
     struct client_receiver receiver;
     struct client_records records;   /* of the current message */
     struct client_position position; /* of the consumer; its name is empty if there is none */
@@ -26,11 +32,12 @@ static void put_request(void *user, struct buffer *message) {
                                    .follow = r->options.follow,
                                    .markers = r->options.markers,
                                    .local = r->receiver.only >= 0,
-                                   .cluster_id = r->cluster_id,
+                                   .cluster_id = r->origin.cluster_id,
                                    .key_prefix = {r->key_prefix.data, r->key_prefix.size_bytes}};
     const char *consumer = r->position.name;
     /* The first reply has a position, with which later calls begin. */
-    if (r->records.next_seq == 0) {
+    if (r->records.next_seq == 0 || r->seeks_time) {
+        request.from_seq = 0;
         request.consumer = (struct slice){(const uint8_t *)consumer, strlen(consumer)};
         request.since_us = r->options.since_us;
         request.from_end = r->options.from_end;
@@ -57,15 +64,13 @@ static const char *check_first(void *user, const struct receiver_chunk *first) {
     struct read_reply reply = {.at = pb_read(first->data, first->size_bytes)};
     struct read_record record;
     while (read_decode_record(&reply, &record)) continue;
-    if (reply.cluster_id) r->cluster_id = reply.cluster_id;
+    if (reply.cluster_id) r->origin.cluster_id = reply.cluster_id;
+    if (reply.consumer_as_of_seq) r->origin.as_of_seq = reply.consumer_as_of_seq;
+    if (reply.truncated_before_us) r->truncated_before_us = reply.truncated_before_us;
     return reply.cluster_id ? NULL : newer_option(r);
 }
 
-replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
-                                 replog_reader **reader, replog_error *err) {
-    static const replog_read_options none;
-    const replog_read_options *o = options ? options : &none;
-    if (client_is_inherited(client)) return client_inherited_error(client, err);
+static replog_status check_options(const replog_read_options *o, replog_error *err) {
     if (o->to_seq && o->from_seq > o->to_seq) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "from_seq %llu is greater than to_seq %llu",
                          (unsigned long long)o->from_seq, (unsigned long long)o->to_seq);
@@ -86,6 +91,38 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "endpoint \"%.200s\" is not HOST:PORT (or [IPV6]:PORT)", o->only_endpoint);
     }
+    return REPLOG_OK;
+}
+
+/* Waits for the first reply, whose position is the end of the log. replog_reader_next reports
+ * errors. */
+static void find_end(replog_reader *r) {
+    struct client_receiver *in = &r->receiver;
+    uint32_t limit_ms = in->client->timeout_ms;
+    replog_error ignored;
+    if (client_receiver_fetch(in, limit_ms, clock_mono_ms() + limit_ms, &ignored) || !in->current)
+        return;
+    client_records_begin(&r->records, in->current->data, in->current->size_bytes);
+    struct read_reply reply = r->records.reply;
+    struct read_record first;
+    r->records.next_seq = read_decode_record(&reply, &first) ? first.entry.seq : reply.next_seq;
+}
+
+replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
+                                 replog_reader **reader, replog_error *err) {
+    replog_read_options_v2 all = {0};
+    if (options) all.base = *options;
+    return replog_reader_open_v2(client, &all, reader, err);
+}
+
+replog_status replog_reader_open_v2(replog_client *client, const replog_read_options_v2 *options,
+                                    replog_reader **reader, replog_error *err) {
+    static const replog_read_options_v2 none;
+    if (!options) options = &none;
+    const replog_read_options *o = &options->base;
+    if (client_is_inherited(client)) return client_inherited_error(client, err);
+    replog_status status = check_options(o, err);
+    if (status) return status;
     replog_reader *r = calloc(1, sizeof *r);
     if (!r) return error_no_memory(err, "a reader");
     client_receiver_init(&r->receiver, client,
@@ -97,7 +134,9 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
                                                     .user = r,
                                                     .is_endless = o->follow && !o->to_seq});
     r->options = *o;
-    r->cluster_id = o->cluster_id;
+    r->origin.cluster_id = o->cluster_id;
+    r->n_left = options->count ? options->count : UINT64_MAX;
+    r->seeks_time = o->since_us;
     r->records.next_seq = o->from_seq;
     r->records.to_seq = o->to_seq;
     r->records.has_all = o->markers && !o->key_prefix_bytes && !o->since_us;
@@ -122,6 +161,7 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
     if (o->consumer) client_position_begin(client, &r->position, o->consumer);
     r->processed_seq = 1; /* there is nothing to process yet */
     r->options.consumer = NULL;
+    if (o->from_end) find_end(r);
     *reader = r;
     return REPLOG_OK;
 }
@@ -130,9 +170,22 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
  * application still has to process an earlier record. Otherwise a consumer whose key is rare would
  * hold the whole log. */
 static void pass_skipped(replog_reader *r) {
-    const replog_position position = replog_reader_position(r);
     if (r->position.name[0] && r->processed_seq > r->returned_seq)
-        client_position_commit(r->receiver.client, &r->position, &position);
+        client_position_commit(r->receiver.client, &r->position, r->records.next_seq, r->origin);
+}
+
+/* Ends the reader if the cluster refuses its position. After a seek, begins again instead. */
+static void check_position(replog_reader *r) {
+    struct client_receiver *in = &r->receiver;
+    replog_error why;
+    replog_status status = client_position_status(in->client, &r->position, &why);
+    if (status && status != REPLOG_ABORTED) (void)client_receiver_finish(in, status, why.text);
+    if (status != REPLOG_ABORTED || r->is_in_batch || in->ended) return;
+    client_receiver_restart(in);
+    client_position_reset(in->client, &r->position);
+    r->records.next_seq = r->returned_seq = 0;
+    r->processed_seq = 1;
+    r->n_seeks++;
 }
 
 replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_entry *entry,
@@ -143,13 +196,17 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
     uint64_t deadline_ms = 0; /* set before the first wait */
     replog_status outside = client_receiver_check_woken(in, err);
     if (outside) return outside;
-    if (r->position.name[0] && client_position_failed(in->client, &r->position, &in->end))
-        in->ended = in->end.status;
-    while (!in->ended) {
+    if (r->n_left == 0) return error_set(err, REPLOG_NOT_FOUND, "the count is reached");
+    for (;;) {
+        if (r->position.name[0]) check_position(r);
+        if (in->ended) break;
         if (in->current) {
             replog_status status = client_records_next(&r->records, entry, &in->end);
             if (status == REPLOG_OK) {
                 r->returned_seq = entry->seq;
+                r->is_in_batch = !entry->ends_batch;
+                r->seeks_time = false;
+                r->n_left--;
                 return REPLOG_OK;
             }
             client_receiver_drop(in);
@@ -166,15 +223,25 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
         if (!deadline_ms) deadline_ms = clock_mono_ms() + limit_ms;
         replog_status status = client_receiver_fetch(in, limit_ms, deadline_ms, err);
         if (status) return status;
-        if (in->current)
-            client_records_begin(&r->records, in->current->data, in->current->size_bytes);
+        if (!in->current) continue;
+        client_records_begin(&r->records, in->current->data, in->current->size_bytes);
+        if (r->seeks_time && clock_wall_us() - CLOCKS_DIFFER_US > r->options.since_us)
+            r->seeks_time = false;
     }
     if (err) *err = in->end;
     return in->ended;
 }
 
 replog_position replog_reader_position(const replog_reader *r) {
-    return (replog_position){.cluster_id = r->cluster_id, .next_seq = r->records.next_seq};
+    return (replog_position){.cluster_id = r->origin.cluster_id, .next_seq = r->records.next_seq};
+}
+
+uint64_t replog_reader_truncated_before_us(const replog_reader *r) {
+    return r->truncated_before_us;
+}
+
+uint64_t replog_reader_seeks(const replog_reader *r) {
+    return r->n_seeks;
 }
 
 void replog_reader_wake(replog_reader *r) {
@@ -182,12 +249,13 @@ void replog_reader_wake(replog_reader *r) {
 }
 
 void replog_reader_commit(replog_reader *r, uint64_t next_seq) {
-    replog_position position = replog_reader_position(r);
+    uint64_t read_seq = r->records.next_seq;
     if (!r->position.name[0] || client_is_inherited(r->receiver.client)) return;
+    if (r->n_seeks && next_seq > read_seq) return; /* of a record from before the seek */
     if (next_seq > r->processed_seq) r->processed_seq = next_seq;
     bool has_all = r->processed_seq > r->returned_seq; /* then skipped records count, too */
-    if (!has_all || next_seq > position.next_seq) position.next_seq = next_seq;
-    client_position_commit(r->receiver.client, &r->position, &position);
+    if (has_all && read_seq > next_seq) next_seq = read_seq;
+    client_position_commit(r->receiver.client, &r->position, next_seq, r->origin);
 }
 
 void replog_reader_close(replog_reader *r) {

@@ -231,7 +231,7 @@ static void check_call_locked(struct client_receiver *r) {
     leave_call_locked(r);
     drop_queue(r);
     (void)client_unsupported(&why, feature, c->endpoints[endpoint].address,
-                             "version 0.1 ignores it");
+                             "its version ignores it");
     client_note_failure_locked(c, endpoint, why.status, why.text);
     if (r->only >= 0 || client_all_tried_locked(c, &r->too_old, endpoint, !r->has_received))
         client_receiver_finish(r, why.status, why.text);
@@ -331,11 +331,15 @@ void client_receiver_init(struct client_receiver *r, replog_client *client,
     cond_init(&r->cond);
 }
 
-void client_receiver_destroy(struct client_receiver *r) {
+void client_receiver_restart(struct client_receiver *r) {
     mutex_lock(&r->client->mu);
     leave_call_locked(r);
     mutex_unlock(&r->client->mu);
     drop_queue(r);
     client_receiver_drop(r);
+}
+
+void client_receiver_destroy(struct client_receiver *r) {
+    client_receiver_restart(r);
     cond_destroy(&r->cond);
 }

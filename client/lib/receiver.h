@@ -69,6 +69,8 @@ void client_receiver_wake(struct client_receiver *r);
 replog_status client_receiver_check_woken(struct client_receiver *r, replog_error *err);
 /* Frees r->current. */
 void client_receiver_drop(struct client_receiver *r);
+/* Drops the call and its messages. The next fetch begins another one. */
+void client_receiver_restart(struct client_receiver *r);
 /* Ends the receiver with a final status, which it returns. */
 replog_status client_receiver_finish(struct client_receiver *r, replog_status status,
                                      const char *text);

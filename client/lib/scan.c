@@ -10,6 +10,7 @@ struct replog_scan {
     struct client_receiver receiver;
     struct buffer request;
     uint32_t timeout_ms;
+    uint64_t n_left;         /* of the limit, which version 0.3 ignores */
     struct scan_reply reply; /* the current message */
 };
 
@@ -18,28 +19,48 @@ static void put_request(void *user, struct buffer *message) {
     buffer_append(message, scan->request.data, scan->request.size_bytes);
 }
 
+static const char *check_reverse(void *user, const struct receiver_chunk *first) {
+    struct scan_reply reply;
+    (void)user;
+    bool is_valid = first && scan_decode_reply(first->data, first->size_bytes, &reply);
+    return is_valid && !reply.reverse ? "a reverse scan" : NULL;
+}
+
 replog_status replog_scan_open(replog_client *client, const replog_scan_options *options,
                                replog_scan **scan, replog_error *err) {
-    static const replog_scan_options none;
-    const replog_scan_options *o = options ? options : &none;
+    replog_scan_options_v2 all = {0};
+    if (options) all.base = *options;
+    return replog_scan_open_v2(client, &all, scan, err);
+}
+
+replog_status replog_scan_open_v2(replog_client *client, const replog_scan_options_v2 *options,
+                                  replog_scan **scan, replog_error *err) {
+    static const replog_scan_options_v2 none;
+    if (!options) options = &none;
+    const replog_scan_options *o = &options->base;
     if (client_is_inherited(client)) return client_inherited_error(client, err);
     const struct scan_request request = {.prefix = {o->prefix, o->prefix_bytes},
                                          .from_key = {o->from_key, o->from_key_bytes},
                                          .to_key = {o->to_key, o->to_key_bytes},
-                                         .stale = o->stale};
+                                         .stale = o->stale,
+                                         .limit = options->limit,
+                                         .reverse = options->reverse};
     replog_status status = scan_check_request(&request, err);
     if (status) return status;
     replog_scan *made = calloc(1, sizeof *made);
     if (!made) return error_no_memory(err, "a scan");
     scan_encode_request(&made->request, &request);
+    made->n_left = request.limit ? request.limit : UINT64_MAX;
     made->timeout_ms = o->timeout_ms ? o->timeout_ms : client->timeout_ms;
-    client_receiver_init(&made->receiver, client,
-                         &(struct receiver_options){.path = "/replog.v1.Log/Scan",
-                                                    .function = "replog_scan_next",
-                                                    .item = "key",
-                                                    .put_request = put_request,
-                                                    .user = made,
-                                                    .is_one_call = true});
+    client_receiver_init(
+        &made->receiver, client,
+        &(struct receiver_options){.path = "/replog.v1.Log/Scan",
+                                   .function = "replog_scan_next",
+                                   .item = "key",
+                                   .put_request = put_request,
+                                   .check_first = request.reverse ? check_reverse : NULL,
+                                   .user = made,
+                                   .is_one_call = true});
     if (made->request.failed) {
         replog_scan_close(made);
         return error_no_memory(err, "a scan");
@@ -82,12 +103,14 @@ static replog_status next_message(replog_scan *scan, uint64_t deadline_ms, replo
 replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_error *err) {
     const replog_client *c = scan->receiver.client;
     if (client_is_inherited(c)) return client_inherited_error(c, err);
+    if (scan->n_left == 0) return error_set(err, REPLOG_NOT_FOUND, "the limit is reached");
     replog_status status = REPLOG_OK;
     uint64_t deadline_ms = 0; /* set before the first wait */
     while (status == REPLOG_OK && !next_pair(scan, pair)) {
         if (!deadline_ms) deadline_ms = clock_mono_ms() + scan->timeout_ms;
         status = next_message(scan, deadline_ms, err);
     }
+    if (status == REPLOG_OK) scan->n_left--;
     return status;
 }
 

@@ -134,6 +134,20 @@ groups:
           summary: "Consumer {{ $labels.consumer }} holds back truncation, so the log grows."
           runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
 
+      # The lag has not shrunk in 30 minutes, and it is large or the consumer stands still.
+      - alert: ReplogConsumerFallsBehind
+        expr: >-
+          min by (cluster, consumer) (min_over_time(replog_consumer_lag_seqs[30m])) > 0
+          and min by (cluster, consumer) (
+            replog_consumer_lag_seqs - replog_consumer_lag_seqs offset 30m) >= 0
+          and (min by (cluster, consumer) (replog_consumer_lag_seqs) > 100000
+            or max by (cluster, consumer) (changes(replog_consumer_next_seq[30m])) == 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} has stopped, or cannot keep up."
+          runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+
       - alert: ReplogDamageFound
         expr: increase(replog_scrub_errors_total[6h]) > 0
         labels: {severity: warning}

@@ -343,6 +343,43 @@ tests:
               summary: Consumer mailer holds back truncation, so the log grows.
               runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
 
+  - name: consumers that have stopped or fall behind, but not busy, idle or recovering ones
+    interval: 1m
+    input_series:
+      - series: replog_consumer_lag_seqs{cluster="a",instance="a1",consumer="stopped"}
+        values: 3x50
+      - series: replog_consumer_next_seq{cluster="a",instance="a1",consumer="stopped"}
+        values: 7x50
+      - series: replog_consumer_lag_seqs{cluster="a",instance="a1",consumer="slow"}
+        values: 0+9000x50
+      - series: replog_consumer_next_seq{cluster="a",instance="a1",consumer="slow"}
+        values: 1+10x50
+      - series: replog_consumer_lag_seqs{cluster="a",instance="a1",consumer="busy"}
+        values: 500x50
+      - series: replog_consumer_next_seq{cluster="a",instance="a1",consumer="busy"}
+        values: 1+9000x50
+      - series: replog_consumer_lag_seqs{cluster="a",instance="a1",consumer="idle"}
+        values: 0x50
+      - series: replog_consumer_next_seq{cluster="a",instance="a1",consumer="idle"}
+        values: 7x50
+      - series: replog_consumer_lag_seqs{cluster="a",instance="a1",consumer="recovering"}
+        values: 900000-1000x50
+      - series: replog_consumer_next_seq{cluster="a",instance="a1",consumer="recovering"}
+        values: 1+9000x50
+    alert_rule_test:
+      - {alertname: ReplogConsumerFallsBehind, eval_time: 29m, exp_alerts: []}
+      - alertname: ReplogConsumerFallsBehind
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {cluster: a, consumer: slow, severity: warning}
+            exp_annotations:
+              summary: Consumer slow has stopped, or cannot keep up.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+          - exp_labels: {cluster: a, consumer: stopped, severity: warning}
+            exp_annotations:
+              summary: Consumer stopped has stopped, or cannot keep up.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+
   - name: new damage; an old count and a restart do not count
     interval: 1m
     input_series:

@@ -255,6 +255,16 @@ typedef struct replog_pair {
  * to_key, or a key is too long. */
 replog_status replog_scan_open(replog_client *client, const replog_scan_options *options,
                                replog_scan **scan, replog_error *err);
+/* All fields that are zero keep the behaviour of replog_scan_open. */
+typedef struct replog_scan_options_v2 {
+    replog_scan_options base;
+    uint64_t limit; /* ends after this number of keys; 0: no limit */
+    bool reverse;   /* returns the same keys from the last to the first. Members of version 0.3
+                       cannot: if there is no other, the scan fails with FAILED_PRECONDITION */
+} replog_scan_options_v2;
+/* Does the same as replog_scan_open, with further options. */
+replog_status replog_scan_open_v2(replog_client *client, const replog_scan_options_v2 *options,
+                                  replog_scan **scan, replog_error *err);
 /* Returns the next key with its value, in the order of the keys. All of them are as of one seq, and
  * include everything that was acknowledged before the scan began, unless `stale` is set. The
  * pointers are valid until the next call for this scan.
@@ -325,15 +335,26 @@ typedef struct replog_entry {
                          the complete effect of all batches */
 } replog_entry;
 
-/* Creates a reader; replog_reader_close frees it. `options` may be NULL (all zero). Does not wait
- * for a connection. INVALID_ARGUMENT: from_seq is greater than to_seq, more than one of
- * from_seq, since_us, from_end and consumer is set, only_endpoint is set with a consumer, or a name
- * or an address is malformed. */
+/* Creates a reader; replog_reader_close frees it. `options` may be NULL (all zero).
+ * INVALID_ARGUMENT: from_seq is greater than to_seq, more than one of from_seq, since_us, from_end
+ * and consumer is set, only_endpoint is set with a consumer, or a name or an address is malformed.
+ *
+ * Only with from_end it waits for a member, so that the reader gets all records that are appended
+ * after this call. If none answers within the client's timeout, or in a callback, it still returns
+ * OK. next_seq of replog_reader_position is then 0, and the reader begins at a later end. */
 replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
                                  replog_reader **reader, replog_error *err);
+/* All fields that are zero keep the behaviour of replog_reader_open. */
+typedef struct replog_read_options_v2 {
+    replog_read_options base;
+    uint64_t count; /* ends after this number of records, also within a batch; 0: no limit */
+} replog_read_options_v2;
+/* Does the same as replog_reader_open, with further options. */
+replog_status replog_reader_open_v2(replog_client *client, const replog_read_options_v2 *options,
+                                    replog_reader **reader, replog_error *err);
 /* Returns the next record. Its pointers are valid until the next call for this reader. Each record
- * is returned once and in order, even if the reader changes to another member. The reader stays
- * usable after these errors:
+ * is returned once and in order, even if the reader changes to another member. Only a seek of its
+ * consumer makes it begin again. The reader stays usable after these errors:
  *
  *     DEADLINE_EXCEEDED   no new record within timeout_ms (0: the client's)
  *     UNAVAILABLE         no member could be reached in time, or the cluster has no leader
@@ -359,6 +380,13 @@ typedef struct replog_position {
  * from_seq and cluster_id of a later reader. Take it after a record with ends_batch, so that no
  * batch is divided. It stays valid when the log is truncated up to it. */
 replog_position replog_reader_position(const replog_reader *reader);
+/* Returns a warning for a reader with since_us, after replog_reader_next has returned a record or
+ * NOT_FOUND. Not 0: the log was truncated, and begins at this later time. Records between the two
+ * times may be missing. */
+uint64_t replog_reader_truncated_before_us(const replog_reader *reader);
+/* Returns how often the reader has begun again because a seek has moved its consumer. It notices
+ * that with its next commit, which has no effect, and continues there after the present batch. */
+uint64_t replog_reader_seeks(const replog_reader *reader);
 /* Makes replog_reader_next return CANCELLED once: the call that waits now, or else the next one.
  * The reader stays usable. May be called by any thread, until replog_reader_close begins. */
 void replog_reader_wake(replog_reader *reader);
@@ -398,6 +426,15 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
  * free(). */
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err);
+typedef struct replog_consumer_v2 {
+    replog_consumer base;
+    uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
+                     everything, or the member has version 0.3 */
+} replog_consumer_v2;
+/* Does the same as replog_list_consumers, with further results. */
+replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
+                                       replog_consumer_v2 **consumers, size_t *n,
+                                       replog_error *err);
 /* Deletes a consumer, so that it no longer holds back truncation. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);

@@ -316,9 +316,9 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     if (!p->may_forward || (is_held && replica_is_draining(p->entry->s->replica))) return false;
     uint64_t now_ms = clock_mono_ms();
     mutex_lock(&f->lock);
-    /* An older leader would ignore filters. Half of the places are left to appends. */
-    bool goes = f->target.kind == TARGET_OTHER && f->target.level >= LEVEL_NAMES && !p->is_closed &&
-                f->n_passages < FORWARD_MAX_CALLS / 2 &&
+    /* Half of the places are left to appends. */
+    bool goes = f->target.kind == TARGET_OTHER && f->target.level >= forward_level_of_read(p) &&
+                !p->is_closed && f->n_passages < FORWARD_MAX_CALLS / 2 &&
                 (!lasts(p) || f->n_reads < FORWARD_MAX_READS);
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);

@@ -37,7 +37,22 @@ static bool is_for_another_cluster(struct passage *p, struct slice request, stru
     return true;
 }
 
+uint32_t forward_level_of_read(const struct passage *p) {
+    struct slice request = {p->message, p->size_bytes};
+    struct pb_field f;
+    bool is_new = (p->entry->method->flags & METHOD_SCANS) &&
+                  (request_find(request, PB_SCAN_REQUEST_LIMIT, &f) ||
+                   request_find(request, PB_SCAN_REQUEST_REVERSE, &f));
+    return is_new ? LEVEL_PROOFS : LEVEL_NAMES;
+}
+
 bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why) {
+    if (p->entry->is_read && p->level < forward_level_of_read(p)) {
+        (void)snprintf(p->text, sizeof p->text,
+                       "the leader is too old for this read: " FORWARD_UPGRADE);
+        *why = (struct failure){.status = REPLOG_UNAVAILABLE, .text = p->text};
+        return true;
+    }
     if (p->level >= LEVEL_NAMES) return false;
     if (is_for_another_cluster(p, request, why)) return true;
     const char *feature = feature_of(p->entry, request);

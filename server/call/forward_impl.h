@@ -145,6 +145,9 @@ void forward_fail_locked(struct passage *p, const struct failure *why);
  * is p->text. Its status is UNAVAILABLE if the request can succeed after an upgrade. Locked. */
 bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why);
 
+/* Returns the level that a leader must support to understand a read. */
+uint32_t forward_level_of_read(const struct passage *p);
+
 /* ---- detour.c: the position of a followed Read, which moves between this member and the leader */
 
 /* Begins a detour, at next_seq unless that is 0. Locked, like the next two functions. */

@@ -28,7 +28,8 @@ enum method_flag {
     /* It works while the run loop is stuck (needs.h). */
     METHOD_ALWAYS = 1 << 8,
     /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
-    METHOD_READS = 1 << 9
+    METHOD_READS = 1 << 9,
+    METHOD_SCANS = 1 << 10 /* its request is a ScanRequest */
 };
 
 struct method {

@@ -148,6 +148,22 @@ static void put_holders(struct buffer *out, struct server *s, const struct repli
                       holding[i].consumer, holding[i].next_seq - 1);
 }
 
+static void put_consumers(struct buffer *out, struct server *s) {
+    struct replica_lags lags;
+    replica_consumer_lags(s->replica, &lags);
+    const struct replica_lag *end = lags.items + lags.n;
+    gauge(out, "consumers", "Consumers.", lags.n_consumers);
+    head(out, "consumer_lag_seqs", "gauge",
+         "Seqs that a consumer has to pass, for the 32 consumers with the most.");
+    for (const struct replica_lag *l = lags.items; l < end; l++)
+        buffer_printf(out, "replog_consumer_lag_seqs{consumer=\"%s\"} %" PRIu64 "\n",
+                      l->consumer.name, l->lag);
+    head(out, "consumer_next_seq", "gauge", "Position of each of those consumers.");
+    for (const struct replica_lag *l = lags.items; l < end; l++)
+        buffer_printf(out, "replog_consumer_next_seq{consumer=\"%s\"} %" PRIu64 "\n",
+                      l->consumer.name, l->consumer.next_seq);
+}
+
 static void put_log(struct buffer *out, struct server *s) {
     const struct replica_stats *t = replica_stats(s->replica);
     const struct wal *log = replica_log(s->replica);
@@ -252,6 +268,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     if (view.role == RAFT_LEADER) put_peers(out, &view);
     put_round_trips(out, s->replica, &view);
     put_holders(out, s, &view);
+    put_consumers(out, s);
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);

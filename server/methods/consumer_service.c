@@ -33,13 +33,14 @@ static void changed(struct replica_request *request, const struct replica_reply 
     unary_answer(u, &out);
 }
 
-/* keeps_holds: see struct core_event. */
-static void change(struct rpc_call *call, const struct consumer_record *record, bool keeps_holds) {
+/* keeps_holds, as_of_seq: see struct core_event. */
+static void change(struct rpc_call *call, const struct consumer_record *record, bool keeps_holds,
+                   uint64_t as_of_seq) {
     struct unary *u = unary_new(call, (struct slice){0}, changed);
     if (!u) return;
     u->consumer = *record;
-    unary_ask(
-        u, &(struct core_event){.type = CORE_EV_CONSUMER, .consumer = {&u->consumer, keeps_holds}});
+    unary_ask(u, &(struct core_event){.type = CORE_EV_CONSUMER,
+                                      .consumer = {&u->consumer, keeps_holds, as_of_seq}});
 }
 
 static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -49,27 +50,28 @@ static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         return;
     }
     if (record.consumer.holds) forward_log_call(call, bytes, size_bytes);
-    change(call, &record, false);
+    change(call, &record, false, 0);
 }
 
 static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct consumer_record record;
     struct server *s = rpc_call_user(call);
-    uint64_t cluster_id, own_id = wal_identity(replica_log(s->replica)).cluster_id;
-    if (!commit_position_decode_request(bytes, size_bytes, &record, &cluster_id)) {
+    struct position_origin origin;
+    uint64_t own_id = wal_identity(replica_log(s->replica)).cluster_id;
+    if (!commit_position_decode_request(bytes, size_bytes, &record, &origin)) {
         server_refuse_request(
             call, "a position needs `name` and `next_seq`, a seq from 1 on: " NAME_RULES);
-    } else if (cluster_id && cluster_id != own_id) {
+    } else if (origin.cluster_id && origin.cluster_id != own_id) {
         char text[160];
         (void)snprintf(text, sizeof text,
                        "the position is one in cluster %016" PRIx64
                        ", and this is cluster %016" PRIx64,
-                       cluster_id, own_id);
+                       origin.cluster_id, own_id);
         server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, text, 0,
                             REPLOG_OUTCOME_NOT_APPLIED);
     } else {
         if (record.change == CONSUMER_SEEK) forward_log_call(call, bytes, size_bytes);
-        change(call, &record, !access_owns(s, call, record.consumer.name));
+        change(call, &record, !access_owns(s, call, record.consumer.name), origin.as_of_seq);
     }
 }
 
@@ -80,7 +82,7 @@ static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         return;
     }
     forward_log_call(call, bytes, size_bytes);
-    change(call, &record, false);
+    change(call, &record, false, 0);
 }
 
 const struct rpc_handlers create_consumer_handlers = {.message = create_message};
@@ -93,8 +95,8 @@ static void consumers_listed(struct replica_request *request, const struct repli
     struct buffer out = {0};
     const struct consumer *consumer;
     for (size_t i = 0; (consumer = consumer_table_at(reply->read_index.consumers, i)); i++) {
-        replog_consumer one;
-        describe(u->s, consumer, &one);
+        replog_consumer_v2 one = {.lag = consumer_lag(consumer, reply->read_index.last_data_seq)};
+        describe(u->s, consumer, &one.base);
         list_consumers_encode(&out, &one);
     }
     unary_answer(u, &out);

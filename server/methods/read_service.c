@@ -49,8 +49,9 @@ struct read {
     struct wal_reader *reader;
     bool needs_index; /* constant */
     bool started, over;
-    bool has_joined;   /* live_reads.h may have the stream */
-    uint64_t moved_ms; /* time at which the last block was read */
+    bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
+    bool has_joined;    /* live_reads.h may have the stream */
+    uint64_t moved_ms;  /* time at which the last block was read */
     struct buffer chunk;
 };
 
@@ -267,6 +268,9 @@ static bool start(struct read *r, uint64_t readable) {
     o->next_seq = find_begin(r, first_seq, index);
     o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
     if (!check_consumer(r)) return false;
+    if (r->consumer[0]) read_encode_start(&r->chunk, index, 0);
+    r->may_lack_time = o->ask.since_us && first_seq > 1 && o->next_seq == first_seq &&
+                       wal_skip_control(replica_log(r->s->replica), 1) == 1;
     o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
     if (o->next_seq < first_seq) {
         (void)out_of_range(r, "from_seq", o->next_seq, "below the first seq of the log,",
@@ -293,8 +297,8 @@ static replog_status open_reader(struct read *r, replog_error *err) {
 
 /* The work of one run. */
 struct run {
-    size_t share_bytes;               /* size of a reply */
-    size_t searched_bytes, n_records; /* n_records: in the chunk */
+    size_t share_bytes; /* size of a reply */
+    size_t searched_bytes;
 };
 
 /* Adds whole blocks up to `readable` to r->chunk, or skips some that have nothing for the client.
@@ -311,13 +315,15 @@ static replog_status gather(struct read *r, uint64_t readable, struct run *run, 
         if (st != REPLOG_OK) break;
         run->searched_bytes += header.length;
         uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
+        if (r->may_lack_time && header.timestamp_us >= o->ask.since_us)
+            read_encode_start(&r->chunk, 0, header.timestamp_us);
+        r->may_lack_time = false;
         if (header.timestamp_us < o->ask.since_us) {
             o->next_seq = last_seq + 1;
             continue;
         }
         o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
-        run->n_records +=
-            read_encode_block(&r->chunk, block, &header, &o->ask, o->next_seq, o->to_seq);
+        (void)read_encode_block(&r->chunk, block, &header, &o->ask, o->next_seq, o->to_seq);
         o->next_seq = (last_seq < o->to_seq ? last_seq : o->to_seq) + 1;
     }
     r->moved_ms = clock_mono_ms();
@@ -399,13 +405,12 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
         uint64_t readable = own_last_seq(r);
         replog_status st = REPLOG_NOT_FOUND;
         replog_error err = {.text = ""};
-        run.n_records = 0;
         if (o->next_seq <= o->to_seq && o->next_seq <= readable)
             st = gather(r, readable, &run, &err);
         bool at_end = st == REPLOG_NOT_FOUND || o->next_seq > o->to_seq;
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
-        bool is_due = run.n_records > 0 || (at_end && o->sent_seq != o->next_seq);
+        bool is_due = r->chunk.size_bytes > 0 || (at_end && o->sent_seq != o->next_seq);
         if (is_due && !send_chunk(r, share_bytes)) return RUN_PARK;
         if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
         if (st == REPLOG_NOT_FOUND) return caught_up(r);

@@ -31,7 +31,7 @@ struct question {
 struct scan {
     struct server *s;
     uint64_t hold_id;
-    bool is_stale;
+    bool is_stale, is_reversed;
     struct question hold, index;
     struct buffer from, to; /* the range of keys; `to` empty: no end */
 
@@ -50,6 +50,7 @@ struct scan {
     struct store *store;
     struct store_scan *entries; /* NULL: there is no snapshot yet */
     uint64_t as_of_seq;
+    uint64_t n_left; /* of the limit */
     bool is_forwarded;
 };
 
@@ -160,7 +161,8 @@ static struct slice slice_of(const struct buffer *b) {
 
 static replog_status take_snapshot(struct scan *scan, replog_error *err) {
     struct replica *r = scan->s->replica;
-    const struct store_range range = {slice_of(&scan->from), slice_of(&scan->to)};
+    const struct store_range range = {slice_of(&scan->from), slice_of(&scan->to),
+                                      scan->is_reversed};
     scan->store = replica_store(r);
     if (!scan->store)
         return error_set(err, REPLOG_UNAVAILABLE,
@@ -185,8 +187,9 @@ static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_e
         status = scan->store->ops->scan_next(scan->entries, &entry, err);
         if (status == REPLOG_OK)
             scan_encode_pair(reply, &(struct get_reply){entry.key, entry.value, entry.seq});
+        if (status == REPLOG_OK && --scan->n_left == 0) status = REPLOG_NOT_FOUND;
     }
-    scan_encode_end(reply, scan->as_of_seq);
+    scan_encode_end(reply, scan->as_of_seq, scan->is_reversed);
     return status;
 }
 
@@ -260,6 +263,8 @@ static struct scan *scan_new(struct server *s, struct rpc_call *call,
     *scan = (struct scan){.s = s,
                           .hold_id = random_u64() | 1,
                           .is_stale = request->stale,
+                          .is_reversed = request->reverse,
+                          .n_left = request->limit ? request->limit : UINT64_MAX,
                           .call = call,
                           .refs = 2,
                           .patience_ms = STALL_MS};

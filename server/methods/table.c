@@ -33,7 +33,7 @@ static const struct method table[] = {
      append_is_repeatable},
     {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
      NULL},
-    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS, &scan_handlers, NULL},
+    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL},
     {LOG "Status", ROLE_READ, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
     {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
      &commit_position_handlers, NULL},

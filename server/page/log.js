@@ -1,4 +1,4 @@
-// The extent of the log, and the members and consumers that hold back its truncation.
+// The extent of the log, who holds back its truncation, and the lags of its consumers.
 import { byId, el, facts, prose, update } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 
@@ -22,6 +22,18 @@ function truncation(status) {
     status.leader ? "Nothing holds back truncation." : "Truncation needs a leader.");
 }
 
+const SHOWN_CONSUMERS = 8;
+
+function consumers({ consumers: all = [], consumer_count: total }) {
+  const shown = all.slice(0, SHOWN_CONSUMERS);
+  const rest = total - shown.length;
+  return shown.length > 0 && el("div", { class: "truncation", "data-key": "consumers" },
+    el("h3", {}, "Consumers"),
+    facts(...shown.map((c) => [c.name, c.lag ? `${count(c.lag)} seqs behind` : "up to date"])),
+    rest > 0 && el("p", { class: "muted" },
+      prose(`${count(rest)} more, none further behind: see 'replog consumer list'.`)));
+}
+
 export function showLog(status) {
   const source = status.members.find((m) => m.id === (status.leader || status.answered_by));
   update(byId("log"),
@@ -33,5 +45,6 @@ export function showLog(status) {
       ["Truncation requested up to", status.drop_upto && count(status.drop_upto)],
       ["Retention", retention(status)],
       ["Election term", count(status.term)]),
-    el("div", { class: "truncation" }, truncation(status)));
+    el("div", { class: "truncation" }, truncation(status)),
+    consumers(status));
 }

@@ -58,6 +58,22 @@ static void put_events(struct buffer *b, const struct survey *survey) {
     buffer_u8(b, ']');
 }
 
+static void put_consumers(struct buffer *b, struct replica *replica) {
+    struct replica_lags lags;
+    replica_consumer_lags(replica, &lags);
+    json_number_member(b, "consumer_count", lags.n_consumers);
+    json_member(b, "consumers");
+    buffer_u8(b, '[');
+    for (unsigned i = 0; i < lags.n; i++) {
+        buffer_printf(b, "%s{", i ? "," : "");
+        json_text_member(b, "name", lags.items[i].consumer.name);
+        json_number_member(b, "next_seq", lags.items[i].consumer.next_seq);
+        json_number_member(b, "lag", lags.items[i].lag);
+        buffer_u8(b, '}');
+    }
+    buffer_u8(b, ']');
+}
+
 void status_json(struct buffer *b, const struct server *s, const struct status_reply *reply,
                  const struct survey *survey) {
     const replog_cluster_status *c = &reply->cluster;
@@ -71,6 +87,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     json_number_member(b, "retain_bytes", atomic_load(&s->retain_bytes));
     json_number_member(b, "retain_ms", atomic_load(&s->retain_ms));
     json_text_member(b, "retain_beyond", atomic_load(&s->retains_until_both) ? "both" : "either");
+    put_consumers(b, s->replica);
     put_events(b, survey);
     buffer_printf(b, "}\n");
 }

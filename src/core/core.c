@@ -399,6 +399,23 @@ unsigned core_holding(const struct core *c, struct replica_holding out[REPLICA_M
     return n;
 }
 
+void core_consumer_lags(const struct core *c, struct replica_lags *out) {
+    uint64_t data_seq = core_committed_data_seq(c);
+    out->n = 0;
+    out->n_consumers =
+        c->raft && !c->seeding.is_needed ? (unsigned)consumer_table_count(c->log.consumers) : 0;
+    for (unsigned i = 0; i < out->n_consumers; i++) {
+        const struct consumer *consumer = consumer_table_at(c->log.consumers, i);
+        uint64_t lag = consumer_lag(consumer, data_seq);
+        unsigned at = out->n;
+        while (at > 0 && out->items[at - 1].lag < lag) at--;
+        if (at == REPLICA_MAX_LAGS) continue;
+        if (out->n < REPLICA_MAX_LAGS) out->n++;
+        memmove(&out->items[at + 1], &out->items[at], (out->n - 1 - at) * sizeof *out->items);
+        out->items[at] = (struct replica_lag){*consumer, lag};
+    }
+}
+
 void core_client_addresses(const struct core *c,
                            struct replica_client_address out[CORE_MAX_PEERS]) {
     memset(out, 0, CORE_MAX_PEERS * sizeof *out);

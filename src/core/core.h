@@ -120,6 +120,17 @@ enum { REPLICA_MAX_HOLDING = 16 };
 /* Lists such consumers, and returns their number. */
 unsigned core_holding(const struct core *core, struct replica_holding out[REPLICA_MAX_HOLDING]);
 
+/* The consumers with the largest lags (consumer_lag), the largest first. */
+enum { REPLICA_MAX_LAGS = 32 };
+struct replica_lags {
+    struct replica_lag {
+        struct consumer consumer;
+        uint64_t lag;
+    } items[REPLICA_MAX_LAGS];
+    unsigned n, n_consumers;
+};
+void core_consumer_lags(const struct core *core, struct replica_lags *out);
+
 /* The address at which clients reach a member. Empty: at that of the members. */
 struct replica_client_address {
     uint64_t incarnation;

@@ -55,6 +55,9 @@ struct consumer {
     uint64_t hold_limit_bytes; /* it is given up when it holds back more log than this; 0: never */
     bool holds;                /* truncation waits for it */
     bool is_given_up;          /* truncation does not wait for it any more */
+    /* Of the record that has created it, or of its last seek; 0: unknown. Not in the value of a
+     * record: whoever applies one sets it. */
+    uint64_t placed_seq;
 };
 enum consumer_change {
     CONSUMER_CREATE = 1, /* next_seq 0: at the first record in the log */

@@ -28,7 +28,8 @@ enum {
                           while one of them is connected */
     LEVEL_NAMES = 2,   /* consumers, conditions, and sessions with a name */
     LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends. There are more
-                          of them, and those in use are not evicted */
+                          of them, and those in use are not evicted. The store keeps the seq
+                          of the last seek of each consumer */
     LEVEL_LAST = LEVEL_PROOFS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

@@ -63,6 +63,9 @@ static void publish(void *user) {
 static void idle(void *user) {
     struct replica *r = user;
     age_file_set(r->ages, core_ages(r->core));
+    mutex_lock(&r->view_lock);
+    core_consumer_lags(r->core, &r->lags);
+    mutex_unlock(&r->view_lock);
     if (wal_damaged_seq(r->wal)) atomic_store(&r->damaged, true);
     if (atomic_load(&r->damaged) || !scrub_worker_is_clean(r->scrub)) scrub_worker_wake(r->scrub);
     r->owner.idle(r->owner.user);

@@ -195,6 +195,8 @@ struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnat
 unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_MAX_WAITING]);
 /* Lists consumers for which truncation has to wait, and returns their number. */
 unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_MAX_HOLDING]);
+/* Copies the lags of the consumers, which are about a second old. */
+void replica_consumer_lags(struct replica *r, struct replica_lags *out);
 /* Returns the user of the handlers of Peer.Exchange. */
 struct streams *replica_streams(struct replica *r);
 /* The handlers of Peer.Introduce; their user is the replica. */

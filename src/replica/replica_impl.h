@@ -42,6 +42,7 @@ struct replica {
     unsigned n_waiting;
     struct replica_holding holding[REPLICA_MAX_HOLDING]; /* under the same lock */
     unsigned n_holding;
+    struct replica_lags lags;                                       /* under the same lock */
     struct replica_client_address client_addresses[CORE_MAX_PEERS]; /* under the same lock */
     /* Copies of members of the view, which can be read without its lock. */
     _Atomic uint64_t readable_seq;

@@ -154,6 +154,12 @@ unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_M
     return n;
 }
 
+void replica_consumer_lags(struct replica *r, struct replica_lags *out) {
+    mutex_lock(&r->view_lock);
+    *out = r->lags;
+    mutex_unlock(&r->view_lock);
+}
+
 static void describe(struct replica *r, struct peer_hello *hello) {
     struct wal_identity identity = wal_identity(r->wal);
     mutex_lock(&r->view_lock);

@@ -5,7 +5,8 @@
  *   "checkpoint"                      the last applied CHECKPOINT: safe_seq, drop_upto (16 bytes)
  *   "config"                          the last applied CONFIG: its seq (8), then config.h
  *   "consumer/" + name                a consumer: next_seq (8), hold_limit_bytes (8), 1 if it holds
- *                                     the log, plus 2 if it was given up (1)
+ *                                     the log, plus 2 if it was given up (1), and from LEVEL_PROOFS
+ *                                     on placed_seq (8) unless it is 0
  *   "session/" + id (8, big-endian)   a session, in the form of session_stored.c */
 #include "state/apply.h"
 
@@ -23,6 +24,7 @@
 enum {
     CONSUMER_PREFIX_BYTES = 9,
     CONSUMER_VALUE_BYTES = 17,
+    CONSUMER_PLACED_BYTES = CONSUMER_VALUE_BYTES + 8,
     SESSION_PREFIX_BYTES = 8,
     SESSION_KEY_BYTES = 16,
     MAX_TOUCHED = 256,
@@ -123,13 +125,15 @@ static replog_status load_consumer(struct applier *a, struct slice key, struct s
                                    replog_error *err) {
     struct slice name = {key.data + CONSUMER_PREFIX_BYTES, key.size_bytes - CONSUMER_PREFIX_BYTES};
     struct consumer consumer = {0};
-    if (!name_is_valid(name) || value.size_bytes != CONSUMER_VALUE_BYTES)
+    bool is_placed = value.size_bytes == CONSUMER_PLACED_BYTES;
+    if (!name_is_valid(name) || (value.size_bytes != CONSUMER_VALUE_BYTES && !is_placed))
         return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
     memcpy(consumer.name, name.data, name.size_bytes);
     consumer.next_seq = get_u64(value.data);
     consumer.hold_limit_bytes = get_u64(value.data + 8);
     consumer.holds = value.data[16] & 1;
     consumer.is_given_up = value.data[16] & 2;
+    if (is_placed) consumer.placed_seq = get_u64(value.data + CONSUMER_VALUE_BYTES);
     return consumer_table_load(a->consumers, &consumer) ? REPLOG_OK : no_memory(err);
 }
 
@@ -231,21 +235,23 @@ static bool push_consumer(struct applier *a, const struct consumer *c, bool is_d
     op.key = keep(a, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES);
     op.key.size_bytes += keep(a, c->name, strlen(c->name)).size_bytes;
     if (!is_deleted) {
-        uint8_t value[CONSUMER_VALUE_BYTES];
+        uint8_t value[CONSUMER_PLACED_BYTES];
         put_u64(value, c->next_seq);
         put_u64(value + 8, c->hold_limit_bytes);
         value[16] = (uint8_t)(c->holds + 2 * c->is_given_up);
-        op.value = keep(a, value, sizeof value);
+        put_u64(value + CONSUMER_VALUE_BYTES, c->placed_seq);
+        op.value = keep(a, value, c->placed_seq ? CONSUMER_PLACED_BYTES : CONSUMER_VALUE_BYTES);
     }
     return push(a, op);
 }
 
-static replog_status apply_consumer_record(struct applier *a, struct slice value,
+static replog_status apply_consumer_record(struct applier *a, uint64_t seq, struct slice value,
                                            replog_error *err) {
     struct consumer_record record;
     struct consumer result;
     replog_status status = consumer_record_decode(value, &record, err);
     if (status != REPLOG_OK) return status;
+    record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS ? seq : 0;
     enum consumer_verdict verdict = consumer_table_apply(a->consumers, &record, &result);
     if (verdict == CONSUMER_NO_MEMORY) return no_memory(err);
     if (verdict != CONSUMER_DONE) return REPLOG_OK;
@@ -274,7 +280,7 @@ static replog_status apply_record(struct applier *a, const replog_record *r, rep
         a->checkpoint_seq = r->seq;
         return apply_checkpoint_record(a, (struct slice){r->value, r->value_bytes}, err);
     case REPLOG_OP_CONSUMER:
-        return apply_consumer_record(a, (struct slice){r->value, r->value_bytes}, err);
+        return apply_consumer_record(a, r->seq, (struct slice){r->value, r->value_bytes}, err);
     case REPLOG_OP_CONFIG:
         a->config_touched = true;
         a->config.seq = r->seq;

@@ -135,6 +135,7 @@ enum consumer_verdict consumer_table_apply(struct consumer_table *t,
     if (record->change == CONSUMER_MOVE || record->change == CONSUMER_SEEK)
         verdict = move(t, c, record->consumer.next_seq, record->change == CONSUMER_SEEK);
     if (verdict != CONSUMER_DONE) return verdict;
+    if (record->change == CONSUMER_SEEK) c->placed_seq = record->consumer.placed_seq;
     if (record->change == CONSUMER_GIVE_UP) c->is_given_up = true;
     *result = *c;
     if (record->change == CONSUMER_DELETE) {

@@ -44,6 +44,10 @@ bool consumer_table_load(struct consumer_table *t, const struct consumer *consum
 static inline bool consumer_holds_below(const struct consumer *c, uint64_t upto) {
     return c->holds && !c->is_given_up && c->next_seq <= upto;
 }
+/* Returns the number of seqs that a consumer has to pass to reach the last PUT or DELETE. */
+static inline uint64_t consumer_lag(const struct consumer *c, uint64_t last_data_seq) {
+    return last_data_seq >= c->next_seq ? last_data_seq - c->next_seq + 1 : 0;
+}
 /* Returns the last seq up to which the log may be dropped. It never falls. */
 uint64_t consumer_table_dropped_seq(const struct consumer_table *t);
 /* Returns the last seq that no consumer holds; UINT64_MAX: there is no hold. */

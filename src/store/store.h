@@ -29,6 +29,7 @@ struct store_op {
 /* A range of user keys, in the order of their bytes. */
 struct store_range {
     struct slice from, to; /* `to` is excluded; empty: no end */
+    bool is_reversed;      /* the last key comes first */
 };
 
 struct store_ops {

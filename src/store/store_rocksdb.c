@@ -233,7 +233,7 @@ struct store_scan {
     const struct store_rocksdb *store;
     rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator; /* sees the store as of its creation */
-    bool is_started;
+    bool is_started, is_reversed;
     size_t first_bytes, end_bytes;
     char bounds[]; /* the first key, and the end, which the options point to */
 };
@@ -253,6 +253,7 @@ static struct store_scan *scan_new(const struct store_range *range) {
     struct store_scan *scan =
         calloc(1, sizeof *scan + range->from.size_bytes + range->to.size_bytes + 2);
     if (!scan) return NULL;
+    scan->is_reversed = range->is_reversed;
     scan->first_bytes = range->from.size_bytes + 1;
     scan->end_bytes = range->to.size_bytes + 1;
     put_bound(scan->bounds, PREFIX_USER, range->from);
@@ -299,14 +300,25 @@ static replog_status rocks_scan_open(struct store *s, const struct store_range *
     return REPLOG_OK;
 }
 
+/* The iterator has no lower bound, because it also reads the applied seq. */
+static bool is_in_range(const struct store_scan *scan) {
+    if (!rocksdb_iter_valid(scan->iterator)) return false;
+    if (!scan->is_reversed) return true;
+    struct slice key, first = {(const uint8_t *)scan->bounds, scan->first_bytes};
+    key.data = (const uint8_t *)rocksdb_iter_key(scan->iterator, &key.size_bytes);
+    return slice_compare(key, first) >= 0;
+}
+
 static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *entry,
                                      replog_error *err) {
     if (scan->is_started)
-        rocksdb_iter_next(scan->iterator);
+        (scan->is_reversed ? rocksdb_iter_prev : rocksdb_iter_next)(scan->iterator);
+    else if (scan->is_reversed)
+        rocksdb_iter_seek_to_last(scan->iterator); /* below the upper bound */
     else
         rocksdb_iter_seek(scan->iterator, scan->bounds, scan->first_bytes);
     scan->is_started = true;
-    if (!rocksdb_iter_valid(scan->iterator)) {
+    if (!is_in_range(scan)) {
         char *text = NULL;
         rocksdb_iter_get_error(scan->iterator, &text);
         return text ? rocks_fail(scan->store, err, text, "scan") : REPLOG_NOT_FOUND;

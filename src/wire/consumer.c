@@ -15,12 +15,17 @@ void consumer_from_record(const struct consumer *consumer, replog_consumer *out)
     (void)snprintf(out->name, sizeof out->name, "%s", consumer->name);
 }
 
-void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
+static void encode_with_lag(struct buffer *out, uint32_t number, const replog_consumer *consumer,
+                            uint64_t lag) {
     Replog__V1__Consumer m =
         MESSAGE(consumer, .name = (char *)consumer->name, .next_seq = consumer->next_seq,
                 .hold = consumer->hold, .hold_limit_bytes = consumer->hold_limit_bytes,
-                .lost = consumer->lost, .deleted = consumer->deleted);
+                .lost = consumer->lost, .deleted = consumer->deleted, .lag = lag);
     message_pack_field(out, number, &m.base);
+}
+
+void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
+    encode_with_lag(out, number, consumer, 0);
 }
 
 static void take_consumer(replog_consumer *consumer, const Replog__V1__Consumer *m) {
@@ -32,11 +37,19 @@ static void take_consumer(replog_consumer *consumer, const Replog__V1__Consumer 
     MESSAGE_TEXT(consumer->name, m->name);
 }
 
-bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
+static bool decode_with_lag(const struct pb_field *field, replog_consumer *consumer,
+                            uint64_t *lag) {
     struct unpacked u = {0};
-    take_consumer(consumer,
-                  MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
+    const Replog__V1__Consumer *m =
+        MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes);
+    take_consumer(consumer, m);
+    *lag = m->lag;
     return message_finish(&u) && field->wire_type == PB_BYTES;
+}
+
+bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
+    uint64_t lag;
+    return decode_with_lag(field, consumer, &lag);
 }
 
 /* ---- Requests */
@@ -60,21 +73,23 @@ bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
     return message_finish(&u) && record->consumer.name[0];
 }
 
-void commit_position_encode_request(struct buffer *out, const char *name,
-                                    const replog_position *position, bool seek) {
-    MESSAGE_PACK(out, commit_position_request, .name = (char *)name, .next_seq = position->next_seq,
-                 .seek = seek, .cluster_id = position->cluster_id);
+void commit_position_encode_request(struct buffer *out, const char *name, uint64_t next_seq,
+                                    bool seek, struct position_origin origin) {
+    MESSAGE_PACK(out, commit_position_request, .name = (char *)name, .next_seq = next_seq,
+                 .seek = seek, .cluster_id = origin.cluster_id,
+                 .consumer_as_of_seq = origin.as_of_seq);
 }
 
 bool commit_position_decode_request(const uint8_t *bytes, size_t size_bytes,
-                                    struct consumer_record *record, uint64_t *cluster_id) {
+                                    struct consumer_record *record,
+                                    struct position_origin *origin) {
     struct unpacked u = {.accepts = name_is_valid};
     const Replog__V1__CommitPositionRequest *m =
         MESSAGE_UNPACK(&u, commit_position_request, bytes, size_bytes);
     *record = (struct consumer_record){.change = m->seek ? CONSUMER_SEEK : CONSUMER_MOVE,
                                        .consumer.next_seq = m->next_seq};
     MESSAGE_TEXT(record->consumer.name, m->name);
-    *cluster_id = m->cluster_id;
+    *origin = (struct position_origin){m->cluster_id, m->consumer_as_of_seq};
     return message_finish(&u) && record->consumer.name[0] && record->consumer.next_seq > 0;
 }
 
@@ -118,14 +133,14 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
     return false;
 }
 
-void list_consumers_encode(struct buffer *out, const replog_consumer *consumer) {
-    consumer_encode(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer);
+void list_consumers_encode(struct buffer *out, const replog_consumer_v2 *consumer) {
+    encode_with_lag(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &consumer->base, consumer->lag);
 }
 
-bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer) {
+bool list_consumers_decode(struct pb_reader *at, replog_consumer_v2 *consumer) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
-    at->failed = !consumer_decode(&f, consumer);
+    at->failed = !decode_with_lag(&f, &consumer->base, &consumer->lag);
     return !at->failed;
 }
 

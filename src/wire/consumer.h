@@ -26,11 +26,15 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
 void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer);
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
-void commit_position_encode_request(struct buffer *out, const char *name,
-                                    const replog_position *position, bool seek);
-/* Sets *cluster_id to 0 if the request names none. */
+/* Where a position comes from. 0: unknown. */
+struct position_origin {
+    uint64_t cluster_id;
+    uint64_t as_of_seq; /* at which its reader has looked the consumer up */
+};
+void commit_position_encode_request(struct buffer *out, const char *name, uint64_t next_seq,
+                                    bool seek, struct position_origin origin);
 bool commit_position_decode_request(const uint8_t *bytes, size_t size_bytes,
-                                    struct consumer_record *record, uint64_t *cluster_id);
+                                    struct consumer_record *record, struct position_origin *origin);
 void delete_consumer_encode_request(struct buffer *out, const char *name);
 bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
@@ -40,10 +44,10 @@ bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consu
 
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
-void list_consumers_encode(struct buffer *out, const replog_consumer *consumer);
+void list_consumers_encode(struct buffer *out, const replog_consumer_v2 *consumer);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
-bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer);
+bool list_consumers_decode(struct pb_reader *at, replog_consumer_v2 *consumer);
 
 /* ---- Sessions with a name */
 

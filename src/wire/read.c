@@ -211,6 +211,12 @@ void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next
     pb_put_varint(out, PB_READ_REPLY_CLUSTER_ID, cluster_id);
 }
 
+void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
+                       uint64_t truncated_before_us) {
+    pb_put_varint(out, PB_READ_REPLY_CONSUMER_AS_OF_SEQ, consumer_as_of_seq);
+    pb_put_fixed64(out, PB_READ_REPLY_TRUNCATED_BEFORE_US, truncated_before_us);
+}
+
 /* ---- ReadReply: decoding */
 
 static bool take_bytes(const struct pb_field *f, const void **data, size_t *size_bytes) {
@@ -284,6 +290,10 @@ bool read_decode_record(struct read_reply *reply, struct read_record *record) {
             ok = pb_get_u64(&f, &reply->next_seq);
         } else if (f.number == PB_READ_REPLY_CLUSTER_ID) {
             ok = pb_get_u64(&f, &reply->cluster_id);
+        } else if (f.number == PB_READ_REPLY_CONSUMER_AS_OF_SEQ) {
+            ok = pb_get_u64(&f, &reply->consumer_as_of_seq);
+        } else if (f.number == PB_READ_REPLY_TRUNCATED_BEFORE_US) {
+            ok = pb_get_fixed64(&f, &reply->truncated_before_us);
         }
     }
     if (!ok) reply->at.failed = true;

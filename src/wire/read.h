@@ -44,6 +44,10 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
 void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next_seq,
                           uint64_t cluster_id);
 
+/* Adds the facts about the start of a read to a message. Omits those that are 0. */
+void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
+                       uint64_t truncated_before_us);
+
 /* Returns next_seq of a ReadReply, or 0, without decoding its records. */
 uint64_t read_decode_position(struct slice reply, bool *has_records);
 
@@ -51,6 +55,7 @@ uint64_t read_decode_position(struct slice reply, bool *has_records);
 struct read_reply {
     struct pb_reader at;                       /* `failed` is set if the message is malformed */
     uint64_t commit_seq, next_seq, cluster_id; /* 0 until all records have been decoded */
+    uint64_t consumer_as_of_seq, truncated_before_us; /* likewise */
 };
 struct read_record {
     replog_entry entry;       /* points into the message; `members` is NULL */

@@ -14,6 +14,8 @@ void scan_encode_request(struct buffer *out, const struct scan_request *request)
     put_key(out, PB_SCAN_REQUEST_FROM_KEY, request->from_key);
     put_key(out, PB_SCAN_REQUEST_TO_KEY, request->to_key);
     pb_put_varint(out, PB_SCAN_REQUEST_STALE, request->stale);
+    pb_put_varint(out, PB_SCAN_REQUEST_LIMIT, request->limit);
+    pb_put_varint(out, PB_SCAN_REQUEST_REVERSE, request->reverse);
 }
 
 static bool take_request_field(const struct pb_field *f, struct scan_request *request) {
@@ -26,6 +28,10 @@ static bool take_request_field(const struct pb_field *f, struct scan_request *re
         return pb_get_bytes(f, &request->to_key);
     case PB_SCAN_REQUEST_STALE:
         return pb_get_bool(f, &request->stale);
+    case PB_SCAN_REQUEST_LIMIT:
+        return pb_get_u64(f, &request->limit);
+    case PB_SCAN_REQUEST_REVERSE:
+        return pb_get_bool(f, &request->reverse);
     default:
         return true; /* unknown field: from a later version */
     }
@@ -70,8 +76,9 @@ void scan_encode_pair(struct buffer *out, const struct get_reply *pair) {
     get_encode_reply(out, pair);
 }
 
-void scan_encode_end(struct buffer *out, uint64_t as_of_seq) {
+void scan_encode_end(struct buffer *out, uint64_t as_of_seq, bool reverse) {
     pb_put_varint(out, PB_SCAN_REPLY_AS_OF_SEQ, as_of_seq);
+    pb_put_varint(out, PB_SCAN_REPLY_REVERSE, reverse);
 }
 
 bool scan_decode_reply(const uint8_t *bytes, size_t size_bytes, struct scan_reply *reply) {
@@ -79,8 +86,10 @@ bool scan_decode_reply(const uint8_t *bytes, size_t size_bytes, struct scan_repl
     struct pb_field f;
     bool is_valid = true;
     *reply = (struct scan_reply){.at = r};
-    while (is_valid && pb_next(&r, &f))
+    while (is_valid && pb_next(&r, &f)) {
         if (f.number == PB_SCAN_REPLY_AS_OF_SEQ) is_valid = pb_get_u64(&f, &reply->as_of_seq);
+        if (f.number == PB_SCAN_REPLY_REVERSE) is_valid = pb_get_bool(&f, &reply->reverse);
+    }
     reply->at.failed = !is_valid || r.failed;
     return !reply->at.failed;
 }

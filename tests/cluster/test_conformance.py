@@ -1,19 +1,17 @@
 """Describes the behaviour of a client library once. Each description becomes a test for each
 language. tests/conformance/README.md explains the drivers."""
 
-import functools
 import itertools
 import os
 
 from certificates import Certificates
-from client_driver import Driver
+from client_driver import for_each_language
 from faulty_proxy import FaultyProxy
 from harness import SLOW, check, checkpoint_of, equal, paused, wait
 from operations import restored
 from proxy import Proxy
 from small_disks import SMALL, fill, small_disk
 
-LANGUAGES = ("c", "python", "node")
 MIB = 1 << 20
 REFUSED = ("INVALID_ARGUMENT", "not-applied", 0)
 UNSUPPORTED = ("FAILED_PRECONDITION", "not-applied", 0)
@@ -21,14 +19,6 @@ UNSUPPORTED = ("FAILED_PRECONDITION", "not-applied", 0)
 PROXY_FAULTS = [*({"http": status} for status in (401, 403, 404, 413, 502, 503, 504)),
                 {"http": 502, "pageBytes": 40000}, *({"grpc": code} for code in range(1, 17)),
                 *({"reset": code} for code in (2, 8, 11, 12))]
-
-
-def for_each_language(behaviour):
-    """Defines the tests. `behaviour` receives the Test, and a function that opens a client."""
-    for language in LANGUAGES:
-        def test(t, language=language):
-            behaviour(t, functools.partial(Driver, t, language))
-        globals()[f"test_{behaviour.__name__}_in_{language}"] = test
 
 
 def numbered(n):
@@ -339,7 +329,7 @@ def consumers_and_positions_continue_after_truncation(t, connect):
     cluster, position = client.value("position")
     client.call("commit")
     client.call("create-consumer", "audit", 0)
-    equal(client.rows("consumers"), [("audit", position, 1)], "consumers")
+    equal(client.rows("consumers"), [("audit", position, 1, results[-1][0] - position + 1)], "consumers")
     checkpoint_of(c, results[-1][1])
     c.cli("truncate", "--upto", results[-1][1]).ok()
     wait(lambda: c.status()["first_seq"] > results[0][1], 10, "truncation")

@@ -71,7 +71,12 @@ static void submit(char **items) {
     CHECK(batch && n_appends < MAX_APPENDS);
     struct append *append = &appends[n_appends++];
     *append = (struct append){0};
-    for (; *items; items++) {
+    const char *ack = option(items, "ack");
+    if (ack)
+        options.ack = *ack == 'a'   ? REPLOG_ACK_ALL
+                      : *ack == 'l' ? REPLOG_ACK_LEADER
+                                    : REPLOG_ACK_QUORUM;
+    for (; *items && !strchr(*items, '='); items++) {
         char *rest = *items, *kind = strsep(&rest, ":"), *key = strsep(&rest, ":");
         if (strcmp(kind, "if") == 0)
             conditions[options.n_conditions++] = (replog_condition){key, decode(key), number(rest)};
@@ -119,10 +124,13 @@ static void get(char **words) {
 }
 
 static void scan(char **words) {
-    const replog_scan_options options = {.prefix = *words, .prefix_bytes = decode(*words)};
+    const replog_scan_options_v2 options = {
+        .limit = number(option(words + 1, "limit")),
+        .reverse = number(option(words + 1, "reverse")),
+        .base = {.prefix = *words, .prefix_bytes = decode(*words)}};
     replog_scan *s = NULL;
     replog_pair pair;
-    replog_status status = replog_scan_open(client, &options, &s, &err);
+    replog_status status = replog_scan_open_v2(client, &options, &s, &err);
     while (!status && !(status = replog_scan_next(s, &pair, &err))) {
         printf("pair");
         print_bytes(pair.key, pair.key_bytes);
@@ -145,10 +153,13 @@ static void open_reader(char **words) {
                                          .cluster_id = number(option(words, "cluster")),
                                          .consumer = option(words, "consumer"),
                                          .follow = number(option(words, "follow")),
+                                         .from_end = number(option(words, "end")),
+                                         .since_us = number(option(words, "since")),
                                          .key_prefix = prefix,
                                          .key_prefix_bytes = decode(prefix)};
     close_reader();
-    answer(replog_reader_open(client, &options, &reader, &err));
+    answer(replog_reader_open_v2(
+        client, &(replog_read_options_v2){options, number(option(words, "count"))}, &reader, &err));
 }
 
 static void next(char **words) {
@@ -169,9 +180,9 @@ static void position(void) {
     printf("ok %" PRIu64 " %" PRIu64, p.cluster_id, p.next_seq);
 }
 
-static void commit(void) {
+static void commit(char **words) {
     replog_reader_commit(reader, replog_reader_position(reader).next_seq);
-    close_reader();
+    if (!option(words, "keep")) close_reader();
     answer(REPLOG_OK);
 }
 
@@ -182,11 +193,12 @@ static void create_consumer(char **words) {
 }
 
 static void consumers(void) {
-    replog_consumer *list = NULL;
+    replog_consumer_v2 *list = NULL;
     size_t n = 0;
-    replog_status status = replog_list_consumers(client, 0, &list, &n, &err);
+    replog_status status = replog_list_consumers_v2(client, 0, &list, &n, &err);
     for (size_t i = 0; i < n; i++)
-        printf("consumer %s %" PRIu64 " %d\n", list[i].name, list[i].next_seq, list[i].hold);
+        printf("consumer %s %" PRIu64 " %d %" PRIu64 "\n", list[i].base.name, list[i].base.next_seq,
+               list[i].base.hold, list[i].lag);
     free(list);
     answer(status);
 }
@@ -203,7 +215,9 @@ static void run(char *line) {
     if (strcmp(name, "open") == 0) open_reader(words);
     if (strcmp(name, "next") == 0) next(words);
     if (strcmp(name, "position") == 0) position();
-    if (strcmp(name, "commit") == 0) commit();
+    if (strcmp(name, "commit") == 0) commit(words);
+    if (strcmp(name, "truncated") == 0)
+        printf("ok %" PRIu64, replog_reader_truncated_before_us(reader));
     if (strcmp(name, "create-consumer") == 0) create_consumer(words);
     if (strcmp(name, "consumers") == 0) consumers();
     if (strcmp(name, "delete-consumer") == 0)

@@ -204,7 +204,8 @@ static void names(struct fuzz *f) {
     struct open_session_reply opened;
     if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
-    while (list_consumers_decode(&at, &consumer)) print_consumer(&consumer);
+    for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
+        print_consumer(&listed.base);
     at = pb_read(exact, bytes.size_bytes);
     while (list_sessions_decode(&at, &session))
         CHECK(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);

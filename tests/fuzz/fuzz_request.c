@@ -150,8 +150,8 @@ static void create_consumer_bytes(const uint8_t *bytes, size_t n) {
 
 static void commit_position_bytes(const uint8_t *bytes, size_t n) {
     struct consumer_record record;
-    uint64_t cluster_id;
-    if (!commit_position_decode_request(bytes, n, &record, &cluster_id)) return;
+    struct position_origin origin;
+    if (!commit_position_decode_request(bytes, n, &record, &origin)) return;
     CHECK(record.consumer.next_seq > 0);
     same_record(&record);
     Replog__V1__CommitPositionRequest *q =
@@ -159,7 +159,7 @@ static void commit_position_bytes(const uint8_t *bytes, size_t n) {
     if (!q) return;
     CHECK(strcmp(q->name, record.consumer.name) == 0 && q->next_seq == record.consumer.next_seq);
     CHECK(record.change == (q->seek ? CONSUMER_SEEK : CONSUMER_MOVE));
-    CHECK(cluster_id == q->cluster_id);
+    CHECK(origin.cluster_id == q->cluster_id && origin.as_of_seq == q->consumer_as_of_seq);
     replog__v1__commit_position_request__free_unpacked(q, NULL);
 }
 

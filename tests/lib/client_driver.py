@@ -1,5 +1,6 @@
 """Controls a client library through its driver: see tests/conformance/README.md."""
 
+import functools
 import os
 import queue
 import re
@@ -10,6 +11,7 @@ import node_client
 import python_client
 from harness import PATIENCE, SLOW, Failure, check, equal, spawn
 
+LANGUAGES = ("c", "python", "node")
 TIMEOUT_S = 15 * PATIENCE * SLOW
 
 
@@ -95,3 +97,12 @@ class Driver:
     def close(self):
         self.process.stdin.close()
         equal(self.process.wait(TIMEOUT_S), 0, "exit status of the driver")
+
+
+def for_each_language(behaviour):
+    """Defines the tests. `behaviour` receives the Test, and a function that opens a client."""
+    for language in LANGUAGES:
+        def test(t, language=language):
+            behaviour(t, functools.partial(Driver, t, language))
+        test.__module__ = behaviour.__module__
+        behaviour.__globals__[f"test_{behaviour.__name__}_in_{language}"] = test

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "sim_impl.h"
 
 enum { MAX_CLIENTS = 8, READ_RECORDS = 100, NEXT_MS = 300 };
 
@@ -67,6 +68,11 @@ bool sim_names_consumes(void) {
     return one_in(3);
 }
 
+/* Notes a position below which the consumer cannot be. The request for a seek may arrive late. */
+static void confirm(struct sim_consumer_range *range, uint64_t seq) {
+    range->low_seq = range->back_seq && range->back_seq < seq ? range->back_seq : seq;
+}
+
 /* Creates the consumer, or finds it where an earlier process has left it. */
 static bool begin(struct sim_client *c, struct sim_consumer_range *range) {
     replog_consumer wanted = {.hold = !one_in(3)}, got;
@@ -83,7 +89,7 @@ static bool begin(struct sim_client *c, struct sim_consumer_range *range) {
                  "[consumer] consumer %s is at %" PRIu64 ", but its position %" PRIu64
                  " was confirmed",
                  got.name, got.next_seq, range->low_seq);
-    range->low_seq = got.next_seq;
+    confirm(range, got.next_seq);
     if (got.next_seq > range->high_seq) range->high_seq = got.next_seq;
     range->holds = got.hold && got.hold_limit_bytes == 0;
     return true;
@@ -103,7 +109,7 @@ static void seek(struct sim_client *c, struct sim_consumer_range *range) {
     if (seq + 1 > range->high_seq) range->high_seq = seq + 1;
     replog_status status = replog_commit_position(c->lib, range->name, seq + 1, true,
                                                   sim_client_timeout_ms(c), &got, &err);
-    if (status == REPLOG_OK && !c->process.dead) range->low_seq = got.next_seq;
+    if (status == REPLOG_OK && !c->process.dead) confirm(range, got.next_seq);
 }
 
 static void check_end(const struct sim_client *c, const struct sim_consumer_range *range,
@@ -117,6 +123,30 @@ static void commit(struct sim_consumer_range *range, replog_reader *reader) {
     uint64_t next_seq = replog_reader_position(reader).next_seq;
     if (next_seq > range->high_seq) range->high_seq = next_seq;
     replog_reader_commit(reader, next_seq);
+}
+
+/* Moves the consumer back to a record that its reader has returned, and closes the reader, which
+ * commits a later position. */
+static void seek_back(struct sim_client *c, struct sim_consumer_range *range, replog_reader *reader,
+                      uint64_t seq) {
+    replog_consumer got;
+    replog_error err = {.text = ""};
+    uint32_t timeout_ms = sim_client_timeout_ms(c);
+    range->back_seq = range->back_seq && range->back_seq < seq ? range->back_seq : seq;
+    confirm(range, range->low_seq);
+    bool is_done =
+        replog_commit_position(c->lib, range->name, seq, true, timeout_ms, &got, &err) == REPLOG_OK;
+    if (!c->process.dead) commit(range, reader);
+    replog_reader_close(reader);
+    if (!is_done || c->process.dead || c->sim->has_versions) return;
+    /* A lower position changes nothing, and returns the present one. */
+    if (replog_commit_position(c->lib, range->name, seq, false, timeout_ms, &got, &err) ==
+            REPLOG_OK &&
+        !c->process.dead && !sim_has_lost(c->sim) && got.next_seq > seq)
+        sim_fail(c->sim,
+                 "[seek] consumer %s was moved to %" PRIu64
+                 ", and its reader has moved it on to %" PRIu64,
+                 range->name, seq, got.next_seq);
 }
 
 /* Reads some records from the position of the consumer on, and commits it now and then. */
@@ -138,7 +168,7 @@ static replog_status consume(struct sim_client *c, struct sim_consumer_range *ra
             if (one_in(2)) commit(range, reader); /* as an application that does so every second */
             continue;
         }
-        if (status != REPLOG_OK) break;
+        if (status != REPLOG_OK || replog_reader_seeks(reader)) break;
         if (!read.last) {
             sim_oracle_consumer_read(c->sim, range, entry.seq);
             read.from = entry.seq;
@@ -148,7 +178,11 @@ static replog_status consume(struct sim_client *c, struct sim_consumer_range *ra
         commit(range, reader);
     }
     if (!c->process.dead && status != REPLOG_OK) check_end(c, range, status, err.text);
-    replog_reader_close(reader);
+    if (status == REPLOG_OK && read.last && !c->process.dead && !replog_reader_seeks(reader) &&
+        one_in(5))
+        seek_back(c, range, reader, read.from);
+    else
+        replog_reader_close(reader);
     return status;
 }
 

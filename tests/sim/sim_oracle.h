@@ -71,6 +71,7 @@ void sim_oracle_trimmed(struct sim *sim, uint64_t id, uint64_t base_seq);
 bool sim_oracle_is_held(struct sim *sim, uint64_t upto);
 /* The positions that the client of a consumer knows. */
 struct sim_consumer_range {
+    uint64_t back_seq; /* the lowest target of a seek backwards; 0: there was none */
     char name[16];
     uint64_t low_seq;  /* the last position that was confirmed */
     uint64_t high_seq; /* the last one that was sent */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/clock.h"
 
@@ -84,33 +85,60 @@ static void draw_range(struct sim *sim, struct sim_scan *scan, replog_scan_optio
     }
 }
 
-/* Scans to the end. Sets *as_of_seq if that succeeds. */
+/* The pairs of a reverse scan, which the oracle gets in the order of the keys. */
+struct kept {
+    replog_pair *pairs;
+    size_t n, capacity;
+};
+
+static void keep(struct kept *k, const replog_pair *pair) {
+    uint8_t *bytes = malloc(pair->key_bytes + pair->value_bytes);
+    CHECK(bytes && ARRAY_GROW(k->pairs, k->n, k->capacity));
+    memcpy(bytes, pair->key, pair->key_bytes);
+    memcpy(bytes + pair->key_bytes, pair->value, pair->value_bytes);
+    k->pairs[k->n++] = (replog_pair){bytes, pair->key_bytes, bytes + pair->key_bytes,
+                                     pair->value_bytes, pair->seq};
+}
+
+/* Scans to the end, or to the limit. Sets *as_of_seq if that succeeds. */
 static replog_status scan_store(struct sim_client *c, struct sim_scan *scan,
-                                const replog_scan_options *o, uint64_t slow_us, uint64_t *as_of_seq,
-                                replog_error *err) {
+                                const replog_scan_options_v2 *o, uint64_t slow_us,
+                                uint64_t *as_of_seq, replog_error *err) {
     replog_scan *open;
     replog_pair pair;
     replog_status status;
+    struct kept kept = {0};
+    uint64_t n = 0;
     scan->floor = sim_oracle_floor(c->sim);
-    if (replog_scan_open(c->lib, o, &open, err))
+    if (replog_scan_open_v2(c->lib, o, &open, err))
         sim_fail(c->sim, "[client] client %u: replog_scan_open failed: %s", c->process.who,
                  err->text);
-    while ((status = replog_scan_next(open, &pair, err)) == REPLOG_OK && !c->process.dead) {
-        sim_oracle_scan_pair(c->sim, scan, replog_scan_as_of(open), &pair);
+    for (; (status = replog_scan_next(open, &pair, err)) == REPLOG_OK && !c->process.dead; n++) {
+        if (o->reverse)
+            keep(&kept, &pair);
+        else
+            sim_oracle_scan_pair(c->sim, scan, replog_scan_as_of(open), &pair);
         if (slow_us && sim_client_goes_on(c)) sim_thread_sleep(rng_between(&rng, 0, slow_us));
     }
     *as_of_seq = replog_scan_as_of(open);
     replog_scan_close(open);
+    bool has_ended = status == REPLOG_NOT_FOUND && !c->process.dead;
+    while (kept.n > 0) {
+        const replog_pair *last = &kept.pairs[--kept.n];
+        if (has_ended) sim_oracle_scan_pair(c->sim, scan, *as_of_seq, last);
+        free((void *)last->key);
+    }
+    free(kept.pairs);
     if (c->process.dead) return REPLOG_CANCELLED;
     sim_trace(c->sim, c->process.who, "scan of keys %u..%u%s: %s, as of %" PRIu64, scan->from,
               scan->to, scan->stale ? " stale" : "", replog_status_name(status), *as_of_seq);
-    if (status == REPLOG_NOT_FOUND) sim_oracle_scan_ended(c->sim, scan, *as_of_seq);
-    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    if (has_ended && (!o->limit || n != o->limit)) sim_oracle_scan_ended(c->sim, scan, *as_of_seq);
+    return has_ended ? REPLOG_OK : status;
 }
 
 replog_status sim_scan_all(struct sim_client *c, uint32_t timeout_ms, replog_error *err) {
     struct sim_scan scan = {.who = c->process.who, .to = sim_oracle_n_keys(c->sim)};
-    const replog_scan_options options = {.timeout_ms = timeout_ms};
+    const replog_scan_options_v2 options = {.base.timeout_ms = timeout_ms};
     uint64_t as_of_seq;
     return scan_store(c, &scan, &options, 0, &as_of_seq, err);
 }
@@ -162,13 +190,17 @@ void sim_scanner(void *arg) {
         struct sim_scan scan = {.who = c->process.who,
                                 .to = sim_oracle_n_keys(c->sim),
                                 .stale = rng_between(&rng, 0, 3) == 0};
-        replog_scan_options options = {.stale = scan.stale, .timeout_ms = sim_client_timeout_ms(c)};
+        replog_scan_options_v2 options = {
+            .base = {.stale = scan.stale, .timeout_ms = sim_client_timeout_ms(c)}};
+        uint64_t kind = rng_between(&rng, 0, 3);
+        options.reverse = kind == 0;
+        if (kind == 1) options.limit = rng_between(&rng, 1, 10);
         struct buffer bytes = {0};
         replog_error err = {.text = ""};
         uint64_t as_of_seq = 0, slow_us = rng_between(&rng, 0, 2) ? 0 : SLOW_US;
         struct promise promise = promise_now(c->sim);
         promise.is_stale = scan.stale;
-        draw_range(c->sim, &scan, &options, &bytes);
+        draw_range(c->sim, &scan, &options.base, &bytes);
         replog_status status = scan_store(c, &scan, &options, slow_us, &as_of_seq, &err);
         buffer_free(&bytes);
         if (status == REPLOG_OK && rng_between(&rng, 0, 2) == 0) truncate_log(c);

@@ -237,7 +237,9 @@ static replog_status mem_scan_open(struct store *s, const struct store_range *ra
     if (range && range->to.size_bytes) end = find(&m->user, range->to, &there);
     if (made) made->entries = calloc(m->user.n + m->meta.n + 1, sizeof *made->entries);
     bool ok = made && made->entries;
-    for (size_t i = first; ok && i < end; i++) ok = copy_entry(made, STORE_PUT, m->user.entries[i]);
+    for (size_t i = first; ok && i < end; i++)
+        ok = copy_entry(made, STORE_PUT,
+                        m->user.entries[range && range->is_reversed ? first + end - 1 - i : i]);
     for (size_t i = 0; ok && !range && i < m->meta.n; i++)
         ok = copy_entry(made, STORE_META_PUT, m->meta.entries[i]);
     *applied_seq = m->applied;

@@ -53,22 +53,22 @@ static void commit_position(void **state) {
     for (int seek = 0; seek < 2; seek++) {
         struct buffer b = {0};
         struct consumer_record record;
-        uint64_t cluster_id;
-        commit_position_encode_request(&b, "audit", &(replog_position){77, 300}, seek);
+        struct position_origin origin;
+        commit_position_encode_request(&b, "audit", 300, seek, (struct position_origin){77, 9});
         Replog__V1__CommitPositionRequest *q =
             reference_unpack(&replog__v1__commit_position_request__descriptor, &b);
         assert_string_equal(q->name, "audit");
-        assert_true(q->next_seq == 300 && q->seek == seek && q->cluster_id == 77);
+        assert_true(q->next_seq == 300 && q->seek == seek && q->cluster_id == 77 &&
+                    q->consumer_as_of_seq == 9);
         replog__v1__commit_position_request__free_unpacked(q, NULL);
-        assert_true(commit_position_decode_request(b.data, b.size_bytes, &record, &cluster_id));
-        assert_int_equal(cluster_id, 77);
+        assert_true(commit_position_decode_request(b.data, b.size_bytes, &record, &origin));
+        assert_true(origin.cluster_id == 77 && origin.as_of_seq == 9);
         assert_int_equal(record.change, seek ? CONSUMER_SEEK : CONSUMER_MOVE);
         assert_string_equal(record.consumer.name, "audit");
         assert_int_equal(record.consumer.next_seq, 300);
         buffer_clear(&b);
-        commit_position_encode_request(&b, "audit", &(replog_position){0},
-                                       seek); /* there is no record 0 */
-        assert_false(commit_position_decode_request(b.data, b.size_bytes, &record, &cluster_id));
+        commit_position_encode_request(&b, "audit", 0, seek, origin); /* there is no record 0 */
+        assert_false(commit_position_decode_request(b.data, b.size_bytes, &record, &origin));
         buffer_free(&b);
     }
 }
@@ -102,13 +102,13 @@ static void invalid_names_are_refused(void **state) {
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buffer b = {0};
         struct consumer_record record;
-        uint64_t cluster_id;
+        struct position_origin origin;
         delete_consumer_encode_request(&b, cases[i].name);
         assert_int_equal(delete_consumer_decode_request(b.data, b.size_bytes, &record),
                          cases[i].is_valid);
         buffer_clear(&b);
-        commit_position_encode_request(&b, cases[i].name, &(replog_position){.next_seq = 5}, false);
-        assert_int_equal(commit_position_decode_request(b.data, b.size_bytes, &record, &cluster_id),
+        commit_position_encode_request(&b, cases[i].name, 5, false, (struct position_origin){0});
+        assert_int_equal(commit_position_decode_request(b.data, b.size_bytes, &record, &origin),
                          cases[i].is_valid);
         buffer_clear(&b);
         struct slice name;
@@ -158,9 +158,9 @@ static void lists_of_consumers(void **state) {
     (void)state;
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
-    replog_consumer got;
-    list_consumers_encode(&b, &audit);
-    list_consumers_encode(&b, &other);
+    replog_consumer_v2 got;
+    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
+    list_consumers_encode(&b, &(replog_consumer_v2){other, 0});
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -168,9 +168,10 @@ static void lists_of_consumers(void **state) {
     replog__v1__list_consumers_reply__free_unpacked(p, NULL);
     struct pb_reader at = pb_read(b.data, b.size_bytes);
     assert_true(list_consumers_decode(&at, &got));
-    assert_same(&got, &audit);
+    assert_same(&got.base, &audit);
+    assert_int_equal(got.lag, 12);
     assert_true(list_consumers_decode(&at, &got));
-    assert_same(&got, &other);
+    assert_same(&got.base, &other);
     assert_false(list_consumers_decode(&at, &got) || at.failed);
     at = pb_read(b.data, b.size_bytes - 1);
     assert_true(list_consumers_decode(&at, &got));
@@ -255,10 +256,10 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
     struct slice name;
     replog_consumer consumer;
     replog_session session;
-    uint64_t cluster_id;
+    struct position_origin origin;
     if (create_consumer_decode_request(bytes, size_bytes, &record))
         assert_true(name_is_valid(text(record.consumer.name)));
-    if (commit_position_decode_request(bytes, size_bytes, &record, &cluster_id))
+    if (commit_position_decode_request(bytes, size_bytes, &record, &origin))
         assert_true(name_is_valid(text(record.consumer.name)) && record.consumer.next_seq > 0);
     if (delete_consumer_decode_request(bytes, size_bytes, &record))
         assert_true(name_is_valid(text(record.consumer.name)));
@@ -268,8 +269,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
         assert_true(close.name.size_bytes <= size_bytes);
     (void)consumer_decode_reply(bytes, size_bytes, &consumer);
     struct pb_reader at = pb_read(bytes, size_bytes);
-    while (list_consumers_decode(&at, &consumer))
-        assert_true(strlen(consumer.name) <= REPLOG_MAX_NAME_BYTES);
+    for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
+        assert_true(strlen(listed.base.name) <= REPLOG_MAX_NAME_BYTES);
     at = pb_read(bytes, size_bytes);
     while (list_sessions_decode(&at, &session))
         assert_true(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);
@@ -278,14 +279,14 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &audit);
-    list_consumers_encode(&b, &audit);
+    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
+    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
-    commit_position_encode_request(&b, "audit", &(replog_position){7, 300}, true);
+    commit_position_encode_request(&b, "audit", 300, true, (struct position_origin){7, 9});
     decode_damaged(&b, decode_all);
     buffer_free(&b);
 }

@@ -27,11 +27,12 @@ static void a_name_with_a_nul_is_rejected(void **state) {
     struct consumer_record record;
     struct close_session_request close;
     struct slice name;
-    uint64_t id;
     assert_true(delete_consumer_decode_request(BYTES("\12\3a.b"), &record));
     assert_false(delete_consumer_decode_request(BYTES("\12\3a\0b"), &record));
-    assert_true(commit_position_decode_request(BYTES("\12\3a.b\20\1"), &record, &id));
-    assert_false(commit_position_decode_request(BYTES("\12\3a\0b\20\1"), &record, &id));
+    assert_true(commit_position_decode_request(BYTES("\12\3a.b\20\1"), &record,
+                                               &(struct position_origin){0}));
+    assert_false(commit_position_decode_request(BYTES("\12\3a\0b\20\1"), &record,
+                                                &(struct position_origin){0}));
     assert_true(create_consumer_decode_request(BYTES("\12\5\12\3a.b"), &record));
     assert_false(create_consumer_decode_request(BYTES("\12\5\12\3a\0b"), &record));
     assert_true(open_session_decode_request(BYTES("\12\3a.b"), &name));

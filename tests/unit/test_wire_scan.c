@@ -18,7 +18,8 @@ static void requests(void **state) {
     struct buffer b = {0};
     struct scan_request got;
     replog_error err;
-    scan_encode_request(&b, &(struct scan_request){text("k"), text("ka"), text("kb"), true});
+    scan_encode_request(&b,
+                        &(struct scan_request){text("k"), text("ka"), text("kb"), true, 0, false});
     Replog__V1__ScanRequest *q = reference_unpack(&replog__v1__scan_request__descriptor, &b);
     assert_true(q->prefix.len == 1 && q->from_key.len == 2 && q->to_key.len == 2 && q->stale);
     replog__v1__scan_request__free_unpacked(q, NULL);
@@ -65,7 +66,7 @@ static void replies(void **state) {
     struct get_reply pair;
     scan_encode_pair(&b, &(struct get_reply){text("a"), text("1"), 300});
     scan_encode_pair(&b, &(struct get_reply){text("b"), text(""), 5});
-    scan_encode_end(&b, 400);
+    scan_encode_end(&b, 400, false);
     Replog__V1__ScanReply *p = reference_unpack(&replog__v1__scan_reply__descriptor, &b);
     assert_true(p->n_pairs == 2 && p->as_of_seq == 400);
     assert_true(p->pairs[0]->key.len == 1 && p->pairs[0]->value.len == 1 &&
@@ -99,12 +100,13 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    scan_encode_request(&b, &(struct scan_request){text("k"), text("ka"), text("kb"), true});
+    scan_encode_request(&b,
+                        &(struct scan_request){text("k"), text("ka"), text("kb"), true, 3, true});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     scan_encode_pair(&b, &(struct get_reply){text("key"), text("value"), 300});
     scan_encode_pair(&b, &(struct get_reply){text("other"), text("value"), 200});
-    scan_encode_end(&b, 400);
+    scan_encode_end(&b, 400, false);
     decode_damaged(&b, decode_all);
     buffer_free(&b);
 }

@@ -16,10 +16,10 @@ const char help_consumer[] =
     "A consumer is a named position in the log. 'replog read --consumer NAME' continues there.\n"
     "\n"
     "  create  begins at the first record of the log. An existing consumer is left as it is\n"
-    "  list    shows where each consumer is, and whether it is lost: records that it has not\n"
-    "          read were dropped\n"
-    "  seek    moves a consumer to SEQ, also backwards. Stop its readers before: they would\n"
-    "          move it on\n"
+    "  list    shows where each consumer is, how far it is behind, and whether it is lost:\n"
+    "          records that it has not read were dropped\n"
+    "  seek    moves a consumer to SEQ, also backwards. A running reader continues there after\n"
+    "          its next record. Stop readers of version 0.3 before: they would move it on\n"
     "  delete  deletes a consumer, so that it no longer holds back truncation\n"
     "\n"
     "      --hold             truncation waits for the consumer\n"
@@ -34,6 +34,7 @@ const char help_consumer[] =
     "  hold              true if truncation waits for it\n"
     "  hold_limit_bytes  the limit of that hold; 0: none\n"
     "  lost              true if records were dropped before it read them\n"
+    "  lag               only list: the seqs up to the last PUT or DELETE that it has to pass\n"
     "\n"
     "delete prints one object.\n"
     "  name     the deleted name\n"
@@ -77,31 +78,51 @@ struct consumer_cmd {
     replog_consumer consumer;
 };
 
-static void print_consumer(const struct cli *cli, const replog_consumer *c) {
+/* `lag` is NULL if it is unknown. */
+static void print_consumer(const struct cli *cli, const replog_consumer *c, const uint64_t *lag) {
     struct buffer line = {0};
     if (cli->json) {
         cli_json_consumer(&line, c);
+        if (lag && !line.failed) {
+            line.size_bytes--; /* the closing brace */
+            buffer_printf(&line, ",\"lag\":%" PRIu64 "}", *lag);
+        }
     } else {
         buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
         if (c->hold && !c->lost) buffer_printf(&line, "\tholds the log");
         if (c->hold_limit_bytes && !c->lost)
             buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
         if (c->lost) buffer_printf(&line, "\tlost");
+        if (lag && *lag && !c->lost) buffer_printf(&line, "\t%" PRIu64 " seqs behind", *lag);
     }
     cli_print(&line);
     buffer_free(&line);
 }
 
 static int list_consumers(struct cli *cli) {
-    replog_consumer *consumers;
+    replog_consumer_v2 *consumers;
     size_t n;
     replog_error err;
     replog_status status =
-        replog_list_consumers(cli->client, cli->timeout_ms, &consumers, &n, &err);
+        replog_list_consumers_v2(cli->client, cli->timeout_ms, &consumers, &n, &err);
     if (status) return cli_failed(status, err.text);
-    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i]);
+    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i].base, &consumers[i].lag);
     free(consumers);
     return CLI_DONE;
+}
+
+/* Warns if `create` has found a consumer with other settings. */
+static void compare(const replog_consumer *wanted, const replog_consumer *found) {
+    const char *other = NULL;
+    if (wanted->next_seq && wanted->next_seq != found->next_seq) other = "another position";
+    if (wanted->hold_limit_bytes != found->hold_limit_bytes) other = "another hold limit";
+    if (wanted->hold != found->hold) other = found->hold ? "a hold" : "no hold";
+    if (!other) return;
+    fprintf(
+        stderr,
+        "replog: warning: consumer %s exists with %s, and was not changed. To change it, delete it, and create it with --from %" PRIu64
+        "\n",
+        found->name, other, wanted->next_seq ? wanted->next_seq : found->next_seq);
 }
 
 /* Runs the command after its arguments were checked. */
@@ -122,7 +143,8 @@ static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
                  : replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
                                           &result, &err);
     if (status) return cli_failed(status, err.text);
-    print_consumer(cli, &result);
+    if (strcmp(verb, "create") == 0) compare(c, &result);
+    print_consumer(cli, &result, NULL);
     return CLI_DONE;
 }
 

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -9,7 +10,7 @@
 
 const char help_read[] =
     "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"
-    "                   [--prefix P] [--follow] [--markers] [--node]\n"
+    "                   [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
     "\n"
     "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
     "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
@@ -21,8 +22,9 @@ const char help_read[] =
     "      --consumer NAME  continues where this consumer has stopped ('replog consumer'),\n"
     "                    and moves it after the records are written\n"
     "      --prefix P    only records whose keys begin with P\n"
+    "      --count N     ends after N records. A consumer moves past exactly these\n"
     "      --to SEQ      last record (default: the last one that is committed now)\n"
-    "      --follow      waits for new records, until --to or an interrupt\n"
+    "      --follow      waits for new records, until --to, --count or an interrupt\n"
     "      --markers     prints control records too, such as COMMIT, CHECKPOINT and CONFIG\n"
     "                    and SESSION\n"
     "      --node        reads from the one endpoint that is given, whatever it knows to\n"
@@ -93,11 +95,39 @@ static int check_moved(const struct cli *cli, const char *name, uint64_t next_se
                        next_seq, err.text);
 }
 
-static int read_records(struct cli *cli, const replog_read_options *o) {
+/* What has been reported about a reader. */
+struct notes {
+    uint64_t n_seeks;
+    bool is_truncated;
+};
+
+/* Prints the warnings of a reader, each once. Forgets *next_seq after a seek. */
+static void report(const replog_reader *reader, struct notes *n, uint64_t *next_seq) {
+    uint64_t first_us = replog_reader_truncated_before_us(reader);
+    if (first_us && !n->is_truncated) {
+        char text[32];
+        struct tm t;
+        (void)strftime(text, sizeof text, "%FT%TZ",
+                       gmtime_r(&(time_t){(time_t)(first_us / 1000000)}, &t));
+        fprintf(
+            stderr,
+            "replog: warning: records of that time may be missing: the log was truncated, and begins at %s\n",
+            text);
+        n->is_truncated = true;
+    }
+    if (n->n_seeks == replog_reader_seeks(reader)) return;
+    fprintf(stderr, "replog: the consumer was moved; continuing at its new position\n");
+    n->n_seeks = replog_reader_seeks(reader);
+    *next_seq = 0;
+}
+
+static int read_records(struct cli *cli, const replog_read_options_v2 *all) {
+    const replog_read_options *o = &all->base;
+    struct notes notes = {0};
     replog_reader *reader;
     replog_entry entry;
     replog_error err;
-    replog_status status = replog_reader_open(cli->client, o, &reader, &err);
+    replog_status status = replog_reader_open_v2(cli->client, all, &reader, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -110,6 +140,7 @@ static int read_records(struct cli *cli, const replog_read_options *o) {
     while (printed && !cli_interrupted()) {
         uint32_t patience_ms = !o->follow ? 0 : unflushed ? FOLLOW_FLUSH_MS : FOLLOW_POLL_MS;
         status = replog_reader_next(reader, patience_ms, &entry, &err);
+        report(reader, &notes, &next_seq);
         /* With --follow, these errors do not end the read: flush the output and wait. */
         if (o->follow && (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE)) {
             if (unflushed) printed = flush_records(reader, o, next_seq);
@@ -125,7 +156,8 @@ static int read_records(struct cli *cli, const replog_read_options *o) {
         cli_entry(&line, &entry, cli->json);
         printed = cli_print(&line);
         unflushed = true;
-        if (entry.ends_batch) next_seq = replog_reader_position(reader).next_seq;
+        if (entry.ends_batch || records + 1 == all->count)
+            next_seq = replog_reader_position(reader).next_seq;
         if (printed && o->consumer && clock_mono_ms() >= flush_ms) {
             printed = flush_records(reader, o, next_seq);
             flush_ms = clock_mono_ms() + COMMIT_EVERY_MS;
@@ -160,8 +192,10 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"new", no_argument, NULL, 'N'},
                                         {"prefix", required_argument, NULL, 'p'},
                                         {"consumer", required_argument, NULL, 'c'},
+                                        {"count", required_argument, NULL, 'C'},
                                         {0}};
     replog_read_options o = {0};
+    uint64_t count = 0;
     bool node = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
@@ -178,6 +212,8 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
             o.key_prefix = optarg;
             o.key_prefix_bytes = strlen(optarg);
         }
+        if (option == 'C' && !cli_number("--count", optarg, 1, UINT64_MAX, &count))
+            return CLI_USAGE;
         if (option == 'c') o.consumer = optarg;
         if (option == 'N') o.from_end = true;
         if (option == 'F') o.follow = true;
@@ -197,7 +233,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    return read_records(cli, &o);
+    return read_records(cli, &(replog_read_options_v2){o, count});
 }
 
 int cmd_get(struct cli *cli, int argc, char **argv) {

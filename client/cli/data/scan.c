@@ -5,7 +5,7 @@
 #include "client/cli/common/cli.h"
 
 const char help_scan[] =
-    "usage: replog scan [--prefix P] [--from KEY] [--to KEY] [--stale]\n"
+    "usage: replog scan [--prefix P] [--from KEY] [--to KEY] [--limit N] [--reverse] [--stale]\n"
     "\n"
     "Prints the keys and values of the store in the order of the keys, as KEY<TAB>VALUE.\n"
     "All of them are as of one seq, which is reported at the end. 'replog read --from'\n"
@@ -14,6 +14,8 @@ const char help_scan[] =
     "      --prefix P  only keys that begin with P\n"
     "      --from KEY  begins with KEY, or the next one after it\n"
     "      --to KEY    ends before KEY\n"
+    "      --limit N   ends after N keys\n"
+    "      --reverse   prints the same keys from the last to the first\n"
     "      --stale     reads from the store of the member that is asked, which may lag,\n"
     "                  without asking the leader\n"
     "\n"
@@ -47,11 +49,11 @@ static void put_pair(const struct cli *cli, struct buffer *line, const replog_pa
     if (pair->value_bytes) buffer_append(line, pair->value, pair->value_bytes);
 }
 
-static int scan_store(struct cli *cli, const replog_scan_options *o) {
+static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
     replog_scan *scan;
     replog_pair pair;
     replog_error err;
-    replog_status status = replog_scan_open(cli->client, o, &scan, &err);
+    replog_status status = replog_scan_open_v2(cli->client, o, &scan, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -77,14 +79,21 @@ int cmd_scan(struct cli *cli, int argc, char **argv) {
                                         {"from", required_argument, NULL, 'f'},
                                         {"to", required_argument, NULL, 't'},
                                         {"stale", no_argument, NULL, 's'},
+                                        {"limit", required_argument, NULL, 'l'},
+                                        {"reverse", no_argument, NULL, 'r'},
                                         {0}};
     replog_scan_options o = {0};
+    uint64_t limit = 0;
+    bool reverse = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'p') o.prefix = optarg;
         if (option == 'f') o.from_key = optarg;
         if (option == 't') o.to_key = optarg;
         if (option == 's') o.stale = true;
+        if (option == 'r') reverse = true;
+        if (option == 'l' && !cli_number("--limit", optarg, 1, UINT64_MAX, &limit))
+            return CLI_USAGE;
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("scan", "unexpected argument '%s'", argv[optind]);
@@ -92,5 +101,5 @@ int cmd_scan(struct cli *cli, int argc, char **argv) {
     if (o.from_key) o.from_key_bytes = strlen(o.from_key);
     if (o.to_key) o.to_key_bytes = strlen(o.to_key);
     int status = cli_connect(cli, NULL);
-    return status ? status : scan_store(cli, &o);
+    return status ? status : scan_store(cli, &(replog_scan_options_v2){o, limit, reverse});
 }

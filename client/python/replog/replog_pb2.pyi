@@ -150,16 +150,18 @@ class CommitPositionReply(_message.Message):
     def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
 
 class CommitPositionRequest(_message.Message):
-    __slots__ = ["cluster_id", "name", "next_seq", "seek"]
+    __slots__ = ["cluster_id", "consumer_as_of_seq", "name", "next_seq", "seek"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     SEEK_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
+    consumer_as_of_seq: int
     name: str
     next_seq: int
     seek: bool
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ["key", "seq"]
@@ -170,20 +172,22 @@ class Condition(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., seq: _Optional[int] = ...) -> None: ...
 
 class Consumer(_message.Message):
-    __slots__ = ["deleted", "hold", "hold_limit_bytes", "lost", "name", "next_seq"]
+    __slots__ = ["deleted", "hold", "hold_limit_bytes", "lag", "lost", "name", "next_seq"]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     HOLD_FIELD_NUMBER: _ClassVar[int]
     HOLD_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LAG_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     deleted: bool
     hold: bool
     hold_limit_bytes: int
+    lag: int
     lost: bool
     name: str
     next_seq: int
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ...) -> None: ...
 
 class CreateConsumerReply(_message.Message):
     __slots__ = ["consumer"]
@@ -384,16 +388,20 @@ class OpenSessionRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class ReadReply(_message.Message):
-    __slots__ = ["cluster_id", "commit_seq", "next_seq", "records"]
+    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "next_seq", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_BEFORE_US_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     commit_seq: int
+    consumer_as_of_seq: int
     next_seq: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ...) -> None: ...
+    truncated_before_us: int
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
     __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "markers", "since_us", "to_seq"]
@@ -452,24 +460,30 @@ class Record(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ...) -> None: ...
 
 class ScanReply(_message.Message):
-    __slots__ = ["as_of_seq", "pairs"]
+    __slots__ = ["as_of_seq", "pairs", "reverse"]
     AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
+    REVERSE_FIELD_NUMBER: _ClassVar[int]
     as_of_seq: int
     pairs: _containers.RepeatedCompositeFieldContainer[GetReply]
-    def __init__(self, pairs: _Optional[_Iterable[_Union[GetReply, _Mapping]]] = ..., as_of_seq: _Optional[int] = ...) -> None: ...
+    reverse: bool
+    def __init__(self, pairs: _Optional[_Iterable[_Union[GetReply, _Mapping]]] = ..., as_of_seq: _Optional[int] = ..., reverse: bool = ...) -> None: ...
 
 class ScanRequest(_message.Message):
-    __slots__ = ["from_key", "prefix", "stale", "to_key"]
+    __slots__ = ["from_key", "limit", "prefix", "reverse", "stale", "to_key"]
     FROM_KEY_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
+    REVERSE_FIELD_NUMBER: _ClassVar[int]
     STALE_FIELD_NUMBER: _ClassVar[int]
     TO_KEY_FIELD_NUMBER: _ClassVar[int]
     from_key: bytes
+    limit: int
     prefix: bytes
+    reverse: bool
     stale: bool
     to_key: bytes
-    def __init__(self, prefix: _Optional[bytes] = ..., from_key: _Optional[bytes] = ..., to_key: _Optional[bytes] = ..., stale: bool = ...) -> None: ...
+    def __init__(self, prefix: _Optional[bytes] = ..., from_key: _Optional[bytes] = ..., to_key: _Optional[bytes] = ..., stale: bool = ..., limit: _Optional[int] = ..., reverse: bool = ...) -> None: ...
 
 class Session(_message.Message):
     __slots__ = ["last_seq", "last_sequence", "name", "session"]

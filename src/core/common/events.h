@@ -268,7 +268,8 @@ struct core_event {
         } close_session;
         struct {
             const struct consumer_record *record;
-            bool keeps_holds; /* fail if the consumer holds back truncation */
+            bool keeps_holds;   /* fail if the consumer holds back truncation */
+            uint64_t as_of_seq; /* fail if a later record has placed the consumer; 0: no check */
         } consumer;
         struct {
             bool outlasts_lag; /* do not fail because this member is behind */
@@ -362,7 +363,8 @@ struct replica_reply {
         struct consumer consumer; /* after the change */
         struct {
             uint64_t seq;
-            uint64_t commit_seq; /* of this member: `seq` or later */
+            uint64_t commit_seq;    /* of this member: `seq` or later */
+            uint64_t last_data_seq; /* the last PUT or DELETE, but at most commit_seq */
             /* The consumers at commit_seq, and the sessions at the end of the log, valid during the
              * callback. */
             const struct consumer_table *consumers;

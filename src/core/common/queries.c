@@ -64,3 +64,8 @@ uint64_t checkpoint_limit(const struct core *c) {
     uint64_t needed = members_needed_limit(c), held = holds_limit(c);
     return needed < held ? needed : held;
 }
+
+uint64_t core_committed_data_seq(const struct core *c) {
+    uint64_t commit_seq = c->raft ? raft_commit(c->raft) : 0;
+    return c->log.last_data_seq < commit_seq ? c->log.last_data_seq : commit_seq;
+}

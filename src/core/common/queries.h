@@ -24,5 +24,7 @@ uint64_t holds_limit(const struct core *c);
 /* Returns the last seq that may be dropped although members are being filled and somebody reads the
  * log. */
 uint64_t checkpoint_limit(const struct core *c);
+/* Returns the seq of the last PUT or DELETE, or the commit seq if that is lower. */
+uint64_t core_committed_data_seq(const struct core *c);
 
 #endif

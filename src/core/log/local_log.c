@@ -388,6 +388,7 @@ static void commit_record(struct core *c, const struct pending_record *r,
     }
     if (r->op == REPLOG_OP_CONSUMER) {
         struct consumer result;
+        r->consumer->consumer.placed_seq = r->seq;
         enum consumer_verdict verdict = consumer_table_apply(l->consumers, r->consumer, &result);
         CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
         if (on_consumer) on_consumer(c, r->seq, verdict, &result);

@@ -80,6 +80,19 @@ static bool has_hold(const struct core *c, const char *name) {
     return false;
 }
 
+/* Returns true if a record after as_of_seq has placed the consumer, or is about to. */
+static bool is_placed_since(const struct core *c, const char *name, uint64_t as_of_seq) {
+    const struct consumer *present = consumer_table_find(c->log.consumers, name);
+    if (present && present->placed_seq > as_of_seq) return true;
+    for (size_t i = 0; i < c->log.n_records; i++) {
+        const struct consumer_record *record = c->log.records[i].consumer;
+        if (record && (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE) &&
+            strcmp(record->consumer.name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* Returns true if this member can append the record. Otherwise fails the request. */
 static bool is_possible(struct core *c, const struct core_event *event, struct core_effects *fx) {
     if (!admission_leads(c, event->token, fx)) return false;
@@ -93,6 +106,13 @@ static bool is_possible(struct core *c, const struct core_event *event, struct c
         fx_refuse(c, fx, event->token, REPLOG_PERMISSION_DENIED,
                   "consumer %.60s holds back truncation: only its owner, and callers with the role "
                   "append, may commit its position",
+                  record->consumer.name);
+        return false;
+    }
+    uint64_t as_of_seq = record->change == CONSUMER_MOVE ? event->consumer.as_of_seq : 0;
+    if (as_of_seq && is_placed_since(c, record->consumer.name, as_of_seq)) {
+        fx_refuse(c, fx, event->token, REPLOG_ABORTED,
+                  "consumer %.60s was moved after this read began: read from its new position",
                   record->consumer.name);
         return false;
     }
