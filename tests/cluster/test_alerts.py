@@ -52,6 +52,7 @@ def lose_a_member(t, c, alerts):
     yield from alerts.fires("ReplogMemberNotServing", instance=instance(lost))
     yield from alerts.fires("ReplogTruncationHeldByMember", peer=lost.id)
     yield from alerts.fires("ReplogTruncationHeldByConsumer", consumer="mailer")
+    yield from alerts.fires("ReplogConsumerFallsBehind", consumer="mailer")
 
 
 def lose_the_majority(t, c, alerts):

@@ -7,7 +7,9 @@ import shutil
 import subprocess
 import time
 
+from documents import commands_of
 from harness import SLOW, check, checkpoint_of, equal, spawn, wait
+from http_port import metric, scrape
 from operations import change, join
 from stock_grpc import T, Stub, fails
 
@@ -41,8 +43,13 @@ def test_a_consumer_begins_at_the_first_record_and_is_created_once(t):
     equal(c.read("--consumer", "billing"), c.read(), "all records")
     again = create(c, "billing", "--hold", "--from", str(acks[5]["first_seq"]))
     check(again["next_seq"] > acks[-1]["first_seq"] and not again["hold"], f"unchanged: {again}")
+    check("exists with no hold" in c.cli("consumer", "create", "billing", "--hold").ok().text,
+          "the warning")
+    check("warning" not in c.cli("consumer", "create", "billing").ok().text, "the same settings")
     truncate(c, acks[4]["last_seq"])
     is_truncated(c, acks[4]["last_seq"])
+    result = c.cli("read", "--since", "1000000000").ok()
+    check("truncated" in result.text and len(result.json) == 50, f"a read by time: {result}")
     create(c, "audit")
     equal(c.read("--consumer", "audit")[0]["seq"], acks[5]["first_seq"], "the first record")
     create(c, "late", "--from", str(acks[7]["first_seq"]))
@@ -54,6 +61,38 @@ def test_a_consumer_begins_at_the_first_record_and_is_created_once(t):
     c.cli("consumer", "delete", "late").ok()
     c.cli("consumer", "delete", "late").fails("NOT_FOUND", "late")
     c.cli("consumer", "seek", "late", "1").fails("NOT_FOUND", "late")
+
+
+def test_a_count_moves_a_consumer_past_the_printed_records(t):
+    c = t.cluster(1)
+    c.append_lines([f"k{i}\tv" for i in range(10)], batch=4)
+    create(c, "billing")
+    parts = [c.read("--consumer", "billing", "--prefix", "k", "--count", "3") for _ in range(5)]
+    equal([len(part) for part in parts], [3, 3, 3, 1, 0], "records of each read")
+    equal([r["key"] for part in parts for r in part], [f"k{i}" for i in range(10)], "keys")
+
+
+def test_the_largest_lags_are_in_the_metrics(t):
+    c = t.cluster(1, http=True)
+    seqs = [ack["first_seq"] for ack in c.append_lines(["k\tv"] * 40)]
+    for n, seq in enumerate(seqs):
+        create(c, f"c{n * 7 % 40}", "--from", seq)
+    lags = {x["name"]: x["lag"] for x in c.cli("consumer", "list").ok().json}
+    equal(sorted(lags.values()), sorted(seqs[-1] - seq + 1 for seq in seqs), "the lags")
+    wait(lambda: metric(c[1], "consumers") == 40, 5, "the metrics know all consumers")
+    largest = sorted(lags, key=lags.get)[8:]
+    equal({name: lag for name, lag in scrape(c[1]).items() if "consumer_lag" in name},
+          {f'replog_consumer_lag_seqs{{consumer="{name}"}}': lags[name] for name in largest}, "lags")
+
+
+def test_event_sourcing_works_as_documented(t):
+    c = t.cluster(1)
+    env = {**os.environ, "REPLOG_ENDPOINTS": c.endpoints,
+           "PATH": f"{os.path.dirname(t.replog)}:{os.environ['PATH']}"}
+    commands = commands_of("docs/use/reading.md", "Event sourcing")[0]
+    events = re.findall(rb"order/42/\d+\t(\w+)", t.run("sh", "-ec", commands, env=env).ok().out)
+    equal(events, [b"created", b"paid", b"paid", b"created", b"paid"], "the events")
+    t.run("sh", "-ec", commands, env=env).fails("ABORTED")
 
 
 def test_a_read_fails_if_its_consumer_does_not_exist(t):

@@ -83,6 +83,10 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
             for node in c.nodes:
                 page.shows(card(node), "Online")
                 page.shows(card(node), "expires in")
+            for n in range(9):
+                c.cli("consumer", "create", f"{n}-{'mailer' * 20}").ok()
+            page.shows("#log", "seqs behind")
+            page.shows("#log", "1 more")
             page.shows("#bytes", "KiB per second")
             page.shows("#append", "p99")
             page.shows("#sync", "p99")
