@@ -237,7 +237,12 @@ int main(int argc, char **argv) {
                                            .tls_key = option(argv, "tls_key"),
                                            .token = option(argv, "token")};
     const replog_client_options_v2 all = {options, number(option(argv, "cluster"))};
-    CHECK(argc > 1 && replog_client_open_v2(argv[1], &all, &client, &err) == REPLOG_OK);
+    CHECK(argc > 1);
+    replog_status status = replog_client_open_v2(argv[1], &all, &client, &err);
+    if (status) {
+        printf("error %s %s\n", replog_status_name(status), err.text);
+        return 1;
+    }
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) run(line);
     free(line);
