@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import gzip
 import json
 import os
 import re
@@ -10,7 +11,7 @@ import subprocess
 import threading
 import time
 
-from harness import PATIENCE, SLOW, check, equal, paused, spawn, wait
+from harness import PATIENCE, SLOW, Test, check, equal, paused, spawn, wait
 from small_disks import fill, small_disk
 
 JSON = ("--format", "json")
@@ -109,7 +110,7 @@ def test_malformed_input(t):
     c = t.cluster(1)
     good = b""
     cases = ((b'{"key":"k","val', "JSON"), (b"[]", "array"), (b'{"key":"k"}', "value_b64"),
-             (encode(put(1)), "string"), (encode(put("k", op="put")), "DELETE"),
+             (encode(put(1)), "string"), (encode(put("k", op="upsert")), "DELETE"),
              (b'{"key":"k","value_b64":"a=bc"}', "base64"), (b"x" * (8 << 20), "longer than"),
              (encode(put("k", ends_batch=False)), "cut off"))
     for n, (bad, cause) in enumerate(cases):
@@ -137,6 +138,58 @@ def test_text_from_other_systems(t):
     for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
         check("--format json" in load(c, export).ok().text, "a warning")
         equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
+
+
+def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:
+    c = t.cluster(1)
+    env = {**os.environ, "REPLOG_ENDPOINTS": c.endpoints,
+           "PATH": f"{os.path.dirname(t.replog)}:{os.environ['PATH']}"}
+    for key, data in (("a", b"a,1\nb,2\n"), ("c", b"Stock\n\nc;1\n"),
+                      ("d", gzip.compress(b"d\t1\n", mtime=0))):
+        result = load(c, data).ok()
+        equal(result.text.count("warning"), 1, f"warnings in {result.text}")
+        c.cli("get", key).fails("NOT_FOUND")
+        command = re.search("use (.* --file -)", result.text)[1].replace("FILE", "-")
+        t.run("sh", "-c", command, stdin=data, env=env).ok()
+        equal(c.cli("get", key).ok().json[0]["value"], "1", f"the value after {command}")
+    check("gzip -dc" in load(c, gzip.compress(b"{}"), *JSON).fails("JSON").text, "a warning")
+    equal(load(c, b"a,1\n", "--format", "tsv").ok().text, "", "after a confirmation")
+    for data in (b"a,b\t1,2\nc,d\n", b"Hello, world\n", b'{"a":1,"b":2}\n'):
+        equal(load(c, data).ok().text, "", f"warnings for {data!r}")
+
+
+def test_letter_case_does_not_change_the_meaning_of_json(t: Test) -> None:
+    c = t.cluster(1)
+    lines = encode({"Op": "DELETE", "key": "a", "value": "v", "Ends_Batch": False},
+                   {"op": "delete", "KEY": "b", "ends_batch": True},
+                   {"OP": "Put", "Key": "ignored", "key_b64": "Yw==", "Value": "v", "Seq": 1})
+    equal(appended(c, load(c, lines, *JSON)),
+          [{"op": "DELETE", "key": "a", "ends_batch": False},
+           {"op": "DELETE", "key": "b", "ends_batch": True}, put("c", ends_batch=True)], "records")
+    load(c, encode(put("k", Op="DELETE")), *JSON).fails("letter case")
+    load(c, encode({"Op": "remove", "key": "k", "value": "v"}), *JSON).fails("DELETE")
+
+
+def test_ignored_json_fields_are_checked_but_need_no_memory(t: Test) -> None:
+    c = t.cluster(1)
+    begin = b'{"key":"k","value":"v","other":'
+    for rest in (b"[1,]}", b"[1}}", b'{"a" 1}}', b"{1:2}}", b"tru}", b"1x}", b"1,}", b"1} 2", b"",
+                 b'"\xff"}', b'1,"key":"l"}', b"[" * 100000):
+        load(c, begin + rest, *JSON).fails("INVALID_ARGUMENT", "line 1")
+    process = start(c, "--json", *JSON, stdout=subprocess.PIPE)
+
+    def peak_bytes_after(line: bytes) -> int:
+        process.stdin.write(line)
+        check(process.stdout.readline(), "an acknowledgement")
+        with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
+            return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) * 1024
+
+    before = peak_bytes_after(begin + b' [ -1e3 ,true, null, {"op":"DELETE","key":[]} ] }\n')
+    line = begin + b"[" + b"{}," * 2300000 + b"0]}\n"
+    grown = peak_bytes_after(line) - before
+    check(grown < 8 * len(line), f"a line of {len(line)} bytes needs {grown} bytes")
+    process.communicate(timeout=LIMIT_S)
+    equal(c.lines()[-2:], ["k\tv"] * 2, "records")
 
 
 def test_help_after_a_key_writes_nothing(t):

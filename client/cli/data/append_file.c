@@ -1,8 +1,11 @@
 #include "client/cli/data/append_file.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/error.h"
+
+enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
 
 /* ---- Batches */
 
@@ -55,20 +58,60 @@ static bool split(struct slice *text, char separator, struct slice *head) {
     return true;
 }
 
-static void warn_of_export(const struct append_file *f, struct slice text) {
+static void advise(struct append_file *f, const char *text) {
+    if (f->warn && !f->is_recognized) f->warn(text);
+    f->is_recognized = true;
+}
+
+static void warn_of_compression(struct append_file *f, struct slice text) {
+    static const char *const formats[][3] = {{"\x1f\x8b", "gzip", "gzip -dc"},
+                                             {"\x28\xb5\x2f\xfd", "zstd", "zstd -dc"},
+                                             {"\3757zXZ", "xz", "xz -dc"},
+                                             {"BZh91AY&SY", "bzip2", "bzip2 -dc"},
+                                             {"PK\3\4", "zip", "unzip -p"}};
+    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+        if (!begins_with(text, formats[i][0])) continue;
+        char advice[200];
+        snprintf(advice, sizeof advice,
+                 "input looks like %s, but is not unpacked: use %s FILE | replog append --file -, "
+                 "or confirm with --format bytes",
+                 formats[i][1], formats[i][2]);
+        advise(f, advice);
+    }
+}
+
+/* Warns of the first comma or semicolon without a space after it. Prose has one. */
+static void warn_of_csv(struct append_file *f, struct slice text) {
+    if (begins_with(text, "{") || begins_with(text, "[")) return;
+    for (size_t i = 0; i + 1 < text.size_bytes && !f->is_recognized; i++) {
+        if ((text.data[i] != ',' && text.data[i] != ';') || text.data[i + 1] == ' ') continue;
+        char advice[300];
+        snprintf(advice, sizeof advice,
+                 "input looks like CSV, but each line becomes a value without a key: use "
+                 "sed 's/%c/\\t/' FILE | replog append --file - (which keeps quotes), or confirm "
+                 "with --format tsv",
+                 text.data[i]);
+        advise(f, advice);
+    }
+}
+
+static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key"))
-        f->warn("input looks like an export, but each line becomes a value without a key: "
-                "use --format json, or confirm with --format tsv");
-    else if (split(&text, '\t', &seq) && split(&text, '\t', &op) && split(&text, '\t', &key) &&
-             append_op_named(op))
-        f->warn("input looks like the output of 'replog read', whose seqs become keys: "
-                "use 'read --json' and --format json, or confirm with --format tsv");
+        advise(f, "input looks like an export, but each line becomes a value without a key: "
+                  "use --format json, or confirm with --format tsv");
+    else if (!split(&text, '\t', &seq))
+        warn_of_csv(f, text);
+    else if (split(&text, '\t', &op) && split(&text, '\t', &key) && append_op_named(op))
+        advise(f, "input looks like the output of 'replog read', whose seqs become keys: "
+                  "use 'read --json' and --format json, or confirm with --format tsv");
+    else
+        f->is_recognized = true;
 }
 
 static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
     struct slice key = {0};
-    if (f->warn && f->lines == f->skip_lines + 1) warn_of_export(f, text);
+    if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
     (void)split(&text, '\t', &key);
     return add_record(f, key, &text, err);
 }
@@ -133,6 +176,7 @@ static replog_status check_encoding(struct slice text, bool has_newline, replog_
 static replog_status take_text(struct append_file *f, struct slice text, bool has_newline,
                                replog_error *err) {
     if (f->format != APPEND_BYTES) {
+        if (f->lines == 1) warn_of_compression(f, text);
         if (f->lines == 1 && check_encoding(text, has_newline, err)) return REPLOG_INVALID_ARGUMENT;
         /* Concatenated files have byte order marks in later lines too. */
         if (begins_with(text, "\xef\xbb\xbf"))

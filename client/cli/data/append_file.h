@@ -18,13 +18,15 @@ struct append_file {
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */
     bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
-    /* Receives advice if tab-separated input looks like an export. May be NULL. */
+    /* Receives advice, at most once, if the input looks like another format. May be NULL. */
     void (*warn)(const char *text);
+    bool has_format; /* the user has chosen it: only compressed input causes advice */
 
     /* The caller sets these fields to zero. */
     uint64_t lines;           /* complete lines so far */
     uint64_t batch_last_line; /* of `batch` */
     bool in_exported_batch, in_scan;
+    bool is_recognized;  /* no further advice is needed */
     bool has_scan;       /* the input has a line of a scan */
     bool has_wrong_skip; /* skip_lines is the cause of the error */
     replog_batch *batch;

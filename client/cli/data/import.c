@@ -286,7 +286,8 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
                                .skip_lines = options->skip_lines,
                                .user = &im,
                                .send = send_batch,
-                               .warn = options->has_format ? NULL : print_warning};
+                               .warn = print_warning,
+                               .has_format = options->has_format};
     replog_error input_error = {0};
     struct progress progress;
     cond_init(&im.answer);
