@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/probe.h"
+#include "rpc/tls.h"
 
 static void unref_locked(struct client_call *call) {
     if (--call->refs) return;
@@ -66,6 +67,8 @@ static void keep_end_locked(struct client_call *call, const struct rpc_call *rpc
     call->is_foreign = client_is_foreign(status, text);
     snprintf(call->text, sizeof call->text, "%s",
              text && *text ? text : replog_status_text(status));
+    if (status == REPLOG_UNAUTHENTICATED && text && *text && call->client->tls)
+        rpc_tls_explain(call->client->tls, text, call->text, sizeof call->text);
     snprintf(call->leader, sizeof call->leader, "%s", leader ? leader : "");
     call->has_outcome = outcome != NULL;
     call->is_unreached = rpc_call_is_unprocessed(rpc);

@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "client/lib/features.h"
+#include "rpc/tls.h"
 
 enum {
     QUEUE_HIGH_BYTES = 2 * 1024 * 1024, /* the call is paused above this size */
@@ -37,6 +38,8 @@ static void end_call_locked(struct receiver_call *call, replog_status status, co
     call->status = status;
     snprintf(call->text, sizeof call->text, "%s",
              text && *text ? text : replog_status_text(status));
+    if (status == REPLOG_UNAUTHENTICATED && text && *text && call->client->tls)
+        rpc_tls_explain(call->client->tls, text, call->text, sizeof call->text);
     if (call->receiver) cond_signal(&call->receiver->cond);
 }
 

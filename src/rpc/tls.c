@@ -22,8 +22,6 @@ enum {
     END_MS = 100     /* limit of the wait in end_use */
 };
 
-enum { CERT_FILE, KEY_FILE, CA_FILE, N_FILES };
-
 /* What changes when a file is replaced or rewritten. */
 struct file_mark {
     ino_t inode;
@@ -77,41 +75,6 @@ bool tls_out_of_memory(void) {
     return is_found;
 }
 
-static replog_status fail(replog_error *err, const char *file, const char *what) {
-    unsigned long code = ERR_peek_error(); /* the first one is the cause */
-    const char *reason = code ? ERR_reason_error_string(code) : NULL;
-    if (code && ERR_SYSTEM_ERROR(code)) reason = strerror(ERR_GET_REASON(code));
-    if (ERR_GET_LIB(code) == ERR_LIB_PEM && ERR_GET_REASON(code) == PEM_R_NO_START_LINE)
-        reason = "the file has none in PEM format";
-    if (tls_out_of_memory()) return error_no_memory(err, "the certificates");
-    return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: %s%s%s", file, what, reason ? ": " : "",
-                     reason ? reason : "");
-}
-
-static replog_status load(const struct rpc_tls *tls, SSL_CTX *context, replog_error *err) {
-    const char *const *files = (const char *const *)tls->files;
-    ERR_clear_error();
-    if (!files[CA_FILE])
-        (void)SSL_CTX_set_default_verify_paths(context);
-    else if (SSL_CTX_load_verify_file(context, files[CA_FILE]) != 1)
-        return fail(err, files[CA_FILE], "cannot read the certificate of an authority");
-    if (!files[CERT_FILE]) return REPLOG_OK;
-    if (SSL_CTX_use_certificate_chain_file(context, files[CERT_FILE]) != 1)
-        return fail(err, files[CERT_FILE], "cannot read a certificate");
-    if (SSL_CTX_use_PrivateKey_file(context, files[KEY_FILE], SSL_FILETYPE_PEM) != 1)
-        return fail(err, files[KEY_FILE],
-                    ERR_SYSTEM_ERROR(ERR_peek_error())
-                        ? "cannot read a private key"
-                        : "cannot use this private key with the certificate");
-    /* OpenSSL keeps a key of another type for another certificate, without an error. */
-    if (SSL_CTX_check_private_key(context) != 1)
-        return error_set(
-            err, REPLOG_INVALID_ARGUMENT,
-            "%s: cannot use this private key with the certificate: it has another type",
-            files[KEY_FILE]);
-    return REPLOG_OK;
-}
-
 static replog_status make_context(const struct rpc_tls *tls, SSL_CTX **made, replog_error *err) {
     SSL_CTX *context = SSL_CTX_new(TLS_method());
     if (!context) return error_no_memory(err, "the certificates");
@@ -124,7 +87,7 @@ static replog_status make_context(const struct rpc_tls *tls, SSL_CTX **made, rep
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     (void)SSL_CTX_set_alpn_protos(context, protocols, sizeof protocols);
-    replog_status status = load(tls, context, err);
+    replog_status status = tls_load(context, tls->files, err);
     if (!status && tls_out_of_memory()) status = error_no_memory(err, "the certificates");
     if (status)
         SSL_CTX_free(context);
@@ -300,6 +263,16 @@ void rpc_tls_close(struct rpc_tls *tls) {
     for (int i = 0; i < N_FILES; i++) free(tls->files[i]);
     mutex_destroy(&tls->mu);
     free(tls);
+}
+
+void rpc_tls_explain(const struct rpc_tls *tls, const char *text, char *out, size_t size_bytes) {
+    const char *cert = tls->files[CERT_FILE], *ca = tls->files[CA_FILE];
+    if (cert && strstr(text, "certificate of this client"))
+        (void)snprintf(out, size_bytes, "%s (tls_cert is %s)", text, cert);
+    else if (ca && strstr(text, "certificate of the server is not valid"))
+        (void)snprintf(out, size_bytes, "%s (tls_ca is %s)", text, ca);
+    else
+        (void)snprintf(out, size_bytes, "%s", text);
 }
 
 unsigned rpc_tls_version(struct rpc_tls *tls) {

@@ -41,11 +41,14 @@ struct rpc_tls_options {
 };
 
 /* Reads the files. INVALID_ARGUMENT: one cannot be read or is malformed, or the key belongs to
- * another certificate; the text names the file. RESOURCE_EXHAUSTED: out of memory. */
+ * another certificate; the text names the file and the cause, but never has a key that was given as
+ * a name. RESOURCE_EXHAUSTED: out of memory. */
 replog_status rpc_tls_open(const struct rpc_tls_options *options, struct rpc_tls **tls,
                            replog_error *err);
 /* Frees the credentials. No server or channel may use them any more. Ignores NULL. */
 void rpc_tls_close(struct rpc_tls *tls);
+/* Copies the text of a failed call. Adds the name of the file if a certificate was refused. */
+void rpc_tls_explain(const struct rpc_tls *tls, const char *text, char *out, size_t size_bytes);
 /* Returns a number that changes when the files were read again. Reads changed files first, unless
  * another thread does so. */
 unsigned rpc_tls_version(struct rpc_tls *tls);

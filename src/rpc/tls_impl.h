@@ -1,5 +1,5 @@
-/* tls_impl.h: internal declarations of tls.c (credentials), tls_certificate.c and transport_tls.c
- * (streams). */
+/* tls_impl.h: internal declarations of tls.c (credentials), tls_files.c, tls_certificate.c and
+ * transport_tls.c (streams). */
 #ifndef RPC_TLS_IMPL_H
 #define RPC_TLS_IMPL_H
 
@@ -27,6 +27,12 @@ bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity,
 bool tls_still_trusts(struct rpc_tls *tls, SSL *ssl);
 /* Returns a number that changes with rpc_tls_units_changed, and with new files. */
 unsigned tls_units_version(const struct rpc_tls *tls);
+
+/* ---- tls_files.c */
+
+enum tls_file { CERT_FILE, KEY_FILE, CA_FILE, N_FILES };
+/* Reads the files into a context. NULL: none. Returns the errors of rpc_tls_open. */
+replog_status tls_load(SSL_CTX *context, char *const files[N_FILES], replog_error *err);
 
 /* ---- tls_certificate.c */
 
