@@ -69,6 +69,22 @@ static void set_options(replog_client *c, const replog_client_options *o) {
     c->fixed_endpoints = o && o->fixed_endpoints;
 }
 
+/* Copies a token without the white space around it, such as the line end of its file. */
+static replog_status set_token(replog_client *c, const char *token, replog_error *err) {
+    static const char space[] = " \t\r\n";
+    token += strspn(token, space);
+    size_t n = strlen(token);
+    while (n && strchr(space, token[n - 1])) n--;
+    for (size_t i = 0; i < n; i++)
+        if ((unsigned char)token[i] < ' ' || token[i] == 127)
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "token has a line end or another control character at byte %zu: give "
+                             "only the token",
+                             i + 1);
+    c->token = strndup(token, n);
+    return c->token ? REPLOG_OK : error_no_memory(err, "a client");
+}
+
 static replog_status set_credentials(replog_client *c, const replog_client_options *o,
                                      replog_error *err) {
     bool uses_tls = o && (o->tls_ca || o->tls_cert);
@@ -76,7 +92,8 @@ static replog_status set_credentials(replog_client *c, const replog_client_optio
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s needs tls_ca, or tls_cert and tls_key",
                          o->token ? "token" : "tls_key");
     if (!uses_tls) return REPLOG_OK;
-    if (o->token && !(c->token = strdup(o->token))) return error_no_memory(err, "a client");
+    replog_status status = o->token ? set_token(c, o->token, err) : REPLOG_OK;
+    if (status) return status;
     const struct rpc_tls_options options = {
         .cert = o->tls_cert, .key = o->tls_key, .ca = o->tls_ca};
     return rpc_tls_open(&options, &c->tls, err);
@@ -243,6 +260,7 @@ static replog_status push_locked(replog_client *c, const struct client_append *m
     a->numbered = !c->no_session && a->ack != REPLOG_ACK_LEADER;
     c->in_flight++;
     c->pending++;
+    client_exit_count(1);
     c->in_flight_bytes += a->records->size_bytes;
     if (a->deadline_ms < c->next_expiry_ms) {
         c->next_expiry_ms = a->deadline_ms;
@@ -320,6 +338,11 @@ replog_status replog_append(replog_client *client, const replog_batch *batch,
 }
 
 replog_status client_fenced_locked(const replog_client *c, replog_error *err) {
+    if (c->has_given_up)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "session %s has ended, because an append with an unknown outcome was "
+                         "refused: open a new client to continue it; nothing was appended",
+                         c->session_name);
     return error_set(
         err, REPLOG_FAILED_PRECONDITION,
         "session %s was taken over by another client, or deleted; nothing was appended",

@@ -27,6 +27,7 @@
 
 #include <sys/types.h>
 
+#include "base/address.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/thread.h"
@@ -38,7 +39,7 @@
 enum {
     CLIENT_MAX_ENDPOINTS = 15, /* limit of those that the application names */
     CLIENT_MAX_KNOWN = 64,     /* the same with those that members name, also before they moved */
-    CLIENT_MAX_ADDRESS = 255,
+    CLIENT_MAX_ADDRESS = ADDRESS_MAX_BYTES,
     CLIENT_WINDOW = 256,
     CLIENT_WINDOW_BYTES = 16 * 1024 * 1024,
     CLIENT_READ_AHEAD_BYTES = 8 << 20,         /* fills a long link */
@@ -181,6 +182,7 @@ struct client_append {
     bool reported;        /* the caller has received its outcome */
     bool outcome_unknown; /* may be in the log */
     bool no_space;        /* the last attempt failed with RESOURCE_EXHAUSTED */
+    bool is_too_large;    /* a member has refused it, but earlier appends need their replies */
     bool dropped;         /* failed before it was sent, and has no number */
     struct append_reply reply;
 };
@@ -263,7 +265,8 @@ struct replog_client {
     uint64_t keep_failure_until_ms; /* until then, a lesser cause does not replace last_failure */
 
     char session_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
-    bool is_fenced;                               /* another client has taken over the name */
+    bool is_fenced;                               /* the session with that name has ended */
+    bool has_given_up;                            /* the cause is a refused append, no takeover */
     bool wants_session;                           /* open a session even if there is no append */
     bool halts_at_failure, is_halted;             /* see halt.h */
     bool has_level;           /* all members support conditions and names; see features.h */
@@ -303,6 +306,11 @@ bool client_accepts_reply_locked(replog_client *c, const struct rpc_call *call,
                                  char text[CLIENT_FOREIGN_BYTES]);
 /* Returns true if a call was refused because it is meant for another cluster. */
 bool client_is_foreign(replog_status status, const char *text);
+
+/* ---- exit.c */
+
+/* Changes the number of appends of this process whose callers have no outcome yet. Any thread. */
+void client_exit_count(int change);
 
 /* ---- halt.c */
 
@@ -452,7 +460,7 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
 
 /* ---- client.c */
 
-/* Returns FAILED_PRECONDITION, with a text for a client whose session name was taken over. */
+/* Returns FAILED_PRECONDITION, with a text for a client whose named session has ended. */
 replog_status client_fenced_locked(const replog_client *c, replog_error *err);
 
 void client_wake_locked(replog_client *c);

@@ -8,9 +8,7 @@
 #include "client/lib/client_impl.h"
 
 bool client_address_valid(const char *address) {
-    struct address a;
-    return strlen(address) <= CLIENT_MAX_ADDRESS && address_parse(address, &a) && a.port != 0 &&
-           strpbrk(address, " \t\r\n,") == NULL;
+    return address_check(address, strlen(address), NULL) == REPLOG_OK;
 }
 
 static int find(const replog_client *c, const char *address) {
@@ -21,18 +19,14 @@ static int find(const replog_client *c, const char *address) {
 }
 
 replog_status client_endpoints_parse(replog_client *c, const char *list, replog_error *err) {
-    const char *at = list;
-    while (at && *at) {
-        size_t length = strcspn(at, ",");
-        const char *next = at[length] == ',' ? at + length + 1 : at + length;
+    const char *rest = list ? list : "", *entry;
+    for (size_t length; (length = address_list_next(&rest, &entry));) {
         char address[CLIENT_MAX_ADDRESS + 1];
-        if (length > CLIENT_MAX_ADDRESS) length = CLIENT_MAX_ADDRESS;
-        memcpy(address, at, length);
+        replog_error cause;
+        if (address_check(entry, length, &cause))
+            return error_set(err, cause.status, "endpoint %s", cause.text);
+        memcpy(address, entry, length);
         address[length] = '\0';
-        if (!client_address_valid(address)) {
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "endpoint \"%s\" is not HOST:PORT (or [IPV6]:PORT)", address);
-        }
         if (find(c, address) < 0) {
             if (c->n_endpoints == CLIENT_MAX_ENDPOINTS) {
                 return error_set(err, REPLOG_INVALID_ARGUMENT, "more than %d endpoints",
@@ -40,7 +34,6 @@ replog_status client_endpoints_parse(replog_client *c, const char *list, replog_
             }
             memcpy(c->endpoints[c->n_endpoints++].address, address, length + 1);
         }
-        at = next;
     }
     if (c->n_endpoints == 0) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,

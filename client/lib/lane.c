@@ -63,6 +63,7 @@ static void fill_error(replog_error *error, replog_status status, replog_outcome
  * Returns the number of completions in *out. */
 static size_t hand_over_locked(replog_client *c, struct client_append *a, struct completion *out) {
     a->reported = true;
+    client_exit_count(-1);
     if (a->wait) {
         struct client_wait *w = a->wait;
         w->status = a->status;

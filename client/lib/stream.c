@@ -113,13 +113,14 @@ static struct rpc_piece encode_header_locked(struct client_lane *lane,
 }
 
 /* Returns true if the append must wait: for a session, for the feature level, for a confirmed
- * leader, or for the end of a call that members no longer have to forward. */
+ * leader, for the end of a call that members no longer have to forward, or for earlier replies. */
 static bool held_back_locked(const struct client_lane *lane, const struct client_append *a,
                              const struct client_call *call) {
     const replog_client *c = lane->client;
     bool forwards = call ? call->forwards : client_forwards_locked(c);
     if (call && forwards && !client_forwards_locked(c)) return true;
     if (a->has_conditions && !c->has_level) return true;
+    if (a->is_too_large && call && lane->reply < lane->cursor) return true;
     if (a->numbered) return lane->session == 0;
     return !forwards && (!c->leader_confirmed || (call && c->leader != call->endpoint));
 }
@@ -219,10 +220,11 @@ static void fenced_locked(struct client_lane *lane, const struct client_append *
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
         if (client_settled(a)) continue;
+        const char *in_doubt = c->has_given_up
+                                   ? "session has ended after a refused append, outcome unknown"
+                                   : "session was taken over by another client, outcome unknown";
         client_append_fail(a, err.status, refused_outcome(a), "%s",
-                           a->outcome_unknown ? "session was taken over by another client, outcome "
-                                                "unknown"
-                                              : err.text);
+                           a->outcome_unknown ? in_doubt : err.text);
     }
     cond_broadcast(&c->changed);
 }
@@ -257,9 +259,25 @@ static void retire_session_locked(struct client_lane *lane, replog_status status
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
         if (client_settled(a) || !a->outcome_unknown) continue;
-        client_append_fail(a, status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown", call->text);
+        client_append_fail(a, status, REPLOG_OUTCOME_UNKNOWN,
+                           "sent after an append that was refused (%s); outcome unknown",
+                           call->text);
     }
     lane->session = 0;
+}
+
+/* Ends the session, because it cannot learn whether the log has the number of a refused append. */
+static void give_up_locked(struct client_lane *lane, struct client_append *first,
+                           const struct client_call *call) {
+    replog_client *c = lane->client;
+    client_append_fail(first, call->status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown",
+                       call->text);
+    sent_is_unknown_locked(lane, call, lane->reply);
+    c->has_given_up = true;
+    if (c->session_name[0])
+        fenced_locked(lane, first, call);
+    else
+        retire_session_locked(lane, call->status, call);
 }
 
 /* Handles an append whose number the log has for other records: somebody else uses the session. The
@@ -276,13 +294,19 @@ static void number_taken_locked(struct client_lane *lane, struct client_append *
 
 enum verdict { UNKNOWN, REFUSED, REFUSED_IN_DOUBT, NUMBER_TAKEN, NO_SPACE, SESSION_LOST };
 
+/* Returns true if a refusal concerns the content of the append, so that no attempt can succeed. */
+static bool is_final(const struct client_call *call) {
+    if (call->status == REPLOG_UNKNOWN) return strstr(call->text, "HTTP status 413") != NULL;
+    return call->status == REPLOG_INVALID_ARGUMENT && call->is_not_applied;
+}
+
 /* Handles a refusal. It proves nothing about an earlier attempt, and nothing at all unless a member
- * has reported the outcome. A session with a name cannot be given up, so its append is repeated
- * until its outcome is known. */
+ * has reported the outcome. A session with a name cannot be replaced. It therefore outlasts
+ * refusals that would hit any append, such as a missing permission. */
 static enum verdict refused(const struct client_lane *lane, const struct client_append *first,
                             const struct client_call *call) {
     if (!first->numbered || (call->is_not_applied && !first->outcome_unknown)) return REFUSED;
-    return lane->client->session_name[0] ? UNKNOWN : REFUSED_IN_DOUBT;
+    return lane->client->session_name[0] && !is_final(call) ? UNKNOWN : REFUSED_IN_DOUBT;
 }
 
 static enum verdict classify(const struct client_lane *lane, const struct client_append *first,
@@ -324,16 +348,22 @@ static uint64_t exceeded_limit(const struct client_call *call) {
 
 /* Fails an append that exceeds max_message_bytes, and returns true if there is one. The member ends
  * the call without replying to earlier appends, so their outcome is unknown. It does not read later
- * ones, unless it only forwards them. */
+ * ones, unless it only forwards them. If an earlier attempt may be in the log, the session ends,
+ * but only after the earlier appends were repeated in it. */
 static bool too_large_locked(struct client_lane *lane, const struct client_call *call) {
     uint64_t limit_bytes = exceeded_limit(call);
     for (uint64_t at = lane->reply; limit_bytes && at < lane->cursor; at++) {
         struct client_append *a = client_slot(lane, at);
         if (client_settled(a) || a->sent_bytes <= limit_bytes) continue;
-        if (a->outcome_unknown) return false; /* it must keep its number */
-        client_append_fail(a, call->status, REPLOG_OUTCOME_NOT_APPLIED,
-                           "%s: split the batch, or raise the limit", call->text);
+        bool is_first = a == first_unanswered_locked(lane);
         if (!call->forwards) lane->cursor = at;
+        if (!a->outcome_unknown)
+            client_append_fail(a, call->status, REPLOG_OUTCOME_NOT_APPLIED,
+                               "%s: split the batch, or raise the limit", call->text);
+        else if (is_first)
+            give_up_locked(lane, a, call);
+        else
+            a->is_too_large = true;
         sent_is_unknown_locked(lane, call, lane->reply);
         retry_locked(lane, true);
         return true;
@@ -363,8 +393,7 @@ static void append_call_ended_locked(struct client_lane *lane, const struct clie
         at_once = true;
         break;
     case REFUSED_IN_DOUBT:
-        sent_is_unknown_locked(lane, call, lane->reply);
-        retire_session_locked(lane, call->status, call);
+        give_up_locked(lane, first, call);
         at_once = true;
         break;
     case NUMBER_TAKEN:

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
@@ -36,19 +37,15 @@ static void *ask(void *arg) {
 static size_t ask_each(const struct cli *cli, struct question *questions, bool waits,
                        uint32_t limit_ms) {
     size_t n = 0;
-    for (const char *at = cli->endpoints; *at && n < MAX_ENDPOINTS; at += *at == ',') {
-        size_t length = strcspn(at, ",");
+    const char *rest = cli->endpoints, *entry;
+    for (size_t length; n < MAX_ENDPOINTS && (length = address_list_next(&rest, &entry)); n++) {
         struct question *q = &questions[n];
-        if (length > 0 && length < sizeof q->endpoint) {
-            memcpy(q->endpoint, at, length);
-            q->timeout_ms = limit_ms;
-            q->waits = waits;
-            q->options = cli_client_options(cli, NULL);
-            q->has_thread = !thread_start(&q->thread, "status", ask, q, NULL);
-            if (!q->has_thread) ask(q);
-            n++;
-        }
-        at += length;
+        snprintf(q->endpoint, sizeof q->endpoint, "%.*s", (int)length, entry);
+        q->timeout_ms = limit_ms;
+        q->waits = waits;
+        q->options = cli_client_options(cli, NULL);
+        q->has_thread = !thread_start(&q->thread, "status", ask, q, NULL);
+        if (!q->has_thread) ask(q);
     }
     for (size_t i = 0; i < n; i++)
         if (questions[i].has_thread) thread_join(questions[i].thread);

@@ -1,0 +1,31 @@
+/* Reports appends that are in flight when the process exits. Other threads still run then, and the
+ * exiting one may hold any lock. The report therefore reads only a counter, and no client. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "client/lib/client_impl.h"
+
+static atomic_int n_unreported;
+
+void client_exit_count(int change) {
+    atomic_fetch_add_explicit(&n_unreported, change, memory_order_relaxed);
+}
+
+static void forget_parent(void) {
+    atomic_store(&n_unreported, 0);
+}
+
+__attribute__((constructor)) static void watch_forks(void) {
+    (void)thread_at_fork(NULL, NULL, forget_parent);
+}
+
+/* Runs after the application's exit handlers and destructors, which may still flush a client. */
+__attribute__((destructor(101))) static void report_loss(void) {
+    int n = atomic_load(&n_unreported);
+    if (n > 0)
+        (void)dprintf(STDERR_FILENO,
+                      "replog: warning: %d %s in flight at exit, and may be lost: call "
+                      "replog_flush before the process ends\n",
+                      n, n == 1 ? "append is" : "appends are");
+}
