@@ -24,6 +24,12 @@
  * return no status. They never affect the parent, and closing them frees nothing. The child may
  * open new clients. If a callback calls fork(), its thread ends in the child when it returns.
  *
+ * Exit: the library does not wait for appends when the process ends. Call replog_flush first. If
+ * appends are in flight after exit() or the end of main, one line on standard error reports that
+ * they may be lost. It follows the application's exit handlers, and calls no callback. A child of
+ * fork() reports only its own appends. Until the process has ended, a reply still runs its
+ * callback: close the client before the data of callbacks become invalid.
+ *
  * Order: the appends of one thread enter the log in the order of its calls. There are two
  * exceptions. Appends with REPLOG_ACK_ALL are sent separately, one at a time, so that an absent
  * member does not delay other appends. They are only ordered relative to each other. The client
@@ -49,7 +55,7 @@
  *     UNAVAILABLE            unknown; only without a session (REPLOG_ACK_LEADER, no_session)
  *     FAILED_PRECONDITION    unknown if the cluster, which stores a limited number of sessions,
  *                            evicted the client's session after the append was sent, or if the
- *                            session has ended because of ALREADY_EXISTS
+ *                            session has ended because of another append
  *     CANCELLED              unknown: the client was closed
  *     ALREADY_EXISTS         the log has other records with this number of the session. Later
  *                            appends use a new session, or fail if the session has a name
@@ -59,6 +65,10 @@
  * status after the records were appended, and version 0.1 does not report outcomes. An append that
  * was sent stays in the window after its deadline, until its outcome is known, because later
  * appends depend on its number.
+ *
+ * A refused append never blocks later ones. If an earlier attempt of it may be in the log, its
+ * session ends, and later appends that were already sent fail with an unknown outcome. The others
+ * use a new session. If the session has a name, they fail with FAILED_PRECONDITION instead.
  *
  * Upgrades: while a member is too old for conditions or for session_name, appends with them wait
  * until their timeout. If the endpoints have version 0.1, they fail with FAILED_PRECONDITION.
@@ -127,8 +137,9 @@ typedef struct replog_client_options {
 
 /* Creates a client; replog_client_close frees it. `endpoints` is "HOST:PORT,HOST:PORT,...", with
  * any members of the cluster. List several, so that the client can connect while one is down. Does
- * not wait for a connection. `options` may be NULL. INVALID_ARGUMENT: malformed endpoints or
- * options, or a certificate that cannot be used; RESOURCE_EXHAUSTED: out of memory. */
+ * not wait for a connection. Ignores spaces around endpoints, and empty entries. `options` may be
+ * NULL. INVALID_ARGUMENT: malformed endpoints or options, or a certificate that cannot be used;
+ * RESOURCE_EXHAUSTED: out of memory. */
 replog_status replog_client_open(const char *endpoints, const replog_client_options *options,
                                  replog_client **client, replog_error *err);
 /* All fields that are zero keep the behaviour of replog_client_open. */

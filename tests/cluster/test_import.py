@@ -138,6 +138,9 @@ def test_text_from_other_systems(t):
     for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
         check("--format json" in load(c, export).ok().text, "a warning")
         equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
+    for data, advice in (("名\t1\n".encode("utf-16-le"), "iconv"), (b"a\t1\rb\t2\r\n", "a CR inside"),
+                         ("a\t1\n".encode("utf-32-be"), "iconv"), (b'"a"\t"1"\n', "quotes")):
+        check(advice in load(c, data).ok().text, f"a warning for {data!r}")
 
 
 def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:

@@ -211,6 +211,18 @@ static void an_append_that_a_proxy_never_passes_does_not_block_later_ones(void *
     replog_client_close(c);
 }
 
+static void an_append_that_a_proxy_never_passes_ends_a_named_session(void **state) {
+    (void)state;
+    replog_client *c =
+        behind_proxy(&too_large, 1, 1000, (replog_client_options){.session_name = "writer"});
+    expect_error(append(c, "A", &(replog_append_options){.timeout_ms = 300}),
+                 REPLOG_DEADLINE_EXCEEDED, REPLOG_OUTCOME_UNKNOWN, "HTTP status 413");
+    assert_int_equal(append(c, "B", NULL).status, REPLOG_FAILED_PRECONDITION);
+    expect_error(append(c, "C", NULL), REPLOG_FAILED_PRECONDITION, REPLOG_OUTCOME_NOT_APPLIED,
+                 "session writer has ended");
+    replog_client_close(c);
+}
+
 static void a_refusal_names_an_earlier_attempt_that_is_in_doubt(void **state) {
     (void)state;
     replog_error err;
@@ -307,6 +319,8 @@ int main(int argc, char **argv) {
         cmocka_unit_test_setup(refusals_without_an_outcome_leave_the_client_usable, reset_fake),
         cmocka_unit_test_setup(a_call_that_reaches_no_handler_is_not_applied, reset_fake),
         cmocka_unit_test_setup(a_taken_number_ends_an_anonymous_session, reset_fake),
+        cmocka_unit_test_setup(an_append_that_a_proxy_never_passes_ends_a_named_session,
+                               reset_fake),
         cmocka_unit_test_setup(a_taken_number_fences_a_named_session, reset_fake),
     };
     if (argc > 1) cmocka_set_test_filter(argv[1]);

@@ -265,15 +265,20 @@ static void test_files(void **state) {
     const struct {
         struct rpc_tls_options options;
         const char *text;
-    } cases[] = {{{.cert = crt, .ca = crt}, "tls_key is missing"},
-                 {{.ca = "/nowhere"},
-                  "/nowhere: cannot read the certificate of an authority: No "
-                  "such file or directory"},
-                 {{.ca = key}, "node.key: cannot read"},
-                 {{.cert = key, .key = crt},
-                  "node.key: cannot read a certificate: the file has none in PEM format"},
-                 {{.cert = crt, .key = "/nowhere"}, "/nowhere: cannot read a private key: No such"},
-                 {{.cert = crt, .key = certs_path("billing.key")}, "billing.key: cannot use"}};
+    } cases[] = {
+        {{.cert = crt, .ca = crt}, "tls_key is missing"},
+        {{.ca = "/nowhere"},
+         "/nowhere: cannot read the certificate of an authority: No "
+         "such file or directory"},
+        {{.ca = key}, "node.key: cannot read"},
+        {{.ca = ""}, "tls_ca must be the name of a file, but is empty"},
+        {{.cert = crt, .key = crt}, "but a certificate: check for swapped files"},
+        {{.cert = crt, .key = "MC4CAQAwBQYDK2VwBCIEIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"},
+         "tls_key must be the name of a file"},
+        {{.cert = key, .key = crt},
+         "node.key: cannot read a certificate: the file has none in PEM format"},
+        {{.cert = crt, .key = "/nowhere"}, "/nowhere: cannot read a private key: No such"},
+        {{.cert = crt, .key = certs_path("billing.key")}, "billing.key: cannot use"}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         assert_int_equal(rpc_tls_open(&cases[i].options, &tls, &err), REPLOG_INVALID_ARGUMENT);
         if (!strstr(err.text, cases[i].text)) fail_msg("%s", err.text);

@@ -95,8 +95,23 @@ static void warn_of_csv(struct append_file *f, struct slice text) {
     }
 }
 
+static bool contains(struct slice text, const char *bytes, size_t size_bytes) {
+    return text.size_bytes && memmem(text.data, text.size_bytes, bytes, size_bytes);
+}
+
+/* Warns of lines that check_encoding must accept, because they may be binary data. */
+static void warn_of_bytes(struct append_file *f, struct slice text) {
+    if (contains(text, "\t\0", 2) || contains(text, "\0\t", 2))
+        advise(f, "input looks like UTF-16 or UTF-32: convert it with iconv, such as 'iconv -f "
+                  "UTF-16LE -t UTF-8', or confirm with --format bytes");
+    else if (contains(text, "\r", 1))
+        advise(f, "a CR inside a line does not end its record: convert line ends with "
+                  "tr -s '\\r' '\\n', or confirm with --format tsv");
+}
+
 static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
+    warn_of_bytes(f, text);
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key"))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
                   "use --format json, or confirm with --format tsv");
@@ -105,6 +120,9 @@ static void warn_of_format(struct append_file *f, struct slice text) {
     else if (split(&text, '\t', &op) && split(&text, '\t', &key) && append_op_named(op))
         advise(f, "input looks like the output of 'replog read', whose seqs become keys: "
                   "use 'read --json' and --format json, or confirm with --format tsv");
+    else if (begins_with(seq, "\"") && seq.data[seq.size_bytes - 1] == '"')
+        advise(f, "input has fields in quotes, which become part of keys and values: export it "
+                  "without quotes, or confirm with --format tsv");
     else
         f->is_recognized = true;
 }
