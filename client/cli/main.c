@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
 
 enum { OUTPUT_BYTES = 256 * 1024 };
 
@@ -49,6 +50,10 @@ static const char usage[] =
     "      --timeout MS      for each operation, including its retries (default 10000)\n"
     "      --version         prints the version\n"
     "  -h, --help            prints this text; 'replog COMMAND --help' has the details\n"
+    "\n"
+    "Sizes are like 4096, 64M, 1.5G or 1GiB, in powers of 1024. Durations are like 500ms,\n"
+    "5s, 90m or 7d; a number alone has the unit in the help text. On a terminal,\n"
+    "control characters in keys, values and names appear as text, such as \\x1b.\n"
     "\n"
     "environment:\n"
     "  REPLOG_ENDPOINTS   default of --endpoints\n"
@@ -129,6 +134,7 @@ int main(int argc, char **argv) {
                       .tls_key = from_environment("REPLOG_TLS_KEY"),
                       .token = from_environment("REPLOG_TOKEN")};
     if (!reserve_descriptors()) return cli_failed(REPLOG_UNAVAILABLE, "cannot open /dev/null");
+    if (!terminal_guard()) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     const char *cluster = from_environment("REPLOG_CLUSTER_ID");
     if (cluster && !cli_cluster_id(&cli, "REPLOG_CLUSTER_ID", cluster)) return CLI_USAGE;
     if (!isatty(STDOUT_FILENO)) setvbuf(stdout, NULL, _IOFBF, OUTPUT_BYTES);

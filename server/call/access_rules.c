@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/error.h"
+#include "server/call/access_name.h"
 #include "server/config/ini_file.h"
 
 /* Limits of requests that write nothing. A compressed message of 4 KiB can otherwise become 4 MiB,
@@ -31,10 +32,15 @@ static bool parse_hash(const char *text, uint8_t hash[ACCESS_HASH_BYTES]) {
     return *text == '\0';
 }
 
-static replog_status parse_role(struct access_rule *rule, const char *value, replog_error *err) {
+static replog_status parse_role(struct access_rule *rule, const struct ini_entry *entry,
+                                replog_error *err) {
+    const char *value = entry->value;
     size_t role_bytes = strcspn(value, " \t");
     const char *rest = value + role_bytes + strspn(value + role_bytes, " \t");
-    if (!role_parse(value, role_bytes, &rule->role) ||
+    char role[16] = "";
+    for (size_t i = 0; i < role_bytes && i + 1 < sizeof role; i++)
+        role[i] = (char)tolower((unsigned char)value[i]);
+    if (!role_parse(role, strlen(role), &rule->role) ||
         (rule->is_token && rule->role == ROLE_MEMBER))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "\"%.*s\" must be one of none, read, append and admin%s", (int)role_bytes,
@@ -46,17 +52,18 @@ static replog_status parse_role(struct access_rule *rule, const char *value, rep
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "token \"%s\" needs ROLE and the SHA-256 of the token, 64 hexadecimal "
                          "digits",
-                         rule->name);
+                         entry->name);
     return REPLOG_OK;
 }
 
 /* Gives a serial number the form of rpc_identity: pairs of capital digits, without colons. */
 static void normalize_serial(char *name, size_t size) {
     static const char prefix[] = "serial:";
-    if (strncmp(name, prefix, strlen(prefix)) != 0) return;
+    if (strncasecmp(name, prefix, strlen(prefix)) != 0) return;
     char *digits = name + strlen(prefix);
     size_t n = 0;
     if (digits[strspn(digits, "0123456789abcdefABCDEF:")]) return;
+    memcpy(name, prefix, sizeof prefix - 1);
     for (const char *at = digits; *at; at++)
         if (*at != ':' && (n > 0 || *at != '0')) digits[n++] = (char)toupper((unsigned char)*at);
     digits[n] = '\0';
@@ -65,39 +72,62 @@ static void normalize_serial(char *name, size_t size) {
     digits[0] = '0';
 }
 
-static replog_status take_entry(void *user, const char *section, const char *name,
-                                const char *value, replog_error *err) {
+/* Sets the names of a rule. Only a name that needs its quotes loses them. In version 0.3, they were
+ * a part of any other name, and such a rule must not begin to give a role. */
+static replog_status set_name(struct access_rule *rule, const char *name, replog_error *err) {
+    size_t n = strlen(name);
+    bool is_quoted = n > 2 && strchr("\"'", name[0]) && name[n - 1] == name[0];
+    if (is_quoted && (strpbrk(name, "=:") || strstr(name, " ;"))) {
+        name++;
+        n -= 2;
+    }
+    if (n == 0 || n >= sizeof rule->name)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "a name must have 1 to %zu characters",
+                         sizeof rule->name - 1);
+    memcpy(rule->name, name, n);
+    if (rule->is_token) return REPLOG_OK;
+    normalize_serial(rule->name, sizeof rule->name);
+    bool is_file = access_name_plain(rule->name, rule->plain_name);
+    /* The files of 'replog tls init' and of Kubernetes are not named after their certificates. */
+    if (is_file && rule->role == ROLE_NONE &&
+        (!strcmp(rule->plain_name, "client") || !strcmp(rule->plain_name, "tls")))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "%s is the name of a file: write that of its certificate, which 'replog "
+                         "tls show' prints",
+                         rule->name);
+    return REPLOG_OK;
+}
+
+static replog_status take_entry(void *user, const struct ini_entry *entry, replog_error *err) {
     struct access_rules *rules = user;
-    struct access_rule rule = {.is_token = strcmp(section, "tokens") == 0};
-    if (!rule.is_token && strcmp(section, "certificates") != 0)
+    struct access_rule rule = {.is_token = strcasecmp(entry->section, "tokens") == 0};
+    if (!rule.is_token && strcasecmp(entry->section, "certificates") != 0)
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,
-            "\"%s\" is in section [%s]; only [certificates] and [tokens] are supported", name,
-            section);
-    size_t name_bytes = strlen(name);
-    if (name_bytes == 0 || name_bytes >= sizeof rule.name)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "a name must have 1 to %zu characters",
-                         sizeof rule.name - 1);
-    memcpy(rule.name, name, name_bytes + 1);
-    if (!rule.is_token) normalize_serial(rule.name, sizeof rule.name);
+            "\"%s\" is in section [%s]; only [certificates] and [tokens] are supported",
+            entry->name, entry->section);
+    replog_status status = parse_role(&rule, entry, err);
+    if (status == REPLOG_OK) status = set_name(&rule, entry->name, err);
+    if (status != REPLOG_OK) return status;
+    if (entry->was_skipped && rule.role != ROLE_NONE)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a CR without LF precedes this rule, so that version 0.3 ignored it: to "
+                         "give the role, end the lines with LF or CRLF");
     for (size_t i = 0; i < rules->n; i++)
         if (rules->rules[i].is_token == rule.is_token && !strcmp(rules->rules[i].name, rule.name))
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "\"%s\" has two rules, or this line begins with a space", name);
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" has two rules: remove one",
+                             rule.name);
     if (rules->n == ACCESS_MAX_RULES)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "more than %d rules: put the roles into the certificates instead",
                          ACCESS_MAX_RULES);
-    replog_status status = parse_role(&rule, value, err);
-    if (status == REPLOG_OK) rules->rules[rules->n++] = rule;
-    return status;
+    rules->rules[rules->n++] = rule;
+    return REPLOG_OK;
 }
 
 replog_status access_rules_read(const char *path, struct access_rules *rules, replog_error *err) {
-    static const struct ini_format format = {.kind = "access file",
-                                             .long_line = "use a shorter name",
-                                             .has_free_names = true,
-                                             .take = take_entry};
+    static const struct ini_format format = {
+        .kind = "access file", .has_free_names = true, .take = take_entry};
     rules->n = 0;
     return ini_file_read(path, &format, rules, err);
 }
@@ -117,15 +147,28 @@ static enum role role_of_units(const char *units) {
 static void identify_certificate(const struct access_rules *rules,
                                  const struct rpc_identity *identity,
                                  struct access_caller *caller) {
+    const struct access_rule *exact = NULL, *similar = NULL; /* the one with the lowest role */
+    char plain[RPC_NAME_BYTES];
     (void)snprintf(caller->name, sizeof caller->name, "%s", identity->name);
     caller->role = role_of_units(identity->units);
+    if (rules->n == 0) return;
+    (void)access_name_plain(identity->name, plain);
     for (size_t i = 0; i < rules->n; i++) {
         const struct access_rule *rule = &rules->rules[i];
         if (rule->is_token) continue;
-        bool has_serial = strcmp(rule->name, identity->serial) == 0;
-        if (has_serial || strcmp(rule->name, identity->name) == 0) caller->role = rule->role;
-        if (has_serial) return;
+        if (strcmp(rule->name, identity->serial) == 0) {
+            caller->role = rule->role;
+            return;
+        }
+        if (strcmp(rule->name, identity->name) == 0)
+            exact = rule;
+        else if (!strcmp(rule->plain_name, plain) && (!similar || rule->role < similar->role))
+            similar = rule;
     }
+    if (exact) caller->role = exact->role;
+    if (!similar || (exact && similar->role != ROLE_NONE)) return;
+    if (similar->role < caller->role) caller->role = similar->role;
+    caller->similar = similar;
 }
 
 static replog_status identify_token(const struct access_rules *rules, const char *authorization,
@@ -141,11 +184,12 @@ static replog_status identify_token(const struct access_rules *rules, const char
     for (size_t i = 0; i < rules->n; i++) {
         const struct access_rule *rule = &rules->rules[i];
         if (!rule->is_token || CRYPTO_memcmp(rule->hash, hash, sizeof rule->hash) != 0) continue;
+        if (!caller->is_anonymous && rule->role != ROLE_NONE) continue; /* a later rule may block */
         (void)snprintf(caller->name, sizeof caller->name, "token:%s", rule->name);
         caller->role = rule->role;
         caller->is_anonymous = false;
-        return REPLOG_OK;
     }
+    if (!caller->is_anonymous) return REPLOG_OK;
     return error_set(err, REPLOG_UNAUTHENTICATED,
                      "the token is unknown: add its SHA-256 to the access file of this member");
 }
@@ -173,6 +217,13 @@ static void deny(struct rpc_permission *permission, const char *what,
     permission->status = REPLOG_PERMISSION_DENIED;
     (void)snprintf(permission->text, sizeof permission->text, "%.60s; \"%.100s\" has %s", what,
                    caller->name, caller->role == ROLE_NONE ? "no role" : role_name(caller->role));
+    size_t n = strlen(permission->text);
+    if (caller->similar)
+        (void)snprintf(permission->text + n, sizeof permission->text - n, "; the rule for %.40s %s",
+                       caller->similar->name,
+                       caller->similar->role == caller->role
+                           ? "applies, because the names are similar"
+                           : "gives no role: write the exact name, without quotes");
 }
 
 void access_decide(const struct access_rules *rules, const struct access_request *r,

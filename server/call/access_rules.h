@@ -6,6 +6,10 @@
  *   [tokens]
  *   NAME = ROLE SHA256     the hash of the token in hexadecimal
  *
+ * Only the exact name of a certificate gives it a role. A rule with a similar name (access_name.h)
+ * can take rights away: `none` blocks the certificate, and another role is an upper limit unless
+ * there is an exact rule.
+ *
  * A token cannot have the role `member`. deploy/access.conf.example explains the file to
  * its users.
  *
@@ -22,6 +26,7 @@ enum { ACCESS_MAX_RULES = 512, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC
 
 struct access_rule {
     char name[RPC_NAME_BYTES];
+    char plain_name[RPC_NAME_BYTES]; /* see access_name_plain */
     enum role role;
     bool is_token;
     uint8_t hash[ACCESS_HASH_BYTES]; /* of the token */
@@ -49,6 +54,8 @@ struct access_caller {
     enum role role;
     bool is_anonymous;
     char name[ACCESS_CALLER_BYTES]; /* "billing", "token:NAME" or "anonymous" */
+    /* A rule with a similar name that explains the role, or NULL. Points into the rules. */
+    const struct access_rule *similar;
 };
 /* Identifies the caller. If the call has a token, its certificate does not count. UNAUTHENTICATED:
  * the credentials are missing or unknown. RESOURCE_EXHAUSTED: out of memory. After an error,

@@ -2,94 +2,185 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <ini.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/error.h"
 
+enum { LINE_BYTES_0_3 = 199 }; /* version 0.3 refused longer lines */
+static const char mark[] = "\xef\xbb\xbf", spaces[] = " \t\v\f";
+
 struct reader {
-    FILE *file;
-    const char *path;
     const struct ini_format *format;
     void *user;
-    replog_error *err;
-    replog_status status;
-    int line;
-    char name[INI_MAX_LINE]; /* that was taken out of the present entry; empty: none */
+    char section[64];
 };
 
-/* Returns the '=' that ends the name of an entry, or NULL. */
-static char *find_separator(char *text) {
-    if (text[0] == '"') {
-        for (char *quote = text; (quote = strchr(quote + 1, '"'));) {
-            char *next = quote + 1 + strspn(quote + 1, " \t");
-            if (*next == '=') return next;
-        }
-    }
-    for (char *at = text; *at && !strchr(" \t\r\n;#[", text[0]); at++) {
-        if (*at == '=') return at;
-        if (isspace((unsigned char)at[0]) && at[1] == ';') break; /* a comment */
-    }
-    return NULL;
+/* ---- One line */
+
+static bool is_space(char c) {
+    return isspace((unsigned char)c) != 0;
 }
 
-/* Keeps the name of an entry from inih, which would end it at a colon. */
-static void take_name(struct reader *r, char *text) {
-    char *separator = find_separator(text), *first = text, *end = separator;
-    /* For inih, an indented line continues the last entry, also after a comment. */
-    if (!strchr(" \t\r\n;#", text[0])) r->name[0] = '\0';
-    if (!separator || separator == text) return;
-    while (end > first && isspace((unsigned char)end[-1])) end--;
-    if (end - first > 2 && first[0] == '"' && end[-1] == '"') {
-        first++;
-        end--;
-    }
-    (void)snprintf(r->name, sizeof r->name, "%.*s", (int)(end - first), first);
-    memset(text, '_', (size_t)(separator - text));
+/* Copies the text up to `end`, without the spaces around it. */
+static void copy_trimmed(char *to, size_t size, const char *text, const char *end) {
+    while (text < end && is_space(*text)) text++;
+    while (end > text && is_space(end[-1])) end--;
+    (void)snprintf(to, size, "%.*s", (int)(end - text), text);
 }
 
-/* Reads a line for inih. Rejects long lines, which inih would split in two. */
-static char *read_line(char *text, int size, void *user) {
-    struct reader *r = user;
-    if (r->status != REPLOG_OK || !fgets(text, size, r->file)) return NULL;
-    r->line++;
-    size_t n = strlen(text);
-    if (n + 1 >= (size_t)size && text[n - 1] != '\n') {
-        r->status = error_set(r->err, REPLOG_INVALID_ARGUMENT,
-                              "%s:%d: the line is longer than %d characters; %s", r->path, r->line,
-                              size - 2, r->format->long_line);
-        return NULL;
-    }
-    static const char mark[] = "\xef\xbb\xbf"; /* of UTF-8, which inih skips */
-    size_t skip = r->line == 1 && strncmp(text, mark, 3) == 0 ? 3 : 0;
-    if (r->format->has_free_names) take_name(r, text + skip);
+/* Returns the first of `signs` that follows a space, or else the end of the text. */
+static const char *find_comment(const char *text, const char *signs) {
+    for (; *text; text++)
+        if (is_space(text[0]) && text[1] && strchr(signs, text[1])) return text + 1;
     return text;
 }
 
-static int take_entry(void *user, const char *section, const char *name, const char *value) {
-    struct reader *r = user;
-    replog_error why;
-    if (r->status != REPLOG_OK) return 1;
-    replog_status status =
-        r->format->take(r->user, section, r->name[0] ? r->name : name, value, &why);
-    if (status != REPLOG_OK)
-        r->status = error_set(r->err, status, "%s:%d: %s", r->path, r->line, why.text);
-    return 1;
+/* Returns the quote that closes the one at text[0], and precedes the end or one of `next`. Returns
+ * NULL if there is none. */
+static const char *find_closing(const char *text, const char *next) {
+    if (*text != '"' && *text != '\'') return NULL;
+    for (const char *at = text; (at = strchr(at + 1, *text));)
+        if (strchr(next, at[1 + strspn(at + 1, spaces)])) return at;
+    return NULL;
+}
+
+static void copy_value(char *to, size_t size, const char *text) {
+    const char *first = text + strspn(text, spaces), *closing = find_closing(first, ";#");
+    if (closing)
+        (void)snprintf(to, size, "%.*s", (int)(closing - first - 1), first + 1);
+    else
+        copy_trimmed(to, size, text, find_comment(text, ";#"));
+}
+
+/* Returns the '=' or ':' that ends the name of an entry, or NULL. */
+static const char *find_separator(const char *text, bool has_free_names) {
+    const char *closing = has_free_names ? find_closing(text, "=:") : NULL;
+    if (closing) return strpbrk(closing, "=:");
+    const char *first = strpbrk(text, "=:");
+    if (!first || first >= find_comment(text, ";")) return NULL;
+    const char *equals = has_free_names ? strchr(first, '=') : NULL;
+    return equals && equals < find_comment(first, ";#") ? equals : first;
+}
+
+static replog_status take_section(struct reader *r, const char *text, replog_error *err) {
+    const char *end = strchr(text, ']');
+    if (!end) return error_set(err, REPLOG_INVALID_ARGUMENT, "the ] of the section is missing");
+    if (end[strcspn(end, "=;#")] == '=')
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "name = value needs a line of its own, after that of the section");
+    copy_trimmed(r->section, sizeof r->section, text + 1, end);
+    return REPLOG_OK;
+}
+
+static replog_status take_line(struct reader *r, const char *line, bool was_skipped,
+                               replog_error *err) {
+    char name[INI_LINE_BYTES + 1] = "", value[INI_LINE_BYTES + 1], literal[INI_LINE_BYTES + 1];
+    /* Joined files have further marks. That before a free name has always been a part of it. */
+    while (strncmp(line, mark, 3) == 0 && (!r->format->has_free_names || strchr("[;#", line[3])))
+        line += 3;
+    const char *text = line + strspn(line, spaces);
+    if (strchr(";#", *text)) return REPLOG_OK; /* also an empty line */
+    const char *separator = find_separator(text, r->format->has_free_names);
+    if (separator) copy_trimmed(name, sizeof name, text, separator);
+    bool is_section = *text == '[' && text[strcspn(text, "]:")] != ':'; /* not an IPv6 address */
+    if (is_section) return take_section(r, text, err);
+    bool continues = text > line && r->format->continues && r->format->continues(r->user, name);
+    if (!continues && !separator)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "neither a [section] nor name = value");
+    if (!continues) text = separator + 1;
+    copy_value(value, sizeof value, text);
+    copy_trimmed(literal, sizeof literal, text, find_comment(text, ";"));
+    const struct ini_entry entry = {r->section, continues ? NULL : name, value, literal,
+                                    was_skipped};
+    return r->format->take(r->user, &entry, err);
+}
+
+/* ---- The file */
+
+static void add_utf8(struct buffer *b, uint32_t c) {
+    unsigned more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
+    buffer_u8(b, (uint8_t)((more ? 0xff80u >> more : 0) | c >> 6 * more));
+    while (more-- > 0) buffer_u8(b, (uint8_t)(0x80 | (c >> 6 * more & 0x3f)));
+}
+
+/* Converts UTF-16 with a byte order mark to UTF-8. Leaves other content alone. */
+static void convert_utf16(struct buffer *b) {
+    if (b->size_bytes < 2 || b->size_bytes % 2 != 0) return;
+    size_t high = b->data[0] == 0xff; /* index of the more significant byte */
+    if (b->data[high] != 0xfe || b->data[1 - high] != 0xff) return;
+    struct buffer text = {0};
+    uint32_t lead = 0;
+    for (size_t i = 2; i < b->size_bytes; i += 2) {
+        uint32_t c = (uint32_t)b->data[i + high] << 8 | b->data[i + 1 - high];
+        if (lead && c >> 10 == 0x37) c = 0x10000 + ((lead & 0x3ff) << 10 | (c & 0x3ff));
+        lead = c >> 10 == 0x36 ? c : 0;
+        if (!lead) add_utf8(&text, c);
+    }
+    buffer_free(b);
+    *b = text;
+}
+
+/* Reads the file as UTF-8, and adds a NUL that counts in the size. */
+static replog_status load(const char *path, const char *kind, struct buffer *b, replog_error *err) {
+    char part[4096];
+    FILE *file = fopen(path, "re");
+    if (!file) return error_errno(err, errno, "cannot read the %s %s", kind, path);
+    while (!feof(file) && !ferror(file) && !b->failed && b->size_bytes <= INI_FILE_BYTES) {
+        size_t n = fread(part, 1, sizeof part, file);
+        if (n) buffer_append(b, part, n);
+    }
+    int failure = ferror(file) ? errno : 0;
+    (void)fclose(file);
+    if (failure) return error_errno(err, failure, "cannot read the %s %s", kind, path);
+    if (b->size_bytes > INI_FILE_BYTES)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "the %s %s is larger than %d MiB", kind,
+                         path, INI_FILE_BYTES >> 20);
+    if (!b->failed) convert_utf16(b);
+    while (b->size_bytes > 0 && b->data[b->size_bytes - 1] == '\0') b->size_bytes--;
+    buffer_u8(b, '\0');
+    return b->failed ? error_no_memory(err, "the %s", kind) : REPLOG_OK;
+}
+
+/* Passes the lines on, and counts them. Changes the text, which has a NUL at `end`. */
+static replog_status take_lines(struct reader *r, char *at, const char *end, int *line,
+                                replog_error *err) {
+    const char *start = NULL, *stop = NULL; /* of the text between two LFs */
+    if (strncmp(at, mark, 3) == 0) at += 3;
+    for (*line = 1; at < end; ++*line) {
+        if (!stop || at > stop) {
+            start = at;
+            stop = at + strcspn(at, "\n");
+        }
+        size_t n = strcspn(at, "\r\n");
+        if (!at[n] && at + n < end)
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "the line has a NUL byte: save the file as UTF-8");
+        if (n > INI_LINE_BYTES)
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "the line is longer than %d bytes",
+                             INI_LINE_BYTES);
+        bool is_crlf = at[n] == '\r' && at[n + 1] == '\n';
+        bool was_skipped = at > start && stop - start < LINE_BYTES_0_3;
+        at[n] = '\0';
+        replog_status status = take_line(r, at, was_skipped, err);
+        if (status != REPLOG_OK) return status;
+        at += n + 1 + is_crlf;
+    }
+    return REPLOG_OK;
 }
 
 replog_status ini_file_read(const char *path, const struct ini_format *format, void *user,
                             replog_error *err) {
-    struct reader r = {.path = path, .format = format, .user = user, .err = err};
-    r.file = fopen(path, "re");
-    if (!r.file) return error_errno(err, errno, "cannot read the %s %s", format->kind, path);
-    int outcome = ini_parse_stream(read_line, &r, take_entry, &r);
-    if (r.status == REPLOG_OK && ferror(r.file)) {
-        r.status = error_errno(err, errno, "cannot read the %s %s", format->kind, path);
-    } else if (r.status == REPLOG_OK && outcome != 0) {
-        r.status = error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "%s:%d: neither a [section] nor name = value", path, outcome);
+    struct reader r = {.format = format, .user = user};
+    struct buffer b = {0};
+    replog_status status = load(path, format->kind, &b, err);
+    if (status == REPLOG_OK) {
+        replog_error why;
+        int line;
+        status = take_lines(&r, (char *)b.data, (char *)b.data + b.size_bytes - 1, &line, &why);
+        if (status != REPLOG_OK) (void)error_set(err, status, "%s:%d: %s", path, line, why.text);
     }
-    (void)fclose(r.file);
-    return r.status;
+    buffer_free(&b);
+    return status;
 }

@@ -1,5 +1,8 @@
-/* ini_file.h: reads files with lines of the form `name = value` in [sections]. Comments begin with
- * ';' or '#'. The format is that of the inih library. */
+/* ini_file.h: reads files with lines of the form `name = value` or `name: value` in [sections].
+ *
+ * A comment begins with ';' or '#', at the start of a line or after a space. Lines may be indented,
+ * and end with LF, CRLF or CR. A value may be in single or double quotes, without escapes. The file
+ * is UTF-8, or UTF-16 with a byte order mark. */
 #ifndef SERVER_CONFIG_INI_FILE_H
 #define SERVER_CONFIG_INI_FILE_H
 
@@ -7,16 +10,26 @@
 
 #include "replog/status.h"
 
+enum { INI_LINE_BYTES = 4000, INI_FILE_BYTES = 4 << 20 };
+
+struct ini_entry {
+    const char *section; /* "" before the first one */
+    const char *name;    /* with its quotes; NULL: the line continues the previous entry */
+    const char *value;   /* without quotes and comment */
+    const char *literal; /* as version 0.3 read it: with quotes, and with a comment after '#' */
+    bool was_skipped;    /* follows a CR that version 0.3 accepted, but not as the end of a line */
+};
+
 /* What a kind of file contains. */
 struct ini_format {
-    const char *kind;      /* for messages: "configuration file" */
-    const char *long_line; /* advice for a line that is too long */
-    /* A name ends at '=' only, not at ':'. In double quotes, it may have any character. */
+    const char *kind; /* for messages: "configuration file" */
+    /* A name may contain ':' if '=' follows. In quotes, it may have any character. */
     bool has_free_names;
-    /* Receives an entry, or an indented line with the name of the entry before it. The strings are
-     * valid during the call. An error ends the reading. */
-    replog_status (*take)(void *user, const char *section, const char *name, const char *value,
-                          replog_error *err);
+    /* Returns true if an indented line continues the previous entry. `name` is the name that it has
+     * otherwise, or "". May be NULL. */
+    bool (*continues)(void *user, const char *name);
+    /* Receives an entry. Its strings are valid during the call. An error ends the reading. */
+    replog_status (*take)(void *user, const struct ini_entry *entry, replog_error *err);
 };
 
 /* Passes all entries of a file to `take`. Errors of `take` and INVALID_ARGUMENT for malformed lines

@@ -1,10 +1,12 @@
 #include "server/config/options.h"
 
+#include <ctype.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/resource.h>
 
 #include "base/address.h"
@@ -12,15 +14,19 @@
 #include "base/error.h"
 #include "base/long_options.h"
 #include "base/number.h"
+#include "base/visible.h"
 #include "server/config/ini_file.h"
+#include "server/config/path_value.h"
 #include "record/levels.h"
 
 enum kind {
     KIND_NUMBER,
     KIND_SIZE,
+    KIND_DURATION,
     KIND_FLAG,
     KIND_SWITCH,
     KIND_TEXT,
+    KIND_PATH,
     KIND_SYNC,
     KIND_LEVEL,
     KIND_FORMAT,
@@ -59,7 +65,7 @@ static const struct spec specs[] = {
     {"join", KIND_JOIN, 0, 0, 0, 0, "HOST:PORT,...", NULL,
      "instead of --cluster: members of a cluster that takes this one in with\n"
      "                              'replog member add' or 'replace'. Needs --listen"},
-    {"dir", KIND_TEXT, TEXT(dir), 0, 0, "DIR", NULL,
+    {"dir", KIND_PATH, TEXT(dir), 0, 0, "DIR", NULL,
      "data directory; created if it does not exist"},
     {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
@@ -71,21 +77,21 @@ static const struct spec specs[] = {
      "size at which a new log file is started"},
     {"pool_segments", KIND_NUMBER, AT(pool_segments), 0, 1, 64, "N", "4",
      "log files kept for reuse; half of them are prepared in advance"},
-    {"tls_cert", KIND_TEXT, TEXT(tls_cert), 0, 0, "FILE", NULL,
+    {"tls_cert", KIND_PATH, TEXT(tls_cert), 0, 0, "FILE", NULL,
      "certificate of this member (PEM); needs --tls-key and --tls-ca"},
-    {"tls_key", KIND_TEXT, TEXT(tls_key), 0, 0, "FILE", NULL, "private key of the certificate"},
-    {"tls_ca", KIND_TEXT, TEXT(tls_ca), 0, 0, "FILE", NULL,
+    {"tls_key", KIND_PATH, TEXT(tls_key), 0, 0, "FILE", NULL, "private key of the certificate"},
+    {"tls_ca", KIND_PATH, TEXT(tls_ca), 0, 0, "FILE", NULL,
      "certificates of the authorities that sign those of members and clients"},
-    {"access", KIND_TEXT, TEXT(access), 0, 0, "FILE", NULL,
+    {"access", KIND_PATH, TEXT(access), 0, 0, "FILE", NULL,
      "roles of certificate names and tokens; read again when the file changes.\n"
      "                              Default: clients have the roles in their certificates"},
     {"checkpoint_bytes", KIND_SIZE, AT(checkpoint_bytes), 0, 64 * KIB, 1024 * GIB, "SIZE", "64M",
      "flush the store after this amount of log"},
-    {"checkpoint_ms", KIND_NUMBER, AT(checkpoint_ms), 0, 100, 24 * HOUR_MS, "MS", "60000",
+    {"checkpoint_ms", KIND_DURATION, AT(checkpoint_ms), 0, 100, 24 * HOUR_MS, "DURATION", "60000",
      "flush the store at least this often, if records were applied"},
     {"retain_bytes", KIND_SIZE, AT(retain_bytes), 0, 0, UINT64_MAX, "SIZE", "0",
      "drop old records beyond this size of the log; 0: only on request"},
-    {"retain_ms", KIND_NUMBER, AT(retain_ms), 0, 0, UINT64_MAX / 1000, "MS", "0",
+    {"retain_ms", KIND_DURATION, AT(retain_ms), 0, 0, UINT64_MAX / 1000, "DURATION", "0",
      "drop records that are older than this; 0: only on request"},
     {"retain_beyond", KIND_RETAIN, AT(retain_beyond), 0, 0, 0, "either|both", NULL,
      "the limits that a record must exceed if both are set; default: either, but\n"
@@ -95,11 +101,11 @@ static const struct spec specs[] = {
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
      "use no features above this level, so that the previous version can be\n"
      "                              installed again; default: all that every member supports"},
-    {"heartbeat_ms", KIND_NUMBER, AT(heartbeat_ms), 0, 10, 10000, "MS", "100",
+    {"heartbeat_ms", KIND_DURATION, AT(heartbeat_ms), 0, 10, 10000, "DURATION", "100",
      "interval between messages of an idle leader"},
-    {"election_ms", KIND_NUMBER, AT(election_ms), 0, 50, 60000, "MS", "500",
+    {"election_ms", KIND_DURATION, AT(election_ms), 0, 50, 60000, "DURATION", "500",
      "a follower campaigns after one to two times this without a leader"},
-    {"stall_ms", KIND_NUMBER, AT(stall_ms), 0, 100, 60000, "MS", "2000",
+    {"stall_ms", KIND_DURATION, AT(stall_ms), 0, 100, 60000, "DURATION", "2000",
      "a member whose disk needs longer for a request leaves its clients and\n"
      "                              leadership to members with a faster one"},
     {"leader_priority", KIND_NUMBER, AT(leader_priority), 0, 0, 100, "N", "50",
@@ -129,11 +135,11 @@ static const struct spec specs[] = {
      "4160K", "size of one message of a client"},
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
      "size of the metadata of one call"},
-    {"handshake_ms", KIND_NUMBER, AT(handshake_ms), 0, 100, 600000, "MS", "120000",
+    {"handshake_ms", KIND_DURATION, AT(handshake_ms), 0, 100, 600000, "DURATION", "120000",
      "time of a new connection for TLS and the preface of HTTP/2"},
     {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
      "check the log and the store for damage in the background"},
-    {"scrub_start_ms", KIND_NUMBER, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "MS", "60000",
+    {"scrub_start_ms", KIND_DURATION, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "DURATION", "60000",
      "time from the start to the first check; later ones follow every six hours"},
     {"log_level", KIND_LEVEL, AT(log_level), 0, 0, 0, "debug|info|warn|error", "info",
      "least severity of the messages on stderr"},
@@ -147,6 +153,13 @@ static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkp
                                    "reserve_bytes", "max_connections",   "max_calls",
                                    "max_readers",   "max_message_bytes", "max_metadata_bytes",
                                    "log_level",     "retain_beyond",     "leader_priority"};
+/* Below these values, a number without a unit has probably another one in the user's mind. */
+static const struct {
+    const char *name;
+    uint64_t value;
+} plausible[] = {{"retain_ms", HOUR_MS},  {"retain_bytes", 64 * KIB},  {"absent_limit", 64 * KIB},
+                 {"scrub_start_ms", 100}, {"reserve_bytes", 64 * KIB}, {"checkpoint_ms", 1000},
+                 {"handshake_ms", 1000}};
 /* The options that each release has added. They decide what an abbreviation means. A new option
  * needs no entry until it is released. */
 static const char *const releases[] = {
@@ -180,83 +193,24 @@ bool options_is_loopback(const char *address) {
     return strncmp(host, "127.", 4) == 0 && strspn(host, "0123456789.") == strlen(host);
 }
 
-static replog_status add_member(struct config *cluster, const char *item, size_t item_bytes,
-                                replog_error *err) {
-    char text[OPTIONS_ADDRESS_BYTES + 24];
-    if (item_bytes >= sizeof text) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "a member in --cluster is too long");
-    }
-    memcpy(text, item, item_bytes);
-    text[item_bytes] = '\0';
-    uint64_t id;
-    const char *rest;
-    char host[OPTIONS_ADDRESS_BYTES];
-    uint16_t port;
-    if (!number_parse(text, &id, &rest) || id == 0 || *rest != '=' ||
-        strlen(rest + 1) > CONFIG_MAX_ADDRESS || !options_split_address(rest + 1, host, &port)) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%s\" in --cluster is not of the form ID=HOST:PORT", text);
-    }
-    if (cluster->n_members == CONFIG_MAX_ADMITTED) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "--cluster has more than %d members",
-                         CONFIG_MAX_ADMITTED);
-    }
-    uint32_t at = cluster->n_members;
-    while (at > 0 && cluster->members[at - 1].id >= id) at--;
-    for (uint32_t i = 0; i < cluster->n_members; i++) {
-        if (cluster->members[i].id == id || !strcmp(cluster->members[i].address, rest + 1)) {
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "--cluster names a member or an address twice: \"%s\"", text);
-        }
-    }
-    memmove(&cluster->members[at + 1], &cluster->members[at],
-            (cluster->n_members - at) * sizeof cluster->members[0]);
-    cluster->members[at] = (struct config_member){.id = id, .role = MEMBER_VOTER};
-    memcpy(cluster->members[at].address, rest + 1, strlen(rest + 1) + 1);
-    cluster->n_members++;
-    return REPLOG_OK;
+/* Replaces the doubt about an option. `hint` is NULL if there is none. */
+static void set_doubt(struct options *o, const struct spec *spec, const char *hint) {
+    for (size_t i = 0; i < o->n_doubts; i++)
+        if (o->doubts[i].name == spec->name) o->doubts[i] = o->doubts[--o->n_doubts];
+    if (!hint || o->n_doubts == OPTIONS_MAX_DOUBTS) return;
+    o->doubts[o->n_doubts].name = spec->name;
+    visible_copy(o->doubts[o->n_doubts++].hint, OPTIONS_DOUBT_BYTES, hint);
 }
 
-replog_status options_parse_join(const char *text, struct config *join, replog_error *err) {
-    for (const char *at = text;; at++) {
-        size_t length = strcspn(at, ",");
-        char address[OPTIONS_ADDRESS_BYTES], host[OPTIONS_ADDRESS_BYTES];
-        uint16_t port;
-        bool fits = length < sizeof address && join->n_members < CONFIG_MAX_ADMITTED;
-        if (fits) {
-            memcpy(address, at, length);
-            address[length] = '\0';
-        }
-        if (!fits || !options_split_address(address, host, &port))
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "--join needs 1 to %d addresses of the form HOST:PORT, not \"%s\"",
-                             CONFIG_MAX_ADMITTED, text);
-        memcpy(join->members[join->n_members++].address, address, length + 1);
-        at += length;
-        if (*at == '\0') return REPLOG_OK;
-    }
-}
-
-replog_status options_parse_cluster(const char *text, struct config *cluster, replog_error *err) {
-    struct config result = *cluster;
-    const char *at = text;
-    for (;;) {
-        size_t item_bytes = strcspn(at, ",");
-        replog_status st = add_member(&result, at, item_bytes, err);
-        if (st != REPLOG_OK) return st;
-        at += item_bytes;
-        if (*at == '\0') break;
-        at++;
-        at += strspn(at, " \t");
-        if (*at == '\0') break; /* accepts a trailing comma, for lists over several lines */
-    }
-    *cluster = result;
-    return REPLOG_OK;
+void options_warn(const struct options *options, struct logger *log) {
+    for (size_t i = 0; i < options->n_doubts; i++)
+        log_event(log, LOG_WARN, "setting_doubtful", log_text("setting", options->doubts[i].name),
+                  log_text("hint", options->doubts[i].hint));
 }
 
 static bool parse_word(const char *text, const char *const *words, int *index) {
     for (int i = 0; words[i]; i++) {
-        if (strcmp(text, words[i]) == 0) {
+        if (strcasecmp(text, words[i]) == 0) {
             *index = i;
             return true;
         }
@@ -266,24 +220,17 @@ static bool parse_word(const char *text, const char *const *words, int *index) {
 
 static replog_status set_integer(const struct spec *spec, struct options *o, const char *value,
                                  replog_error *err) {
+    enum quantity_unit unit = spec->kind == KIND_SIZE       ? UNIT_BYTES
+                              : spec->kind == KIND_DURATION ? UNIT_MS
+                                                            : UNIT_NONE;
     uint64_t v = 0;
-    if (spec->kind == KIND_SIZE) {
-        replog_error why;
-        if (size_parse(value, &v, &why) != REPLOG_OK) {
-            return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: %s", spec->name, why.text);
-        }
-    } else {
-        const char *rest;
-        if (!number_parse(value, &v, &rest) || *rest) {
-            return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not a number", spec->name,
-                             value);
-        }
-    }
-    if (v < spec->low || v > spec->high) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "%s: %s is not between %" PRIu64 " and %" PRIu64, spec->name, value,
-                         spec->low, spec->high);
-    }
+    replog_error why;
+    if (quantity_parse(value, unit, spec->low, spec->high, &v, &why) != REPLOG_OK)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: %s", spec->name, why.text);
+    for (size_t i = 0; i < sizeof plausible / sizeof plausible[0]; i++)
+        if (strcmp(plausible[i].name, spec->name) == 0 &&
+            quantity_is_doubtful(value, unit, plausible[i].value, &why))
+            set_doubt(o, spec, why.text);
     memcpy((char *)o + spec->offset, &v, sizeof v);
     return REPLOG_OK;
 }
@@ -296,11 +243,14 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
     static const char *const switches[] = {"off", "on", "false", "true", "no",
                                            "yes", "0",  "1",     NULL};
     int index;
+    char level[16] = "";
+    for (size_t i = 0; value[i] && i + 1 < sizeof level; i++)
+        level[i] = (char)tolower((unsigned char)value[i]);
     if (spec->kind == KIND_SYNC && parse_word(value, syncs, &index)) {
         o->sync = (replog_sync_mode)index;
         return REPLOG_OK;
     }
-    if (spec->kind == KIND_LEVEL && log_parse_level(value, &o->log_level)) return REPLOG_OK;
+    if (spec->kind == KIND_LEVEL && log_parse_level(level, &o->log_level)) return REPLOG_OK;
     if (spec->kind == KIND_FORMAT && parse_word(value, formats, &index)) {
         o->log_format = (enum log_format)index;
         return REPLOG_OK;
@@ -322,15 +272,13 @@ static replog_status set_word(const struct spec *spec, struct options *o, const 
 /* Sets one option, from the file, the command line or the defaults. */
 static replog_status set_option(const struct spec *spec, struct options *o, const char *value,
                                 replog_error *err) {
-    if (spec->kind == KIND_NUMBER || spec->kind == KIND_SIZE) {
+    set_doubt(o, spec, NULL);
+    if (spec->kind == KIND_NUMBER || spec->kind == KIND_SIZE || spec->kind == KIND_DURATION) {
         return set_integer(spec, o, value, err);
     }
     if (spec->kind == KIND_CLUSTER) return options_parse_cluster(value, &o->cluster, err);
-    if (spec->kind == KIND_JOIN) {
-        o->join.n_members = 0; /* the command line replaces the value from the file */
-        return options_parse_join(value, &o->join, err);
-    }
-    if (spec->kind != KIND_TEXT) return set_word(spec, o, value, err);
+    if (spec->kind == KIND_JOIN) return options_parse_join(value, &o->join, err);
+    if (!spec->size_bytes) return set_word(spec, o, value, err);
     size_t n = strlen(value);
     if (n == 0 || n >= spec->size_bytes) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: must have 1 to %zu characters",
@@ -375,7 +323,7 @@ static void set_defaults(struct options *o) {
 static const struct spec *find_spec(const char *name) {
     for (size_t i = 0; i < N_SPECS; i++) {
         const char *a = specs[i].name, *b = name;
-        while (*a && (*a == *b || (*a == '_' && *b == '-'))) a++, b++;
+        while (*a && (*a == tolower((unsigned char)*b) || (*a == '_' && *b == '-'))) a++, b++;
         if (*a == '\0' && *b == '\0') return &specs[i];
     }
     return NULL;
@@ -386,32 +334,59 @@ static const struct spec *find_spec(const char *name) {
 struct file_state {
     struct options *options;
     bool seen[N_SPECS];
-    int last; /* index of the last key: a list of members may continue on the next line */
+    const struct spec *last; /* of the last entry, or NULL */
 };
 
-static replog_status take_entry(void *user, const char *section, const char *name,
-                                const char *value, replog_error *err) {
-    struct file_state *f = user;
-    if (strcmp(section, "replogd") != 0)
+static bool is_list(const struct spec *spec) {
+    return spec && (spec->kind == KIND_CLUSTER || spec->kind == KIND_JOIN);
+}
+
+static bool continues(void *user, const char *name) {
+    const struct file_state *f = user;
+    return is_list(f->last) && !find_spec(name);
+}
+
+static replog_status set_path(const struct spec *spec, struct options *o,
+                              const struct ini_entry *entry, replog_error *err) {
+    const char *path = path_value(entry);
+    if (!path)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%s\" is in section [%s]; only [replogd] is supported", name, section);
-    const struct spec *spec = find_spec(name);
-    if (!spec) return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"", name);
-    int index = (int)(spec - specs);
-    bool continues = spec->kind == KIND_CLUSTER && f->last == index;
-    if (f->seen[index] && !continues)
+                         "%s: the closing quote is missing, or text follows it", spec->name);
+    replog_status status = set_option(spec, o, path, err);
+    if (strcmp(path, entry->value) != 0) {
+        char hint[OPTIONS_DOUBT_BYTES];
+        (void)snprintf(hint, sizeof hint,
+                       "quotes or # count as a part of the path %.100s: if that is meant, put all "
+                       "of it in quotes",
+                       path);
+        set_doubt(o, spec, hint);
+    }
+    return status;
+}
+
+static replog_status take_entry(void *user, const struct ini_entry *entry, replog_error *err) {
+    struct file_state *f = user;
+    if (strcasecmp(entry->section, "replogd") != 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%.60s\" is in section [%s]; put the line [replogd] above it",
+                         entry->name ? entry->name : entry->value, entry->section);
+    const struct spec *spec = entry->name ? find_spec(entry->name) : f->last;
+    if (!spec) return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"", entry->name);
+    bool goes_on = !entry->name || (spec->kind == KIND_CLUSTER && f->last == spec);
+    if (f->seen[spec - specs] && !goes_on)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is given twice", spec->name);
-    f->seen[index] = true;
-    f->last = index;
-    return set_option(spec, f->options, value, err);
+    f->seen[spec - specs] = true;
+    f->last = spec;
+    if (spec->kind == KIND_JOIN && !goes_on) f->options->join.n_members = 0;
+    if (is_list(spec) && !entry->value[0]) return REPLOG_OK; /* it begins on the next line */
+    if (spec->kind == KIND_PATH) return set_path(spec, f->options, entry, err);
+    return set_option(spec, f->options, entry->value, err);
 }
 
 replog_status options_read_file(const char *path, struct options *options, replog_error *err) {
-    static const struct ini_format format = {.kind = "configuration file",
-                                             .long_line =
-                                                 "continue a long cluster on indented lines",
-                                             .take = take_entry};
-    struct file_state f = {.options = options, .last = -1};
+    static const struct ini_format format = {
+        .kind = "configuration file", .continues = continues, .take = take_entry};
+    struct file_state f = {.options = options};
     return ini_file_read(path, &format, &f, err);
 }
 
@@ -448,6 +423,7 @@ static size_t value_bytes(const struct spec *spec) {
         return sizeof(enum retain_beyond);
     case KIND_NUMBER:
     case KIND_SIZE:
+    case KIND_DURATION:
         return sizeof(uint64_t);
     default:
         return 0;
@@ -458,7 +434,7 @@ static bool is_same(const struct spec *spec, const struct options *a, const stru
     if (spec->kind == KIND_CLUSTER) return have_same_members(&a->cluster, &b->cluster);
     if (spec->kind == KIND_JOIN) return have_same_members(&a->join, &b->join);
     const char *in_a = (const char *)a + spec->offset, *in_b = (const char *)b + spec->offset;
-    if (spec->kind == KIND_TEXT) return strcmp(in_a, in_b) == 0;
+    if (spec->size_bytes) return strcmp(in_a, in_b) == 0;
     return memcmp(in_a, in_b, value_bytes(spec)) == 0;
 }
 
@@ -513,7 +489,10 @@ void options_usage(FILE *out) {
                        "\n"
                        "After SIGHUP, the process reads the file of --config again, and changes\n"
                        "the options with a *. All others need a restart.\n"
-                       "Sizes may end in K, M or G.\n"
+                       "\n"
+                       "A SIZE is like 4096, 64M, 1.5G or 1GiB. K, M, G, T and P are powers of\n"
+                       "1024 in each spelling. A DURATION is like 500ms, 5s, 90m, 1h30m or 7d.\n"
+                       "Numbers without a unit are bytes and milliseconds.\n"
                        "\n"
                        "Environment:\n"
                        "  NOTIFY_SOCKET  set by systemd; receives the state of the process\n"
@@ -650,13 +629,14 @@ static replog_status take_flag(int flag, const char *value, bool first_pass, boo
         *cluster_seen = true;
         o->cluster.n_members = 0; /* replaces the value from the file */
     }
+    if (spec->kind == KIND_JOIN) o->join.n_members = 0;
     replog_error why;
     replog_status st = set_option(spec, o, value, &why);
     return st == REPLOG_OK ? st : error_set(err, st, "on the command line: %s", why.text);
 }
 
-enum options_outcome options_parse(int argc, char **argv, struct options *options,
-                                   replog_error *err) {
+static enum options_outcome parse(int argc, char **argv, struct options *options,
+                                  replog_error *err) {
     struct option table[N_SPECS + 4];
     char names[N_SPECS][40];
     make_table(table, names);
@@ -697,4 +677,15 @@ enum options_outcome options_parse(int argc, char **argv, struct options *option
     if (check_together(options, &why) == REPLOG_OK) return OPTIONS_RUN;
     (void)error_set(err, why.status, "%s%s%s", file ? file : "", file ? ": " : "", why.text);
     return OPTIONS_REFUSED;
+}
+
+enum options_outcome options_parse(int argc, char **argv, struct options *options,
+                                   replog_error *err) {
+    replog_error why;
+    enum options_outcome outcome = parse(argc, argv, options, &why);
+    if (outcome != OPTIONS_REFUSED) return outcome;
+    char text[sizeof why.text];
+    visible_copy(text, sizeof text, why.text);
+    (void)error_set(err, why.status, "%s", text);
+    return outcome;
 }

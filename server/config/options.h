@@ -13,10 +13,13 @@
 #include "replog/status.h"
 #include "replog/wal.h"
 #include "record/config.h"
+#include "server/config/member_list.h"
 
 enum {
     OPTIONS_ADDRESS_BYTES = CONFIG_MAX_ADDRESS + 1,
-    OPTIONS_PATH_BYTES = 3072 /* leaves room for file names within PATH_MAX */
+    OPTIONS_PATH_BYTES = 3072, /* leaves room for file names within PATH_MAX */
+    OPTIONS_MAX_DOUBTS = 16,
+    OPTIONS_DOUBT_BYTES = 200
 };
 
 /* The limits that a record must exceed to be dropped, if both are set (retention.h). */
@@ -48,6 +51,12 @@ struct options {
     uint64_t store_write_buffer_bytes, store_block_cache_bytes;
     uint64_t max_connections, max_calls, max_readers, max_message_bytes, max_metadata_bytes;
     uint64_t scrub_start_ms;
+    /* Values that are valid, but probably not meant. The entries up to n_doubts are in use. */
+    struct options_doubt {
+        const char *name; /* static */
+        char hint[OPTIONS_DOUBT_BYTES];
+    } doubts[OPTIONS_MAX_DOUBTS];
+    size_t n_doubts;
 };
 
 enum options_outcome {
@@ -60,6 +69,9 @@ enum options_outcome {
 enum options_outcome options_parse(int argc, char **argv, struct options *options,
                                    replog_error *err);
 
+/* Logs the values that are probably not meant. `log` may be NULL. */
+void options_warn(const struct options *options, struct logger *log);
+
 enum { OPTIONS_NAMES_BYTES = 1024 }; /* enough for the names of all options */
 /* Takes over those options of `fresh` that can change while the process runs. Writes their names to
  * `changed`, and the names of other options that differ to `waiting`. Both have space for
@@ -71,11 +83,6 @@ void options_update(struct options *options, const struct options *fresh, char *
  * error text, and NOT_FOUND or another status if the file cannot be read. */
 replog_status options_read_file(const char *path, struct options *options, replog_error *err);
 
-/* Parses "1=HOST:PORT,2=HOST:PORT" and adds the members in order of their ids. Returns
- * INVALID_ARGUMENT if malformed. */
-replog_status options_parse_cluster(const char *text, struct config *cluster, replog_error *err);
-/* Parses "HOST:PORT,HOST:PORT" and adds the addresses. Returns INVALID_ARGUMENT if malformed. */
-replog_status options_parse_join(const char *text, struct config *join, replog_error *err);
 /* Splits "HOST:PORT" or "[V6]:PORT". `host` must have space for OPTIONS_ADDRESS_BYTES. Returns
  * false if malformed. */
 bool options_split_address(const char *address, char *host, uint16_t *port);

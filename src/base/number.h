@@ -1,4 +1,4 @@
-/* number.h: numbers and sizes in texts of users. Thread-safe. */
+/* number.h: numbers, sizes and durations in texts of users. Thread-safe. */
 #ifndef BASE_NUMBER_H
 #define BASE_NUMBER_H
 
@@ -10,8 +10,28 @@
 /* Parses the digits at the beginning of a text, and sets *rest to the character after them. Returns
  * false if there are none, or if the number is too large. */
 bool number_parse(const char *text, uint64_t *value, const char **rest);
-/* Parses a size such as "64M"; K, M and G are powers of 1024. Returns INVALID_ARGUMENT if
- * malformed. */
-replog_status size_parse(const char *text, uint64_t *value, replog_error *err);
+
+/* The unit of a value, which is also that of a number without one. */
+enum quantity_unit { UNIT_NONE, UNIT_BYTES, UNIT_MS, UNIT_SECONDS, UNIT_DAYS };
+
+/* Parses a value from `low` to `high` in `unit`:
+ *
+ *   UNIT_NONE   digits
+ *   UNIT_BYTES  "4096", "64M", "1.5 GiB", "1gb". K, M, G, T and P are powers of 1024 in each
+ *               spelling. A fraction of a byte is dropped.
+ *   others      "500", "5s", "1.5h", "1h30m", "7 days". The result must be a whole number.
+ *
+ * Returns INVALID_ARGUMENT with the text, the cause and the range, and then leaves *value alone. */
+replog_status quantity_parse(const char *text, enum quantity_unit unit, uint64_t low, uint64_t high,
+                             uint64_t *value, replog_error *err);
+
+enum { QUANTITY_BYTES = 32 };
+/* Writes a value in the largest unit that divides it, as in "64M" or "90m". Returns `text`. */
+const char *quantity_format(uint64_t value, enum quantity_unit unit, char text[QUANTITY_BYTES]);
+
+/* Returns true if the text of a size or duration has no unit, and its value is between 0 and
+ * `plausible`, both excluded. The user has then probably meant another unit. Writes a hint. */
+bool quantity_is_doubtful(const char *text, enum quantity_unit unit, uint64_t plausible,
+                          replog_error *hint);
 
 #endif

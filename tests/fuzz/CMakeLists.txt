@@ -45,7 +45,8 @@ replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
-            ${CMAKE_SOURCE_DIR}/client/cli/common/report.c)
+            ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/terminal.c)
 replog_fuzz(h2_server replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(service replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(h2_client replog_rpc SOURCES ${one_thread})

@@ -20,7 +20,7 @@ static void check_rules(const struct access_rules *rules) {
     for (size_t i = 0; i < rules->n; i++) {
         const struct access_rule *rule = &rules->rules[i];
         CHECK(rule->name[0] && memchr(rule->name, 0, sizeof rule->name));
-        CHECK(rule->role < ROLE_MEMBER);
+        CHECK(rule->role < ROLE_MEMBER || !rule->is_token);
     }
 }
 
@@ -29,6 +29,13 @@ static bool names_member(const char *units) {
     char text[RPC_UNITS_BYTES + 3];
     snprintf(text, sizeof text, "\n%s\n", units);
     return strstr(text, "\nmember\n") != NULL;
+}
+
+/* Returns true if a rule with exactly this name gives the role member. */
+static bool makes_member(const struct access_rules *rules, const char *name) {
+    for (size_t i = 0; i < rules->n; i++)
+        if (rules->rules[i].role == ROLE_MEMBER && !strcmp(rules->rules[i].name, name)) return true;
+    return false;
 }
 
 static void check_decision(const struct access_rules *rules, const struct access_request *r) {
@@ -41,13 +48,14 @@ static void check_decision(const struct access_rules *rules, const struct access
     bool has_credentials = r->identity || r->authorization;
     CHECK(has_credentials || r->trusts_anonymous);
     if (has_credentials && (method->role == ROLE_MEMBER || r->forwarded_by))
-        CHECK(!r->authorization && names_member(r->identity->units));
+        CHECK(!r->authorization &&
+              (names_member(r->identity->units) || makes_member(rules, r->identity->name)));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     static struct access_rules rules;
     struct fuzz f = {data, size_bytes};
-    struct rpc_identity identity;
+    struct rpc_identity identity = {0};
     char path[64];
     size_t n_methods;
     replog_error err = {0};

@@ -39,11 +39,12 @@ static void check_options(const struct options *o) {
         self |= o->cluster.members[i].id == o->id;
         CHECK(i == 0 || o->cluster.members[i].id > o->cluster.members[i - 1].id);
     }
-    CHECK(self && o->cluster.n_members <= CONFIG_MAX_MEMBERS && o->dir[0]);
+    CHECK(self || (o->cluster.n_members == 0 && o->join.n_members > 0));
+    CHECK(o->cluster.n_members <= CONFIG_MAX_MEMBERS && o->dir[0]);
     CHECK(memchr(o->dir, 0, sizeof o->dir) && memchr(o->listen, 0, sizeof o->listen));
     CHECK(options_split_address(o->listen, host, &port));
-    CHECK(o->insecure || options_is_loopback(o->listen));
-    CHECK(!o->http[0] || o->insecure || options_is_loopback(o->http));
+    CHECK(o->insecure || o->tls_cert[0] || options_is_loopback(o->listen));
+    CHECK(!o->http[0] || o->insecure || o->tls_cert[0] || options_is_loopback(o->http));
     within(o->segment_bytes, 64 << 10, 1 << 30);
     within(o->pool_segments, 1, 64);
     within(o->heartbeat_ms, 10, 10000);

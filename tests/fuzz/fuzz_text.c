@@ -1,5 +1,6 @@
 /* Tests the parsers of small texts: addresses and lists of them on client and server, sizes, gRPC
  * timeouts and percent-encoded messages. Each parser gets the whole input. */
+#include "base/time_text.h"
 #include "fuzz.h"
 #include "client/lib/client_impl.h"
 #include "rpc/grpc_text.h"
@@ -75,7 +76,17 @@ static void clusters(const char *text) {
     } else {
         CHECK(err.text[0] && cluster.n_members == 0);
     }
-    if (size_parse(text, &value, &err) == REPLOG_OK) CHECK(text[0] >= '0' && text[0] <= '9');
+    for (enum quantity_unit unit = UNIT_NONE; unit <= UNIT_DAYS; unit++) {
+        char shown[QUANTITY_BYTES];
+        uint64_t again;
+        if (quantity_parse(text, unit, 0, UINT64_MAX, &value, &err) != REPLOG_OK) continue;
+        CHECK((text[0] >= '0' && text[0] <= '9') || text[0] == '.');
+        quantity_format(value, unit, shown);
+        CHECK(!quantity_parse(shown, unit, 0, UINT64_MAX, &again, &err) && again == value);
+    }
+    enum time_doubt doubt;
+    if (time_parse(text, UINT64_C(1798279200000000), &value, &doubt, &err) == REPLOG_OK)
+        CHECK(value < UINT64_C(254000000000000000)); /* the year 10000 */
 }
 
 static void grpc(const uint8_t *bytes, size_t n, const char *text) {

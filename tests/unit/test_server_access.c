@@ -186,8 +186,10 @@ static void file_errors_name_the_line(void **state) {
         {"[certificates]\na = read x\n", ":2: \"x\" after the role"},
         {"[certificates]\n = read\n", ":2: a name must have 1 to 127 characters"},
         {"[certificates]\na = read\nb = read\na = admin\n", ":4: \"a\" has two rules"},
-        {"[certificates]\na = read\n  b = read\n", ":3: \"a\" has two rules, or this line begins"},
-        {"[certificates]\na = read\n# c\n  admin\n", ":4: \"a\" has two rules, or this line"},
+        {"[certificates]\na = read\n# c\n  admin\n", ":4: neither"},
+        {"[certificates] a = none\n", ":1: name = value needs a line of its own"},
+        {"[certificates]\ncerts/client.crt = none\n", ":2: certs/client.crt is the name of a file"},
+        {"[certificates]\n; old\ra = admin\n", ":3: a CR without LF precedes this rule"},
         {"[tokens]\na = read\n", ":2: token \"a\" needs ROLE and the SHA-256"},
         {"[tokens]\na = read " HASH "0\n", ":2: token \"a\" needs"},
         {"[tokens]\na = read 2bb80d\n", ":2: token \"a\" needs"},
@@ -200,6 +202,60 @@ static void file_errors_name_the_line(void **state) {
             fail_msg("\"%s\" does not contain \"%s\"", err.text, cases[i].words);
     }
     assert_int_equal(access_rules_read("/nowhere/at/all", &rules, &err), REPLOG_NOT_FOUND);
+}
+
+static enum role role_after(const char *lines, const char *name, const char *units) {
+    char text[300];
+    struct rpc_identity identity = {.serial = "serial:0A"};
+    struct access_caller caller;
+    (void)snprintf(text, sizeof text, "[Certificates]\n%s", lines);
+    (void)snprintf(identity.name, sizeof identity.name, "%s", name);
+    (void)snprintf(identity.units, sizeof identity.units, "%s\n", units);
+    read_rules(text);
+    assert_int_equal(
+        access_identify(&rules, &(struct access_request){.identity = &identity}, &caller, &err),
+        REPLOG_OK);
+    return caller.role;
+}
+
+static void similar_names_block_but_give_no_role(void **state) {
+    (void)state;
+    static const char *const names[] = {
+        "Laptop",        "\"laptop\"",         "'laptop'",     "laptop.crt",  "certs/LAPTOP.pem",
+        "\"CN=laptop\"", "\u201claptop\u201d", "laptop\u00a0", "\ufefflaptop"};
+    char lines[200];
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        (void)snprintf(lines, sizeof lines, "%s = none\n", names[i]);
+        assert_int_equal(role_after(lines, "laptop", "admin"), ROLE_NONE);
+        assert_int_equal(role_after(lines, "laptop2", "admin"), ROLE_ADMIN);
+        (void)snprintf(lines, sizeof lines, "%s = none\nlaptop = admin\n", names[i]);
+        assert_int_equal(role_after(lines, "laptop", "read"), ROLE_NONE);
+        (void)snprintf(lines, sizeof lines, "%s = append\n", names[i]);
+        assert_int_equal(role_after(lines, "laptop", "admin"), ROLE_APPEND);
+        assert_int_equal(role_after(lines, "laptop", "read"), ROLE_READ);
+    }
+    assert_int_equal(role_after("J\u00d6RG = none", "j\u00f6rg", "read"), ROLE_NONE);
+    assert_int_equal(role_after("Ann = read\nann = admin", "ann", ""), ROLE_ADMIN);
+    assert_int_equal(role_after("\"a\" = none", "\"a\"", "read"), ROLE_NONE);
+    read_rules("[certificates]\nBilling = admin\n");
+    assert_decided((struct access_request){LOG_CALL("Truncate"), .identity = &appender},
+                   REPLOG_PERMISSION_DENIED,
+                   "Truncate needs the role admin; \"billing\" has append; the rule for Billing "
+                   "gives no role: write the exact name, without quotes");
+}
+
+static void rules_are_read_as_people_write_them(void **state) {
+    (void)state;
+    static const char *const blocks[] = {"b = read\r\n  a = None # lost\r\n", "; c\ra = 'none'\r",
+                                         "a: none # was = admin", "\tSerial:a = NONE ; lost"};
+    for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
+        assert_int_equal(role_after(blocks[i], "a", "admin"), ROLE_NONE);
+    assert_int_equal(role_after("a #1 = read", "a #1", ""), ROLE_READ);
+    assert_int_equal(role_after(" \"a=b ;c\" = read", "a=b ;c", ""), ROLE_READ);
+    read_rules("[TOKENS]\n  new = \"Read " HASH "\" # ours\n  old = none " HASH "\n");
+    assert_decided((struct access_request){LOG_CALL("Status"), .authorization = TOKEN},
+                   REPLOG_PERMISSION_DENIED,
+                   "Status needs the role read; \"token:old\" has no role");
 }
 
 static void the_number_of_rules_is_limited(void **state) {
@@ -344,6 +400,8 @@ int main(void) {
         cmocka_unit_test_setup(callers_without_credentials_may_be_trusted, no_rules),
         cmocka_unit_test_setup(the_file_replaces_roles, no_rules),
         cmocka_unit_test_setup(file_errors_name_the_line, no_rules),
+        cmocka_unit_test_setup(similar_names_block_but_give_no_role, no_rules),
+        cmocka_unit_test_setup(rules_are_read_as_people_write_them, no_rules),
         cmocka_unit_test_setup(the_number_of_rules_is_limited, no_rules),
         cmocka_unit_test_setup(the_example_is_valid, no_rules),
         cmocka_unit_test_setup(a_changed_file_is_read_again, no_rules),

@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "base/number.h"
 #include "server/config/options.h"
 
 static replog_error err;
@@ -103,16 +103,26 @@ static void file_errors_name_line_and_key(void **state) {
         {"[replogd]\nid = 1\nid = 2\n", ":3: \"id\" is given twice"},
         {"[replogd]\nnonsense\n", ":2: neither"},
         {"[replogd]\nsegment_bytes = 12Q\n", "is not a size"},
-        {"[replogd]\nsegment_bytes = 1K\n", "not between 65536"},
+        {"[replogd]\nsegment_bytes = 1K\n", "1K is not between 64K and 1G"},
         {"[replogd]\ncluster = 1=127.0.0.1\n", "not of the form ID=HOST:PORT"},
+        {"[replogd]\nretain_ms = 1M\n", ":2: retain_ms: \"1M\" is not a duration from 0 to"},
+        {"[replogd]\nelection_ms = 5\n", "5 milliseconds is not between 50ms and 1m"},
+        {"[replogd]\r\rid = 1\r\n  ID = 2\n", ":4: \"id\" is given twice"},
+        {"[replogd] id = 1\n", ":1: name = value needs a line of its own"},
+        {"[replogd]\ndir = \"/no/where\n", ":2: dir: the closing quote is missing"},
+        {"[replogd]\ndir = /a\n  /b\n", ":3: neither"},
+        {"[replogd]\ncluster = 1=a:1 2=b:2\n", "has a space"},
+        {"[replogd]\njoin = http://a:1\n", "has a scheme"},
+        {"[replogd]\njoin = ,\n", "--join is empty"},
+        {"[replogd]\n\033[2J = 1\n", "unknown key \"\\x1b[2J\""},
         {"[replogd]\nscrub = perhaps\n", "must be one of on|off"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         write_file(cases[i].text);
         assert_refused(parse(&o, "--config", file_path, NULL), cases[i].words);
     }
-    char line[600] = "[replogd]\ndir = ";
-    memset(line + strlen(line), 'x', 400);
+    char line[5000] = "[replogd]\ndir = ";
+    memset(line + strlen(line), 'x', 4000);
     write_file(line);
     assert_refused(parse(&o, "--config", file_path, NULL), ":2: the line is longer than");
     assert_refused(parse(&o, "--config", "/nowhere/at/all", NULL), "/nowhere/at/all");
@@ -186,15 +196,97 @@ static void tls_needs_three_files(void **state) {
     assert_refused(parse(&o, MINIMUM, "--tls-cert", "c", "--tls-key", "k", NULL), "--tls-ca is");
 }
 
-static void sizes_do_not_overflow(void **state) {
+/* Writes a file with other line ends, in UTF-8 or in UTF-16 with either order of bytes. */
+static void write_variant(const char *latin1, const char *line_end, int encoding) {
+    FILE *f = fopen(file_path, "w");
+    assert_non_null(f);
+    fputs((const char *[]){"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"}[encoding], f);
+    for (const char *at = latin1; *at; at++) {
+        for (const char *c = *at == '\n' ? line_end : (char[]){*at, 0}; *c; c++) {
+            if (encoding == 2) fputc(0, f);
+            fputs(encoding == 0 && *c == '\xe4' ? "\xc3\xa4" : (char[]){*c, 0}, f);
+            if (encoding == 1) fputc(0, f);
+        }
+    }
+    assert_int_equal(fclose(f), 0);
+}
+
+static void files_are_read_as_people_write_them(void **state) {
     (void)state;
-    uint64_t v;
-    assert_int_equal(size_parse("0", &v, NULL), REPLOG_OK);
-    assert_int_equal(size_parse("17179869183G", &v, NULL), REPLOG_OK);
-    assert_int_equal(size_parse("17179869184G", &v, NULL), REPLOG_INVALID_ARGUMENT);
-    assert_int_equal(size_parse("1KB", &v, NULL), REPLOG_INVALID_ARGUMENT);
-    assert_int_equal(size_parse("", &v, NULL), REPLOG_INVALID_ARGUMENT);
-    assert_int_equal(size_parse("-1", &v, NULL), REPLOG_INVALID_ARGUMENT);
+    struct options o;
+    for (int i = 0; i < 9; i++) {
+        write_variant(
+            "  [ Replogd ] # us\n\tID = '1' # me\n  Cluster =\n    1 = 127.0.0.1:1 , ; a\n"
+            "  # b\n    \"2=b:2,\"\n  join = a:1 ,\n    [::1]:2, dir2:3,\n"
+            "  Dir: \"/no/b\xe4r ; #1\" # c\n  retain-ms = 7d\n  retain_bytes = 1.5 GiB\n"
+            "  LOG_LEVEL = Warn\n  scrub = OFF\n  tls_ca = /no/a #c\n"
+            "  tls_key = /no/k;1\n  tls_cert = /no/c#1 ; d",
+            (const char *[]){"\n", "\r\n", "\r"}[i % 3], i / 3);
+        if (parse(&o, "--config", file_path, NULL) != OPTIONS_RUN) fail_msg("%s", err.text);
+        assert_int_equal(o.cluster.n_members, 2);
+        assert_string_equal(o.listen, "127.0.0.1:1");
+        assert_int_equal(o.join.n_members, 3);
+        assert_string_equal(o.join.members[1].address, "[::1]:2");
+        assert_string_equal(o.dir, "/no/b\xc3\xa4r ; #1");
+        assert_string_equal(o.tls_ca, "/no/a");
+        assert_string_equal(o.tls_key, "/no/k;1");
+        assert_string_equal(o.tls_cert, "/no/c#1");
+        assert_int_equal(o.retain_ms, 7 * 86400000);
+        assert_int_equal(o.retain_bytes, 3 << 29);
+        assert_int_equal(o.log_level, LOG_WARN);
+        assert_false(o.scrub);
+        assert_int_equal(o.n_doubts, 0);
+    }
+    assert_int_equal(parse(&o, "--config", file_path, "--join", " x:1, ", NULL), OPTIONS_RUN);
+    assert_int_equal(o.join.n_members, 1);
+}
+
+static void a_path_of_version_0_3_is_still_found(void **state) {
+    (void)state;
+    static const char *const cases[][3] = {/* written, new meaning (NULL: refused), old meaning */
+                                           {"a # b ; c", "a", "a # b"}, {"\"a\"", "a", "\"a\""},
+                                           {"'a' #b", "a", "'a' #b"},   {"\"a ;b\"", "a ;b", "\"a"},
+                                           {"'a", NULL, "'a"},          {"#a", NULL, "#a"},
+                                           {"a #2", "a #2", "a #2"}};
+    char dir[] = "/tmp/test_server_paths_XXXXXX", text[200];
+    struct options o;
+    assert_int_equal(chdir(mkdtemp(dir)), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        (void)snprintf(text, sizeof text, "[replogd]\nid=1\ncluster=1=localhost:1\ndir = %s\n",
+                       cases[i][0]);
+        write_file(text);
+        assert_int_equal(parse(&o, "--config", file_path, NULL),
+                         cases[i][1] ? OPTIONS_RUN : OPTIONS_REFUSED);
+        if (cases[i][1]) assert_string_equal(o.dir, cases[i][1]);
+        assert_int_equal(mkdir(cases[i][2], 0700), 0);
+        assert_int_equal(parse(&o, "--config", file_path, NULL), OPTIONS_RUN);
+        assert_string_equal(o.dir, cases[i][2]);
+        assert_int_equal(o.n_doubts, strcmp(cases[i][0], "'a") != 0);
+        assert_int_equal(rmdir(cases[i][2]), 0);
+    }
+    assert_int_equal(chdir("/") | rmdir(dir), 0);
+}
+
+static char logged[400];
+static void on_log(enum log_level level, const char *text) {
+    assert_int_equal(level, LOG_WARN);
+    (void)snprintf(logged, sizeof logged, "%s", text);
+}
+
+static void implausible_numbers_are_pointed_out(void **state) {
+    (void)state;
+    struct options o;
+    write_file("[replogd]\nretain_ms = 7\nabsent_limit = 0\nretain_bytes = 7B\n");
+    assert_int_equal(parse(&o, MINIMUM, "--config", file_path, NULL), OPTIONS_RUN);
+    assert_int_equal(o.retain_ms, 7);
+    log_set_hook(on_log);
+    options_warn(&o, NULL);
+    log_set_hook(NULL);
+    assert_string_equal(logged, "setting_doubtful setting=retain_ms hint=\"7 means 7 milliseconds: "
+                                "add a unit, as in 7ms or 7s\"");
+    assert_int_equal(parse(&o, MINIMUM, "--config", file_path, "--retain-ms", "7ms", NULL),
+                     OPTIONS_RUN);
+    assert_int_equal(o.n_doubts, 0);
 }
 
 static void at_most_fifteen_members(void **state) {
@@ -277,7 +369,9 @@ int main(void) {
         cmocka_unit_test(only_loopback_without_insecure),
         cmocka_unit_test(given_addresses_can_be_reached),
         cmocka_unit_test(tls_needs_three_files),
-        cmocka_unit_test(sizes_do_not_overflow),
+        cmocka_unit_test(files_are_read_as_people_write_them),
+        cmocka_unit_test(a_path_of_version_0_3_is_still_found),
+        cmocka_unit_test(implausible_numbers_are_pointed_out),
         cmocka_unit_test(at_most_fifteen_members),
         cmocka_unit_test(some_options_change_while_the_process_runs),
         cmocka_unit_test(help_marks_the_options_that_can_change),

@@ -35,7 +35,7 @@ int cmd_health(struct cli *cli, int argc, char **argv) {
     if (cli_option(cli, argc, argv, own) != -1) return CLI_USAGE;
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("health", "unexpected argument '%s'", argv[optind]);
-    if (strchr(cli->endpoints, ','))
+    if (!cli_one_endpoint(cli))
         return cli_usage("health", "there are several endpoints: name one with -e HOST:PORT");
     replog_error err;
     bool is_serving = false;

@@ -15,7 +15,7 @@ const char help_log_level[] =
     "some time, or after a restart, its setting log_level applies again. To change that\n"
     "one, edit the settings and send SIGHUP. With TLS, the command needs the role admin.\n"
     "\n"
-    "      --seconds N  duration of the change (default 600, at most 86400)\n"
+    "      --seconds N  duration of the change, also like 30m (default 600, at most 86400)\n"
     "\n"
     "JSON:\n"
     "  endpoint  a member that has changed its level\n"
@@ -48,7 +48,8 @@ int cmd_log_level(struct cli *cli, int argc, char **argv) {
     uint64_t seconds = LOG_LEVEL_DEFAULT_S;
     enum log_level level;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
-        if (option == '?' || !cli_number("--seconds", optarg, 1, LOG_LEVEL_MAX_S, &seconds))
+        if (option == '?' ||
+            !cli_quantity("--seconds", optarg, UNIT_SECONDS, 1, LOG_LEVEL_MAX_S, &seconds))
             return CLI_USAGE;
     if (cli->help) return CLI_DONE;
     if (argc - optind != 1 || !log_parse_level(argv[optind], &level))

@@ -350,7 +350,7 @@ static bool parse_action(const char *name, replog_member_change *change) {
 static bool parse_incarnation(const char *text, uint64_t *incarnation) {
     char *end;
     *incarnation = strtoull(text, &end, 16);
-    return end == text + 16 && !*end && *incarnation;
+    return strspn(text, "0123456789abcdefABCDEF") == 16 && !*end && *incarnation;
 }
 
 int cmd_member(struct cli *cli, int argc, char **argv) {

@@ -146,7 +146,7 @@ int cmd_top(struct cli *cli, int argc, char **argv) {
     struct top t = {.cli = cli, .interval_ms = 1000};
     for (int c; (c = cli_option(cli, argc, argv, own)) != -1;) {
         if (c == '?') return CLI_USAGE;
-        if (c == 'i' && !cli_number("--interval", optarg, 100, 3600000, &t.interval_ms))
+        if (c == 'i' && !cli_quantity("--interval", optarg, UNIT_MS, 100, 3600000, &t.interval_ms))
             return CLI_USAGE;
         if (c == 'n' && !cli_number("--count", optarg, 1, UINT32_MAX, &t.count)) return CLI_USAGE;
     }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "base/number.h"
 #include "replog/client.h"
 
 enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
@@ -69,10 +70,16 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
 const char *const *cli_released_options(const char *command);
 /* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
+/* Does the same for a size or a duration (base/number.h). */
+bool cli_quantity(const char *name, const char *text, enum quantity_unit unit, uint64_t low,
+                  uint64_t high, uint64_t *value);
+/* Warns if a size or duration has no unit, and is less than `plausible`. */
+void cli_doubt(const char *name, const char *text, enum quantity_unit unit, uint64_t plausible);
 /* Sets cli->cluster_id. Returns false after an error message if the text is not an id. */
 bool cli_cluster_id(struct cli *cli, const char *name, const char *text);
-/* Parses a time in RFC 3339, or in seconds since 1970. Returns false if it has neither form. */
-bool cli_time(const char *text, uint64_t *time_us);
+/* Parses a time (base/time_text.h), and warns of assumptions. Returns false after an error
+ * message. */
+bool cli_time(const char *name, const char *text, uint64_t *time_us);
 /* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
 bool cli_ack(const char *text, replog_ack *ack);
 /* Sets the name of the running command, for error messages. The string is borrowed. */
@@ -98,6 +105,8 @@ void cli_offline(const struct cli *cli);
  * that the user has given. The strings are borrowed. */
 replog_client_options_v2 cli_client_options(const struct cli *cli,
                                             const replog_client_options *options);
+/* Returns false if cli->endpoints has several entries. Otherwise removes its spaces and commas. */
+bool cli_one_endpoint(struct cli *cli);
 /* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);

@@ -1,4 +1,3 @@
-#include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <linux/magic.h>
@@ -10,26 +9,37 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/long_options.h"
+#include "base/time_text.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
 
-enum { MAX_OPTIONS = 32 };
+enum { MAX_OPTIONS = 32, PLAUSIBLE_TIMEOUT_MS = 100 };
 
 const char cli_default_endpoints[] = "127.0.0.1:7401";
 
+bool cli_quantity(const char *name, const char *text, enum quantity_unit unit, uint64_t low,
+                  uint64_t high, uint64_t *value) {
+    replog_error err;
+    if (quantity_parse(text, unit, low, high, value, &err) == REPLOG_OK) return true;
+    cli_usage(NULL, "%s: %s", name, err.text);
+    return false;
+}
+
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value) {
-    char *end = NULL;
-    errno = 0;
-    unsigned long long v = strtoull(text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || *end || errno || v < low || v > high) {
-        cli_usage(NULL, "%s needs a whole number from %" PRIu64 " to %" PRIu64 ", got '%s'", name,
-                  low, high, text);
-        return false;
-    }
-    *value = v;
-    return true;
+    if (quantity_parse(text, UNIT_NONE, low, high, value, NULL) == REPLOG_OK) return true;
+    cli_usage(NULL, "%s needs a whole number from %" PRIu64 " to %" PRIu64 ", got '%s'", name, low,
+              high, text);
+    return false;
+}
+
+void cli_doubt(const char *name, const char *text, enum quantity_unit unit, uint64_t plausible) {
+    replog_error hint;
+    if (quantity_is_doubtful(text, unit, plausible, &hint))
+        fprintf(stderr, "replog: warning: %s %s\n", name, hint.text);
 }
 
 bool cli_cluster_id(struct cli *cli, const char *name, const char *text) {
@@ -92,7 +102,8 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
             cli->json = true;
             break;
         case 1003:
-            if (!cli_number("--timeout", optarg, 1, UINT32_MAX, &ms)) return '?';
+            if (!cli_quantity("--timeout", optarg, UNIT_MS, 1, UINT32_MAX, &ms)) return '?';
+            cli_doubt("--timeout", optarg, UNIT_MS, PLAUSIBLE_TIMEOUT_MS);
             cli->timeout_ms = (uint32_t)ms;
             cli->connection_option = "--timeout";
             break;
@@ -152,6 +163,17 @@ replog_client_options_v2 cli_client_options(const struct cli *cli,
     o.base.tls_key = cli->tls_key;
     o.base.token = cli->token;
     return o;
+}
+
+bool cli_one_endpoint(struct cli *cli) {
+    static char one[ADDRESS_MAX_BYTES + 1];
+    const char *rest = cli->endpoints, *first, *second;
+    size_t n = address_list_next(&rest, &first);
+    if (address_list_next(&rest, &second)) return false;
+    if (n == strlen(cli->endpoints) || n >= sizeof one) return true;
+    snprintf(one, sizeof one, "%.*s", (int)n, first);
+    cli->endpoints = one;
+    return true;
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {
@@ -261,23 +283,25 @@ void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
     buffer_u8(line, '\t');
     buffer_append(line, op, strlen(op));
     buffer_u8(line, '\t');
-    if (e->key_bytes) buffer_append(line, e->key, e->key_bytes);
+    terminal_field(line, e->key, e->key_bytes);
     buffer_u8(line, '\t');
     if (e->op == REPLOG_OP_CHECKPOINT) {
         buffer_printf(line, "safe_seq=%" PRIu64 " drop_upto=%" PRIu64, e->safe_seq, e->drop_upto);
     } else if (e->op == REPLOG_OP_SESSION) {
-        buffer_printf(line, "session=%" PRIu64 "%s%.*s", e->session,
-                      e->session_name_bytes ? " name=" : "", (int)e->session_name_bytes,
-                      e->session_name ? e->session_name : "");
+        buffer_printf(line, "session=%" PRIu64 "%s", e->session,
+                      e->session_name_bytes ? " name=" : "");
+        terminal_field(line, e->session_name, e->session_name_bytes);
     } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
-        buffer_printf(line, "name=%s next_seq=%" PRIu64 "%s", e->consumer->name,
-                      e->consumer->next_seq, e->consumer->deleted ? " deleted" : "");
+        buffer_printf(line, "name=");
+        terminal_field(line, e->consumer->name, strlen(e->consumer->name));
+        buffer_printf(line, " next_seq=%" PRIu64 "%s", e->consumer->next_seq,
+                      e->consumer->deleted ? " deleted" : "");
     } else if (e->op == REPLOG_OP_REJECTED) {
         buffer_printf(line, "actual_seq=%" PRIu64, e->actual_seq);
     } else if (e->op == REPLOG_OP_CONFIG && e->members) {
-        buffer_append(line, e->members, strlen(e->members));
+        terminal_field(line, e->members, strlen(e->members));
     } else if (e->value_bytes) {
-        buffer_append(line, e->value, e->value_bytes);
+        terminal_field(line, e->value, e->value_bytes);
     }
 }
 
@@ -296,41 +320,20 @@ bool cli_is_in_memory(const char *dir) {
 
 /* ---- Times */
 
-/* Returns the value of two digits, or -1. */
-static int two_digits(const char *text) {
-    bool are_digits = text[0] >= '0' && text[0] <= '9' && text[1] >= '0' && text[1] <= '9';
-    return are_digits ? 10 * (text[0] - '0') + text[1] - '0' : -1;
-}
-
-bool cli_time(const char *text, uint64_t *time_us) {
-    const double max_seconds = 1e11; /* the year 5138 */
-    char *end;
-    if (strspn(text, "0123456789.") == strlen(text)) {
-        double seconds = strtod(text, &end);
-        *time_us = seconds < max_seconds ? (uint64_t)(seconds * 1e6) : 0;
-        return end != text && !*end && seconds < max_seconds;
-    }
-    struct tm utc = {0};
-    const char *at = strptime(text, "%Y-%m-%d", &utc);
-    if (!at || (*at != 'T' && *at != 't' && *at != ' ')) return false;
-    at = strptime(at + 1, "%H:%M:%S", &utc);
-    if (!at) return false;
-    double fraction = 0;
-    if (*at == '.') {
-        fraction = strtod(at, &end);
-        at = end;
-    }
-    int64_t sign = *at == '-' ? -1 : 1, hours = 0, minutes = 0;
-    if (*at == '+' || *at == '-') {
-        hours = two_digits(at + 1);
-        if (hours < 0 || hours > 23 || at[3] != ':') return false;
-        minutes = two_digits(at + 4);
-        if (minutes < 0 || minutes > 59 || at[6]) return false;
-    } else if ((*at != 'Z' && *at != 'z') || at[1]) {
+bool cli_time(const char *name, const char *text, uint64_t *time_us) {
+    char utc[CLI_TIME_BYTES];
+    enum time_doubt doubt;
+    replog_error err;
+    if (time_parse(text, clock_wall_us(), time_us, &doubt, &err) != REPLOG_OK) {
+        cli_usage(NULL, "%s: %s", name, err.text);
         return false;
     }
-    int64_t since = (int64_t)timegm(&utc) - sign * (hours * 3600 + minutes * 60);
-    *time_us = since < 0 ? 0 : (uint64_t)since * 1000000 + (uint64_t)(fraction * 1e6);
+    if (doubt == TIME_CERTAIN) return true;
+    cli_format_time(*time_us, utc);
+    fprintf(stderr, "replog: warning: %s %s means %s: %s\n", name, text, utc,
+            doubt == TIME_LOCAL
+                ? "it is local time; add Z for UTC"
+                : "it counts seconds since 1970; write 2026-12-26, or 1h for an age");
     return true;
 }
 
@@ -353,13 +356,15 @@ bool progress_due(struct progress *p) {
 void progress_line(const char *format, ...) {
     va_list args;
     va_start(args, format);
-    fputs("\r\033[K", stderr);
+    fputs("\r\033[K", terminal_raw(stderr));
     vfprintf(stderr, format, args);
     va_end(args);
 }
 
 void progress_end(const struct progress *p) {
-    if (p->on) fputs("\r\033[K", stderr);
+    if (!p->on) return;
+    fputs("\r\033[K", terminal_raw(stderr));
+    fflush(terminal_raw(stderr));
 }
 
 static volatile sig_atomic_t interrupted;

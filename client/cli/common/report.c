@@ -3,7 +3,9 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/visible.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
 
 enum { TEXT_BYTES = 2 * CLI_PATH_BYTES };
 
@@ -18,14 +20,25 @@ const char *cli_command(void) {
     return running_command;
 }
 
+/* Prints an error as one line. On a terminal, a newline in a text cannot begin another one. */
+static void print_error(replog_status status, const char *text, const char *hint) {
+    char shown[TEXT_BYTES];
+    if (terminal_is_guarded(stderr)) {
+        visible_copy(shown, sizeof shown, text);
+        text = shown;
+    }
+    fprintf(stderr, "replog: %s: %s%s\n", replog_status_name(status), text, hint);
+}
+
 int cli_usage(const char *command, const char *format, ...) {
+    char text[TEXT_BYTES], hint[64];
     va_list args;
     if (!command) command = running_command;
     va_start(args, format);
-    fprintf(stderr, "replog: %s: ", replog_status_name(REPLOG_INVALID_ARGUMENT));
-    vfprintf(stderr, format, args);
-    fprintf(stderr, "; see replog %s%s--help\n", command, *command ? " " : "");
+    vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    snprintf(hint, sizeof hint, "; see replog %s%s--help", command, *command ? " " : "");
+    print_error(REPLOG_INVALID_ARGUMENT, text, hint);
     return CLI_USAGE;
 }
 
@@ -45,7 +58,7 @@ int cli_failed(replog_status status, const char *text) {
                        : strstr(text, cli_default_endpoints) ? hint_unreachable
                                                              : "";
     fflush(stdout);
-    fprintf(stderr, "replog: %s: %s%s\n", replog_status_name(status), text, hint);
+    print_error(status, text, hint);
     return CLI_FAILED;
 }
 

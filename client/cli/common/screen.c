@@ -7,6 +7,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "client/cli/common/terminal.h"
+
 void screen_open(struct screen *s) {
     const char *term = getenv("TERM");
     if (!isatty(STDOUT_FILENO) || !term || strcmp(term, "dumb") == 0) return;
@@ -18,13 +20,13 @@ void screen_open(struct screen *s) {
     raw.c_cc[VSUSP] = raw.c_cc[VQUIT] = _POSIX_VDISABLE; /* they would bypass screen_close */
     if (s->has_keys) tcsetattr(STDIN_FILENO, TCSANOW, &raw);
     screen_measure(s);
-    fputs("\033[?1049h\033[?25l", stdout);
+    fputs("\033[?1049h\033[?25l", terminal_raw(stdout));
 }
 
 void screen_close(struct screen *s) {
     if (!s->is_open) return;
-    fputs("\033[?25h\033[?1049l", stdout);
-    fflush(stdout);
+    fputs("\033[?25h\033[?1049l", terminal_raw(stdout));
+    fflush(terminal_raw(stdout));
     if (s->has_keys) tcsetattr(STDIN_FILENO, TCSAFLUSH, &s->before);
     s->is_open = s->has_keys = false;
 }
@@ -40,18 +42,19 @@ bool screen_measure(struct screen *s) {
 }
 
 void screen_draw(const struct screen *s, const struct buffer *text, const char *style) {
+    FILE *out = terminal_raw(stdout);
     size_t at = 0;
-    printf("\033[%sm", getenv("NO_COLOR") ? "1" : style);
+    fprintf(out, "\033[%sm", getenv("NO_COLOR") ? "1" : style);
     for (unsigned row = 1; row <= s->rows; row++, at++) {
         unsigned column = 0;
-        printf("\033[%u;1H\033[K", row);
+        fprintf(out, "\033[%u;1H\033[K", row);
         for (; at < text->size_bytes && text->data[at] != '\n'; at++, column++) {
             uint8_t c = text->data[at];
-            if (column < s->columns) putchar(c >= ' ' && c <= '~' ? c : '?');
+            if (column < s->columns) putc(c >= ' ' && c <= '~' ? c : '?', out);
         }
-        if (column == 0 || row == s->rows) fputs("\033[m", stdout);
+        if (column == 0 || row == s->rows) fputs("\033[m", out);
     }
-    fflush(stdout);
+    fflush(out);
 }
 
 char screen_wait_key(struct screen *s, int timeout_ms) {

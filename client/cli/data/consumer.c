@@ -24,7 +24,7 @@ const char help_consumer[] =
     "\n"
     "      --hold             truncation waits for the consumer\n"
     "      --hold-limit SIZE  the same, but gives it up when it holds back more than SIZE of\n"
-    "                         the log (K, M, G)\n"
+    "                         the log, as in 500M or 1.5GiB\n"
     "      --from SEQ         begins at SEQ\n"
     "\n"
     "JSON:\n"
@@ -72,6 +72,8 @@ static int print_deleted(const struct cli *cli, const char *name) {
 }
 
 /* ---- Consumers */
+
+enum { PLAUSIBLE_HOLD_BYTES = 64 << 10 };
 
 struct consumer_cmd {
     struct cli *cli;
@@ -168,13 +170,14 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
                                         {"from", required_argument, NULL, 'f'},
                                         {0}};
     struct consumer_cmd cmd = {.cli = cli};
-    replog_error err;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'f' && !cli_number("--from", optarg, 1, UINT64_MAX, &cmd.consumer.next_seq))
             return CLI_USAGE;
-        if (option == 'l' && size_parse(optarg, &cmd.consumer.hold_limit_bytes, &err))
-            return cli_usage("consumer", "--hold-limit: %s", err.text);
+        if (option == 'l' && !cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX,
+                                           &cmd.consumer.hold_limit_bytes))
+            return CLI_USAGE;
+        if (option == 'l') cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
         if (option == 'l' || option == 'h' + 256) cmd.consumer.hold = true;
     }
     if (cli->help) return CLI_DONE;

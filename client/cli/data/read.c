@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
 
 const char help_read[] =
     "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"
@@ -17,7 +18,8 @@ const char help_read[] =
     "\n"
     "      --from SEQ    first record (default: the first one in the log)\n"
     "      --since TIME  begins with the first batch that was appended then or later; TIME\n"
-    "                    is like 2026-12-21T14:05:00Z, or in seconds since 1970\n"
+    "                    is like 2026-12-21T14:05:00Z, 2026-12-21 14:05 or 2026-12-21 (local\n"
+    "                    time), 1h (ago), seconds since 1970, or a time_us\n"
     "      --new         only records that are appended from now on; needs --follow\n"
     "      --consumer NAME  continues where this consumer has stopped ('replog consumer'),\n"
     "                    and moves it after the records are written\n"
@@ -54,7 +56,8 @@ const char help_get[] =
     "\n"
     "      --stale  reads from the store of the member that is asked, which may lag,\n"
     "               without asking the leader\n"
-    "      --raw    prints exactly the bytes of the value, without a newline after them\n"
+    "      --raw    prints exactly the bytes of the value, without a newline after them,\n"
+    "               also on a terminal. Otherwise a terminal shows control characters as text\n"
     "      --json   prints an object\n"
     "\n"
     "JSON:\n"
@@ -205,9 +208,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         if (option == 't' && !cli_number("--to", optarg, 0, UINT64_MAX, &o.to_seq)) {
             return CLI_USAGE;
         }
-        if (option == 's' && !cli_time(optarg, &o.since_us))
-            return cli_usage("read", "--since needs a time such as 2026-12-21T14:05:00Z, not '%s'",
-                             optarg);
+        if (option == 's' && !cli_time("--since", optarg, &o.since_us)) return CLI_USAGE;
         if (option == 'p') {
             o.key_prefix = optarg;
             o.key_prefix_bytes = strlen(optarg);
@@ -226,7 +227,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         return cli_usage("read", "use only one of --from, --since, --new and --consumer");
     if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
     if (o.from_end && !o.follow) return cli_usage("read", "--new needs --follow");
-    if (node && strchr(cli->endpoints, ',')) {
+    if (node && !cli_one_endpoint(cli)) {
         return cli_usage("read", "--node needs exactly one endpoint (-e HOST:PORT)");
     }
     if (node) o.only_endpoint = cli->endpoints;
@@ -263,9 +264,12 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     if (cli->json) {
         cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq});
         cli_print(&line);
-    } else {
+    } else if (raw) {
+        terminal_release_stdout();
         (void)cli_write(value, value_bytes); /* cli_finish_output reports a failure */
-        if (!raw) (void)cli_write("\n", 1);
+    } else {
+        terminal_field(&line, value, value_bytes);
+        cli_print(&line);
     }
     buffer_free(&line);
     free(value);

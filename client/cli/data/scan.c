@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
 
 const char help_scan[] =
     "usage: replog scan [--prefix P] [--from KEY] [--to KEY] [--limit N] [--reverse] [--stale]\n"
@@ -44,9 +45,9 @@ static void put_pair(const struct cli *cli, struct buffer *line, const replog_pa
         cli_json_pair(line, pair);
         return;
     }
-    buffer_append(line, pair->key, pair->key_bytes);
+    terminal_field(line, pair->key, pair->key_bytes);
     buffer_u8(line, '\t');
-    if (pair->value_bytes) buffer_append(line, pair->value, pair->value_bytes);
+    terminal_field(line, pair->value, pair->value_bytes);
 }
 
 static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {

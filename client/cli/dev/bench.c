@@ -372,7 +372,8 @@ static bool take_option(struct bench *b, int option) {
     struct bench_load *load = &b->load;
     switch (option) {
     case 's':
-        return cli_number("--size", optarg, 0, REPLOG_MAX_VALUE_BYTES, &load->size_bytes);
+        return cli_quantity("--size", optarg, UNIT_BYTES, 0, REPLOG_MAX_VALUE_BYTES,
+                            &load->size_bytes);
     case 'b':
         return cli_number("--batch", optarg, 1, REPLOG_MAX_BATCH_RECORDS, &load->batch);
     case 'i':
@@ -380,9 +381,9 @@ static bool take_option(struct bench *b, int option) {
     case 'R':
         return cli_number("--rate", optarg, 1, 10000000, &load->rate);
     case 'S':
-        return cli_number("--seconds", optarg, 1, 86400, &b->seconds);
+        return cli_quantity("--seconds", optarg, UNIT_SECONDS, 1, 86400, &b->seconds);
     case 'w':
-        return cli_number("--warmup", optarg, 0, 3600, &b->warmup_s);
+        return cli_quantity("--warmup", optarg, UNIT_SECONDS, 0, 3600, &b->warmup_s);
     case 'a':
         return cli_ack(optarg, &load->append.ack);
     case 'A':

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "backup/format.h"
+#include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
@@ -219,10 +220,13 @@ static int finish_file(struct backup *b) {
 
 /* Chooses the next endpoint of the list, and copies it to `name`. */
 static void next_endpoint(struct backup *b, char name[ENDPOINT_BYTES]) {
-    if (!b->endpoint || !*b->endpoint) b->endpoint = b->cli->endpoints;
-    size_t n = strcspn(b->endpoint, ",");
-    snprintf(name, ENDPOINT_BYTES, "%.*s", (int)n, b->endpoint);
-    b->endpoint += n + (b->endpoint[n] == ',');
+    const char *entry = "";
+    size_t n = b->endpoint ? address_list_next(&b->endpoint, &entry) : 0;
+    if (n == 0) {
+        b->endpoint = b->cli->endpoints;
+        n = address_list_next(&b->endpoint, &entry);
+    }
+    snprintf(name, ENDPOINT_BYTES, "%.*s", (int)n, entry);
 }
 
 static void show(struct backup *b) {
@@ -279,9 +283,9 @@ static int failed_for_good(struct backup *b) {
 
 /* Returns the number of endpoints in the list. */
 static unsigned count_endpoints(const char *list) {
-    unsigned n = 1;
-    for (; *list; list++) n += *list == ',' && list[1];
-    return n;
+    unsigned n = 0;
+    for (const char *entry; address_list_next(&list, &entry);) n++;
+    return n ? n : 1;
 }
 
 /* Returns true if all endpoints in a row belong to other clusters, or to members that have left. */

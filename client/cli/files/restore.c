@@ -20,8 +20,8 @@ const char help_restore[] =
     "      --id N          of the member\n"
     "      --to-seq SEQ    includes SEQ, or ends before the batch that contains it as an inner\n"
     "                      record. Default: the end of the backup\n"
-    "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in seconds\n"
-    "                      since 1970\n"
+    "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in another\n"
+    "                      form of 'replog read --since'\n"
     "\n"
     "FILE may be '-', standard input.\n"
     "\n"
@@ -45,8 +45,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
         if (option == 'i' && !cli_number("--id", optarg, 1, UINT64_MAX, &id)) return CLI_USAGE;
         if (option == 's' && !cli_number("--to-seq", optarg, 1, UINT64_MAX - 1, &to_seq))
             return CLI_USAGE;
-        if (option == 't' && !cli_time(optarg, &to_us))
-            return cli_usage("restore", "--to-time needs a time such as 2026-12-21T14:05:00Z");
+        if (option == 't' && !cli_time("--to-time", optarg, &to_us)) return CLI_USAGE;
         if (option == 't' && to_us > clock_wall_us())
             return cli_usage("restore", "--to-time lies in the future");
     }

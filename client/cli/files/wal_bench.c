@@ -219,13 +219,14 @@ static bool take_option(struct bench *b, int option) {
     case 't':
         return cli_number("--threads", optarg, 1, MAX_THREADS, &b->threads);
     case 's':
-        return cli_number("--size", optarg, 0, REPLOG_MAX_VALUE_BYTES, &b->size_bytes);
+        return cli_quantity("--size", optarg, UNIT_BYTES, 0, REPLOG_MAX_VALUE_BYTES,
+                            &b->size_bytes);
     case 'y':
         return parse_sync(optarg, &b->log.sync);
     case 'S':
-        return cli_number("--seconds", optarg, 1, 86400, &b->seconds);
+        return cli_quantity("--seconds", optarg, UNIT_SECONDS, 1, 86400, &b->seconds);
     case 'w':
-        return cli_number("--warmup", optarg, 0, 3600, &b->warmup_s);
+        return cli_quantity("--warmup", optarg, UNIT_SECONDS, 0, 3600, &b->warmup_s);
     case 'd':
         b->parent = optarg;
         return true;

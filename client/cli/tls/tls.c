@@ -209,7 +209,8 @@ int cmd_tls(struct cli *cli, int argc, char **argv) {
         if (option == '?') return CLI_USAGE;
         if (option == 'm') o.members = optarg;
         if (option == 'r') o.role = optarg;
-        if (option == 'd' && !cli_number("--days", optarg, 1, CERTIFICATE_MAX_DAYS, &o.days))
+        if (option == 'd' &&
+            !cli_quantity("--days", optarg, UNIT_DAYS, 1, CERTIFICATE_MAX_DAYS, &o.days))
             return CLI_USAGE;
     }
     return cli->help ? CLI_DONE : run_action(cli, argc - optind, argv + optind, &o);
