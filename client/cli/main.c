@@ -53,7 +53,7 @@ static const char usage[] =
     "\n"
     "Sizes are like 4096, 64M, 1.5G or 1GiB, in powers of 1024. Durations are like 500ms,\n"
     "5s, 90m or 7d; a number alone has the unit in the help text. On a terminal,\n"
-    "control characters in keys, values and names appear as text, such as \\x1b.\n"
+    "control characters in keys, values and names appear as text.\n"
     "\n"
     "environment:\n"
     "  REPLOG_ENDPOINTS   default of --endpoints\n"

@@ -9,7 +9,7 @@
 #include "base/error.h"
 
 enum { LINE_BYTES_0_3 = 199 }; /* version 0.3 refused longer lines */
-static const char mark[] = "\xef\xbb\xbf", spaces[] = " \t\v\f";
+static const char mark[] = "\xef\xbb\xbf", no_break[] = "\xc2\xa0", spaces[] = " \t\v\f";
 
 struct reader {
     const struct ini_format *format;
@@ -30,6 +30,17 @@ static void copy_trimmed(char *to, size_t size, const char *text, const char *en
     (void)snprintf(to, size, "%.*s", (int)(end - text), text);
 }
 
+/* Removes no-break spaces around a text, which come with lines that are copied from web pages. */
+static void trim_no_break(char *text) {
+    size_t n = strlen(text), first = 0;
+    while (n > 0 && (text[n - 1] == ' ' || (n > 1 && !strncmp(text + n - 2, no_break, 2))))
+        n -= text[n - 1] == ' ' ? 1 : 2;
+    text[n] = '\0';
+    while (text[first] == ' ' || !strncmp(text + first, no_break, 2))
+        first += text[first] == ' ' ? 1 : 2;
+    memmove(text, text + first, n - first + 1);
+}
+
 /* Returns the first of `signs` that follows a space, or else the end of the text. */
 static const char *find_comment(const char *text, const char *signs) {
     for (; *text; text++)
@@ -48,10 +59,12 @@ static const char *find_closing(const char *text, const char *next) {
 
 static void copy_value(char *to, size_t size, const char *text) {
     const char *first = text + strspn(text, spaces), *closing = find_closing(first, ";#");
-    if (closing)
+    if (closing) {
         (void)snprintf(to, size, "%.*s", (int)(closing - first - 1), first + 1);
-    else
-        copy_trimmed(to, size, text, find_comment(text, ";#"));
+        return;
+    }
+    copy_trimmed(to, size, text, find_comment(text, ";#"));
+    trim_no_break(to);
 }
 
 /* Returns the '=' or ':' that ends the name of an entry, or NULL. */
@@ -84,6 +97,7 @@ static replog_status take_line(struct reader *r, const char *line, bool was_skip
     if (strchr(";#", *text)) return REPLOG_OK; /* also an empty line */
     const char *separator = find_separator(text, r->format->has_free_names);
     if (separator) copy_trimmed(name, sizeof name, text, separator);
+    if (!r->format->has_free_names) trim_no_break(name);
     bool is_section = *text == '[' && text[strcspn(text, "]:")] != ':'; /* not an IPv6 address */
     if (is_section) return take_section(r, text, err);
     bool continues = text > line && r->format->continues && r->format->continues(r->user, name);

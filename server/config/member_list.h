@@ -1,5 +1,5 @@
-/* member_list.h: the values of the options `cluster` and `join`. Both functions ignore spaces around
- * entries and empty entries. After INVALID_ARGUMENT, the list is unchanged. */
+/* member_list.h: the values of the options `cluster` and `join`. Both functions ignore spaces
+ * around entries, and empty entries. After INVALID_ARGUMENT, the list is unchanged. */
 #ifndef SERVER_CONFIG_MEMBER_LIST_H
 #define SERVER_CONFIG_MEMBER_LIST_H
 

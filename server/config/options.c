@@ -375,6 +375,11 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
     bool goes_on = !entry->name || (spec->kind == KIND_CLUSTER && f->last == spec);
     if (f->seen[spec - specs] && !goes_on)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is given twice", spec->name);
+    if (entry->was_skipped && spec->kind == KIND_FLAG)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a CR without LF precedes \"%s\", so that version 0.3 ignored it: end the "
+                         "lines with LF or CRLF",
+                         spec->name);
     f->seen[spec - specs] = true;
     f->last = spec;
     if (spec->kind == KIND_JOIN && !goes_on) f->options->join.n_members = 0;

@@ -40,8 +40,8 @@ def test_a_terminal_shows_control_characters_as_text(t: Test) -> None:
     equal(on_terminal(t, *e, "get", key), shown.split(b"\t")[1], "get")
     equal(on_terminal(t, *e, "get", "--raw", key), value.encode(), "get --raw")
     equal(t.run(t.replog, *e, "get", key).ok().out, value.encode() + b"\n", "get into a pipe")
-    for command in (["get", key + "\nx"], [key + "\nx"], ["wal", "dump", key + "\nx"]):
-        text = on_terminal(t, *e, *command)
+    for command in ([*e, "get", key + "\nx"], [key + "\nx"], ["wal", "dump", key + "\nx"]):
+        text = on_terminal(t, *command)
         check(b"\x1b" not in text and text.count(b"\n") == 1, f"an error: {text!r}")
 
     long = "\u20ac\u202e\U0001f600\x9b_" * 5000  # buffers end within characters

@@ -108,6 +108,7 @@ static void file_errors_name_line_and_key(void **state) {
         {"[replogd]\nretain_ms = 1M\n", ":2: retain_ms: \"1M\" is not a duration from 0 to"},
         {"[replogd]\nelection_ms = 5\n", "5 milliseconds is not between 50ms and 1m"},
         {"[replogd]\r\rid = 1\r\n  ID = 2\n", ":4: \"id\" is given twice"},
+        {"[replogd]\n; old\rinsecure = on\n", ":3: a CR without LF precedes"},
         {"[replogd] id = 1\n", ":1: name = value needs a line of its own"},
         {"[replogd]\ndir = \"/no/where\n", ":2: dir: the closing quote is missing"},
         {"[replogd]\ndir = /a\n  /b\n", ":3: neither"},
@@ -204,7 +205,9 @@ static void write_variant(const char *latin1, const char *line_end, int encoding
     for (const char *at = latin1; *at; at++) {
         for (const char *c = *at == '\n' ? line_end : (char[]){*at, 0}; *c; c++) {
             if (encoding == 2) fputc(0, f);
-            fputs(encoding == 0 && *c == '\xe4' ? "\xc3\xa4" : (char[]){*c, 0}, f);
+            unsigned char byte = (unsigned char)*c;
+            if (encoding == 0 && byte >= 0x80) fputc(0xc0 | byte >> 6, f);
+            fputc(encoding == 0 && byte >= 0x80 ? byte & 0xbf : byte, f);
             if (encoding == 1) fputc(0, f);
         }
     }
@@ -219,7 +222,7 @@ static void files_are_read_as_people_write_them(void **state) {
             "  [ Replogd ] # us\n\tID = '1' # me\n  Cluster =\n    1 = 127.0.0.1:1 , ; a\n"
             "  # b\n    \"2=b:2,\"\n  join = a:1 ,\n    [::1]:2, dir2:3,\n"
             "  Dir: \"/no/b\xe4r ; #1\" # c\n  retain-ms = 7d\n  retain_bytes = 1.5 GiB\n"
-            "  LOG_LEVEL = Warn\n  scrub = OFF\n  tls_ca = /no/a #c\n"
+            "  LOG_LEVEL = Warn\n  scrub\xa0=\xa0OFF\n  tls_ca = /no/a #c\n"
             "  tls_key = /no/k;1\n  tls_cert = /no/c#1 ; d",
             (const char *[]){"\n", "\r\n", "\r"}[i % 3], i / 3);
         if (parse(&o, "--config", file_path, NULL) != OPTIONS_RUN) fail_msg("%s", err.text);
