@@ -25,7 +25,7 @@ bool cli_quantity(const char *name, const char *text, enum quantity_unit unit, u
                   uint64_t high, uint64_t *value) {
     replog_error err;
     if (quantity_parse(text, unit, low, high, value, &err) == REPLOG_OK) return true;
-    cli_usage(NULL, "%s: %s", name, err.text);
+    cli_usage(NULL, "%s needs another value: %s", name, err.text);
     return false;
 }
 
@@ -325,7 +325,7 @@ bool cli_time(const char *name, const char *text, uint64_t *time_us) {
     enum time_doubt doubt;
     replog_error err;
     if (time_parse(text, clock_wall_us(), time_us, &doubt, &err) != REPLOG_OK) {
-        cli_usage(NULL, "%s: %s", name, err.text);
+        cli_usage(NULL, "%s needs another value: %s", name, err.text);
         return false;
     }
     if (doubt == TIME_CERTAIN) return true;
