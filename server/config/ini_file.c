@@ -189,7 +189,7 @@ replog_status ini_file_read(const char *path, const struct ini_format *format, v
     struct reader r = {.format = format, .user = user};
     struct buffer b = {0};
     replog_status status = load(path, format->kind, &b, err);
-    if (status == REPLOG_OK) {
+    if (status == REPLOG_OK && b.data) {
         replog_error why;
         int line;
         status = take_lines(&r, (char *)b.data, (char *)b.data + b.size_bytes - 1, &line, &why);
