@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/address.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/terminal.h"
 
@@ -127,7 +128,11 @@ static bool reserve_descriptors(void) {
 
 int main(int argc, char **argv) {
     static const struct option own[] = {{"version", no_argument, NULL, 'V'}, {0}};
+    static char clean[32 * (ADDRESS_MAX_BYTES + 1)];
     const char *endpoints = from_environment("REPLOG_ENDPOINTS");
+    if (endpoints && strlen(endpoints) < sizeof clean &&
+        !address_list_clean(endpoints, clean, NULL))
+        endpoints = clean; /* otherwise connecting reports the error */
     struct cli cli = {.endpoints = endpoints ? endpoints : cli_default_endpoints,
                       .tls_ca = from_environment("REPLOG_TLS_CA"),
                       .tls_cert = from_environment("REPLOG_TLS_CERT"),

@@ -95,6 +95,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
         switch (option) {
         case 'e':
         case 1001:
+            (void)address_list_clean(optarg, optarg, NULL); /* connecting reports errors */
             cli->endpoints = optarg;
             cli->connection_option = "--endpoints";
             break;

@@ -1,5 +1,8 @@
 #include "client/cli/common/direct.h"
 
+#include <string.h>
+
+#include "base/address.h"
 #include "rpc/tls.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000 };
@@ -13,9 +16,9 @@ replog_status direct_call(const struct cli *cli, const char *address,
     struct rpc_channel_options member = {.address = address};
     struct rpc_channel *channel = NULL;
     uint32_t timeout_ms = cli->timeout_ms ? cli->timeout_ms : DEFAULT_TIMEOUT_MS;
-    replog_status status = REPLOG_OK;
+    replog_status status = address_check(address, strlen(address), err);
     cli_prepare_hints(cli);
-    if (files.ca || files.cert) {
+    if (status == REPLOG_OK && (files.ca || files.cert)) {
         status = rpc_tls_open(&files, &member.tls, err);
         member.token = cli->token; /* never without encryption */
     }
