@@ -40,7 +40,6 @@ endif()
 
 if(REPLOG_PROGRAMS)
   replog_need_module(MICROHTTPD libmicrohttpd)
-  replog_need_module(INIH inih)
   replog_need_module(JANSSON jansson)
   find_package(ZLIB QUIET)
   replog_need(ZLIB_FOUND zlib)

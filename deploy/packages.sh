@@ -18,7 +18,7 @@ usage() {
 
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
-    librocksdb-dev libxxhash-dev libmicrohttpd-dev libinih-dev zlib1g-dev libssl-dev
+    librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
     libjansson-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
@@ -84,7 +84,6 @@ is_usable() {
     zlib1g-dev) has_header zlib.h ;;
     libssl-dev) has_header openssl/ssl.h ;;
     libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
-    libinih-dev) has_library inih ;;
     libjansson-dev) has_library jansson ;;
     libcmocka-dev) has_library cmocka ;;
     python3-grpcio) has_module grpc ;;

@@ -3,7 +3,6 @@
 import json
 import os
 import pty
-import signal
 import tty
 
 from harness import Test, check, equal, spawn, wait
@@ -81,6 +80,4 @@ def test_commands_for_one_endpoint_accept_spaces_and_commas(t: Test) -> None:
 
 def test_an_implausible_setting_is_logged(t: Test) -> None:
     c = t.cluster(1, extra=["--absent-limit", "20"])
-    before = len(c[1].log())
-    c[1].signal(signal.SIGHUP)
-    wait(lambda: "setting_doubtful setting=absent_limit" in c[1].log()[before:], 10, "the warning")
+    wait(lambda: "setting_doubtful setting=absent_limit" in c[1].log(), 10, "the warning")
