@@ -1,7 +1,7 @@
 """Connects client/python to the conformance tests. README.md describes the protocol."""
 
-import itertools
 import sys
+import time
 from concurrent.futures import Future
 
 import replog
@@ -19,24 +19,84 @@ def options_of(words):
     return dict(word.split("=", 1) for word in words)
 
 
+def append_of(items):
+    """Returns the writes and the options of `submit`."""
+    writes, conditions = [], []
+    for kind, key, *rest in (item.split(":") for item in items if "=" not in item):
+        if kind == "if":
+            conditions.append(replog.Condition(decode(key), int(rest[0])))
+        elif kind == "put":
+            writes.append(replog.put(decode(key), decode(rest[0])))
+        else:
+            writes.append(replog.delete(decode(key)))
+    return writes, {"conditions": conditions, **options_of(item for item in items if "=" in item)}
+
+
+def scan_options(words):
+    o = options_of(words)
+    return {"limit": int(o.get("limit", 0)) or None, "reverse": o.get("reverse") == "1"}
+
+
+def read_options(words):
+    o = options_of(words)
+    return {"start": replog.Position(int(o.get("cluster", 0)), int(o.get("from", 0))),
+            "consumer": o.get("consumer"), "prefix": decode(o.get("prefix", "x")),
+            "since_us": int(o.get("since", 0)), "from_end": o.get("end") == "1",
+            "count": int(o.get("count", 0)) or None, "follow": o.get("follow") == "1"}
+
+
+def write_result(future):
+    if e := future.exception():
+        write_line("failed", e.status, e.outcome, getattr(e, "actual_seq", 0), e.text)
+    else:
+        write_line("appended", future.result().first_seq, future.result().last_seq)
+
+
+def write_record(r):
+    write_line("record", r.seq, r.op.lower(), r.key, r.value, int(r.ends_batch))
+
+
+def check_end(deadline):
+    """Distinguishes the two reasons for which `poll` returns no record."""
+    if time.monotonic() >= deadline:
+        raise replog.ReplogError("DEADLINE_EXCEEDED", "no record has arrived")
+
+
+def timeout_of(words):
+    return int(options_of(words).get("timeout_ms", 0)) / 1000 or None
+
+
+def write_consumers(consumers):
+    for c in consumers:
+        write_line("consumer", c.name, c.next_seq, int(c.hold), c.lag)
+
+
+def open_client(kind, endpoints, *words):
+    sys.stdout.reconfigure(line_buffering=True)
+    o = options_of(words)
+    files = [o.get(name) for name in ("tls_ca", "tls_cert", "tls_key")]
+    try:
+        return kind(
+            endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
+            timeout=timeout_of(words), token=o.get("token"),
+            fixed_endpoints=o.get("fixed") == "1", cluster_id=int(o.get("cluster", 0)),
+            tls=replog.Tls(*files) if any(files) else None)
+    except replog.ReplogError as error:
+        write_line("error", error.status, error.text)
+        sys.exit(1)
+
+
 class Commands:
     """Has a method for each command, which returns the words after `ok`."""
 
-    def __init__(self, client):
+    def __init__(self, client, timeout_s):
         self.client, self.futures, self.reader = client, [], None
-        self.error = None
+        self.error, self.timeout_s, self.follows = None, timeout_s, False
 
     def submit(self, *items):
-        writes, conditions = [], []
-        for kind, key, *rest in (item.split(":") for item in items):
-            if kind == "if":
-                conditions.append(replog.Condition(decode(key), int(rest[0])))
-            elif kind == "put":
-                writes.append(replog.put(decode(key), decode(rest[0])))
-            else:
-                writes.append(replog.delete(decode(key)))
+        writes, options = append_of(items)
         try:
-            future = self.client.submit(*writes, conditions=conditions)
+            future = self.client.submit(*writes, **options)
         except replog.ReplogError as error:
             future = Future()
             future.set_exception(error)
@@ -44,10 +104,7 @@ class Commands:
 
     def results(self):
         for future in self.futures:
-            if e := future.exception():
-                write_line("failed", e.status, e.outcome, getattr(e, "actual_seq", 0), e.text)
-            else:
-                write_line("appended", future.result().first_seq, future.result().last_seq)
+            write_result(future)
         self.futures.clear()
 
     def outcome(self):
@@ -62,8 +119,8 @@ class Commands:
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key")
 
-    def scan(self, prefix):
-        with self.client.scan(decode(prefix)) as scan:
+    def scan(self, prefix, *words):
+        with self.client.scan(decode(prefix), **scan_options(words)) as scan:
             for pair in scan:
                 write_line("pair", pair.key, pair.value, pair.seq)
             return [scan.as_of_seq]
@@ -71,44 +128,41 @@ class Commands:
     def open(self, *words):
         if self.reader:
             self.reader.close()
-        o = options_of(words)
-        self.reader = self.client.read(
-            replog.Position(int(o.get("cluster", 0)), int(o.get("from", 0))),
-            consumer=o.get("consumer"), prefix=decode(o.get("prefix", "x")),
-            follow=o.get("follow") == "1")
+        self.reader = self.client.read(**read_options(words))
+        self.follows = "follow=1" in words
 
     def next(self, count):
-        for r in itertools.islice(self.reader, int(count)):
-            write_line("record", r.seq, r.op.lower(), r.key, r.value, int(r.ends_batch))
+        for _ in range(int(count)):
+            deadline = time.monotonic() + self.timeout_s
+            record = self.reader.poll(self.timeout_s) if self.follows else next(self.reader, None)
+            if not record:
+                return check_end(deadline)
+            write_record(record)
 
     def position(self):
         return self.reader.position.cluster_id, self.reader.position.next_seq
 
-    def commit(self):
+    def commit(self, *words):
         self.reader.commit()
-        self.reader.close()
+        if "keep=1" not in words:
+            self.reader.close()
+
+    def truncated(self):
+        return [self.reader.truncated_before_us]
 
     def create_consumer(self, name, hold):
         self.client.create_consumer(name, hold=hold == "1")
 
     def consumers(self):
-        for consumer in self.client.list_consumers():
-            write_line("consumer", consumer.name, consumer.next_seq, int(consumer.hold))
+        write_consumers(self.client.list_consumers())
 
     def delete_consumer(self, name):
         self.client.delete_consumer(name)
 
 
-def main(endpoints, *words):
-    o = options_of(words)
-    files = [o.get(name) for name in ("tls_ca", "tls_cert", "tls_key")]
-    client = replog.Client(
-        endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
-        timeout=int(o.get("timeout_ms", 0)) / 1000 or None, token=o.get("token"),
-        fixed_endpoints=o.get("fixed") == "1", cluster_id=int(o.get("cluster", 0)),
-        tls=replog.Tls(*files) if any(files) else None)
-    commands = Commands(client)
-    sys.stdout.reconfigure(line_buffering=True)
+def main():
+    client = open_client(replog.Client, *sys.argv[1:])
+    commands = Commands(client, timeout_of(sys.argv[2:]) or 10)
     for line in sys.stdin:
         name, *arguments = line.split()
         try:
@@ -120,4 +174,4 @@ def main(endpoints, *words):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

@@ -11,7 +11,7 @@ import node_client
 import python_client
 from harness import PATIENCE, SLOW, Failure, check, equal, spawn
 
-LANGUAGES = ("c", "python", "node")
+LANGUAGES = ("c", "python", "aio", "node")
 TIMEOUT_S = 15 * PATIENCE * SLOW
 
 
@@ -38,7 +38,8 @@ class Driver:
         if language == "c":
             argv = [os.path.join(os.path.dirname(t.replog), "..", "tests", "conformance_driver")]
         else:
-            argv = {"node": node_client, "python": python_client}[language].driver(t)
+            argv = {"node": node_client.driver, "python": python_client.driver,
+                    "aio": python_client.aio_driver}[language](t)
         options.setdefault("timeout_ms", int(TIMEOUT_S * 1000))
         with open(os.path.join(t.dir, "driver.err"), "ab") as errors:
             self.process = spawn([*argv, endpoints, *settings(options)], stdin=subprocess.PIPE,

@@ -12,3 +12,8 @@ PYTHON = ["env", f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sy
 def driver(t):
     """Returns the command of the conformance driver."""
     return [*PYTHON, f"{ROOT}/tests/conformance/driver.py"]
+
+
+def aio_driver(t):
+    """Returns the command of the conformance driver for replog.aio."""
+    return [*PYTHON, f"{ROOT}/tests/conformance/driver_aio.py"]

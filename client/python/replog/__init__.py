@@ -2,16 +2,20 @@
 
     with replog.Client("127.0.0.1:7401,127.0.0.1:7402") as client:
         client.append(replog.put("greeting", "hello"))
+
+`replog.aio` has the client for asyncio.
 """
 
-from ._batch import Condition, Write, delete, put
+from ._batch import Ack, Condition, Write, delete, put
 from ._client import Client
-from ._errors import ConditionFailed, Outcome, ReplogError, SessionTakenOver, Status
+from ._errors import (ConditionFailed, Outcome, ReplogError, SessionTakenOver, Status,
+                      TruncatedWarning)
 from ._reader import Reader, Scan
-from ._types import Appended, Consumer, Pair, Position, Record, Session, Tls
+from ._tls import Tls
+from ._types import Appended, Consumer, Pair, Position, Record, Session
 
 __all__ = [
-    "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Outcome", "Pair", "Position",
-    "Reader", "Record", "ReplogError", "Scan", "Session", "SessionTakenOver", "Status", "Tls",
-    "Write", "delete", "put",
+    "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Outcome", "Pair",
+    "Position", "Reader", "Record", "ReplogError", "Scan", "Session", "SessionTakenOver", "Status",
+    "Tls", "TruncatedWarning", "Write", "delete", "put",
 ]

@@ -2,9 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from . import replog_pb2 as pb
 from ._errors import ReplogError
+
+Ack = Literal["leader", "quorum", "all"]
+ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
 
 
 @dataclass(frozen=True)
@@ -52,11 +56,11 @@ def _guard(condition: Condition) -> pb.Condition:
     return pb.Condition(key=to_bytes(condition.key), seq=condition.seq)
 
 
-def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.AppendRequest:
+def encode(writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack) -> pb.AppendRequest:
     """Returns the request for a batch, or raises "INVALID_ARGUMENT".
 
     The server has the same checks. However, its refusal of a repeated append proves nothing about
-    the first attempt, so an invalid append could block a named session.
+    the first attempt, so an invalid append could end a named session.
     """
     if not writes:
         raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
@@ -67,6 +71,10 @@ def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.Appen
     if Write(b"", None) in writes:
         raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
     guards = [_guard(c) for c in conditions]
+    if ack not in ACKS:
+        raise ReplogError("INVALID_ARGUMENT", f'ack is {ack!r}: use "leader", "quorum" or "all"')
+    if guards and ack == "leader":
+        raise ReplogError("INVALID_ARGUMENT", 'conditions need the ack "quorum" or "all"')
     key_bytes = [len(w.key) for w in writes] + [len(g.key) for g in guards]
     value_bytes = [len(w.value or b"") for w in writes]
     for name, size, unit, limit in (
@@ -81,4 +89,4 @@ def encode(writes: Sequence[Write], conditions: Sequence[Condition]) -> pb.Appen
                               f"{name} has {size} {unit}, limit {limit}: split it")
     records = [pb.WriteRecord(op=pb.DELETE if w.value is None else pb.PUT, key=w.key, value=w.value)
                for w in writes]
-    return pb.AppendRequest(batch=True, records=records, conditions=guards)
+    return pb.AppendRequest(batch=True, records=records, conditions=guards, ack=ACKS[ack])

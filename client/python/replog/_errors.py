@@ -23,7 +23,8 @@ class ReplogError(Exception):
         status: The name of the gRPC status, such as "OUT_OF_RANGE".
         text: The explanation for people.
         outcome: "not-applied" if nothing was changed. "unknown" if the change may be in the log, or
-            may still enter it.
+            may still enter it. "applied" if a batch with ack="all" is committed, but a member
+            lacks it.
     """
 
     def __init__(self, status: Status, text: str, outcome: Outcome = "not-applied") -> None:
@@ -55,8 +56,13 @@ class SessionTakenOver(ReplogError):
     """The named session has ended, and this client can never append again.
 
     Another client has opened the name or used the session, or the session was deleted, or the
-    cluster was restored. The status is "FAILED_PRECONDITION".
+    cluster was restored, or an append with an unknown outcome was refused for good. The status
+    is "FAILED_PRECONDITION".
     """
+
+
+class TruncatedWarning(UserWarning):
+    """A read with `since_us` may miss records, because the log begins at a later time."""
 
 
 def closed_error(outcome: Outcome = "not-applied") -> ReplogError:

@@ -1,24 +1,26 @@
-"""Connections to the members, and the choice among them. Only this file uses gRPC."""
+"""Connections to the members, and the choice among them."""
 
 import contextlib
+import functools
 import queue
 import random
 import re
 import threading
 import weakref
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from math import inf
-from pathlib import Path
 from time import monotonic
 from typing import Any, TypeVar
 
 import grpc  # type: ignore
 from google.protobuf.message import Message  # type: ignore
 
+from . import _endpoints, _tls
 from ._errors import REFUSALS, Outcome, ReplogError, closed_error
 from ._fork import Owner, never_free_in_child
-from ._types import Tls
+from ._io import Io, Requests, Rpc, RpcFailed
+from ._tls import Tls
 
 Reply = TypeVar("Reply", bound=Message)
 
@@ -50,78 +52,44 @@ def backoff_s(failures: int) -> float:
     return min(0.01 * (1 << min(failures, 6)), 0.5) * random.uniform(0.5, 1)
 
 
-def _credentials(tls: Tls) -> Any:
-    if bool(tls.cert) != bool(tls.key):
-        raise ReplogError("INVALID_ARGUMENT", "Tls needs both cert and key, or neither")
-    try:
-        files = [Path(name).read_bytes() if name else None for name in (tls.ca, tls.key, tls.cert)]
-    except OSError as error:
-        raise ReplogError("INVALID_ARGUMENT", f"cannot read a file for TLS: {error}") from None
-    return grpc.ssl_channel_credentials(*files)
-
-
-class _Latch:
-    """Is like threading.Event, but a signal handler may set it or raise an exception in `wait`."""
-
-    def __init__(self) -> None:
-        self._is_set = False
-        self._gate = threading.Lock()
-        self._gate.acquire()
-
-    def is_set(self) -> bool:
-        return self._is_set
-
-    def set(self) -> None:
-        self._is_set = True
-        self._open()
-
-    def wait(self, timeout_s: float) -> bool:
-        if not self._is_set and timeout_s > 0 and self._gate.acquire(timeout=timeout_s):
-            self._open()
-        return self._is_set
-
-    def _open(self) -> None:
-        with contextlib.suppress(RuntimeError):  # it is open already
-            self._gate.release()
-
-
 @dataclass
 class _Member:
     address: str
     channel: Any = None
     failed_at: float = -inf
     handshake_failed: bool = False
+    has_replied: bool = False  # on its present channel
     is_foreign: bool = False  # it belongs to another cluster
 
 
 @dataclass(eq=False)
 class Call:
-    """One attempt at one member. All kinds of gRPC methods are streams on the wire."""
+    """One attempt at one member."""
 
     members: "Members"
     member: _Member
     channel: Any  # gRPC closes a channel that has no references
-    rpc: Any
+    rpc: Rpc
     outcome: str | None = None  # from the trailer of a member; a proxy sends none
     is_checked: bool = False  # its replies come from the client's cluster
 
-    def receive(self) -> bytes | None:
+    async def receive(self) -> bytes | None:
         """Waits for a reply. Returns None at the end, and raises ReplogError after a failure."""
         try:
-            reply: bytes | None = next(self.rpc, None)
-        except grpc.RpcError:
-            raise self.members.failed(self) from None
+            reply = await self.rpc.receive()
+        except RpcFailed as failure:
+            raise self.members.failed(self, failure) from None
         self.member.failed_at, self.member.handshake_failed = -inf, False
         if not self.is_checked:
-            self.member.is_foreign = False
-            self.members.check_cluster(self, self.rpc.initial_metadata())
+            self.member.is_foreign, self.member.has_replied = False, True
+            self.members.check_cluster(self, await self.rpc.headers())
             self.is_checked = True
         return reply
 
-    def only_reply(self, kind: type[Reply]) -> Reply:
+    async def only_reply(self, kind: type[Reply]) -> Reply:
         """Waits for the end of a call that has one reply."""
-        reply = self.receive()
-        if reply is None or self.receive() is not None:
+        reply = await self.receive()
+        if reply is None or await self.receive() is not None:
             raise ReplogError("INTERNAL", f"{self.member.address}: expected exactly one reply",
                               "unknown")
         decoded: Reply = kind.FromString(reply)
@@ -135,32 +103,43 @@ class Call:
 class Members:
     """Sends calls to one member, until it fails or names another one as the leader."""
 
-    def __init__(self, endpoints: Sequence[str], fixed: bool, tls: Tls | None, token: str | None,
-                 cluster_id: int = 0):
+    def __init__(self, io: Io, endpoints: str | Sequence[str], fixed: bool, tls: Tls | None,
+                 token: str | None, cluster_id: int):
+        addresses = _endpoints.parse(endpoints)
+        if tls and not isinstance(tls, Tls):
+            raise TypeError('tls must be a Tls: pass Tls(ca="ca.crt")')
         if not isinstance(cluster_id, int) or not 0 <= cluster_id < 1 << 64:
             raise ReplogError("INVALID_ARGUMENT", f"cluster_id is {cluster_id!r}: pass an integer, "
                                                   'such as int("0123456789abcdef", 16)')
-        for address in endpoints or [""]:
-            match = re.fullmatch(r"(?:[\w.-]+|\[[\w:.%]+\]):(\d+)", address)
-            if not match or not 0 < int(match[1]) < 65536:
-                raise ReplogError("INVALID_ARGUMENT",
-                                  f"endpoint {address!r} is not HOST:PORT (or [IPV6]:PORT)")
         if token and not (tls and re.fullmatch(r"[!-~]+", token)):
             raise ReplogError("INVALID_ARGUMENT",
                               "a token needs TLS, and must be ASCII without spaces or newlines")
         if tls:
-            _credentials(tls)
+            _tls.read_files(tls)
         self._cluster = f"{cluster_id:016x}" if cluster_id else ""
-        self.owner = Owner()
-        self.closed = _Latch()
+        self.io, self.owner, self.closed = io, Owner(), io.latch()
         self._fixed, self._tls = fixed, tls
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
         self._lock = threading.RLock()  # a signal handler may close a reader or the client
-        self._known = {address: _Member(address) for address in endpoints}
-        self._current = self._known[random.choice(endpoints)]
+        self._known = {address: _Member(address) for address in addresses}
+        self._current = self._known[random.choice(addresses)]
         self._may_choose = True  # nothing speaks for `_current`
         self._forward_until = inf if fixed else -inf
         self._calls: weakref.WeakSet[Call] = weakref.WeakSet()
+
+    def check(self) -> None:
+        """Raises "FAILED_PRECONDITION" if this process or event loop cannot use the client."""
+        self.owner.check()
+        self.io.check()
+
+    def explain(self, text: str, last_failure: ReplogError | None) -> str:
+        """Adds the probable cause to the text of a timeout."""
+        if last_failure:
+            return f"{text}; last failure: {last_failure.text}"
+        return text + self._proxy_advice(self._current)
+
+    def _proxy_advice(self, member: _Member) -> str:
+        return "" if member.has_replied else _endpoints.proxy_advice(member.address)
 
     def forwards(self) -> bool:
         """Returns true if members should forward calls now, instead of naming the leader."""
@@ -170,15 +149,16 @@ class Members:
         """Returns true if no other address is known."""
         return all(address in addresses for address in list(self._known))
 
-    def start(self, method: str, requests: Iterator[bytes], forward: bool,
-              timeout_s: float | None = None, avoid: Collection[str] = ()) -> Call:
+    async def start(self, method: str, requests: bytes | Requests, forward: bool,
+                    timeout_s: float | None = None, avoid: Collection[str] = ()) -> Call:
         """Starts a call, if possible at an address that is not in `avoid`.
 
-        Waits only to find a near member. A thread of gRPC consumes `requests`.
+        Waits only to find a near member.
         """
         if self._may_choose:
             self._may_choose, start = False, monotonic()
-            self._choose_near(start + min(CHOICE_S, inf if timeout_s is None else timeout_s / 2))
+            limit_s = CHOICE_S if timeout_s is None else min(CHOICE_S, timeout_s / 2)
+            await self._choose_near(start + limit_s)
             timeout_s = timeout_s and timeout_s - (monotonic() - start)
         metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
         if self._cluster:
@@ -190,38 +170,37 @@ class Members:
                            if m.address not in avoid), self._current)
             channel = member.channel = member.channel or self._new_channel(member)
             rpc = self._invoke(channel, method, requests, timeout_s, metadata)
-            call = Call(self, member, channel, never_free_in_child(rpc))
+            call = Call(self, member, channel, rpc)
             self._calls.add(call)
             if self.closed.is_set():  # by a signal handler
-                channel.close()
+                self.io.close_channel(channel)
             return call
 
-    def _choose_near(self, deadline: float) -> None:
+    async def _choose_near(self, deadline: float) -> None:
         """Asks one member after another, with short delays, and takes the first that serves."""
         left = [m for m in list(self._known.values()) if monotonic() > m.failed_at + AVOID_S]
         if len(left) < 2:
             return
         random.shuffle(left)
-        ended: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        checks: dict[Any, tuple[_Member, Any]] = {}
+        ended = self.io.mailbox()
+        checks: dict[str, tuple[Any, object]] = {}  # the channel and the call for each address
         try:
             while (left or checks) and monotonic() < deadline and not self.closed.is_set():
                 if left:
                     member = left.pop()
                     channel = self._new_channel(member)
-                    check = never_free_in_child(channel.unary_unary(
-                        "/grpc.health.v1.Health/Check").future(b"", CHOICE_S))
-                    checks[check] = member, channel
-                    check.add_done_callback(ended.put)
+                    checks[member.address] = channel, self.io.probe(
+                        channel, "/grpc.health.v1.Health/Check", CHOICE_S,
+                        functools.partial(lambda m, reply: ended.put((m, reply)), member))
                 with contextlib.suppress(queue.Empty):
-                    check = ended.get(timeout=NEAR_S)
-                    if check.code().name == "OK" and check.result() == SERVING:
-                        self._adopt(*checks.pop(check))
+                    member, reply = await ended.get(NEAR_S)
+                    if reply == SERVING:
+                        self._adopt(member, checks.pop(member.address)[0])
                         return
-                    checks.pop(check)[1].close()
+                    self.io.close_channel(checks.pop(member.address)[0])
         finally:
-            for _, channel in checks.values():
-                channel.close()
+            for channel, _ in checks.values():
+                self.io.close_channel(channel)
 
     def _new_channel(self, member: _Member) -> Any:
         with self._lock:
@@ -234,20 +213,25 @@ class Members:
             if not member.channel and not self.closed.is_set():
                 member.channel = channel
                 return
-        channel.close()
+        self.io.close_channel(channel)
 
-    def _invoke(self, channel: Any, method: str, *arguments: object) -> Any:
+    def _invoke(self, channel: Any, method: str, *arguments: Any) -> Rpc:
         try:
-            return channel.stream_stream(f"/replog.v1.Log/{method}")(*arguments)
+            return self.io.invoke(channel, f"/replog.v1.Log/{method}", *arguments)
         except ValueError:
             if self.closed.is_set():  # by a signal handler
                 raise closed_error() from None
             raise
 
     def _connect(self, target: str) -> Any:
-        if self._tls:
-            return grpc.secure_channel(target, _credentials(self._tls), CHANNEL_OPTIONS)
-        return grpc.insecure_channel(target, CHANNEL_OPTIONS)
+        options = (*CHANNEL_OPTIONS, ("grpc.enable_http_proxy", int(_endpoints.has_proxy())))
+        if not self._tls:
+            return self.io.grpc.insecure_channel(target, options)
+        try:
+            credentials = grpc.ssl_channel_credentials(*_tls.read_files(self._tls))
+        except ReplogError as error:  # the files may be in the middle of a renewal
+            raise ReplogError("UNAVAILABLE", error.text) from None
+        return self.io.grpc.secure_channel(target, credentials, options)
 
     def check_cluster(self, call: Call, headers: Any) -> None:
         """Stays with the cluster of the first reply. Raises an error for a reply of another one."""
@@ -269,15 +253,14 @@ class Members:
                 other.is_foreign = False
             return False
 
-    def failed(self, call: Call) -> ReplogError:
+    def failed(self, call: Call, failure: RpcFailed) -> ReplogError:
         """Returns the error of a failed call, and chooses the member for the next attempt."""
-        member, status = call.member, call.rpc.code().name
-        text = f"{member.address}: {call.rpc.details()}"
-        trailers = dict(call.rpc.trailing_metadata() or ())
+        member, status, details = call.member, failure.status, failure.details
+        text, trailers = f"{member.address}: {details}", failure.trailers
+        is_from_member = any(key.startswith("replog-") for key in trailers)
         call.outcome = trailers.get("replog-outcome")
         # A status proves nothing: a proxy may have made it after a member has processed the call.
         outcome: Outcome = "not-applied" if call.outcome == "not-applied" else "unknown"
-        details = call.rpc.details() or ""
         if status == "NOT_FOUND":
             self.check_cluster(call, trailers.items())
         is_foreign = status == "FAILED_PRECONDITION" and details.startswith(FOREIGN)
@@ -286,21 +269,26 @@ class Members:
         if status in REFUSALS:
             return ReplogError(status, text, outcome)
         with self._lock:
-            if status == "UNAVAILABLE" and not any(key.startswith("replog-") for key in trailers):
-                member.failed_at = monotonic()
+            if status == "UNAVAILABLE" and not is_from_member:
+                member.failed_at, member.has_replied = monotonic(), False
                 if member.channel is call.channel:
                     member.channel = None  # a new one connects at once, and reads the TLS files
                 if not any(c.channel is call.channel and c.rpc.is_active() for c in self._calls):
-                    call.channel.close()  # otherwise it keeps connecting, also in a forked child
+                    self.io.close_channel(call.channel)  # or it keeps connecting, also in a child
                 # gRPC reports the reason for a failed connection only as text.
                 member.handshake_failed = bool(re.search("(?i)(ssl|tls) handshake|peer name", text))
-                if all(m.handshake_failed for m in self._known.values()):
+                if self._tls and all(m.handshake_failed for m in self._known.values()):
                     for other in self._known.values():
                         other.handshake_failed = False
-                    return ReplogError("UNAUTHENTICATED", f"{text}; check the certificates",
-                                       outcome)
-            if member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED"):
+                    return ReplogError("UNAUTHENTICATED", f"{text}; {_tls.advice(self._tls)}"
+                                       + self._proxy_advice(member), outcome)
+            if (member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED")
+                    and call.outcome != "applied"):
                 self._move_locked(trailers.get("replog-leader", "").partition(" ")[2])
+        # gRPC names the address that it has tried. Newer versions exempt more hosts from a proxy.
+        if (status in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and not is_from_member
+                and not re.search(rf"ipv[46]:\S*:{member.address.rpartition(':')[2]}\b", details)):
+            text += self._proxy_advice(member)
         return ReplogError(status, text, outcome)
 
     def _move_locked(self, leader_address: str) -> None:
@@ -316,20 +304,21 @@ class Members:
             self._may_choose = self._current.channel is None  # its connection has failed
             self._current = ring[(ring.index(self._current) + 1) % len(ring)]
 
-    def ask(self, method: str, request: Message, timeout_s: float,
-            avoid: Collection[str] = ()) -> Call:
+    async def ask(self, method: str, request: Message, timeout_s: float,
+                  avoid: Collection[str] = ()) -> Call:
         """Starts a call that has one request."""
-        return self.start(method, iter([request.SerializeToString()]), self.forwards(), timeout_s,
-                          avoid)
+        return await self.start(method, request.SerializeToString(), self.forwards(), timeout_s,
+                                avoid)
 
-    def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
-             writes: bool = False) -> Reply:
+    async def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
+                   writes: bool = False) -> Reply:
         """Repeats a call until a member processes it, or the time is over."""
         deadline, failures = monotonic() + timeout_s, 0
         outcome: Outcome = "not-applied"
         while True:
             try:
-                return self.ask(method, request, deadline - monotonic()).only_reply(kind)
+                call = await self.ask(method, request, deadline - monotonic())
+                return await call.only_reply(kind)
             except ReplogError as error:
                 failure = error
             if writes and failure.outcome != "not-applied":
@@ -337,7 +326,7 @@ class Members:
             if failure.status != "UNAVAILABLE" and not self.closed.is_set():
                 raise ReplogError(failure.status, failure.text, outcome)
             failures += 1
-            if self.closed.wait(min(backoff_s(failures), deadline - monotonic())):
+            if await self.closed.wait(min(backoff_s(failures), deadline - monotonic())):
                 raise closed_error(outcome)
             if monotonic() >= deadline:
                 raise ReplogError("UNAVAILABLE", f"no answer to {method} within {timeout_s:g} s; "
@@ -349,5 +338,5 @@ class Members:
             self.closed.set()
             channels = {c.channel for c in self._calls} | {m.channel for m in self._known.values()}
         for channel in channels - {None}:
-            channel.close()
+            self.io.close_channel(channel)
         self.owner.has_closed()

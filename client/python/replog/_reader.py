@@ -1,17 +1,21 @@
-"""Iterators over the log and over the store."""
+"""Iterators over the log and over the store. aio.py has the other subclasses of their bases."""
 
-from collections.abc import Callable, Sequence
+import warnings
+from asyncio import CancelledError
+from collections.abc import Sequence
 from math import inf
-from time import monotonic
+from time import monotonic, time
 from typing import NamedTuple, Self
 
 from . import replog_pb2 as pb
-from ._errors import ReplogError
+from ._errors import ReplogError, TruncatedWarning
 from ._features import filters_of
+from ._io import run
 from ._members import Members
 from ._receiver import Receiver
 from ._types import Pair, Position, Record
 
+CLOCKS_DIFFER_S = 60  # at most, between this machine and the leader
 COMMIT_EVERY_S = 1.0
 HEARTBEAT_S = 3.0  # with `follow`, a member sends an empty reply at this interval
 
@@ -24,32 +28,31 @@ class _Progress(NamedTuple):
     records: Sequence[pb.Record]  # of the last reply
     n_returned: int  # of these
     received: Position  # after the last reply
+    n_left: float  # of the count
+    consumer_as_of_seq: int = 0  # a commit with it fails if a seek has moved the consumer since
+    is_in_batch: bool = False  # the last record that was returned does not end its batch
 
 
-class Reader:
-    """An iterator over committed records, from `Client.read`. For one thread at a time.
+class BaseReader:
+    """The state and the protocol of a reader."""
 
-    Returns each record once and in order, also if members fail, and after a KeyboardInterrupt.
-    Other threads and signal handlers may call `commit` and `close`. Iterating raises ReplogError:
-
-        UNAVAILABLE, DEADLINE_EXCEEDED  no member replied in time; the reader stays usable
-        OUT_OF_RANGE                    the position was truncated, or the consumer is lost
-        FAILED_PRECONDITION             the position is of another cluster, or the consumer does
-                                        not exist, or no member supports the filters
-    """
-
-    def __init__(self, members: Members, request: pb.ReadRequest, timeout_s: float,
-                 commit: Callable[[str, Position], object]) -> None:
-        self._request, self._commit, self._owner = request, commit, members.owner
+    def __init__(self, members: Members, request: pb.ReadRequest, count: float, timeout_s: float,
+                 commit_timeout_s: float) -> None:
+        self._members, self._request = members, request
         self._receiver = Receiver(members, "Read", request.follow and not request.to_seq)
         self._timeout_s = timeout_s + (HEARTBEAT_S if request.follow else 0)
+        self._commit_timeout_s = commit_timeout_s
         self._waited_s = 0.0  # since the last reply
         start = Position(request.cluster_id, request.from_seq)
-        self._progress = _Progress(start, 0, (), 0, start)
+        self._progress = _Progress(start, 0, (), 0, start, count)
         self._processed = self._progress  # as of the last `commit`
         self._sent_seq = request.from_seq
         self._is_closed = False
         self._commit_at = monotonic() + COMMIT_EVERY_S
+        self._is_moved, self._seeks = False, 0  # a seek has moved the consumer
+        self._seeks_time = bool(request.since_us)  # it may lie ahead, so each call needs it
+        self._truncated_before_us, self._has_warned = 0, False
+        self._open_failure: ReplogError | None = None
 
     @property
     def position(self) -> Position:
@@ -59,9 +62,18 @@ class Reader:
         """
         return self._progress.position
 
-    def poll(self, timeout: float) -> Record | None:
-        """Returns the next record, or None after `timeout` seconds and at the end of the read."""
-        return self._take() if self._fill(monotonic() + timeout) else None
+    @property
+    def truncated_before_us(self) -> int:
+        """The time at which the log begins, after a `TruncatedWarning`; otherwise 0."""
+        return self._truncated_before_us
+
+    @property
+    def seeks(self) -> int:
+        """How often the reader has begun again, because a seek has moved its consumer.
+
+        It notices a seek when it sends a position, and continues there after the present batch.
+        """
+        return self._seeks
 
     def commit(self) -> None:
         """Marks all returned records as processed by the consumer. Does not wait.
@@ -69,50 +81,71 @@ class Reader:
         The reader sends the position once a second while it is being read, and in `close`. After
         a crash, the consumer therefore receives its last records again.
         """
-        self._owner.check()
+        self._members.owner.check()
         if not self._request.consumer:
             raise ReplogError("FAILED_PRECONDITION", "reader has no consumer: pass one to read")
         self._processed = self._progress
 
-    def close(self) -> None:
-        """Ends the read, and sends the committed position. Raises ReplogError if that fails."""
-        if self._owner.is_other():
+    async def _open(self) -> Self:
+        """Waits for the place of a read from the end. The first read raises an error of that."""
+        try:
+            while self._request.from_end and not (self.position.next_seq or self._receiver.ended):
+                await self._receive(inf)
+        except ReplogError as error:
+            self._open_failure = error
+        except BaseException:
+            self._receiver.close()
+            raise
+        return self
+
+    async def _close(self) -> None:
+        if self._members.owner.is_other():
             return
         self._is_closed = True
         self._receiver.close()
-        self._send_position()
+        await self._send_position()
 
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> Record:
-        if self._fill(inf):
-            return self._take()
-        self.close()
-        raise StopIteration
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        self.close()
-
-    def _fill(self, deadline: float) -> bool:
+    async def _fill(self, deadline: float) -> bool:
         """Waits for a record to return. Returns false at the deadline and at the end."""
-        self._owner.check()
+        self._members.check()
+        if failure := self._open_failure:
+            self._open_failure = None
+            raise failure
         is_late = False
         while not self._is_closed:
             if monotonic() >= self._commit_at:
-                self._send_position()
+                await self._send_position()
+            if self._truncated_before_us and not self._has_warned:
+                self._warn()
             progress = self._progress
-            if progress.n_returned < len(progress.records):
+            if not progress.n_left:
+                self._receiver.close()
+                break
+            has_record = progress.n_returned < len(progress.records)
+            if self._is_moved and not (progress.is_in_batch and has_record):
+                self._begin_again()
+                continue
+            if has_record:
                 return True
             if self._receiver.ended or is_late or self._is_complete():
                 break
             has_unsent = self._processed.position.next_seq > self._sent_seq
-            self._receive(min(deadline, self._commit_at if has_unsent else inf))
+            await self._receive(min(deadline, self._commit_at if has_unsent else inf))
             is_late = monotonic() >= deadline
         return False
+
+    def _warn(self) -> None:
+        self._has_warned = True
+        warnings.warn(f"records since {self._request.since_us} us may be missing: the log was "
+                      f"truncated, and begins at {self._truncated_before_us} us", TruncatedWarning,
+                      stacklevel=4 + self._members.io.frames)
+
+    def _begin_again(self) -> None:
+        """Forgets all records and commits, so that the next call asks for the consumer's place."""
+        self._receiver.restart()
+        start = Position(self._progress.received.cluster_id, 0)
+        self._processed = self._progress = _Progress(start, 0, (), 0, start, self._progress.n_left)
+        self._sent_seq, self._is_moved, self._seeks = 0, False, self._seeks + 1
 
     def _is_complete(self) -> bool:
         request = self._request
@@ -121,7 +154,7 @@ class Reader:
     def _remainder(self) -> pb.ReadRequest:
         """Returns the part of the program's request that no reply has covered."""
         request, next_seq = self._request, self._progress.received.next_seq
-        if next_seq == request.from_seq:
+        if next_seq == request.from_seq or self._seeks_time:
             return request
         return pb.ReadRequest(from_seq=next_seq, cluster_id=request.cluster_id,
                               to_seq=request.to_seq, follow=request.follow,
@@ -141,15 +174,18 @@ class Reader:
             is_supported = pb.ReadReply.FromString(first_reply).cluster_id
         return "" if is_supported else f"reads with {' and '.join(filters)}"
 
-    def _receive(self, deadline: float) -> None:
+    async def _receive(self, deadline: float) -> None:
         began = monotonic()
         deadline = min(deadline, began + self._timeout_s - self._waited_s)
         try:
-            has_reply = self._receiver.receive(self._next_request, self._accept, deadline,
-                                               self._ignored)
+            has_reply = await self._receiver.receive(self._next_request, self._accept, deadline,
+                                                     self._ignored)
         except ReplogError as error:
             if error.status == "NOT_FOUND":
                 error.status = "FAILED_PRECONDITION"  # as in the other client libraries
+            raise
+        except CancelledError:
+            self._waited_s += monotonic() - began
             raise
         if has_reply:
             self._waited_s = 0
@@ -166,8 +202,14 @@ class Reader:
         # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
         received = Position(reply.cluster_id or before.cluster_id,
                             max(min(reply.next_seq, to_seq + 1), before.next_seq))
-        self._progress = _Progress(old.position if records else received, old.returned_seq,
-                                   records, 0, received)
+        position = old.position if records else received
+        if self._request.from_end and not position.next_seq and records:
+            position = Position(received.cluster_id, records[0].seq)
+        self._truncated_before_us = reply.truncated_before_us or self._truncated_before_us
+        self._progress = _Progress(position, old.returned_seq, records, 0, received, old.n_left,
+                                   reply.consumer_as_of_seq or old.consumer_as_of_seq)
+        if records or (time() - CLOCKS_DIFFER_S) * 1e6 > self._request.since_us:
+            self._seeks_time = False
         if received.next_seq > to_seq:
             self._receiver.close()
         # Otherwise a consumer with a rare prefix would hold the whole log.
@@ -175,72 +217,117 @@ class Reader:
             self._processed = self._progress
 
     def _take(self) -> Record:
-        _, _, records, index, received = self._progress
+        _, _, records, index, received, n_left, as_of_seq, _ = self._progress
         r, is_last = records[index], index + 1 == len(records)
         record = Record(r.seq, "DELETE" if r.op == pb.DELETE else "PUT", r.key, r.value, r.time_us,
                         r.ends_batch)
         after = _Progress(received if is_last else Position(received.cluster_id, r.seq + 1), r.seq,
-                          records, index + 1, received)
+                          records, index + 1, received, n_left - 1, as_of_seq, not r.ends_batch)
         # Python runs signal handlers and other threads only at calls, loops and, with a debugger,
         # at new lines. None of these may lie between this assignment and the program.
         self._progress = after; return record  # noqa: E702
 
-    def _send_position(self) -> None:
-        position = self._processed.position
-        if position.next_seq > self._sent_seq:
-            self._commit(self._request.consumer, position)
+    async def _send_position(self) -> None:
+        processed = self._processed
+        position = processed.position
+        if position.next_seq <= self._sent_seq or self._is_moved:
+            return
+        request = pb.CommitPositionRequest(
+            name=self._request.consumer, next_seq=position.next_seq, cluster_id=position.cluster_id,
+            consumer_as_of_seq=processed.consumer_as_of_seq)
+        self._members.check()
+        try:
+            await self._members.call("CommitPosition", request, pb.CommitPositionReply,
+                                     self._commit_timeout_s, writes=True)
             self._sent_seq, self._commit_at = position.next_seq, monotonic() + COMMIT_EVERY_S
+        except CancelledError:  # otherwise short waits of the program would never reach a record
+            self._commit_at = monotonic() + COMMIT_EVERY_S
+            raise
+        except ReplogError as error:
+            if error.status != "ABORTED" or (self._is_closed and error.outcome == "unknown"):
+                raise
+            self._is_moved = True
 
 
-class Scan:
-    """An iterator over the store as of one seq, from `Client.scan`. For one thread at a time.
+class Reader(BaseReader):
+    """An iterator over committed records, from `Client.read`. For one thread at a time.
 
-    Iterating raises "UNAVAILABLE" if the member fails during the scan: start a new one. A member
-    also ends a scan that is not read for a minute.
+    Returns each record once and in order, also if members fail, and after a KeyboardInterrupt.
+    Only a seek of its consumer makes it begin again. Other threads and signal handlers may call
+    `commit` and `close`. Iterating raises ReplogError:
+
+        UNAVAILABLE, DEADLINE_EXCEEDED  no member replied in time; the reader stays usable
+        OUT_OF_RANGE                    the position was truncated, or the consumer is lost
+        FAILED_PRECONDITION             the position is of another cluster, or the consumer does
+                                        not exist, or no member supports the filters
     """
 
-    def __init__(self, members: Members, request: pb.ScanRequest, timeout_s: float) -> None:
-        self._request, self._timeout_s, self._owner = request, timeout_s, members.owner
-        self._receiver = Receiver(members, "Scan")
-        self._pairs: list[pb.GetReply] = []  # of the last reply
-        self._n_returned = 0  # of these
-        self._is_closed = False
-        self._has_begun, self._as_of_seq = False, 0
-        try:
-            self._receive()
-        except BaseException:
-            self.close()
-            raise
-
-    @property
-    def as_of_seq(self) -> int:
-        """The seq of the state. A read from the next seq returns all later changes."""
-        return self._as_of_seq
+    def poll(self, timeout: float) -> Record | None:
+        """Returns the next record, or None after `timeout` seconds and at the end of the read."""
+        return self._take() if run(self._fill(monotonic() + timeout)) else None
 
     def close(self) -> None:
-        """Ends the scan. Only needed if it was not read to its end."""
-        if not self._owner.is_other():
-            self._is_closed = True
-            self._receiver.close()
+        """Ends the read, and sends the committed position. Raises ReplogError if that fails."""
+        run(self._close())
 
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Pair:
-        self._owner.check()
-        while self._n_returned == len(self._pairs) and not self._receiver.ended:
-            self._receive()
-        if self._is_closed or self._n_returned == len(self._pairs):
-            raise StopIteration
-        found = self._pairs[self._n_returned]
-        pair = Pair(found.key, found.value, found.seq)
-        self._n_returned += 1; return pair  # noqa: E702 (see Reader._take)
+    def __next__(self) -> Record:
+        if run(self._fill(inf)):
+            return self._take()
+        self.close()
+        raise StopIteration
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+class BaseScan:
+    """The state and the protocol of a scan."""
+
+    def __init__(self, members: Members, request: pb.ScanRequest, limit: float,
+                 timeout_s: float) -> None:
+        self._members, self._request, self._timeout_s = members, request, timeout_s
+        self._receiver = Receiver(members, "Scan")
+        self._pairs: list[pb.GetReply] = []  # of the last reply
+        self._n_returned = 0  # of these
+        self._n_left = limit  # for later replies; version 0.3 ignores the limit
+        self._is_closed = False
+        self._has_begun, self._as_of_seq = False, 0
+
+    @property
+    def as_of_seq(self) -> int:
+        """The seq of the state. A read from the next seq returns all later changes."""
+        return self._as_of_seq
+
+    async def _open(self) -> Self:
+        try:
+            await self._receive()
+        except BaseException:
+            self._close()
+            raise
+        return self
+
+    def _close(self) -> None:
+        if not self._members.owner.is_other():
+            self._is_closed = True
+            self._receiver.close()
+
+    async def _fill(self) -> bool:
+        """Waits for a pair to return. Returns false at the end."""
+        self._members.check()
+        while self._n_returned == len(self._pairs) and not self._receiver.ended:
+            await self._receive()
+        return not self._is_closed and self._n_returned < len(self._pairs)
+
+    def _take(self) -> Pair:
+        found = self._pairs[self._n_returned]
+        pair = Pair(found.key, found.value, found.seq)
+        self._n_returned += 1; return pair  # noqa: E702 (see BaseReader._take)
 
     def _next_request(self) -> bytes:
         if self._has_begun:
@@ -249,13 +336,48 @@ class Scan:
                                              "different state: start again")
         return bytes(self._request.SerializeToString())
 
-    def _receive(self) -> None:
+    def _ignored(self, first_reply: bytes | None) -> str:
+        if not self._request.reverse or first_reply is None:
+            return ""
+        return "" if pb.ScanReply.FromString(first_reply).reverse else "reverse scans"
+
+    async def _receive(self) -> None:
         deadline = monotonic() + self._timeout_s
-        has_reply = self._receiver.receive(self._next_request, self._accept, deadline)
+        has_reply = await self._receiver.receive(self._next_request, self._accept, deadline,
+                                                 self._ignored)
         if not has_reply and not self._receiver.ended:
             raise self._receiver.overdue(self._timeout_s)
 
     def _accept(self, message: bytes) -> None:
         reply = pb.ScanReply.FromString(message)
         self._has_begun, self._as_of_seq = True, reply.as_of_seq
-        self._pairs, self._n_returned = list(reply.pairs), 0
+        pairs = reply.pairs[:int(min(len(reply.pairs), self._n_left))]
+        self._pairs, self._n_returned, self._n_left = pairs, 0, self._n_left - len(pairs)
+        if not self._n_left:
+            self._receiver.close()
+
+
+class Scan(BaseScan):
+    """An iterator over the store as of one seq, from `Client.scan`. For one thread at a time.
+
+    Iterating raises "UNAVAILABLE" if the member fails during the scan: start a new one. A member
+    also ends a scan that is not read for a minute.
+    """
+
+    def close(self) -> None:
+        """Ends the scan. Only needed if it was not read to its end."""
+        self._close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Pair:
+        if run(self._fill()):
+            return self._take()
+        raise StopIteration
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()

@@ -1,15 +1,15 @@
 """Receives the replies of a Read or a Scan, with a time limit for each of them."""
 
-import _thread
 import queue
+from asyncio import CancelledError
 from collections.abc import Callable
+from functools import partial
 from time import monotonic
 
 from ._errors import REFUSALS, ReplogError, closed_error
 from ._features import unsupported
+from ._io import Mailbox
 from ._members import Call, Members, backoff_s
-
-Results = queue.SimpleQueue[bytes | ReplogError | None]
 
 
 class Receiver:
@@ -23,7 +23,7 @@ class Receiver:
         self.ended = False
         self._members, self._method, self._is_endless = members, method, is_endless
         self._call: Call | None = None
-        self._results: Results = queue.SimpleQueue()
+        self._results = members.io.mailbox()
         self._is_fetching = False
         self._is_receiving = False
         self._is_first = True  # the call has had no reply yet
@@ -32,8 +32,8 @@ class Receiver:
         self._failures = 0
         self._retry_at = 0.0
 
-    def receive(self, request: Callable[[], bytes], accept: Callable[[bytes], None],
-                deadline: float, ignored: Callable[[bytes | None], str] = lambda _: "") -> bool:
+    async def receive(self, request: Callable[[], bytes], accept: Callable[[bytes], None],
+                      deadline: float, ignored: Callable[[bytes | None], str]) -> bool:
         """Passes the next reply to `accept`. Returns false at the deadline and at the end.
 
         `request` returns the request of each attempt, or raises ReplogError if none is possible.
@@ -46,26 +46,30 @@ class Receiver:
             call.cancel()
             self._call = None
         self._is_receiving = True
-        reply = self._wait(request, deadline, ignored)
+        try:
+            reply = await self._wait(request, deadline, ignored)
+        except CancelledError:  # it arrives only at a wait, which leaves the reply in the mailbox
+            self._is_receiving = False
+            raise
         if reply is not None:
             accept(reply)
         self._is_receiving = False
         return reply is not None
 
-    def _wait(self, request: Callable[[], bytes], deadline: float,
-              ignored: Callable[[bytes | None], str]) -> bytes | None:
+    async def _wait(self, request: Callable[[], bytes], deadline: float,
+                    ignored: Callable[[bytes | None], str]) -> bytes | None:
         while not self.ended:
-            if self._members.closed.wait(min(self._retry_at, deadline) - monotonic()):
+            if await self._members.closed.wait(min(self._retry_at, deadline) - monotonic()):
                 raise closed_error()
             if self._retry_at > deadline:
                 return None
-            call = self._call or self._start(request())
+            call = self._call or await self._start(request())
             if not self._is_fetching:
-                # gRPC has no timeout for a single reply. Thread.start is not safe to interrupt.
+                # gRPC has no timeout for a single reply.
                 self._is_fetching = True
-                _thread.start_new_thread(_fetch, (call, self._results))
+                self._members.io.background(partial(_fetch, call, self._results))
             try:
-                result = self._results.get(timeout=max(0, deadline - monotonic()))
+                result: bytes | ReplogError | None = await self._results.get(deadline - monotonic())
             except queue.Empty:
                 return None
             self._is_fetching = False
@@ -74,7 +78,7 @@ class Receiver:
             if (self._is_first and not isinstance(result, ReplogError)
                     and (feature := ignored(result))):
                 call.cancel()
-                self._refusal = unsupported(feature, f"{call.member.address} runs 0.1")
+                self._refusal = unsupported(feature, f"{call.member.address} runs an older version")
                 result = ReplogError("UNAVAILABLE", self._refusal.text)
             if isinstance(result, bytes):
                 self.failure, self._failures, self._is_first = None, 0, False
@@ -83,21 +87,27 @@ class Receiver:
             self._call_ended(call, result)
         return None
 
-    def _start(self, request: bytes) -> Call:
-        self._results, self._is_fetching, self._is_first = queue.SimpleQueue(), False, True
-        call = self._call = self._members.start(self._method, iter([request]), True,
-                                                avoid=self._tried)
+    async def _start(self, request: bytes) -> Call:
+        self._results, self._is_fetching, self._is_first = self._members.io.mailbox(), False, True
+        call = self._call = await self._members.start(self._method, request, True,
+                                                      avoid=self._tried)
         if self.ended:
             call.cancel()
         return call
 
     def overdue(self, timeout_s: float) -> ReplogError:
         """Returns the error for a reply that has not arrived in time."""
-        text = f"no reply to {self._method} within {timeout_s:g} s"
+        text = self._members.explain(f"no reply to {self._method} within {timeout_s:g} s",
+                                     self.failure)
         if not self.failure:
             return ReplogError("DEADLINE_EXCEEDED", text)
         return ReplogError("DATA_LOSS" if self.failure.status == "DATA_LOSS" else "UNAVAILABLE",
-                           f"{text}; last failure: {self.failure.text}")
+                           text)
+
+    def restart(self) -> None:
+        """Drops the call and its replies. The next `receive` starts another one."""
+        self.close()
+        self._call, self.ended = None, False
 
     def close(self) -> None:
         """Cancels the call."""
@@ -120,8 +130,8 @@ class Receiver:
                 raise refusal
 
 
-def _fetch(call: Call, results: Results) -> None:
+async def _fetch(call: Call, results: Mailbox) -> None:
     try:
-        results.put(call.receive())
+        results.put(await call.receive())
     except ReplogError as error:
         results.put(error)

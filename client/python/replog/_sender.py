@@ -1,14 +1,14 @@
 """Sends the appends of the window exactly once. The rules are those of client/lib/stream.c."""
 
 import re
-import threading
-from collections.abc import Iterator
+from functools import partial
 from time import monotonic
 
 from . import replog_pb2 as pb
 from ._errors import REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTakenOver, closed_error
 from ._features import NO_SESSION, unsupported
-from ._members import Members, backoff_s
+from ._io import Work
+from ._members import Call, Members, backoff_s
 from ._types import Appended, Session
 from ._window import Append, Window
 
@@ -16,18 +16,22 @@ OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
 # Only the text distinguishes a message that is too large from a full disk.
 TOO_LARGE = re.compile(r", limit (\d+) \(max_message_bytes\)")
+TAKEN_OVER = "was taken over by another client, or has ended: stop appending"
 
 
 class Sender:
-    """A thread that opens a session, and has one AppendStream at a time.
+    """A worker that opens a session, and has one AppendStream at a time.
 
-    The append at index i of the window has the number `_acked_below` + i. Appends that may be in
-    the log are at the front, so removing any other one does not change their numbers. The lock of
-    the window guards all fields.
+    The appends in flight are all numbered, or none is. A numbered one at index i of the window has
+    the number `_acked_below` + i. Appends that may be in the log are at the front, so removing any
+    other one does not change their numbers. The lock of the window guards all fields.
+
+    With `is_timed`, each append has a call of its own with its deadline. The member then reports
+    whether a batch that is not on all members is committed.
     """
 
-    def __init__(self, members: Members, window: Window, name: str | None) -> None:
-        self._members, self._window, self._name = members, window, name
+    def __init__(self, members: Members, window: Window, name: str | None, is_timed: bool) -> None:
+        self._members, self._window, self._name, self._is_timed = members, window, name, is_timed
         self._changed = window.changed
         self._session: pb.OpenSessionReply | None = None
         self._session_waiters = 0
@@ -41,10 +45,10 @@ class Sender:
         self._in_flight = 0
         self._attempt = 0  # identifies the current call
         self._failures = 0
-        self._thread = threading.Thread(target=self._run, name="replog-sender", daemon=True)
-        self._thread.start()
+        self._has_reply = False  # on the current call
+        self.worker = members.io.worker(self._run, "replog-sender")
 
-    def session(self, timeout_s: float) -> Session:
+    async def session(self, timeout_s: float) -> Session:
         """Waits until the named session is open."""
         if not self._name:
             raise ReplogError("FAILED_PRECONDITION", "client has no session_name")
@@ -53,7 +57,7 @@ class Sender:
             self._session_waiters += 1
             self._changed.notify_all()
             try:
-                self._changed.wait_for(
+                await self._changed.wait_for(
                     lambda: self._session or self._open_refusal or self._window.closed, timeout_s)
             finally:
                 self._session_waiters -= 1
@@ -65,41 +69,40 @@ class Sender:
             if refusal := self._taken_over or self._open_refusal:
                 raise type(refusal)(refusal.status, refusal.text,
                                     "not-applied" if self._session else outcome)
-            text = self._window.explain_locked(f"session was not opened within {timeout_s:g} s")
+            text = self._window.explain(f"session was not opened within {timeout_s:g} s")
             raise ReplogError("DEADLINE_EXCEEDED", text, "unknown")
 
-    def join(self) -> None:
-        """Waits for the thread, which ends when the window and the connections are closed."""
-        self._thread.join()
-
-    def _run(self) -> None:
-        while self._wait_for_work():
+    async def _run(self) -> None:
+        while step := await self._wait_for_work():
             try:
-                if not self._session:
-                    self._open()
-                elif self._needs_proof():
-                    self._prove_conditions()
-                else:
-                    self._stream(self._session)
+                await step()
             except ReplogError as error:
                 with self._changed:
                     self._window.last_failure = error
                 self._failures += 1
-                self._members.closed.wait(backoff_s(self._failures))
+                await self._members.closed.wait(backoff_s(self._failures))
 
-    def _wait_for_work(self) -> bool:
+    async def _wait_for_work(self) -> Work | None:
         window = self._window
         with self._changed:
             while not window.closed:
                 window.expire_locked()
-                if self._taken_over:
-                    window.fail_locked(list(window.appends), self._taken_over)
+                if self._taken_over and (numbered := [a for a in window.appends if a.is_numbered]):
+                    window.fail_locked(numbered, self._taken_over)
+                elif self._wants_session_locked():
+                    return self._open
                 elif window.appends and not self._is_last_moment_locked():
-                    return True
-                elif self._session_waiters and not self._session:
-                    return True
-                self._changed.wait()
-            return False
+                    if not window.appends[0].is_numbered:
+                        return self._stream_unnumbered
+                    if not self._session:
+                        return self._open
+                    return self._prove_conditions if self._needs_proof() else self._stream
+                else:
+                    await self._changed.wait()
+            return None
+
+    def _wants_session_locked(self) -> bool:
+        return bool(self._session_waiters and not self._session and not self._open_refusal)
 
     def _is_last_moment_locked(self) -> bool:
         first, failure = self._window.appends[0], self._window.last_failure
@@ -107,12 +110,13 @@ class Sender:
                 and not first.in_doubt
                 and first.deadline - monotonic() < min(LAST_MOMENT_S, first.timeout_s / 2))
 
-    def _open(self) -> None:
+    async def _open(self) -> None:
         call = None
         self._is_opening = True
         try:
-            call = self._members.ask("OpenSession", pb.OpenSessionRequest(name=self._name), OPEN_S)
-            opened = call.only_reply(pb.OpenSessionReply)
+            request = pb.OpenSessionRequest(name=self._name)
+            call = await self._members.ask("OpenSession", request, OPEN_S)
+            opened = await call.only_reply(pb.OpenSessionReply)
             if self._name and not opened.cluster_id:  # the session that it has opened is anonymous
                 raise unsupported("session names", f"the leader at {call.member.address} runs 0.1")
         except ReplogError as error:
@@ -133,7 +137,7 @@ class Sender:
             self._fence_locked(error)  # it was opened, and has ended already
         elif error.status in REFUSALS:
             self._open_refusal = error
-            self._window.fail_locked(list(self._window.appends), error)
+            self._window.fail_locked([a for a in self._window.appends if a.is_numbered], error)
         self._changed.notify_all()
 
     def _needs_proof(self, index: int = 0) -> bool:
@@ -143,12 +147,12 @@ class Sender:
             return (not self._has_conditions and index < len(appends)
                     and len(appends[index].request.conditions) > 0)
 
-    def _prove_conditions(self) -> None:
+    async def _prove_conditions(self) -> None:
         """Makes one attempt. Fails the appends with conditions if these cannot be used."""
-        call = self._members.ask("CloseSession", pb.CloseSessionRequest(session=NO_SESSION), OPEN_S,
-                                 self._tried)
+        request = pb.CloseSessionRequest(session=NO_SESSION)
+        call = await self._members.ask("CloseSession", request, OPEN_S, self._tried)
         try:
-            call.only_reply(pb.CloseSessionReply)
+            await call.only_reply(pb.CloseSessionReply)
             raise ReplogError("INTERNAL", f"{call.member.address}: closed a missing session")
         except ReplogError as error:
             failure = error
@@ -166,12 +170,35 @@ class Sender:
             self._window.fail_locked([a for a in self._window.appends if a.request.conditions],
                                      failure)
 
-    def _stream(self, session: pb.OpenSessionReply) -> None:
-        forward = self._members.forwards()
-        requests = self._requests(session, self._attempt, forward)
-        call = self._members.start("AppendStream", requests, forward)
+    async def _stream_unnumbered(self) -> None:
+        """Finds a member that replies first, because a failed connection would fail the append."""
+        call = await self._members.ask("Status", pb.StatusRequest(), OPEN_S)
         try:
-            while (reply := call.receive()) is not None:
+            await call.only_reply(pb.StatusReply)
+        except ReplogError as error:
+            if error.status not in REFUSALS:
+                raise
+            with self._changed:
+                self._window.fail_locked([a for a in self._window.appends if not a.is_numbered],
+                                         error)
+        else:
+            await self._stream()
+
+    async def _start_stream(self) -> Call:
+        forward, timeout_s = self._members.forwards(), None
+        with self._changed:
+            self._has_reply = False
+            if self._is_timed and self._window.appends:
+                first = self._window.appends[0]
+                first.is_timed = True
+                timeout_s = first.timeout_s if first.result else first.deadline - monotonic()
+        return await self._members.start(
+            "AppendStream", partial(self._next_request, self._attempt, forward), forward, timeout_s)
+
+    async def _stream(self) -> None:
+        call = await self._start_stream()
+        try:
+            while (reply := await call.receive()) is not None:
                 with self._changed:
                     self._answer_locked(pb.AppendReply.FromString(reply))
             with self._changed:
@@ -185,33 +212,49 @@ class Sender:
         finally:
             call.cancel()
 
-    def _requests(self, session: pb.OpenSessionReply, attempt: int,
-                  forward: bool) -> Iterator[bytes]:
-        """Yields the requests of one call, on a thread of gRPC."""
+    def _may_send_locked(self) -> bool:
+        """Returns true if the window has another append that need not wait for replies."""
         appends = self._window.appends
-        while True:
-            with self._changed:
-                self._changed.wait_for(
-                    lambda: attempt != self._attempt or self._in_flight < len(appends))
-                if attempt != self._attempt or (forward and not self._members.forwards()):
-                    return
-                if self._needs_proof(self._in_flight):
-                    return
-                append = appends[self._in_flight]
+        if self._in_flight >= len(appends) or not self._in_flight:
+            return self._in_flight < len(appends)
+        first, append = appends[0], appends[self._in_flight]
+        if not (first.is_numbered and append.is_numbered):
+            # A member that does not lead proves only of the first one that it was not appended.
+            return self._has_reply and not first.is_numbered and not append.is_numbered
+        # If a repetition is refused for good, the appends after it must not be in doubt, too.
+        return not append.is_suspect and (append.in_doubt or not first.in_doubt)
+
+    async def _next_request(self, attempt: int, forward: bool) -> bytes | None:
+        """Waits for the next request of a call. Returns None if another call must follow."""
+        with self._changed:
+            if self._is_timed and (self._in_flight or self._has_reply or not self._window.appends):
+                return None
+            await self._changed.wait_for(lambda: attempt != self._attempt or self._may_send_locked()
+                                         or self._wants_session_locked())
+            if (attempt != self._attempt or (forward and not self._members.forwards())
+                    or self._wants_session_locked() or self._needs_proof(self._in_flight)):
+                return None
+            append = self._window.appends[self._in_flight]
+            if append.is_timed != self._is_timed:  # the call has the deadline of another one
+                return None
+            if append.is_numbered:
+                if not (session := self._session) or self._taken_over:
+                    return None
                 append.request.MergeFrom(pb.AppendRequest(
                     session=session.session, cluster_id=session.cluster_id,
                     sequence=self._acked_below + self._in_flight, acked_below=self._acked_below))
-                append.in_flight = True
-                self._in_flight += 1
-                message = append.request.SerializeToString()
-            yield message
+            append.in_flight = True
+            self._in_flight += 1
+            return bytes(append.request.SerializeToString())
 
     def _answer_locked(self, reply: pb.AppendReply) -> None:
-        if self._window.closed or not self._in_flight or reply.sequence != self._acked_below:
+        if (self._window.closed or not self._in_flight
+                or reply.sequence != self._window.appends[0].request.sequence):
             raise ReplogError("INTERNAL", "reply does not belong to an append in flight")
         append = self._window.appends[0]
         self._in_flight -= 1
-        self._acked_below += 1
+        self._acked_below += append.is_numbered
+        self._has_reply = True
         self._failures, self._window.last_failure = 0, None
         self._window.answered = monotonic()
         if reply.failed_condition:
@@ -230,9 +273,43 @@ class Sender:
         return sent[0] if sent and is_rejected else None
 
     def _call_ended_locked(self, failure: ReplogError | None, trailer: str | None) -> None:
-        rejected = self._find_rejected_locked(failure, trailer) if failure else None
+        sent = [append for append in self._window.appends if append.in_flight]
+        if failure and sent and not sent[0].is_numbered:
+            self._unnumbered_failed_locked(sent, failure, trailer)
+        elif failure and sent and self._is_timed and failure.status == "DEADLINE_EXCEEDED":
+            self._window.finish_locked(sent[0], ReplogError(
+                failure.status, failure.text, "applied" if trailer == "applied" else "unknown"))
+            self._session = None  # the append may have used its number
+        elif failure and (sent or self._session):
+            self._numbered_failed_locked(failure, trailer)
+        elif failure and failure.status in REFUSALS:
+            self._window.fail_locked(list(self._window.appends)[:1], failure)
+        for append in self._window.appends:
+            append.in_flight = append.is_timed = False
+        self._in_flight = 0
+        self._attempt += 1
+        self._window.last_failure = failure
+        self._changed.notify_all()
+
+    def _unnumbered_failed_locked(self, sent: list[Append], failure: ReplogError,
+                                  trailer: str | None) -> None:
+        """Fails the appends of a call, except for one that is certainly not in the log."""
+        rejected = self._find_rejected_locked(failure, trailer)
+        if not rejected and trailer == "not-applied" and len(sent) == 1:
+            return
+        lost = ReplogError("UNAVAILABLE", f'{failure.text}; ack="leader" is not repeated')
+        for append in sent:
+            append.in_flight = append is not rejected
+            if append is not rejected:
+                self._window.fail_locked([append], failure if failure.status in REFUSALS
+                                         and append is sent[0] else lost)
+            elif failure.status in REFUSALS or TOO_LARGE.search(failure.text):
+                self._window.fail_locked([append], failure)
+
+    def _numbered_failed_locked(self, failure: ReplogError, trailer: str | None) -> None:
+        rejected = self._find_rejected_locked(failure, trailer)
         is_lost = _is_lost(failure, trailer)
-        is_taken = bool(rejected and failure and failure.status == "ALREADY_EXISTS")
+        is_taken = bool(rejected and failure.status == "ALREADY_EXISTS")
         # After a number that is not in the log, the server accepts no higher one of the session.
         is_gap = rejected and (is_lost or not (is_taken or rejected.in_doubt))
         is_before = True
@@ -241,40 +318,40 @@ class Sender:
             append.in_doubt |= append.in_flight and append is not rejected and (
                 is_before or not is_gap)
             append.in_flight = False
-        self._in_flight = 0
-        self._attempt += 1
-        self._window.last_failure = failure
-        if failure and (is_lost or is_taken):
+        first = next(iter(self._window.appends), None)
+        if is_lost or is_taken:
             self._window.fail_locked([rejected] if rejected and is_taken else [], failure)
             self._give_up_session_locked(failure)
-        elif failure and (failure.status in REFUSALS
-                          or rejected and TOO_LARGE.search(failure.text)):
-            self._refused_locked(failure, rejected)
-        self._changed.notify_all()
+        elif rejected and (failure.status in REFUSALS or TOO_LARGE.search(failure.text)):
+            self._refused_locked(failure, rejected, is_final=True)
+        elif first and (failure.status in REFUSALS or failure.status == "UNKNOWN" and first.result):
+            # A proxy may pass the next attempt, or never this append (HTTP 413).
+            self._refused_locked(failure, first, is_final=not self._name or bool(first.result))
 
-    def _refused_locked(self, refusal: ReplogError, rejected: Append | None) -> None:
-        refused = [rejected] if rejected else list(self._window.appends)[:1]
-        if not any(append.in_doubt for append in refused):
-            self._window.fail_locked(refused, refusal)
+    def _refused_locked(self, refusal: ReplogError, append: Append, is_final: bool) -> None:
+        if not append.in_doubt:
+            self._window.fail_locked([append], refusal)
             self._failures = 0
-        elif not self._name:
+        elif append is not self._window.appends[0]:
+            append.is_suspect = True
+        elif is_final:
             # A refusal proves nothing about earlier attempts, so their numbers cannot be reused.
-            # A named session cannot be replaced, and repeats them until they are answered.
-            self._give_up_session_locked(refusal)
+            self._window.fail_locked([append], refusal)
+            self._give_up_session_locked(refusal, "has ended, because an append with an unknown "
+                                                  "outcome was refused: open it with a new client")
 
-    def _give_up_session_locked(self, cause: ReplogError) -> None:
+    def _give_up_session_locked(self, cause: ReplogError, why: str = TAKEN_OVER) -> None:
         """Only appends that are not in the log move to the next anonymous session."""
         if self._name:
-            self._fence_locked(cause)
+            self._fence_locked(cause, why)
         else:
             self._window.fail_locked([a for a in self._window.appends if a.in_doubt], cause)
             self._session = None
 
-    def _fence_locked(self, cause: ReplogError) -> None:
+    def _fence_locked(self, cause: ReplogError, why: str = TAKEN_OVER) -> None:
         """Ends a named session. Opening it again would take the name back from the successor."""
         self._taken_over = self._open_refusal = SessionTakenOver(
-            "FAILED_PRECONDITION", f"session {self._name} was taken over by another client, or has "
-                                   f"ended: stop appending ({cause.text})")
+            "FAILED_PRECONDITION", f"session {self._name} {why} ({cause.text})")
 
 
 def _is_lost(failure: ReplogError | None, trailer: str | None) -> bool:

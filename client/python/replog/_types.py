@@ -1,23 +1,7 @@
-"""Options and results."""
+"""Results of calls."""
 
-from dataclasses import dataclass
-from pathlib import Path
+from dataclasses import dataclass, field
 from typing import Literal
-
-
-@dataclass(frozen=True)
-class Tls:
-    """Names of PEM files. They are read again after a connection has failed.
-
-    Attributes:
-        ca: The authorities that have signed the members' certificates; None: those of gRPC.
-        cert: The certificate of the client; None if it uses a token.
-        key: The private key of `cert`.
-    """
-
-    ca: str | Path | None = None
-    cert: str | Path | None = None
-    key: str | Path | None = None
 
 
 @dataclass(frozen=True)
@@ -91,6 +75,8 @@ class Consumer:
         hold: True if truncation waits for it.
         hold_limit_bytes: The size of the log that it may hold back; 0: no limit.
         lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
+        lag: The number of seqs from `next_seq` up to the last put or delete. Only from
+            `list_consumers`, and 0 from members before version 0.4.
     """
 
     name: str
@@ -98,3 +84,4 @@ class Consumer:
     hold: bool
     hold_limit_bytes: int
     lost: bool
+    lag: int = field(default=0, compare=False)

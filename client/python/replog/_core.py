@@ -1,0 +1,289 @@
+"""The methods of both clients. `Client` documents them."""
+
+import atexit
+import contextlib
+import re
+import sys
+import threading
+from collections.abc import Sequence
+from math import inf
+from time import monotonic
+from typing import Any, NamedTuple, TypeVar
+
+from . import replog_pb2 as pb
+from ._batch import Ack, Condition, Write, encode, to_bytes
+from ._errors import ReplogError, closed_error
+from ._io import Io, Threads, run
+from ._members import Members
+from ._reader import BaseReader, BaseScan
+from ._sender import Sender
+from ._tls import Tls
+from ._types import Appended, Consumer, Pair, Position, Session
+from ._window import Append, Window
+
+AnyReader = TypeVar("AnyReader", bound=BaseReader)
+AnyScan = TypeVar("AnyScan", bound=BaseScan)
+
+
+class _Lane(NamedTuple):
+    """Appends that keep their order."""
+
+    window: Window
+    sender: Sender
+
+
+class Core:
+    """A client, whose coroutines wait in the way of its `Io`."""
+
+    def __init__(self, io: Io, endpoints: str | Sequence[str], session_name: str | None,
+                 window: int, window_bytes: int, timeout: float | None, fixed_endpoints: bool,
+                 tls: Tls | None, token: str | None, cluster_id: int) -> None:
+        if not 1 <= window <= 1024:
+            raise ReplogError("INVALID_ARGUMENT", f"window is {window}: use 1 to 1024")
+        if session_name is not None and not re.fullmatch(r"(?a)[\w.:/@+=#-]{1,128}", session_name):
+            raise ReplogError("INVALID_ARGUMENT", f"session_name is {session_name!r}: use 1 to 128 "
+                                                  "letters, digits, and .-_:/@+=#")
+        self._timeout_s = 10.0 if timeout is None else _checked_s(timeout)
+        self._is_patient = timeout is None
+        self._members = Members(io, endpoints, fixed_endpoints, tls, token, cluster_id)
+        self._name, self._window_limits = session_name, (window, window_bytes)
+        self._lanes: dict[bool, _Lane] = {}  # true: the one for ack="all"
+        self._lock = threading.RLock()  # for new lanes
+        self._given_up: set[Append] = set()  # were reported as lost
+        # This also keeps a client that the program has dropped, so that its appends continue.
+        _open_clients[self] = None
+        atexit.register(self._at_exit)
+
+    async def submit(self, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
+                     timeout: float | None) -> Any:
+        """Returns the future of the append."""
+        request, timeout_s = encode(writes, conditions, ack), self._limit_s(timeout)
+        window = self._lane(ack == "all" and not self._name).window
+        return await window.add(request, timeout_s, self._is_patient and timeout is None,
+                                not self._in_callback())
+
+    async def flush(self, timeout: float | None) -> None:
+        self.check_may_wait("flush")
+        await self._flush(self._incomplete(), timeout)
+
+    async def session(self, timeout: float | None) -> Session:
+        timeout_s = self._limit_s(timeout)
+        return await self._lane(False).sender.session(timeout_s)
+
+    async def get(self, key: bytes | str, stale: bool, timeout: float | None) -> Pair | None:
+        request = pb.GetRequest(key=to_bytes(key), stale=stale)
+        try:
+            reply = await self._members.call("Get", request, pb.GetReply, self._limit_s(timeout))
+        except ReplogError as error:
+            if error.status == "NOT_FOUND":
+                return None
+            raise
+        return Pair(request.key, reply.value, reply.seq)
+
+    async def scan(self, kind: type[AnyScan], prefix: bytes | str, from_key: bytes | str,
+                   to_key: bytes | str, limit: int | None, reverse: bool, stale: bool,
+                   timeout: float | None) -> AnyScan:
+        n_pairs = _checked_count("limit", limit)
+        request = pb.ScanRequest(prefix=to_bytes(prefix), from_key=to_bytes(from_key),
+                                 to_key=to_bytes(to_key), stale=stale, reverse=reverse,
+                                 limit=0 if limit is None else max(limit, 1))
+        return await kind(self._members, request, n_pairs, self._limit_s(timeout))._open()
+
+    async def read(self, kind: type[AnyReader], start: int | Position, consumer: str | None,
+                   since_us: int, from_end: bool, to_seq: int, prefix: bytes | str,
+                   count: int | None, follow: bool, timeout: float | None) -> AnyReader:
+        at = _position(start)
+        if sum(map(bool, (at.next_seq, consumer, since_us, from_end))) > 1:
+            raise ReplogError("INVALID_ARGUMENT",
+                              "only one of start, consumer, since_us and from_end can be set")
+        request = pb.ReadRequest(
+            from_seq=at.next_seq, cluster_id=at.cluster_id, consumer=consumer, since_us=since_us,
+            from_end=from_end, to_seq=to_seq, key_prefix=to_bytes(prefix), follow=follow)
+        return await kind(self._members, request, _checked_count("count", count),
+                          self._limit_s(timeout), self._timeout_s)._open()
+
+    async def create_consumer(self, name: str, next_seq: int, hold: bool, hold_limit_bytes: int,
+                              timeout: float | None) -> Consumer:
+        request = pb.CreateConsumerRequest(consumer=pb.Consumer(
+            name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes))
+        reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
+                                         self._limit_s(timeout), writes=True)
+        return _consumer(reply.consumer)
+
+    async def commit_position(self, name: str, position: int | Position, seek: bool,
+                              timeout: float | None) -> Consumer:
+        at = _position(position)
+        request = pb.CommitPositionRequest(name=name, next_seq=at.next_seq,
+                                           cluster_id=at.cluster_id, seek=seek)
+        reply = await self._members.call("CommitPosition", request, pb.CommitPositionReply,
+                                         self._limit_s(timeout), writes=True)
+        return _consumer(reply.consumer)
+
+    async def list_consumers(self, timeout: float | None) -> list[Consumer]:
+        reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(),
+                                         pb.ListConsumersReply, self._limit_s(timeout))
+        return [_consumer(consumer) for consumer in reply.consumers]
+
+    async def delete_consumer(self, name: str, timeout: float | None) -> None:
+        await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name),
+                                 pb.DeleteConsumerReply, self._limit_s(timeout), writes=True)
+
+    async def close(self) -> None:
+        if self._members.owner.is_other():
+            return
+        self._members.io.check()
+        self._check_not_in_callback("close")
+        self._stop()
+        for lane in list(self._lanes.values()):
+            await lane.window.worker.join()
+            await lane.sender.worker.join()
+
+    async def leave(self, exception_type: type[BaseException] | None) -> None:
+        """Ends a `with` block."""
+        if self._members.owner.is_other():
+            return
+        try:
+            if exception_type is None:
+                self._check_not_in_callback("flush")
+                await self._flush(self._incomplete(), None)
+            elif issubclass(exception_type, SystemExit):
+                await self.deliver(may_wait=True)
+        finally:
+            await self.close()
+
+    async def deliver(self, may_wait: bool) -> None:
+        """Completes the appends of a program that ends, or reports their loss on stderr."""
+        if self._members.owner.is_other():
+            return
+        pending = {window: appends - self._given_up
+                   for window, appends in self._incomplete().items()}
+        try:
+            if may_wait:
+                with contextlib.suppress(ReplogError):
+                    await self._flush(pending, None)
+        finally:
+            for window, appends in pending.items():
+                if lost := [a for a in appends if not isinstance(a.result, Appended)]:
+                    self._given_up.update(lost)
+                    print(_describe_loss(window, lost), file=sys.stderr, flush=True)
+
+    def abort(self) -> None:
+        """Closes a client whose workers were cancelled."""
+        if not self._members.owner.is_other():
+            run(self.deliver(may_wait=False))
+            self._stop()
+            for window, appends in self._incomplete().items():
+                window.complete(list(appends))
+                for append in appends:
+                    if not append.future.cancelled():
+                        append.future.exception()  # or asyncio would log each of them again
+
+    def check_may_wait(self, function: str) -> None:
+        """Raises an error instead of a deadlock in a callback or a forked child."""
+        self._members.check()
+        self._check_not_in_callback(function)
+
+    def is_blocking(self) -> bool:
+        """Returns true if the client works without an event loop."""
+        return isinstance(self._members.io, Threads)
+
+    def _at_exit(self) -> None:
+        is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
+        try:
+            run(self.deliver(may_wait=self.is_blocking() and not is_interrupted))
+        finally:
+            if self.is_blocking():
+                run(self.close())  # open calls can block gRPC while the interpreter ends
+
+    def _stop(self) -> None:
+        atexit.unregister(self._at_exit)
+        _open_clients.pop(self, None)
+        self._members.close()
+        with self._lock:
+            lanes = list(self._lanes.values())
+        for lane in lanes:
+            lane.window.close()
+
+    def _lane(self, is_for_all: bool) -> _Lane:
+        with self._lock:
+            if is_for_all not in self._lanes:
+                if self._members.closed.is_set():
+                    raise closed_error()
+                window = Window(self._members, *self._window_limits)
+                self._lanes[is_for_all] = _Lane(
+                    window, Sender(self._members, window, self._name, is_for_all))
+                if self._members.closed.is_set():  # by a signal handler
+                    window.close()
+            return self._lanes[is_for_all]
+
+    def _incomplete(self) -> dict[Window, set[Append]]:
+        return {lane.window: lane.window.incomplete() for lane in list(self._lanes.values())}
+
+    async def _flush(self, pending: dict[Window, set[Append]], timeout: float | None) -> None:
+        began, timeout_s = monotonic(), self._timeout_s if timeout is None else _checked_s(timeout)
+        for window, appends in pending.items():
+            await window.flush(appends, began, timeout_s, self._is_patient and timeout is None)
+
+    def _in_callback(self) -> bool:
+        return any(lane.window.worker.is_current() for lane in list(self._lanes.values()))
+
+    def _check_not_in_callback(self, function: str) -> None:
+        if self._in_callback():
+            raise ReplogError("FAILED_PRECONDITION",
+                              f"{function} waits, and must not be called in a callback")
+
+    def _limit_s(self, timeout: float | None) -> float:
+        """Returns the timeout of a call, or raises an error if the caller can make none."""
+        self._members.check()
+        return self._timeout_s if timeout is None else _checked_s(timeout)
+
+
+def _describe_loss(window: Window, lost: list[Append]) -> str:
+    errors = [a.result for a in lost if isinstance(a.result, ReplogError)]
+    n_unknown = (sum(error.outcome != "not-applied" for error in errors)
+                 + sum(a.outcome == "unknown" for a in lost if not a.result))
+    cause = errors[0] if errors else window.explain("no reply has arrived")
+    return (f"replog: submitted appends are lost at the end of the program: "
+            f"{len(lost) - n_unknown} not applied, {n_unknown} unconfirmed ({cause}); "
+            "call flush before the end, and check the futures")
+
+
+def _checked_s(timeout: float) -> float:
+    if not 0 < timeout <= 1e6:
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"timeout is {timeout}: use more than 0, up to a million seconds")
+    return timeout
+
+
+def _checked_count(name: str, count: int | None) -> float:
+    if count is not None and not (isinstance(count, int) and 0 <= count < 1 << 64):
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"{name} is {count!r}: use an integer from 0, or None for no limit")
+    return inf if count is None else count
+
+
+def _position(at: int | Position) -> Position:
+    if isinstance(at, str | bytes):
+        raise TypeError(f"position is {at!r}: pass a seq or a Position; prefix= selects keys")
+    return at if isinstance(at, Position) else Position(0, at)
+
+
+def _consumer(c: pb.Consumer) -> Consumer:
+    return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, c.lag)
+
+
+_open_clients: dict[Core, None] = {}
+
+
+def _after_main_thread() -> None:
+    """Runs before `atexit`, which multiprocessing skips, and in which 3.12 starts no threads."""
+    if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt):
+        return
+    # Other threads may still wait for their futures. Their appends are left to `atexit`.
+    if all(t.daemon or t is threading.current_thread() for t in threading.enumerate()):
+        for client in list(_open_clients):
+            run(client.deliver(may_wait=client.is_blocking()))
+
+
+with contextlib.suppress(AttributeError, RuntimeError):  # the hook is private, or has run already
+    getattr(threading, "_register_atexit")(_after_main_thread)

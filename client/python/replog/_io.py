@@ -1,0 +1,256 @@
+"""The ways to wait and to use gRPC, in which the two clients differ.
+
+The protocol is written once, as coroutines over `Io`. With `Threads` their waits block and never
+suspend, so `run` completes them without an event loop. `_loop.py` has the `Io` for asyncio.
+"""
+
+import _thread
+import contextlib
+import queue
+import threading
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import Future
+from typing import Any, Protocol, TypeVar
+
+import grpc  # type: ignore
+
+from ._errors import Status
+from ._fork import never_free_in_child
+
+T = TypeVar("T")
+Work = Callable[[], Coroutine[Any, Any, None]]
+Requests = Callable[[], Coroutine[Any, Any, bytes | None]]  # returns None after the last one
+Metadata = Sequence[tuple[str, str]]
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Returns the result of a coroutine that never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise RuntimeError(f"{coroutine!r} needs an event loop")
+
+
+class RpcFailed(Exception):
+    """A call of gRPC has ended with a status other than OK."""
+
+    def __init__(self, status: Status, details: str | None, trailers: Any) -> None:
+        self.status, self.details = status, details or ""
+        self.trailers: dict[str, str] = {key: value for key, value in trailers or ()}
+
+
+class Rpc(Protocol):
+    """A call of gRPC. `receive` returns None at its end, or raises RpcFailed."""
+
+    async def receive(self) -> bytes | None: ...
+    async def headers(self) -> Metadata: ...
+    def is_active(self) -> bool: ...
+    def cancel(self) -> None: ...
+
+
+class Monitor(Protocol):
+    """A lock with a condition. `wait` releases the lock, and may return early."""
+
+    def __enter__(self) -> object: ...
+    def __exit__(self, *exception: Any) -> None: ...
+    def notify_all(self) -> None: ...
+    async def wait(self, timeout_s: float | None = None) -> None: ...
+    async def wait_for(self, is_done: Callable[[], object],
+                       timeout_s: float | None = None) -> bool: ...
+
+
+class Latch(Protocol):
+    """A flag that is set once."""
+
+    def is_set(self) -> bool: ...
+    def set(self) -> None: ...
+    async def wait(self, timeout_s: float) -> bool: ...
+
+
+class Mailbox(Protocol):
+    """A queue. `get` raises queue.Empty after the timeout, and removes nothing if cancelled."""
+
+    def put(self, item: Any) -> None: ...
+    async def get(self, timeout_s: float) -> Any: ...
+
+
+class Worker(Protocol):
+    """A thread or a task."""
+
+    def is_current(self) -> bool: ...
+    async def join(self) -> None: ...
+
+
+class Io(Protocol):
+    """Creates the objects above."""
+
+    grpc: Any  # the module that creates channels
+    frames: int  # on the stack between a public method and its coroutine
+
+    def check(self) -> None:
+        """Raises ReplogError if the caller cannot use the client."""
+
+    def monitor(self) -> Monitor: ...
+    def latch(self) -> Latch: ...
+    def mailbox(self) -> Mailbox: ...
+
+    def future(self) -> Any:
+        """Returns a future for the result of an append."""
+
+    def worker(self, work: Work, name: str) -> Worker:
+        """Starts work that lasts until the client is closed."""
+
+    def background(self, work: Work) -> None:
+        """Starts work that ends with a call of gRPC."""
+
+    def invoke(self, channel: Any, path: str, requests: bytes | Requests, timeout_s: float | None,
+               metadata: Metadata) -> Rpc:
+        """Starts a call."""
+
+    def probe(self, channel: Any, path: str, timeout_s: float,
+              report: Callable[[bytes | None], None]) -> object:
+        """Sends an empty request, and reports the reply or None. Keep the result until then."""
+
+    def close_channel(self, channel: Any) -> None:
+        """Closes a channel, and cancels its calls."""
+
+
+class _Monitor:
+    def __init__(self) -> None:
+        self._condition = threading.Condition()
+
+    def __enter__(self) -> object:
+        return self._condition.__enter__()
+
+    def __exit__(self, *exception: Any) -> None:
+        self._condition.__exit__(*exception)
+
+    def notify_all(self) -> None:
+        self._condition.notify_all()
+
+    async def wait(self, timeout_s: float | None = None) -> None:
+        self._condition.wait(timeout_s)
+
+    async def wait_for(self, is_done: Callable[[], object], timeout_s: float | None = None) -> bool:
+        return bool(self._condition.wait_for(is_done, timeout_s))
+
+
+class _Latch:
+    """Is like threading.Event, but a signal handler may set it or raise an exception in `wait`."""
+
+    def __init__(self) -> None:
+        self._is_set = False
+        self._gate = threading.Lock()
+        self._gate.acquire()
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def set(self) -> None:
+        self._is_set = True
+        self._open()
+
+    async def wait(self, timeout_s: float) -> bool:
+        if not self._is_set and timeout_s > 0 and self._gate.acquire(timeout=timeout_s):
+            self._open()
+        return self._is_set
+
+    def _open(self) -> None:
+        with contextlib.suppress(RuntimeError):  # it is open already
+            self._gate.release()
+
+
+class _Mailbox:
+    def __init__(self) -> None:
+        self._items: queue.SimpleQueue[Any] = queue.SimpleQueue()
+
+    def put(self, item: Any) -> None:
+        self._items.put(item)
+
+    async def get(self, timeout_s: float) -> Any:
+        return self._items.get(timeout=max(0, timeout_s))
+
+
+class _Worker:
+    def __init__(self, work: Work, name: str) -> None:
+        self._thread = threading.Thread(target=lambda: run(work()), name=name, daemon=True)
+        self._thread.start()
+
+    def is_current(self) -> bool:
+        return threading.current_thread() is self._thread
+
+    async def join(self) -> None:
+        self._thread.join()
+
+
+class _Rpc:
+    def __init__(self, call: Any) -> None:
+        self._call = never_free_in_child(call)
+
+    async def receive(self) -> bytes | None:
+        call = self._call
+        try:
+            reply: bytes | None = next(call, None)
+        except grpc.RpcError:
+            raise RpcFailed(call.code().name, call.details(), call.trailing_metadata()) from None
+        return reply
+
+    async def headers(self) -> Metadata:
+        return self._call.initial_metadata() or ()
+
+    def is_active(self) -> bool:
+        return bool(self._call.is_active())
+
+    def cancel(self) -> None:
+        self._call.cancel()
+
+
+class Threads:
+    """The `Io` of the synchronous client."""
+
+    grpc = grpc
+    frames = 1
+
+    def check(self) -> None:
+        """Accepts every thread."""
+
+    def monitor(self) -> Monitor:
+        return _Monitor()
+
+    def latch(self) -> Latch:
+        return _Latch()
+
+    def mailbox(self) -> Mailbox:
+        return _Mailbox()
+
+    def future(self) -> Any:
+        future: Future[object] = Future()
+        future.set_running_or_notify_cancel()
+        return future
+
+    def worker(self, work: Work, name: str) -> Worker:
+        return _Worker(work, name)
+
+    def background(self, work: Work) -> None:
+        _thread.start_new_thread(lambda: run(work()), ())  # Thread.start is not safe to interrupt
+
+    def invoke(self, channel: Any, path: str, requests: bytes | Requests, timeout_s: float | None,
+               metadata: Metadata) -> Rpc:
+        # All kinds of methods are streams on the wire. A thread of gRPC consumes the messages.
+        messages = iter([requests]) if isinstance(requests, bytes) else _each(requests)
+        return _Rpc(channel.stream_stream(path)(messages, timeout_s, metadata))
+
+    def probe(self, channel: Any, path: str, timeout_s: float,
+              report: Callable[[bytes | None], None]) -> object:
+        call = never_free_in_child(channel.unary_unary(path).future(b"", timeout_s))
+        call.add_done_callback(lambda c: report(c.result() if c.code().name == "OK" else None))
+        return call
+
+    def close_channel(self, channel: Any) -> None:
+        channel.close()
+
+
+def _each(requests: Requests) -> Any:
+    return iter(lambda: run(requests()), None)

@@ -1,0 +1,228 @@
+"""The `Io` of replog.aio: tasks of one event loop, and grpc.aio."""
+
+import asyncio
+import contextlib
+import queue
+import weakref
+from collections import deque
+from collections.abc import Callable
+from time import monotonic
+from typing import Any
+
+import grpc.aio  # type: ignore
+
+from ._errors import ReplogError
+from ._fork import never_free_in_child
+from ._io import Latch, Mailbox, Metadata, Monitor, Requests, Rpc, RpcFailed, Work, Worker, run
+
+# After a failed write, newer versions of grpc.aio report this until the member's status arrives.
+WRITE_FAILED = "Internal error from Core"
+STATUS_WAIT_S = 0.05
+
+
+class _Monitor:
+    """Needs no lock, because tasks change only where they wait."""
+
+    def __init__(self) -> None:
+        self._waiters: dict[asyncio.Future[None], None] = {}
+
+    def __enter__(self) -> object:
+        return self
+
+    def __exit__(self, *exception: Any) -> None:
+        return None
+
+    def notify_all(self) -> None:
+        for waiter in self._waiters:
+            _wake(waiter)
+
+    async def wait(self, timeout_s: float | None = None) -> None:
+        loop = asyncio.get_running_loop()
+        waiter: asyncio.Future[None] = loop.create_future()
+        timer = None if timeout_s is None else loop.call_later(timeout_s, _wake, waiter)
+        self._waiters[waiter] = None
+        try:
+            await waiter
+        finally:
+            del self._waiters[waiter]
+            if timer:
+                timer.cancel()
+
+    async def wait_for(self, is_done: Callable[[], object], timeout_s: float | None = None) -> bool:
+        deadline = None if timeout_s is None else monotonic() + timeout_s
+        while not is_done():
+            await self.wait(None if deadline is None else deadline - monotonic())
+            if deadline is not None and monotonic() >= deadline:
+                return bool(is_done())
+        return True
+
+
+def _wake(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done():
+        waiter.set_result(None)
+
+
+class _Latch:
+    def __init__(self) -> None:
+        self._is_set, self._changed = False, _Monitor()
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def set(self) -> None:
+        self._is_set = True
+        self._changed.notify_all()
+
+    async def wait(self, timeout_s: float) -> bool:
+        if timeout_s > 0:
+            await self._changed.wait_for(self.is_set, timeout_s)
+        return self._is_set
+
+
+class _Mailbox:
+    def __init__(self) -> None:
+        self._items: deque[Any] = deque()
+        self._changed = _Monitor()
+
+    def put(self, item: Any) -> None:
+        self._items.append(item)
+        self._changed.notify_all()
+
+    async def get(self, timeout_s: float) -> Any:
+        if not await self._changed.wait_for(lambda: self._items, timeout_s):
+            raise queue.Empty
+        return self._items.popleft()
+
+
+class _Worker:
+    def __init__(self, task: asyncio.Task[None]) -> None:
+        self._task = task
+
+    def is_current(self) -> bool:
+        return False  # the event loop runs the callbacks of futures, not this task
+
+    async def join(self) -> None:
+        await asyncio.wait([self._task])
+
+
+class _Rpc:
+    def __init__(self, channel: Any, call: Any) -> None:
+        self.channel, self._call = channel, never_free_in_child(call)
+        self._replies = aiter(call)  # `read` would drop replies once the status has arrived
+
+    async def receive(self) -> bytes | None:
+        call, task = self._call, asyncio.current_task()
+        cancellations = task.cancelling() if task else 0
+        try:
+            reply: bytes | None = await anext(self._replies, None)
+            return reply
+        except asyncio.CancelledError:  # grpc.aio also raises it if only the call was cancelled
+            call.cancel()
+            if task and task.cancelling() > cancellations:
+                raise
+            raise RpcFailed("CANCELLED", "call was cancelled", ()) from None
+        except grpc.RpcError:
+            if await call.details() == WRITE_FAILED:
+                await asyncio.sleep(STATUS_WAIT_S)
+        status = (await call.code()).name
+        if status == "OK":
+            return None
+        raise RpcFailed(status, await call.details(), await call.trailing_metadata())
+
+    async def send(self, requests: Requests) -> None:
+        # `receive` reports why the call has ended.
+        with contextlib.suppress(grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+            while (request := await requests()) is not None:
+                await self._call.write(request)
+            await self._call.done_writing()
+
+    async def headers(self) -> Metadata:
+        return tuple(await self._call.initial_metadata())
+
+    def is_active(self) -> bool:
+        return not self._call.done()
+
+    def cancel(self) -> None:
+        self._call.cancel()
+
+
+class Loop:
+    """Belongs to the event loop that first uses it.
+
+    `on_stop` is called if that loop cancels the workers, as asyncio.run does at its end.
+    """
+
+    grpc = grpc.aio
+    frames = 0
+
+    def __init__(self, on_stop: Callable[[], None]) -> None:
+        self._on_stop = on_stop
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._tasks: set[asyncio.Task[None]] = set()  # the loop has only weak references
+        self._rpcs: weakref.WeakSet[_Rpc] = weakref.WeakSet()
+
+    def check(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._loop = self._loop or loop
+        if loop is not self._loop:
+            raise ReplogError("FAILED_PRECONDITION", "client belongs to another event loop: "
+                                                     "create a client in each loop")
+
+    def monitor(self) -> Monitor:
+        return _Monitor()
+
+    def latch(self) -> Latch:
+        return _Latch()
+
+    def mailbox(self) -> Mailbox:
+        return _Mailbox()
+
+    def future(self) -> Any:
+        return asyncio.get_running_loop().create_future()
+
+    def worker(self, work: Work, name: str) -> Worker:
+        task = self._start(work, name)
+        task.add_done_callback(lambda _: self._on_stop() if task.cancelled() else None)
+        return _Worker(task)
+
+    def background(self, work: Work) -> None:
+        self._start(work, "replog-call")
+
+    def invoke(self, channel: Any, path: str, requests: bytes | Requests, timeout_s: float | None,
+               metadata: Metadata) -> Rpc:
+        options = {"timeout": timeout_s, "metadata": tuple(metadata)}
+        if isinstance(requests, bytes):
+            rpc = _Rpc(channel, channel.unary_stream(path)(requests, **options))
+        else:
+            call, stream = channel.stream_stream(path)(**options), requests
+            rpc = _Rpc(channel, call)
+            sender = self._start(lambda: rpc.send(stream), "replog-requests")
+            # A write waits for ever if the call was cancelled before its start.
+            call.add_done_callback(lambda _: sender.cancel())
+        self._rpcs.add(rpc)
+        return rpc
+
+    def probe(self, channel: Any, path: str, timeout_s: float,
+              report: Callable[[bytes | None], None]) -> object:
+        rpc = self.invoke(channel, path, b"", timeout_s, ())
+
+        async def receive() -> None:
+            try:
+                report(await rpc.receive())
+            except RpcFailed:
+                report(None)
+
+        self.background(receive)
+        return rpc
+
+    def close_channel(self, channel: Any) -> None:
+        for rpc in list(self._rpcs):
+            if rpc.channel is channel:
+                rpc.cancel()
+        run(channel.close())  # without a time of grace, it does not wait
+
+    def _start(self, work: Work, name: str) -> asyncio.Task[None]:
+        task = asyncio.create_task(work(), name=name)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task

@@ -1,0 +1,161 @@
+"""The client for asyncio. Its methods are those of `replog.Client`, which documents them.
+
+    async with replog.aio.Client("127.0.0.1:7401,127.0.0.1:7402") as client:
+        await client.append(replog.put("greeting", "hello"))
+"""
+
+import asyncio
+from collections.abc import Sequence
+from math import inf
+from time import monotonic
+from typing import Self
+
+from ._batch import Ack, Condition, Write
+from ._core import Core
+from ._loop import Loop
+from ._reader import BaseReader, BaseScan
+from ._tls import Tls
+from ._types import Appended, Consumer, Pair, Position, Record, Session
+
+__all__ = ["Client", "Reader", "Scan"]
+
+
+class Reader(BaseReader):
+    """Is like `replog.Reader`, for one task at a time. Other tasks may call `commit` and `close`.
+
+    A cancelled wait loses no record: the next one returns it.
+    """
+
+    async def poll(self, timeout: float) -> Record | None:
+        """Returns the next record, or None after `timeout` seconds and at the end of the read."""
+        return self._take() if await self._fill(monotonic() + timeout) else None
+
+    async def close(self) -> None:
+        """Ends the read, and sends the committed position. Raises ReplogError if that fails."""
+        await self._close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Record:
+        if await self._fill(inf):
+            return self._take()
+        await self.close()
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+
+class Scan(BaseScan):
+    """Is like `replog.Scan`, for one task at a time. A cancelled wait loses no pair."""
+
+    async def close(self) -> None:
+        """Ends the scan. Only needed if it was not read to its end."""
+        self._close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Pair:
+        if await self._fill():
+            return self._take()
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+
+class Client:
+    """Is like `replog.Client`. It belongs to the event loop that first uses it.
+
+    If that loop ends before the client is closed, incomplete appends are reported on stderr.
+    """
+
+    def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
+                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
+                 fixed_endpoints: bool = False, tls: Tls | None = None,
+                 token: str | None = None, cluster_id: int = 0) -> None:
+        self._core: Core = Core(Loop(lambda: self._core.abort()), endpoints, session_name, window,
+                                window_bytes, timeout, fixed_endpoints, tls, token, cluster_id)
+
+    async def append(self, *writes: Write, conditions: Sequence[Condition] = (),
+                     ack: Ack = "quorum", timeout: float | None = None) -> Appended:
+        """Appends one atomic batch, and waits until it is durable.
+
+        If it is cancelled, the outcome is unknown: the batch enters the log once, or not at all.
+        """
+        return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout))
+
+    async def submit(self, *writes: Write, conditions: Sequence[Condition] = (),
+                     ack: Ack = "quorum", timeout: float | None = None) -> asyncio.Future[Appended]:
+        """Begins an `append`, and waits only for space in the window.
+
+        Batches enter the log in the order of the calls. Cancelling the future does not stop one.
+        """
+        future: asyncio.Future[Appended] = await self._core.submit(writes, conditions, ack, timeout)
+        return future
+
+    async def flush(self, *, timeout: float | None = None) -> None:
+        """Waits until all earlier appends have succeeded or failed."""
+        await self._core.flush(timeout)
+
+    async def session(self, *, timeout: float | None = None) -> Session:
+        """Takes over `session_name` once, and returns the state in which its last owner left it."""
+        return await self._core.session(timeout)
+
+    async def get(self, key: bytes | str, *, stale: bool = False,
+                  timeout: float | None = None) -> Pair | None:
+        """Returns the value of a key with its seq, or None if the key does not exist."""
+        return await self._core.get(key, stale, timeout)
+
+    async def scan(self, prefix: bytes | str = b"", *, from_key: bytes | str = b"",
+                   to_key: bytes | str = b"", limit: int | None = None, reverse: bool = False,
+                   stale: bool = False, timeout: float | None = None) -> Scan:
+        """Returns the pairs whose keys begin with `prefix`, in the order of the keys."""
+        return await self._core.scan(Scan, prefix, from_key, to_key, limit, reverse, stale, timeout)
+
+    async def read(self, start: int | Position = 0, *, consumer: str | None = None,
+                   since_us: int = 0, from_end: bool = False, to_seq: int = 0,
+                   prefix: bytes | str = b"", count: int | None = None, follow: bool = False,
+                   timeout: float | None = None) -> Reader:
+        """Returns a reader of the log. With `from_end`, it gets all records after this call."""
+        return await self._core.read(Reader, start, consumer, since_us, from_end, to_seq, prefix,
+                                     count, follow, timeout)
+
+    async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
+                              hold_limit_bytes: int = 0, timeout: float | None = None) -> Consumer:
+        """Creates a `Consumer`, or returns the existing one unchanged."""
+        return await self._core.create_consumer(name, next_seq, hold, hold_limit_bytes, timeout)
+
+    async def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
+                              timeout: float | None = None) -> Consumer:
+        """Moves a consumer to its first unprocessed seq; backwards only with `seek`."""
+        return await self._core.commit_position(name, position, seek, timeout)
+
+    async def list_consumers(self, *, timeout: float | None = None) -> list[Consumer]:
+        """Returns all consumers in the order of their names."""
+        return await self._core.list_consumers(timeout)
+
+    async def delete_consumer(self, name: str, *, timeout: float | None = None) -> None:
+        """Deletes a consumer, so that it no longer holds back truncation."""
+        await self._core.delete_consumer(name, timeout)
+
+    async def close(self) -> None:
+        """Ends incomplete appends, reads and calls of other tasks with "CANCELLED".
+
+        An `async with` block that ends without an exception calls `flush` first.
+        """
+        await self._core.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        await self._core.leave(exception_type)
