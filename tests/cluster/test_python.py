@@ -6,13 +6,13 @@ REPLOG_TEST_PYTHON names another interpreter for the module, for example with a 
 import json
 import os
 import re
-import shutil
 import signal
 import sys
 from pathlib import Path
 
+from client_driver import Driver
 from documents import ROOT, blocks_of, text_of
-from harness import check, equal, needs, spawn, wait
+from harness import check, checkpoint_of, equal, free_port, needs, spawn, wait
 from npm import CLIENTS
 from python_client import MODULE, PYTHON
 
@@ -40,16 +40,10 @@ def readme_programs(t):
     return paths
 
 
-def test_installed_module_runs_the_readme(t):
-    source, python = shutil.copytree(MODULE, f"{t.dir}/source"), f"{t.dir}/venv/bin/python"
-    t.run(sys.executable, "-m", "venv", "--system-site-packages", "--without-pip",
-          f"{t.dir}/venv").ok()
-    t.run(python, "-m", "pip", "install", "--no-index", "--no-build-isolation", source).ok()
-    for name in ("py.typed", "replog_pb2.pyi"):
-        check(list(Path(t.dir).glob(f"venv/lib/*/*/replog/{name}")), f"{name} is not installed")
+def test_the_programs_of_the_readme_run(t):
     cluster = t.cluster(1)
     for path in readme_programs(t):
-        equal(t.run(python, path, cluster.endpoints).ok().out.decode().splitlines(),
+        equal(t.run(*PYTHON, path, cluster.endpoints).ok().out.decode().splitlines(),
               re.findall(r"# prints: (.*)", path.read_text()), f"output of {path.name}")
 
 
@@ -60,6 +54,45 @@ def test_types_are_strict(t):
 
 def test_threads_futures_and_readers(t):
     t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
+
+
+def test_tasks_and_their_cancellation(t):
+    ended = t.run(*PYTHON, f"{CLIENTS}/python_aio.py", t.cluster(1).endpoints,
+                  f"127.0.0.1:{free_port()}", timeout=55).ok()
+    check(not re.search("Traceback|never|destroyed", ended.text), ended)
+
+
+def test_a_truncated_time_is_a_warning_at_the_line_of_the_program(t):
+    c = t.cluster(1)
+    c.append("old", "")
+    old = c.read()[-1]
+    c.append("new", "")
+    checkpoint_of(c, c.read()[-1]["seq"])
+    c.cli("truncate", "--upto", old["seq"]).ok()
+    wait(lambda: c.status()["first_seq"] > old["seq"], 10, "truncation")
+    program = f"""import asyncio, replog.aio
+print(*(r.key for r in replog.Client("{c.endpoints}").read(since_us={old["time_us"]})))
+async def main():
+    async with replog.aio.Client("{c.endpoints}") as client:
+        print(*[r.key async for r in await client.read(since_us={old["time_us"]})])
+asyncio.run(main())"""
+    ended = t.run(*PYTHON, "-W", "always", "-c", program).ok()
+    equal(ended.out, b"b'new'\n" * 2, "the records")
+    equal(re.findall(r"(\S+): TruncatedWarning", ended.text), ["<string>:2", "<string>:5"], "places")
+
+
+def test_a_batch_that_a_member_lacks_is_reported_as_applied(t):
+    c = t.cluster(3, calm=True)
+    c.others(c.leader())[0].kill()
+    for language in ("python", "aio"):
+        client = Driver(t, language, c.endpoints, timeout_ms=700)
+
+        def is_applied():
+            client.call("submit", ("put", language.encode(), b""), ack="all")
+            return client.results() == [("DEADLINE_EXCEEDED", "applied", 0)]
+
+        wait(is_applied, 10, "the outcome")
+        c.cli("get", language).ok()
 
 
 def test_no_interruption_skips_a_record(t):

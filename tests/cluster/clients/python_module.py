@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
-from replog import Client, Condition, ReplogError, SessionTakenOver, put
+from replog import Client, Condition, ReplogError, SessionTakenOver, Tls, put
 
 ENDPOINTS = sys.argv.pop(1)
 NOWHERE = "127.0.0.1:1"
@@ -115,6 +115,48 @@ class Module(unittest.TestCase):
         reader = client.read(first, to_seq=first + 1, follow=True)
         self.assertEqual([r.seq for r in reader], [first, first + 1])
         self.assertEqual(reader.position.next_seq, first + 2)
+
+    def test_limits_of_zero_return_nothing(self):
+        client = self.client()
+        client.append(put("zero", ""))
+        self.assertEqual([*client.scan(limit=0), *client.read(count=0, follow=True)], [])
+        self.fails("INVALID_ARGUMENT", client.scan, limit=-1)
+        self.fails("INVALID_ARGUMENT", client.read, count=1.5)
+        self.fails("INVALID_ARGUMENT", client.append, put("k", ""), ack="most")
+
+    def test_a_reader_counts_seeks_and_ends_its_batch_first(self):
+        client = self.client()
+        first = client.append(*[put("seek", "")] * 2).first_seq
+        client.create_consumer("seek", next_seq=first)
+        self.addCleanup(client.delete_consumer, "seek")
+        with client.read(consumer="seek", prefix="seek", follow=True) as reader:
+            self.assertEqual(next(reader).seq, first)
+            client.commit_position("seek", first, seek=True)
+            reader.commit()
+            time.sleep(1)  # the next read sends the position
+            self.assertEqual([(next(reader).seq, reader.seeks) for _ in range(2)],
+                             [(first + 1, 0), (first, 1)])
+
+    def test_a_reader_that_has_not_found_the_end_reports_that(self):
+        reader = self.client(NOWHERE).read(from_end=True, timeout=0.05)
+        self.assertEqual(reader.position.next_seq, 0)
+        self.assertRaises(ReplogError, reader.poll, 0)
+
+    def test_levels_of_one_window_keep_their_order(self):
+        client = self.client()
+        futures = [client.submit(put("level", ""), ack="leader" if n % 7 < 4 else "quorum")
+                   for n in range(70)]
+        self.assertEqual([future.result().first_seq for future in futures],
+                         [r.seq for r in client.read(prefix="level")])
+
+    def test_no_text_shows_a_key_or_a_password(self):
+        body = "MIGH" + "Secret" * 10
+        for key in (f"-----BEGIN PRIVATE KEY-----\n{body}", body, body.encode()):
+            self.assertNotIn("Secret", repr(Tls(key=key)))
+            with self.assertRaisesRegex(ReplogError, "not a file name") as caught:
+                Client(ENDPOINTS, tls=Tls(ca=key))
+            self.assertNotIn("Secret", f"{caught.exception!r} {caught.exception}")
+        self.assertRaisesRegex(ReplogError, "'http://...@host:1'", Client, "http://a:Secret@host:1")
 
     def test_invalid_options(self):
         for options in ({"window": 0}, {"token": "t"}, {"session_name": "a b"}, {"timeout": 0}):
