@@ -61,7 +61,7 @@ def test_an_exit_reports_lost_appends_once(t: Test) -> None:
 
     def lose(scenario: str) -> None:
         ended = t.run(*PYTHON, CLIENTS / "python_exit.py", nowhere, scenario, 1).ok()
-        equal(re.findall(r"replog: .* lost .*: (\d+) not applied", ended.text), ["100"], str(ended))
+        equal(re.findall(r"replog: (\d+) submitted .* lost", ended.text), ["100"], str(ended))
         check("Traceback" not in ended.text, ended)
 
     with ThreadPoolExecutor(2) as threads:

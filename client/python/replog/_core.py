@@ -188,9 +188,8 @@ class Core:
         return isinstance(self._members.io, Threads)
 
     def _at_exit(self) -> None:
-        is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
         try:
-            run(self.deliver(may_wait=self.is_blocking() and not is_interrupted))
+            run(self.deliver(may_wait=self.is_blocking() and not _is_interrupted()))
         finally:
             if self.is_blocking():
                 run(self.close())  # open calls can block gRPC while the interpreter ends
@@ -240,12 +239,9 @@ class Core:
 
 def _describe_loss(window: Window, lost: list[Append]) -> str:
     errors = [a.result for a in lost if isinstance(a.result, ReplogError)]
-    n_unknown = (sum(error.outcome != "not-applied" for error in errors)
-                 + sum(a.outcome == "unknown" for a in lost if not a.result))
     cause = errors[0] if errors else window.explain("no reply has arrived")
-    return (f"replog: submitted appends are lost at the end of the program: "
-            f"{len(lost) - n_unknown} not applied, {n_unknown} unconfirmed ({cause}); "
-            "call flush before the end, and check the futures")
+    return (f"replog: {len(lost)} submitted appends may be lost at the end of the program "
+            f"({cause}): call flush before the end, and check the futures")
 
 
 def _checked_s(timeout: float) -> float:
@@ -275,14 +271,19 @@ def _consumer(c: pb.Consumer) -> Consumer:
 _open_clients: dict[Core, None] = {}
 
 
+def _is_interrupted() -> bool:
+    """Returns true if Ctrl-C ends the program, which then should not wait."""
+    return isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
+
+
 def _after_main_thread() -> None:
     """Runs before `atexit`, which multiprocessing skips, and in which 3.12 starts no threads."""
-    if isinstance(getattr(sys, "last_value", None), KeyboardInterrupt):
+    if _is_interrupted():
         return
     # Other threads may still wait for their futures. Their appends are left to `atexit`.
     if all(t.daemon or t is threading.current_thread() for t in threading.enumerate()):
-        for client in list(_open_clients):
-            run(client.deliver(may_wait=client.is_blocking()))
+        for client in filter(Core.is_blocking, list(_open_clients)):
+            run(client.deliver(may_wait=True))
 
 
 with contextlib.suppress(AttributeError, RuntimeError):  # the hook is private, or has run already

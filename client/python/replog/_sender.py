@@ -53,7 +53,7 @@ class Sender:
         if not self._name:
             raise ReplogError("FAILED_PRECONDITION", "client has no session_name")
         with self._changed:
-            self._open_refusal = None
+            self._open_refusal = self._taken_over
             self._session_waiters += 1
             self._changed.notify_all()
             try:
