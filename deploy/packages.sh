@@ -28,7 +28,7 @@ command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 long_tests=(git abigail-tools man-db chromium chromium-driver python3-selenium fonts-liberation
-    mypy flake8 shellcheck python3-pip python3-setuptools python3-wheel python3-yaml
+    mypy flake8 shellcheck python3-pip python3-setuptools python3-wheel python3-yaml gunicorn
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     clang clang-tidy clang-format libclang-rt-dev e2fsprogs xfsprogs mount nftables
