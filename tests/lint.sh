@@ -139,7 +139,7 @@ check_eslint() {
 # The cluster tests node.* compile client/node with its own, strict settings.
 check_tsc() {
     find_modules || return
-    files_like '\.[cm]?[jt]s$' | not_exempt | not_tests | { grep -v '^client/node/src/' || true; } |
+    files_like '\.[cm]?[jt]s$' | not_exempt | not_tests | { grep -v '^client/node/' || true; } |
         each "$modules/.bin/tsc" --strict --noEmit --allowJs --checkJs --skipLibCheck \
             --module node16 --target es2022
 }

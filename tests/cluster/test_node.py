@@ -7,14 +7,31 @@ import os
 import pathlib
 import re
 import signal
+import socketserver
+import threading
 
 import documents
 from certificates import Certificates
-from harness import check, checkpoint_of, equal, spawn, wait
-from node_client import README, ROOT, copy_of, driver, program
-from npm import CLIENTS
+from faulty_proxy import FaultyProxy
+from harness import Test, check, checkpoint_of, equal, spawn, wait
+from node_client import MODULE, README, ROOT, WAYS, copy_of, copy_source, driver, install, program
+from npm import CLIENTS, node_modules
 
 AUDIT = ROOT / "docs/examples/audit.mjs"
+TOOLS = CLIENTS / "module_tools"
+ROUND_TRIP = """
+async function roundTrip() {
+  const client = new Client(process.env.REPLOG_ENDPOINTS);
+  await client.append([put("k", Buffer.from("v")), put("l", new Uint8Array(1))]);
+  const { key } = await client.get("k");
+  const failure = await client.append([put(key, "w")], { conditions: [{ key, seq: 0n }] })
+    .catch((error) => error);
+  const { value } = await client.get(key);
+  client.close();
+  return `${value} ${failure instanceof ConditionFailed}`;
+}
+"""
+NAMES = "{ Client, ConditionFailed, put }"
 
 
 def readme_programs(t):
@@ -28,17 +45,147 @@ def test_types(t):
     wrong = program(t, "wrong.mts", """import { Client } from "replog";
         // @ts-expect-error: a seq is a bigint
         new Client("a:1").read({ fromSeq: 1 });""")
+    required = program(t, "required.cts", pathlib.Path(wrong).read_text("utf-8"))
     t.run("node_modules/.bin/tsc", "--strict", "--noEmit", "--allowJs", "--checkJs",
           "--skipLibCheck", "--module", "node16", "--target", "es2022", "--lib", "es2022", wrong,
-          copy_of(t, AUDIT), *dict(readme_programs(t)), cwd=t.dir, timeout=90).ok()
+          required, copy_of(t, AUDIT), copy_of(t, MODULE / "build.mjs"), *dict(readme_programs(t)),
+          cwd=t.dir, timeout=90).ok()
 
 
 def test_readme(t):
     programs = readme_programs(t)
-    env = {**os.environ, "REPLOG_ENDPOINTS": t.cluster(1).endpoints}
+    env = with_cluster(t)
     for path, text in programs:
         equal(t.run("node", path, env=env).ok().out.decode().splitlines(),
               re.findall("// prints: (.*)", text), f"output of {path}")
+
+
+def with_cluster(t: Test) -> dict[str, str]:
+    return {**os.environ, "REPLOG_ENDPOINTS": t.cluster(1).endpoints}
+
+
+def test_installs_from_a_package_a_path_and_git(t: Test) -> None:
+    node_modules()  # skips the test without Node.js
+    source, text = pathlib.Path(t.dir, "source"), documents.blocks_of(README, "js")[0]
+    copy_source(source)
+    t.run("sh", "-ec", "git init -q; git add .; git -c user.name=t -c user.email=t@example.com "
+          "-c commit.gpgsign=false commit -qm source", cwd=source).ok()
+    env = with_cluster(t)
+    for way in reversed(WAYS):  # the path is installed while nothing is built in it
+        project = pathlib.Path(t.dir, way)
+        project.mkdir()
+        (project / "package.json").write_text("{}")
+        (project / "main.mjs").write_text(text)
+        install(t, way, project, source, prefer_offline="true")
+        equal(t.run("node", project / "main.mjs", env=env).ok().out.decode().splitlines(),
+              re.findall("// prints: (.*)", text), f"output after the install from {way}")
+
+
+def test_the_manifest_for_git_describes_the_same_package(t: Test) -> None:
+    root, module = (json.loads((path / "package.json").read_text().replace("client/node/", ""))
+                    for path in (ROOT, MODULE))
+    del root["description"], module["description"], module["devDependencies"]
+    equal(root, module, "package.json of the root")
+
+
+def test_import_and_require_share_their_classes(t: Test) -> None:
+    t.run("node", program(t, "both.mjs", """import assert from "node:assert/strict";
+        import { createRequire } from "node:module";
+        import * as imported from "replog";
+        const required = createRequire(import.meta.url)("replog");
+        assert.deepEqual(Object.keys(required).sort(),
+          ["Client", "ConditionFailed", "ReplogError", "SessionTakenOver", "del", "put"]);
+        for (const name in required) assert.equal(imported[name], required[name]);""")).ok()
+
+
+def test_jest_needs_no_settings(t: Test) -> None:
+    program(t, "package.json", "{}")
+    program(t, "client.test.js", f"""const {NAMES} = require("replog"); {ROUND_TRIP}
+        test("a round trip", async () => expect(await roundTrip()).toBe("v true"), 60000);""")
+    env = {**with_cluster(t), "TMPDIR": t.dir}
+    done = t.run(node_modules(TOOLS) / ".bin/jest", cwd=t.dir, env=env, timeout=90).ok()
+    check(b"1 passed" in done.err and b"did not exit" not in done.err, done)
+
+
+def test_bundles_need_no_other_file(t: Test) -> None:
+    main = program(t, "main.mjs", f"""import {NAMES} from "replog"; {ROUND_TRIP}
+        roundTrip().then((result) => console.log(result, typeof globalThis.require));""")
+    esbuild = f"{node_modules(TOOLS)}/.bin/esbuild {main} --bundle --platform=node"
+    is_old = t.run("node", "-p", "!process.getBuiltinModule").ok().out.strip() == b"true"
+    banner = documents.commands_of(README, "Install")[-1] if is_old else ""
+    t.run("sh", "-ec", f"{esbuild} --format=cjs --outfile=out/bundle.cjs\n"
+          f"{esbuild} --format=esm --outfile=out/bundle.mjs {banner}", cwd=t.dir).ok()
+    pathlib.Path(t.dir, "node_modules").unlink()
+    env = with_cluster(t)
+    for name in ("bundle.cjs", "bundle.mjs"):
+        equal(t.run("node", f"out/{name}", cwd=t.dir, env=env).ok().out, b"v true undefined\n", name)
+
+
+def test_an_exit_delivers_appends_or_reports_their_loss(t: Test) -> None:
+    exits, c = copy_of(t, CLIENTS / "module_exits.mjs"), t.cluster(1)
+    for way, status in (("return", 0), ("flush", 7)):
+        done = t.run("node", exits, c.endpoints, way)
+        equal((done.rc, done.err, len(c.read("--prefix", way))), (status, b"", 31), way)
+    done = t.run("node", exits, c.endpoints, "exit")
+    counts = re.search(rb"(\d+) lost, (\d+) with an unknown outcome", done.err)
+    check(done.rc == 7 and counts and int(counts[1]) + int(counts[2]) == 30, done)
+    # The client still repeats an append whose timeout it has reported.
+    proxy = FaultyProxy(c[1])
+    proxy.plan({"method": "AppendStream", "always": True, "grpc": 14})
+    done = t.run("node", exits, proxy.address, "timeout").ok()
+    check(done.out.startswith(b"DEADLINE_EXCEEDED") and not done.err, done)
+
+
+def test_warnings_subscriptions_and_seeks(t: Test) -> None:
+    reads, c = copy_of(t, CLIENTS / "module_reads.mjs"), t.cluster(1)
+    c.append("old", "v")
+    old = c.read()[-1]
+    c.append("kept", "v")
+    checkpoint_of(c, old["seq"] + 1)
+    c.cli("truncate", "--upto", c.read()[-1]["seq"] - 1).ok()
+    wait(lambda: c.status()["first_seq"] > old["seq"], 10, "truncation")
+    t.run("node", reads, c.endpoints, old["time_us"]).ok()
+
+
+def test_a_timeout_of_the_level_all_reports_a_committed_batch(t: Test) -> None:
+    argv, c = driver(t), t.cluster(3, calm=True)
+    leader = c.leader()
+    c.others(leader)[0].kill()
+    done = t.run(*argv, leader.address, "timeout_ms=2000",
+                 stdin=b"submit put:x61:x ack=all\nresults\n").ok()
+    check(b"failed DEADLINE_EXCEEDED applied" in done.out, done)
+
+
+class RefusingProxy(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        while self.rfile.readline().strip():
+            continue
+        self.wfile.write(b"HTTP/1.1 403 Forbidden\r\n\r\n")
+
+
+def test_a_proxy_from_the_environment_is_named(t: Test) -> None:
+    argv, c = driver(t), t.cluster(1)
+    clean = {name: value for name, value in os.environ.items() if "proxy" not in name.lower()}
+
+    def get(timeout_ms: int, **variables: str) -> str:
+        done = t.run(*argv, c.endpoints, f"timeout_ms={timeout_ms}", stdin=b"get x61\n",
+                     env={**clean, **variables}).ok()
+        check(b"secret" not in done.out + done.err, done)
+        return done.out.decode()
+
+    with socketserver.TCPServer(("127.0.0.1", 0), RefusingProxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        url = f"http://user:secret@127.0.0.1:{proxy.server_address[1]}"
+        for name, value in (("grpc_proxy", url), ("https_proxy", url), ("http_proxy", url),
+                            ("http_proxy", url.replace("secret", "secret%"))):
+            error = get(200, **{"http_proxy": url, name: value})
+            check(f"variable {name}" in error and "no_proxy" in error, error)
+        bypassed = {"http_proxy": url, "no_proxy": "127.0.0.1"}
+        check("NOT_FOUND" in get(30000, **bypassed), "no_proxy has no effect")
+        c[1].stop()
+        error = get(200, **bypassed)
+        check("UNAVAILABLE" in error and "proxy" not in error, error)
+        proxy.shutdown()
 
 
 def test_promises_and_bigints(t):

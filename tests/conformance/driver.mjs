@@ -5,32 +5,55 @@ import { Client, del, put, ReplogError } from "replog";
 const bytes = (word) => Buffer.from(word.slice(1), "hex");
 const hex = (data) => `x${data.toString("hex")}`;
 const print = (...words) => console.log(words.join(" ").replaceAll("\n", " "));
-const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=(.*)/, 2)));
+const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=(.*)/s, 2)));
 
 const given = settings(process.argv.slice(3));
 const tls = { ca: given.tls_ca, cert: given.tls_cert, key: given.tls_key };
-const client = new Client(process.argv[2], {
-  sessionName: given.session,
-  window: given.window && Number(given.window),
-  timeoutMs: given.timeout_ms && Number(given.timeout_ms),
-  tls: tls.ca || tls.cert ? tls : undefined,
-  token: given.token,
-  clusterId: given.cluster && BigInt(given.cluster),
-  fixedEndpoints: given.fixed === "1",
-});
+const optional = (word) => Number(word) || undefined;
+let client;
+try {
+  client = new Client(process.argv[2], {
+    sessionName: given.session,
+    window: given.window && Number(given.window),
+    timeoutMs: given.timeout_ms && Number(given.timeout_ms),
+    tls: tls.ca || tls.cert || tls.key ? tls : undefined,
+    token: given.token,
+    clusterId: given.cluster && BigInt(given.cluster),
+    fixedEndpoints: given.fixed === "1",
+  });
+} catch (error) {
+  if (!(error instanceof ReplogError)) throw error;
+  print("error", error.status, error.message);
+  process.exit(1);
+}
 const results = [];
-let reader, records, outcome;
+let reader, records, outcome, follows, waiting;
+
+/** Returns the next step of the reader's loop. With `follow`, only the driver limits the wait. */
+async function nextRecord() {
+  let timer;
+  const late = new Promise((resolve) => (timer = setTimeout(resolve, given.timeout_ms ?? 10000)));
+  waiting ??= records.next().catch((error) => ({ error }));
+  const step = await (follows ? Promise.race([waiting, late]) : waiting);
+  clearTimeout(timer);
+  if (!step) throw new ReplogError("DEADLINE_EXCEEDED", "no record within the timeout");
+  waiting = undefined;
+  if (!step.error) return step;
+  records = reader[Symbol.asyncIterator](); // an error ends the loop, but not the reader
+  throw step.error;
+}
 
 // Each command returns the words after "ok".
 const commands = {
-  async submit(...items) {
+  async submit(...words) {
+    const { ack } = settings(words), items = words.filter((word) => !word.startsWith("ack="));
     const writes = [], conditions = [];
     for (const [kind, key, rest] of items.map((item) => item.split(":"))) {
       if (kind === "if") conditions.push({ key: bytes(key), seq: BigInt(rest) });
       else writes.push(kind === "put" ? put(bytes(key), bytes(rest)) : del(bytes(key)));
     }
     const ready = client.ready();
-    results.push(ready.then(() => client.append(writes, { conditions })).then(
+    results.push(ready.then(() => client.append(writes, { conditions, ack })).then(
       (result) => ["appended", result.firstSeq, result.lastSeq],
       (error) => ["failed", error.status, error.outcome, error.actualSeq ?? 0, error.message]));
     await Promise.allSettled([ready]);
@@ -49,41 +72,45 @@ const commands = {
     if (!pair) throw new ReplogError("NOT_FOUND", "no such key");
     return [hex(pair.value), pair.seq];
   },
-  async scan(prefix) {
-    const scan = client.scan({ prefix: bytes(prefix) });
+  async scan(prefix, ...words) {
+    const { limit, reverse } = settings(words);
+    const scan =
+      client.scan({ prefix: bytes(prefix), limit: optional(limit), reverse: reverse === "1" });
     for await (const pair of scan) print("pair", hex(pair.key), hex(pair.value), pair.seq);
     return [scan.asOfSeq];
   },
   async open(...words) {
-    const { from = 0, cluster = 0, consumer, prefix = "x", follow } = settings(words);
+    const { from = 0, cluster = 0, consumer, prefix = "x", follow, since = 0, end, count } =
+      settings(words);
     const old = reader;
-    reader = undefined;
+    reader = waiting = undefined;
+    follows = follow === "1";
     await old?.close();
     reader = client.read({ fromSeq: BigInt(from), clusterId: BigInt(cluster), consumer,
-      prefix: bytes(prefix), follow: follow === "1" });
+      prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
+      count: optional(count) });
+    await reader.ready().catch(() => {}); // `next` tries again, and reports the error
     records = reader[Symbol.asyncIterator]();
   },
   async next(count) {
     for (let i = 0; i < Number(count); i++) {
-      const { done, value: r } = await records.next().catch((error) => {
-        records = reader[Symbol.asyncIterator](); // an error ends the loop, but not the reader
-        throw error;
-      });
+      const { done, value: r } = await nextRecord();
       if (done) break;
       print("record", r.seq, r.op.toLowerCase(), hex(r.key), hex(r.value), Number(r.endsBatch));
     }
   },
   position: () => [reader.position.clusterId, reader.position.nextSeq],
-  async commit() {
+  async commit(...words) {
     reader.commit();
-    await reader.close();
+    if (!settings(words).keep) await reader.close();
   },
+  truncated: () => [reader.truncatedBeforeUs],
   async "create-consumer"(name, hold) {
     await client.createConsumer(name, { hold: hold === "1" });
   },
   async consumers() {
-    for (const { name, nextSeq, hold } of await client.listConsumers())
-      print("consumer", name, nextSeq, Number(hold));
+    for (const { name, nextSeq, hold, lag } of await client.listConsumers())
+      print("consumer", name, nextSeq, Number(hold), lag);
   },
   "delete-consumer": (name) => client.deleteConsumer(name),
 };

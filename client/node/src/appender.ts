@@ -3,13 +3,16 @@ import type { Cluster } from "./cluster.js";
 import {
   ConditionFailed, expected, isRefusal, MemberError, ReplogError, SessionTakenOver,
 } from "./errors.js";
+import { watchExit } from "./exit.js";
 import { ConditionSupport, unsupported } from "./features.js";
 import { Backoff } from "./time.js";
 import type { AppendResult } from "./types.js";
-import { Pending, type Window } from "./window.js";
+import { Pending, type Submission, type Window } from "./window.js";
 import { decode, encode, type Replies } from "./wire.js";
 
 const MAX_LOST_SESSIONS = 3;
+// An open call keeps the process alive, so it ends after this time without appends.
+const IDLE_MS = 200;
 // With a full disk, a retry this close to the deadline would only make the outcome unknown.
 const LAST_MOMENT_MS = 100;
 // Only the text distinguishes a message that is too large from a full disk.
@@ -23,32 +26,54 @@ function isLost(error: ReplogError): boolean {
   return error instanceof MemberError && error.status === "FAILED_PRECONDITION";
 }
 
+/** Returns true if repetitions of a refused append would delay the later ones for ever. */
+function isFinal(error: ReplogError, { isReported }: Pending): boolean {
+  if (TOO_LARGE.test(error.message)) return true;
+  // A proxy may never pass it, as with HTTP 413. Only the deadline shows that.
+  if (!(error instanceof MemberError))
+    return isReported && (isRefusal(error) || error.status === "UNKNOWN");
+  // Missing rights stop all appends alike, and may return.
+  return isRefusal(error) && !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.status);
+}
+
 /**
  * Sends the appends of a window, on one call at a time. A number of the session that may be in the
  * log is never used for another batch: the cluster would acknowledge it as a repetition.
  */
 export class Appender {
-  readonly #backoff = new Backoff();
+  // The timers of the appends keep the process alive, but only until they are reported.
+  readonly #backoff = new Backoff(false);
   readonly #conditions: ConditionSupport;
   #session?: Promise<Replies["OpenSession"]>;
-  #firstNumber = 0n; // of the first append in the window
+  #firstNumber = 0n; // of the first numbered append in the window
   #answeredMs = -Infinity; // the time of the last reply
   #lostSessions = 0;
   #isRunning = false;
   #send?: () => void; // set while a call is open
   #lastFailure?: ReplogError;
-  #ended?: ReplogError;
+  #closed?: ReplogError;
+  #ended?: ReplogError; // why numbered appends fail
 
-  constructor(readonly cluster: Cluster, readonly window: Window, readonly name?: string) {
+  /**
+   * With `isSerial`, each append has a call of its own with its deadline. The member then reports
+   * whether it was committed, if other members have not stored it in time.
+   */
+  constructor(readonly cluster: Cluster, readonly window: Window, readonly name?: string,
+    readonly isSerial = false) {
     this.#conditions = new ConditionSupport(cluster);
   }
 
-  /** With `isPatient`, the timeout starts again whenever an earlier append is answered. */
-  append(body: Buffer, hasConditions: boolean, timeoutMs: number,
-    isPatient: boolean): Promise<AppendResult> {
-    if (this.#ended) throw this.#ended;
+  append(submission: Submission): Promise<AppendResult> {
+    const { isNumbered, isPatient, timeoutMs, after } = submission;
+    const refusal = isNumbered ? this.#ended : this.#closed;
+    if (refusal) throw refusal;
     const extend = () => (isPatient ? this.#answeredMs + timeoutMs : 0);
-    const pending = new Pending(body, hasConditions, timeoutMs, extend, (p) => this.#expire(p));
+    const pending = new Pending(submission, extend, (p) => this.#expire(p));
+    pending.isHeld = !!after;
+    void after?.then(() => {
+      pending.isHeld = false;
+      this.#send?.();
+    });
     this.window.add(pending);
     this.#send?.();
     if (!this.#isRunning) void this.#run();
@@ -62,7 +87,8 @@ export class Appender {
   }
 
   /** Fails all present and future appends. */
-  end(cause: ReplogError): void {
+  close(cause: ReplogError): void {
+    this.#closed = cause;
     this.#ended ??= cause;
     this.window.drop(this.window.all(), cause);
   }
@@ -87,18 +113,28 @@ export class Appender {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
+    const unwatch = watchExit(this.window);
     while (this.window.active.length) {
       try {
-        const session = await this.session();
+        const needsSession = !this.#ended && this.window.active.some((p) => p.isNumbered);
+        const session = await (needsSession ? this.session() : undefined);
         if (this.#needsProof(this.window.active[0])) {
           const refusal = await this.#conditions.prove();
           if (refusal) this.window.drop(this.window.all().filter((p) => p.hasConditions), refusal);
           continue;
         }
-        await this.#stream(await this.cluster.start("AppendStream"), session);
+        const only = this.isSerial ? this.window.active[0] : undefined;
+        if (only?.isReported) {
+          this.#abandon(only, new ReplogError("DEADLINE_EXCEEDED", "no reply in time"));
+          continue;
+        }
+        const call = await this.cluster.start("AppendStream", only?.extendedDeadlineMs);
+        await this.#stream(call, session, only);
+        if (call.isFinished) continue;
       } catch (caught) {
         const error = (this.#lastFailure = expected(caught));
-        const unsent = (p: Pending) => !p.mayBeInLog;
+        const isEnd = error instanceof SessionTakenOver;
+        const unsent = (p: Pending) => !p.mayBeInLog && (p.isNumbered || !isEnd);
         if (isRefusal(error)) this.window.drop(this.window.all().filter(unsent), error);
       }
       if (this.window.active.length) await this.#backoff.pause();
@@ -106,6 +142,7 @@ export class Appender {
       for (const pending of this.window.all())
         if (pending.deadlineMs < performance.now() + LAST_MOMENT_MS) this.#expire(pending);
     }
+    unwatch();
     this.#isRunning = false;
   }
 
@@ -114,41 +151,54 @@ export class Appender {
     return !!pending?.hasConditions && !this.#conditions.isProven;
   }
 
-  /** Sends appends and receives their replies, until the call ends. */
-  async #stream(call: Call, { session, clusterId }: Replies["OpenSession"]): Promise<void> {
+  /**
+   * Sends appends and receives their replies, until the call ends. `only` is the append of a serial
+   * call.
+   */
+  async #stream(call: Call, opened?: Replies["OpenSession"], only?: Pending): Promise<void> {
     const { active } = this.window;
     const isForwarded = this.cluster.forwards;
-    let sent = 0;
+    let sent = 0, sequence = this.#firstNumber, hasReply = false;
+    const finish = () => {
+      this.#send = undefined;
+      call.finish();
+    };
+    const idle = setTimeout(() => active.length || finish(), IDLE_MS).unref();
+    const needsOtherCall = (p: Pending) => (isForwarded && !this.cluster.forwards)
+      || this.#needsProof(p) || (p.isNumbered && !opened) || (this.isSerial && p !== only);
+    // Without a number, only a single append can be repeated if this member is not the leader.
+    const waitsForReply = (p: Pending) =>
+      p.isOversized || !(hasReply || (p.isNumbered && active[0].isNumbered));
     this.#send = () => {
-      if (isForwarded && !this.cluster.forwards) {
-        if (!sent) call.stream.cancel(); // the next call tries the leader again
-        return;
-      }
-      for (const ackedBelow = this.#firstNumber; sent < active.length; sent++) {
-        if (this.#needsProof(active[sent])) {
-          if (!sent) call.stream.cancel();
-          return;
-        }
-        const header = { session, clusterId, ackedBelow, sequence: ackedBelow + BigInt(sent) };
-        const message = Buffer.concat([encode("AppendStream", header), active[sent].body]);
+      if (!active.length) idle.refresh();
+      for (; sent < active.length; sent++) {
+        const pending = active[sent];
+        if (needsOtherCall(pending)) return sent ? undefined : finish();
+        if (pending.isHeld || (sent && waitsForReply(pending))) return;
+        const header = !pending.isNumbered ? {} : { session: opened?.session,
+          clusterId: opened?.clusterId, ackedBelow: this.#firstNumber, sequence: sequence++ };
+        const message = Buffer.concat([encode("AppendStream", header), pending.body]);
         call.stream.write(message);
-        active[sent].sentBytes = message.length;
+        pending.sentBytes = message.length;
       }
     };
     try {
       // Await nothing else here: grpc-js drops unread replies when the call fails.
-      for (; ; sent--) {
-        this.#send();
+      for (; ; sent--, hasReply = true) {
+        this.#send?.();
         const data = await call.next();
-        const reply = data && decode("AppendStream", data);
-        if (!active[0]?.sentBytes || reply?.sequence !== this.#firstNumber)
+        if (call.isFinished) return;
+        const reply = data && decode("AppendStream", data), [first] = active;
+        if (!first?.sentBytes || reply?.sequence !== (first.isNumbered ? this.#firstNumber : 0n))
           throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
-        this.#acknowledge(active[0], reply);
+        this.#acknowledge(first, reply);
       }
     } catch (error) {
       this.#send = undefined;
       call.stream.cancel();
-      this.#recover(expected(error));
+      this.#recover(expected(error), isForwarded);
+    } finally {
+      clearTimeout(idle);
     }
   }
 
@@ -157,7 +207,7 @@ export class Appender {
       ? new ConditionFailed(reply.failedCondition - 1, reply.actualSeq)
       : { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq });
     this.window.remove(first);
-    this.#firstNumber++;
+    if (first.isNumbered) this.#firstNumber++;
     this.#answeredMs = performance.now();
     this.#lostSessions = 0;
     this.#lastFailure = undefined;
@@ -175,30 +225,53 @@ export class Appender {
   }
 
   /** Handles the end of a call. */
-  #recover(error: ReplogError): void {
+  #recover(error: ReplogError, isForwarded: boolean): void {
     const { active } = this.window;
     this.#lastFailure = error;
     if (!active[0]?.sentBytes) return;
-    const rejected = this.#findRejected(error);
+    const rejected = this.#findRejected(error), first = rejected ?? active[0];
     const isTaken = rejected && error.status === "ALREADY_EXISTS";
+    const isTooLarge = rejected && TOO_LARGE.test(error.message);
+    const isAlone = !active[1]?.sentBytes;
     // After a number that is not in the log, the server accepts no higher one of the session.
-    const isGap = rejected && (isLost(error) || !(isTaken || rejected.isUnknown));
-    const end = isGap ? active.indexOf(rejected) : active.length;
+    const isGap = rejected?.isNumbered && (isLost(error) || !(isTaken || rejected.isUnknown));
+    const end = rejected ? active.indexOf(rejected) : active.length;
+    const isUnread = isTooLarge && !isForwarded; // the member has stopped at this message
     for (const [i, pending] of active.entries()) {
-      pending.isUnknown ||= pending.sentBytes > 0 && i < end && pending !== rejected;
+      const isRefused = i === end || (i > end && (isUnread || (isGap && pending.isNumbered)));
+      pending.isUnknown ||= pending.sentBytes > 0 && !isRefused;
       pending.sentBytes = 0;
     }
-    const first = rejected ?? active[0];
-    if (isTaken || isLost(error)) {
+    if (!first.isNumbered) {
+      const isDenied = error instanceof MemberError && error.outcome === "not-applied";
+      first.isUnknown = !isTooLarge && !isDenied;
+      if (isTooLarge || isRefusal(error) || (!isAlone && !first.isUnknown))
+        this.window.drop([first], error);
+    } else if (this.isSerial && error.status === "DEADLINE_EXCEEDED") {
+      if (error.outcome === "applied") first.fail(error, "applied");
+      this.#abandon(first, error);
+    } else if (isTaken || isLost(error)) {
       if (isTaken || (!this.name && ++this.#lostSessions > MAX_LOST_SESSIONS))
         this.window.drop([first], error);
       if (this.name) this.#fence(error);
       else this.#retireSession(error);
-    } else if (isRefusal(error) || (rejected && TOO_LARGE.test(error.message))) {
-      // A refusal proves nothing about an earlier attempt. A named session has to repeat that.
-      if (!first.isUnknown) this.window.drop([first], error);
-      else if (!this.name) this.#retireSession(error);
+    } else if (!first.isUnknown) {
+      if (isTooLarge || isRefusal(error)) this.window.drop([first], error);
+    } else if (first !== active[0]) {
+      first.isOversized = true;
+    } else if (isFinal(error, first) || (!this.name && isRefusal(error))) {
+      this.#abandon(first, error); // a refusal proves nothing about an earlier attempt
     }
+    this.window.drop(active.filter((p) => !p.isNumbered && p.isUnknown), new ReplogError(
+      "UNAVAILABLE", `${error.message}; an append with the ack "leader" is not repeated`));
+  }
+
+  /** Fails an append whose number may be in the log. No later append can use its session. */
+  #abandon(pending: Pending, cause: ReplogError): void {
+    this.window.drop([pending], cause);
+    if (!this.name) return this.#retireSession(cause);
+    this.#endSession(`has ended, because an append with an unknown outcome was refused `
+      + `(${cause.message}): create a new client, and continue after its lastSequence`);
   }
 
   /** Gives up an anonymous session. Only appends that are not in the log move to the next one. */
@@ -207,19 +280,27 @@ export class Appender {
     this.#session = undefined;
   }
 
-  /** Ends a named session. Opening it again would take the name back from the successor. */
   #fence({ message }: ReplogError): void {
-    this.end(new SessionTakenOver(`session ${this.name} was taken over: ${message}`));
+    this.#endSession(`was taken over: ${message}`);
+  }
+
+  /** Ends a named session. Opening it again could take the name back from a successor. */
+  #endSession(reason: string): void {
+    this.#ended ??= new SessionTakenOver(`session ${this.name} ${reason}`);
+    this.window.drop(this.window.all().filter((p) => p.isNumbered), this.#ended);
   }
 
   /** Reports a deadline. An append that may be in the log stays: later numbers depend on it. */
   #expire(pending: Pending): void {
+    if (this.isSerial && pending.sentBytes) return; // its call ends now, and reports more
     const isWaiting = this.window.waiting.has(pending);
     const isFull = isWaiting || this.#lastFailure?.status === "RESOURCE_EXHAUSTED";
     const status = isFull && !pending.mayBeInLog ? "RESOURCE_EXHAUSTED" : "DEADLINE_EXCEEDED";
     const cause = this.#lastFailure ?? this.cluster.lastFailure;
     const text = `no ${isWaiting ? "space in the window" : "reply"} within ${pending.timeoutMs} ms`;
     pending.fail(new ReplogError(status, cause ? `${text}; last failure: ${cause.message}` : text));
-    if (!pending.mayBeInLog) this.window.remove(pending);
+    if (pending.mayBeInLog) return;
+    this.window.remove(pending);
+    this.#send?.(); // later appends may have waited for it
   }
 }

@@ -1,5 +1,5 @@
 import { validate } from "./errors.js";
-import type { Bytes, Condition, Write } from "./types.js";
+import type { Ack, Bytes, Condition, Write } from "./types.js";
 import { bytes, encode, validateUint64 } from "./wire.js";
 
 const MAX_VALUE_BYTES = 2 ** 20;
@@ -19,9 +19,14 @@ export function del(key: Bytes): Write {
 }
 
 /** Validates a batch, and returns it as an AppendRequest without the fields of the session. */
-export function encodeBatch(writes: readonly Write[], required: readonly Condition[]): Buffer {
+export function encodeBatch(
+  writes: readonly Write[], required: readonly Condition[], ack: Ack,
+): Buffer {
+  validate(["leader", "quorum", "all"].includes(ack),
+    `ack is ${ack}: choose "leader", "quorum" or "all"`);
   validate(writes.length, "batch is empty: add a put or a del");
   validate(Array.isArray(required), "conditions must be an array: pass [{ key, seq }]");
+  validate(ack !== "leader" || !required.length, 'conditions need the ack "quorum" or "all"');
   validate(writes.length <= MAX_WRITES,
     `batch has ${writes.length} writes, limit ${MAX_WRITES}: split it`);
   validate(required.length <= MAX_CONDITIONS,
@@ -30,7 +35,7 @@ export function encodeBatch(writes: readonly Write[], required: readonly Conditi
     validate(op === "PUT" || op === "DELETE", `op is ${op}: create writes with put() or del()`);
     return { op, key: bytes("key", key), value: bytes("value", value, MAX_VALUE_BYTES) };
   });
-  // A refusal by the server could block a named session: it proves nothing about earlier attempts.
+  // A refusal by the server could end a named session: it proves nothing about earlier attempts.
   validate(records.every((r) => r.op === "PUT" || (r.key.length && !r.value.length)),
     "a delete needs a key, and has no value");
   const conditions = required.map(({ key, seq }) => {
@@ -43,5 +48,5 @@ export function encodeBatch(writes: readonly Write[], required: readonly Conditi
   for (const condition of conditions) sizeBytes += condition.key.length;
   validate(sizeBytes <= MAX_BATCH_BYTES,
     `batch has ${sizeBytes} bytes, limit ${MAX_BATCH_BYTES}: split it`);
-  return encode("AppendStream", { batch: true, records, conditions });
+  return encode("AppendStream", { ack: ack.toUpperCase(), batch: true, records, conditions });
 }

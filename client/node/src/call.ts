@@ -10,6 +10,7 @@ export class Call {
   readonly stream: grpc.ClientDuplexStream<Buffer, Buffer>;
   readonly #waiters = new Waiters();
   #end?: grpc.StatusObject;
+  #isFinished = false;
   #headers?: grpc.Metadata; // until they are checked
 
   constructor(channel: grpc.Client, readonly address: string, path: string,
@@ -32,6 +33,18 @@ export class Call {
     return this.#end;
   }
 
+  /** True after `finish`. */
+  get isFinished(): boolean {
+    return this.#isFinished;
+  }
+
+  /** Ends a call whose requests all have their replies. `next` does not wait for its status. */
+  finish(): void {
+    this.#isFinished = true;
+    this.stream.end();
+    this.#waiters.notify();
+  }
+
   /** Throws if an answer comes from another cluster than the first one. */
   #checkCluster(): void {
     const text = this.#headers && this.identity?.check(this.address, this.#headers);
@@ -43,7 +56,8 @@ export class Call {
   /** Returns the next reply, or undefined at the end. Throws if the call has failed. */
   async next(timeoutMs = Infinity): Promise<Buffer | undefined> {
     let reply: Buffer | undefined;
-    if (!(await this.#waiters.until(() => (reply ??= this.stream.read()) ?? this.#end, timeoutMs)))
+    const hasNews = () => (reply ??= this.stream.read()) ?? this.#end ?? this.#isFinished;
+    if (!(await this.#waiters.until(hasNews, timeoutMs)))
       throw new ReplogError("DEADLINE_EXCEEDED", `${this.address}: no reply in ${timeoutMs} ms`);
     if (reply || this.#end?.code === grpc.status.NOT_FOUND) this.#checkCluster();
     if (reply || !this.#end?.code) return reply ?? undefined;

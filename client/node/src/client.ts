@@ -1,15 +1,19 @@
 import { Appender } from "./appender.js";
 import { encodeBatch } from "./batch.js";
 import { Cluster } from "./cluster.js";
+import { parseEndpoints } from "./endpoints.js";
 import { expected, positive, ReplogError, validate } from "./errors.js";
 import { checked } from "./options.js";
 import { Reader, Scan } from "./reader.js";
 import type {
-  AppendOptions, AppendResult, Bytes, ClientOptions, Consumer, ConsumerOptions, Pair, Position,
-  ReadOptions, ScanOptions, Session, Write,
+  AppendOptions, AppendResult, Bytes, ClientOptions, Consumer, ConsumerOptions, ListedConsumer,
+  Pair, Position, ReadOptions, ScanOptions, Session, Write,
 } from "./types.js";
 import { Window } from "./window.js";
 import { bytes, validateUint64 } from "./wire.js";
+
+/** Removes the lag, which members only report in a list. */
+const withoutLag = ({ lag: _, ...consumer }: ListedConsumer): Consumer => consumer;
 
 /**
  * A client of one cluster. It finds the leader, and retries calls until their timeout. Any number
@@ -17,8 +21,9 @@ import { bytes, validateUint64 } from "./wire.js";
  */
 export class Client {
   readonly #cluster: Cluster;
-  readonly #window: Window;
   readonly #appender: Appender;
+  readonly #allAppender: Appender; // for the ack "all", which may wait for an absent member
+  readonly #placing = new Set<Promise<void>>(); // of readers that ask for the end of the log
 
   /**
    * Creates a client, which connects at its first call.
@@ -29,17 +34,18 @@ export class Client {
     if (options.tls) checked("tls", options.tls);
     validate(sessionName === undefined || /^[\w.:/@+=#-]{1,128}$/.test(sessionName),
       `sessionName is "${sessionName}": use 1 to 128 letters, digits, and .-_:/@+=#`);
-    const addresses = typeof endpoints === "string" ? endpoints.split(",") : (endpoints ?? []);
-    validate(Array.isArray(addresses), 'endpoints must be an array, or "HOST:PORT,HOST:PORT,..."');
-    this.#cluster = new Cluster(addresses.map((address) => address.trim()), { ...options });
-    this.#window =
+    this.#cluster = new Cluster(parseEndpoints(endpoints), { ...options });
+    const newWindow = () =>
       new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
-    this.#appender = new Appender(this.#cluster, this.#window, sessionName);
+    this.#appender = new Appender(this.#cluster, newWindow(), sessionName);
+    this.#allAppender =
+      sessionName ? this.#appender : new Appender(this.#cluster, newWindow(), undefined, true);
   }
 
   /**
    * Appends a copy of the writes, atomically and exactly once. Resolves when they are durable on a
    * majority. Batches enter the log in the order of the calls, also without `await` between them.
+   * The option `ack` changes these guarantees.
    * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
    */
   async append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
@@ -48,8 +54,15 @@ export class Client {
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? this.#cluster.timeoutMs);
     const conditions = options.conditions ?? [];
     const isPatient = (options.timeoutMs ?? this.#cluster.options.timeoutMs) === undefined;
-    const body = encodeBatch(writes, conditions);
-    return this.#appender.append(body, conditions.length > 0, timeoutMs, isPatient);
+    const { ack = "quorum" } = options;
+    return (ack === "all" ? this.#allAppender : this.#appender).append({
+      body: encodeBatch(writes, conditions, ack),
+      hasConditions: conditions.length > 0,
+      isNumbered: ack !== "leader",
+      timeoutMs,
+      isPatient,
+      after: this.#placing.size ? Promise.all(this.#placing) : undefined,
+    });
   }
 
   /**
@@ -58,13 +71,16 @@ export class Client {
    */
   async ready(): Promise<void> {
     const { timeoutMs } = this.#cluster;
-    if (await this.#window.waiters.until(() => this.#window.hasSpace, timeoutMs)) return;
+    const full = [this.#appender, this.#allAppender].filter(({ window }) => !window.hasSpace);
+    const waits = full.map(({ window }) => window.waiters.until(() => window.hasSpace, timeoutMs));
+    if (!full.length || (await Promise.all(waits)).every(Boolean)) return;
     throw new ReplogError("RESOURCE_EXHAUSTED", `no space in the window within ${timeoutMs} ms`);
   }
 
   /** Waits until all earlier appends have succeeded or failed. Only they report their errors. */
   async flush(): Promise<void> {
-    await Promise.allSettled(this.#window.all().map((pending) => pending.result));
+    const appends = [...this.#appender.window.all(), ...this.#allAppender.window.all()];
+    await Promise.allSettled(appends.map((pending) => pending.result));
     await new Promise((resolve) => setImmediate(resolve)); // lets their handlers run first
   }
 
@@ -95,9 +111,15 @@ export class Client {
     return new Scan(this.#cluster, checked("scan", options));
   }
 
-  /** Returns a reader of the log, for `for await`. */
+  /**
+   * Returns a reader of the log, for `for await`. With `fromEnd`, it receives all later appends of
+   * this client, because they wait until it has its position.
+   */
   read(options: ReadOptions = {}): Reader {
-    return new Reader(this.#cluster, checked("read", options));
+    return new Reader(this.#cluster, checked("read", options), (placing) => {
+      this.#placing.add(placing);
+      void placing.then(() => this.#placing.delete(placing));
+    });
   }
 
   /** Creates a consumer, or returns the existing one unchanged. */
@@ -105,11 +127,11 @@ export class Client {
     checked("createConsumer", options);
     validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
     const consumer = { ...options, name };
-    return (await this.#cluster.unary("CreateConsumer", { consumer })).consumer;
+    return withoutLag((await this.#cluster.unary("CreateConsumer", { consumer })).consumer);
   }
 
   /** Returns the consumers in the order of their names. */
-  async listConsumers(): Promise<Consumer[]> {
+  async listConsumers(): Promise<ListedConsumer[]> {
     return (await this.#cluster.unary("ListConsumers", {})).consumers;
   }
 
@@ -125,7 +147,7 @@ export class Client {
     validate(nextSeq !== undefined, "position has no nextSeq: pass reader.position");
     validateUint64({ clusterId, nextSeq });
     const request = { name, clusterId, nextSeq, seek };
-    return (await this.#cluster.unary("CommitPosition", request)).consumer;
+    return withoutLag((await this.#cluster.unary("CommitPosition", request)).consumer);
   }
 
   /** Deletes a consumer, so that it no longer holds back truncation. */
@@ -134,11 +156,13 @@ export class Client {
   }
 
   /**
-   * Ends all calls with CANCELLED, and closes the connections, so that the process can exit. First
-   * await `flush`, and `close` of each reader that has a consumer.
+   * Ends all calls with CANCELLED, and closes the connections. First await `flush`, and `close` of
+   * each reader that has a consumer.
    */
   close(): void {
-    this.#appender.end(new ReplogError("CANCELLED", "client was closed"));
+    const cause = new ReplogError("CANCELLED", "client was closed");
+    this.#appender.close(cause);
+    this.#allAppender.close(cause);
     this.#cluster.close();
   }
 }

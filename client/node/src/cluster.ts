@@ -1,13 +1,16 @@
 import * as grpc from "@grpc/grpc-js";
 import { Call } from "./call.js";
-import { expected, isRefusal, type Outcome, positive, ReplogError, validate } from "./errors.js";
+import { addressProblem } from "./endpoints.js";
+import {
+  expected, isRefusal, isSeek, type Outcome, positive, ReplogError, validate,
+} from "./errors.js";
 import { Identity } from "./identity.js";
-import { credentials, Member } from "./member.js";
+import { Member } from "./member.js";
 import { Backoff } from "./time.js";
+import { credentials, describeFiles } from "./tls.js";
 import type { ClientOptions } from "./types.js";
 import { decode, encode, type Method, type Replies, validateUint64 } from "./wire.js";
 
-const ADDRESS = /^([\w.-]+|\[[\w:.%]+\]):\d{1,5}$/;
 const MAX_MEMBERS = 64;
 const NEAR_MS = 25; // if a connection takes longer, the other members are tried
 const FAR_MS = 30000; // a slower member is avoided for this time
@@ -31,14 +34,11 @@ export class Cluster {
   #forwardUntilMs = 0;
 
   constructor(addresses: readonly string[], readonly options: ClientOptions) {
-    validate(addresses.length, "endpoints are missing: pass HOST:PORT of some members");
-    for (const address of addresses)
-      validate(ADDRESS.test(address), `endpoint "${address}" is not HOST:PORT (or [IPV6]:PORT)`);
     validate(!options.token || options.tls, "a token needs TLS: set the option tls");
     validate(/^[!-~]*$/.test(options.token ?? ""), "token must be ASCII without white space");
     credentials(options.tls); // reports unusable files before the first call
     this.timeoutMs = positive("timeoutMs", options.timeoutMs ?? 10000);
-    this.members = [...new Set(addresses)].map((address) => new Member(address, options.tls));
+    this.members = addresses.map((address) => new Member(address, options.tls));
     const { clusterId = 0n } = options;
     validateUint64({ clusterId });
     this.#identity = new Identity(clusterId, () => this.members.map((m) => m.address));
@@ -106,6 +106,7 @@ export class Cluster {
         const error = expected(caught);
         if (writes && outcome === "not-applied") outcome = error.outcome;
         if (this.isClosed) throw new ReplogError("CANCELLED", "client was closed", outcome);
+        if (isSeek(error)) throw error;
         // A session that was opened and has ended already keeps its MemberError.
         if (error.outcome === "unknown" && outcome === "unknown" && isRefusal(error)) throw error;
         if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED")
@@ -172,7 +173,8 @@ export class Cluster {
       if (this.#preferred === member) this.#preferred = undefined;
       if (!this.members.every((m) => m.isRefused)) throw error;
       for (const m of this.members) m.isRefused = false; // certificates may be replaced
-      throw new ReplogError("UNAUTHENTICATED", `${expected(error).message}: check the option tls`);
+      throw new ReplogError("UNAUTHENTICATED",
+        `${expected(error).message}: check the option tls${describeFiles(this.options.tls)}`);
     }
   }
 
@@ -182,7 +184,7 @@ export class Cluster {
     const hasFailed = [UNAVAILABLE, DEADLINE_EXCEEDED, INTERNAL, DATA_LOSS].includes(code);
     if (hasFailed && this.#preferred === member) this.#preferred = this.#leader = undefined;
     const address = String(metadata.get("replog-leader")[0]).split(" ")[1] ?? "";
-    if (this.forwards || !ADDRESS.test(address)) return;
+    if (this.forwards || addressProblem(address)) return;
     let leader = this.members.find((m) => m.address === address);
     if (!leader && this.members.length < MAX_MEMBERS)
       this.members.push((leader = new Member(address, this.options.tls)));

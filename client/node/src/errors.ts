@@ -56,6 +56,13 @@ export function positive(name: string, value: number, limit = 2 ** 31 - 1): numb
   return value;
 }
 
+/** Returns an optional limit of items, or Infinity. Throws INVALID_ARGUMENT. */
+export function itemLimit(name: string, value?: number): number {
+  validate(value === undefined || (Number.isSafeInteger(value) && value >= 1),
+    `${name} is ${value}: pass a whole number from 1, or omit it`);
+  return value ?? Infinity;
+}
+
 const REFUSALS: Status[] = [
   "INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND", "ALREADY_EXISTS", "FAILED_PRECONDITION",
   "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED",
@@ -64,6 +71,11 @@ const REFUSALS: Status[] = [
 /** Returns true if a request was rejected, and a repetition would be rejected too. */
 export function isRefusal(error: ReplogError): boolean {
   return REFUSALS.includes(error.status);
+}
+
+/** Returns true if a member has rejected a position, because a seek has moved its consumer. */
+export function isSeek(error: ReplogError): boolean {
+  return error instanceof MemberError && error.status === "ABORTED";
 }
 
 /** Returns a caught ReplogError. Throws anything else again, because that is a bug. */

@@ -1,7 +1,11 @@
 /** The client for replog. Begin with {@link Client}. */
+import { restoreGlobals } from "./bundle.js"; // must be the first import
+
 export { del, put } from "./batch.js";
 export { Client } from "./client.js";
 export { ConditionFailed, ReplogError, SessionTakenOver } from "./errors.js";
 export type { Outcome, Status } from "./errors.js";
 export type { Reader, Scan } from "./reader.js";
 export * from "./types.js";
+
+restoreGlobals();

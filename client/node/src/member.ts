@@ -1,9 +1,8 @@
-import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
 import * as grpc from "@grpc/grpc-js";
 import { Call } from "./call.js";
 import { expected, ReplogError } from "./errors.js";
+import { credentials } from "./tls.js";
 import type { Tls } from "./types.js";
 
 const CONNECT_MS = 1000; // other members are tried after this time
@@ -24,17 +23,13 @@ const CHANNEL_OPTIONS: grpc.ChannelOptions = {
   "grpc-node.flow_control_window": 2 ** 20,
 };
 
-/** Reads the TLS files, for connections to a host. Throws INVALID_ARGUMENT. */
-export function credentials(tls: Tls | undefined, host = ""): grpc.ChannelCredentials {
-  if (!tls) return grpc.credentials.createInsecure();
-  const read = (path?: string) => (path ? readFileSync(path) : null);
-  try {
-    return grpc.credentials.createSsl(read(tls.ca), read(tls.key), read(tls.cert), {
-      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-    });
-  } catch (error) {
-    throw new ReplogError("INVALID_ARGUMENT", `cannot use the files of option tls: ${error}`);
-  }
+/** Returns the hint for a failure of the proxy that grpc-js has taken from the environment. */
+function proxyHint(): string {
+  const { env } = process;
+  const variable = ["grpc_proxy", "https_proxy", "http_proxy"].find((name) => env[name]);
+  const exceptions = env.no_grpc_proxy ? "no_grpc_proxy, which replaces no_proxy" : "no_proxy";
+  return `the connection uses the proxy in the environment variable ${variable}: to bypass it, `
+    + `add the host to ${exceptions}`;
 }
 
 /** The connection to one address. */
@@ -90,6 +85,10 @@ export class Member {
     this.#channel = undefined;
   }
 
+  get #target(): string {
+    return `dns:${this.address}`;
+  }
+
   #state(): grpc.connectivityState | undefined {
     return this.#channel?.getChannel().getConnectivityState(false);
   }
@@ -103,7 +102,12 @@ export class Member {
     if (this.tls && isIP(host)) options["grpc.ssl_target_name_override"] = "replog";
     this.close();
     this.#dialedMs = performance.now();
-    return new grpc.Client(`dns:${this.address}`, credentials(this.tls, host), options);
+    try {
+      return new grpc.Client(this.#target, credentials(this.tls, host), options);
+    } catch (error) {
+      if ((error as Error).name !== "URIError") throw error;
+      throw new ReplogError("INVALID_ARGUMENT", `a URL has a malformed %-escape; ${proxyHint()}`);
+    }
   }
 
   /** Connects by means of a health check, because only a call reports why a connection fails. */
@@ -121,7 +125,8 @@ export class Member {
       this.#pingMs = PING_MS;
       this.#down = { firstMs: performance.now(), ...this.#down, lastMs: performance.now() };
       this.isRefused = /certificate|SSL routines/.test(message);
-      const hint = /Protocol error/.test(message) ? "; if it uses TLS, set the option tls" : "";
+      let hint = /Protocol error/.test(message) ? "; if it uses TLS, set the option tls" : "";
+      if (channel.getChannel().getTarget() !== this.#target) hint += `; ${proxyHint()}`;
       throw new ReplogError("UNAVAILABLE", `cannot connect to ${message}${hint}`);
     }
     return channel;

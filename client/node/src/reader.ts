@@ -1,17 +1,20 @@
 import type { Cluster } from "./cluster.js";
 import { Committer } from "./committer.js";
-import { ReplogError, validate } from "./errors.js";
+import { itemLimit, ReplogError, validate } from "./errors.js";
 import { filtersOf } from "./features.js";
 import { receive } from "./receiver.js";
 import type { Bytes, LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
 import { bytes, type Replies, validateUint64 } from "./wire.js";
+
+const CLOCKS_DIFFER_MS = 60000; // at most, between this machine and the leader
 
 /** Copies an argument, so that a retry is the same request even if the caller reuses its buffer. */
 const copy = (name: string, data: Bytes) => Buffer.from(bytes(name, data));
 
 /**
  * Returns each record once and in order to `for await`, even if it changes to another member.
- * After `break` or an error, a new loop continues at {@link Reader.position}. The loop throws:
+ * Only a seek of its consumer makes it begin again. After `break` or an error, a new loop continues
+ * at {@link Reader.position}. The loop throws:
  *
  * - UNAVAILABLE: no member could be read from within the timeout.
  * - OUT_OF_RANGE: the next record was truncated.
@@ -25,11 +28,21 @@ export class Reader implements AsyncIterable<LogRecord> {
   readonly #position: Position;
   readonly #committer?: Committer;
   readonly #closing = new AbortController();
+  readonly #onPlacing: (placing: Promise<void>) => void;
+  #placing?: Promise<void>; // the request for the end of the log, until its result is reported
   #returnedSeq = 0n;
   #processedSeq = 1n; // the application has processed all records before it
+  #left: number; // of the option `count`
+  #isInBatch = false; // the last returned record does not end its batch
+  #seeksTime: boolean; // sinceUs may still lie ahead, so each call needs it
+  #seeks = 0;
+  #truncatedBeforeUs = 0n;
 
-  /** @internal */
-  constructor(cluster: Cluster, options: ReadOptions) {
+  /**
+   * `onPlacing` receives a promise for the end of each request for the end of the log.
+   * @internal
+   */
+  constructor(cluster: Cluster, options: ReadOptions, onPlacing: (placing: Promise<void>) => void) {
     const { fromSeq = 0n, clusterId = 0n, toSeq, sinceUs, fromEnd, consumer } = options;
     validateUint64({ fromSeq, clusterId, toSeq, sinceUs });
     validate([fromSeq, consumer, sinceUs, fromEnd].filter(Boolean).length <= 1,
@@ -39,11 +52,44 @@ export class Reader implements AsyncIterable<LogRecord> {
     this.#options = { ...options, keyPrefix: copy("prefix", options.prefix ?? "") };
     this.#position = { clusterId, nextSeq: fromSeq };
     if (consumer) this.#committer = new Committer(cluster, consumer);
+    this.#left = itemLimit("count", options.count);
+    this.#seeksTime = !!sinceUs;
+    this.#onPlacing = onPlacing;
+    this.#place();
   }
 
   /** The position after the last returned or skipped record. Take it after one with `endsBatch`. */
   get position(): Position {
     return { ...this.#position };
+  }
+
+  /**
+   * How often the reader has begun again, because a seek has moved its consumer. It notices that
+   * with its next commit, which has no effect, and continues there after the present batch.
+   */
+  get seeks(): number {
+    return this.#seeks;
+  }
+
+  /**
+   * Not 0n: the log was truncated, and begins at this time after `sinceUs`. Records between the two
+   * times may be missing. It is set before the first record, with the warning REPLOG_TRUNCATED.
+   */
+  get truncatedBeforeUs(): bigint {
+    return this.#truncatedBeforeUs;
+  }
+
+  /**
+   * Waits until a reader with `fromEnd` has its position: it then gets the later appends of all
+   * clients. After a failure, the next call or loop begins at a later end.
+   */
+  async ready(): Promise<void> {
+    this.#place();
+    try {
+      await this.#placing;
+    } finally {
+      this.#placing = undefined;
+    }
   }
 
   /**
@@ -53,6 +99,7 @@ export class Reader implements AsyncIterable<LogRecord> {
   commit(nextSeq = this.#position.nextSeq): void {
     validate(this.#committer, "reader has no consumer: pass the option consumer to read()");
     validateUint64({ nextSeq });
+    if (this.#seeks && nextSeq > this.#position.nextSeq) return; // of a record before the seek
     if (nextSeq > this.#processedSeq) this.#processedSeq = nextSeq;
     this.#committer.note({ ...this.#position, nextSeq });
   }
@@ -65,42 +112,109 @@ export class Reader implements AsyncIterable<LogRecord> {
 
   /** Iterates over the records from the current position. */
   async *[Symbol.asyncIterator](): AsyncGenerator<LogRecord, void> {
-    const { follow, toSeq, keyPrefix } = this.#options;
-    const { signal } = this.#closing;
+    if (this.#options.fromEnd) await this.ready();
+    do {
+      if (this.#mustBeginAgain) this.#beginAgain();
+      if (this.#mustStop) return;
+      replies: for await (const reply of this.#replies()) {
+        for (const { seq, op, key, value, timeUs, endsBatch } of reply.records) {
+          if (this.#mustStop) break replies;
+          if (seq < this.#position.nextSeq) continue;
+          this.#returnedSeq = seq;
+          this.#position.nextSeq = seq + 1n;
+          this.#isInBatch = !endsBatch;
+          this.#seeksTime = false;
+          this.#left--;
+          yield { seq, op, key, value, timeUs, endsBatch };
+        }
+        if (!this.#mustStop) this.#skipTo(reply.nextSeq);
+        if (this.#mustStop) break;
+      }
+    } while (this.#mustBeginAgain);
+  }
+
+  get #mustBeginAgain(): boolean {
+    return !!this.#committer?.isMoved && !this.#isInBatch && !this.#hasEnded;
+  }
+
+  get #hasEnded(): boolean {
+    return this.#closing.signal.aborted || !this.#left;
+  }
+
+  /** True if the present call has no further record for the program. */
+  get #mustStop(): boolean {
+    const { toSeq } = this.#options;
+    return this.#hasEnded || this.#mustBeginAgain || (!!toSeq && this.#position.nextSeq > toSeq);
+  }
+
+  /** True if the next call begins according to the options, instead of the position. */
+  get #begins(): boolean {
+    return !this.#position.nextSeq || this.#seeksTime;
+  }
+
+  #beginAgain(): void {
+    this.#committer?.reset();
+    this.#position.nextSeq = this.#returnedSeq = 0n;
+    this.#processedSeq = 1n;
+    this.#seeks++;
+  }
+
+  /** Asks for the end of the log, if the reader needs it. */
+  #place(): void {
+    if (!this.#options.fromEnd || this.#position.nextSeq || this.#placing) return;
+    this.#placing = (async () => {
+      for await (const { records, nextSeq } of this.#replies()) {
+        this.#position.nextSeq = records[0]?.seq ?? nextSeq;
+        return;
+      }
+    })();
+    this.#onPlacing(this.#placing.catch(() => {})); // `ready` reports the failure
+  }
+
+  /** Yields the replies from the position on, and notes what they report about the read. */
+  async *#replies(): AsyncGenerator<Replies["Read"]> {
+    const { follow, toSeq, keyPrefix, sinceUs = 0n } = this.#options;
     const position = this.#position;
-    const isComplete = () => signal.aborted || (toSeq && position.nextSeq > toSeq);
-    const request = () => position.nextSeq
-      ? { fromSeq: position.nextSeq, clusterId: position.clusterId, follow, toSeq, keyPrefix }
-      : this.#options;
-    const options = { follow, signal, ignored: this.#ignored.bind(this) };
-    if (isComplete()) return;
+    const request = () => ({
+      ...(this.#begins ? this.#options : { fromSeq: position.nextSeq, follow, toSeq, keyPrefix }),
+      clusterId: position.clusterId,
+    });
+    const options = { follow, signal: this.#closing.signal, ignored: this.#ignored.bind(this) };
     for await (const reply of receive(this.#cluster, "Read", request, options)) {
       this.#committer?.check();
       position.clusterId ||= reply.clusterId;
-      for (const { seq, op, key, value, timeUs, endsBatch } of reply.records) {
-        if (isComplete()) return;
-        if (seq < position.nextSeq) continue;
-        this.#returnedSeq = seq;
-        position.nextSeq = seq + 1n;
-        yield { seq, op, key, value, timeUs, endsBatch };
-      }
-      if (isComplete()) return;
-      // A reply ends with a whole batch, which can reach beyond toSeq.
-      const nextSeq = toSeq && reply.nextSeq > toSeq ? toSeq + 1n : reply.nextSeq;
-      if (nextSeq > position.nextSeq) position.nextSeq = nextSeq;
-      // Otherwise a consumer of rare keys would hold the whole log.
-      if (keyPrefix.length && this.#processedSeq > this.#returnedSeq)
-        this.#committer?.note(this.position);
-      if (isComplete()) return;
+      if (this.#committer && reply.consumerAsOfSeq) this.#committer.asOfSeq = reply.consumerAsOfSeq;
+      if (reply.truncatedBeforeUs > this.#truncatedBeforeUs) this.#warn(reply.truncatedBeforeUs);
+      if (Date.now() - CLOCKS_DIFFER_MS > sinceUs / 1000n) this.#seeksTime = false;
+      yield reply;
     }
+  }
+
+  #warn(beginUs: bigint): void {
+    this.#truncatedBeforeUs = beginUs;
+    const [since, begin] = [this.#options.sinceUs ?? 0n, beginUs]
+      .map((timeUs) => new Date(Number(timeUs / 1000n)).toJSON());
+    process.emitWarning(`replog: the log was truncated, and begins at ${begin}; earlier records `
+      + `since ${since} may be missing`, { code: "REPLOG_TRUNCATED" });
+  }
+
+  /** Moves the position to the end of a reply whose records were all returned. */
+  #skipTo(endSeq: bigint): void {
+    const { toSeq, keyPrefix } = this.#options;
+    // A reply ends with a whole batch, which can reach beyond toSeq.
+    const nextSeq = toSeq && endSeq > toSeq ? toSeq + 1n : endSeq;
+    if (nextSeq > this.#position.nextSeq) this.#position.nextSeq = nextSeq;
+    // Otherwise a consumer of rare keys would hold the whole log.
+    if (keyPrefix.length && this.#processedSeq > this.#returnedSeq)
+      this.#committer?.note(this.position);
   }
 
   /** Returns the filters of the current call, if its first reply shows that they were ignored. */
   #ignored(first?: Replies["Read"]): string | undefined {
-    const { keyPrefix: prefix, clusterId } = this.#options, { nextSeq } = this.#position;
-    const filters = filtersOf(nextSeq ? { prefix, clusterId } : this.#options);
+    const { keyPrefix: prefix, clusterId } = this.#options;
+    const filters = filtersOf(this.#begins ? this.#options : { prefix, clusterId });
     // No version replies to a fromSeq at the end of the log.
-    const isSupported = first ? first.clusterId : nextSeq;
+    const isSupported = first ? first.clusterId : !this.#begins;
     return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
   }
 }
@@ -111,17 +225,22 @@ export class Reader implements AsyncIterable<LogRecord> {
  */
 export class Scan implements AsyncIterable<Pair> {
   readonly #cluster: Cluster;
-  readonly #request: object;
+  readonly #request: ScanOptions;
+  readonly #limit: number; // version 0.3 ignores it
   #asOfSeq?: bigint;
 
   /** @internal */
-  constructor(cluster: Cluster, { prefix = "", fromKey = "", toKey = "", stale }: ScanOptions) {
+  constructor(cluster: Cluster, options: ScanOptions) {
+    const { prefix = "", fromKey = "", toKey = "", stale, limit, reverse } = options;
+    this.#limit = itemLimit("limit", limit);
     this.#cluster = cluster;
     this.#request = {
       prefix: copy("prefix", prefix),
       fromKey: copy("fromKey", fromKey),
       toKey: copy("toKey", toKey),
       stale,
+      limit,
+      reverse,
     };
   }
 
@@ -133,16 +252,19 @@ export class Scan implements AsyncIterable<Pair> {
 
   /** Starts the scan, and iterates over its pairs. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Pair, void> {
-    let hasReceived = false;
+    let hasReceived = false, left = this.#limit;
     const request = (failure?: ReplogError) => {
       if (!hasReceived) return this.#request;
       throw new ReplogError("UNAVAILABLE",
         `${failure?.message}; another member would continue from a different state: start again`);
     };
-    for await (const reply of receive(this.#cluster, "Scan", request)) {
+    const ignored = (first?: Replies["Scan"]) =>
+      (first && this.#request.reverse && !first.reverse ? "reverse scans" : undefined);
+    for await (const reply of receive(this.#cluster, "Scan", request, { ignored })) {
       hasReceived = true;
       this.#asOfSeq = reply.asOfSeq;
-      yield* reply.pairs;
+      yield* reply.pairs.slice(0, left);
+      if ((left -= reply.pairs.length) <= 0) return;
     }
   }
 }

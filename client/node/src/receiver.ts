@@ -43,7 +43,7 @@ export async function* receive<M extends "Read" | "Scan">(
         const reply = data && decode(method, data);
         const feature = isFirst && ignored?.(reply);
         if (feature) {
-          refusal = unsupported(feature, `${member.address} runs 0.1`);
+          refusal = unsupported(feature, `${member.address} runs an older version`);
           throw new ReplogError("UNAVAILABLE", refusal.message);
         }
         if (!reply) break;

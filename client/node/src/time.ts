@@ -5,6 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 export class Backoff {
   #limitMs = 0;
 
+  constructor(readonly keepsProcessAlive = true) {}
+
   reset(): void {
     this.#limitMs = 0;
   }
@@ -12,7 +14,8 @@ export class Backoff {
   async pause(deadlineMs = Infinity): Promise<void> {
     this.#limitMs = Math.min(2 * this.#limitMs || 20, 500);
     const leftMs = Math.max(0, deadlineMs - performance.now());
-    await sleep(Math.min((this.#limitMs * (1 + Math.random())) / 2, leftMs));
+    const pauseMs = Math.min((this.#limitMs * (1 + Math.random())) / 2, leftMs);
+    await sleep(pauseMs, undefined, { ref: this.keepsProcessAlive });
   }
 }
 

@@ -52,15 +52,28 @@ export interface Condition {
   seq: bigint;
 }
 
+/**
+ * When an append is acknowledged:
+ *
+ * - "leader": durable on the leader, and lost with it. It has no session, so it is not repeated if
+ *   its outcome is unknown. It cannot have conditions.
+ * - "quorum": durable on a majority, and committed.
+ * - "all": durable on every voter that was not released. Without `sessionName`, these appends are
+ *   sent separately and one at a time, and are only ordered relative to each other.
+ */
+export type Ack = "leader" | "quorum" | "all";
+
 /** Options of one append. */
 export interface AppendOptions {
+  /** Default: "quorum". */
+  ack?: Ack;
   /** Appends only if all of these hold, at most 64. */
   conditions?: readonly Condition[];
   /** Replaces the timeout of the client. */
   timeoutMs?: number;
 }
 
-/** The place of a committed batch in the log. */
+/** The place of a batch in the log. */
 export interface AppendResult {
   /** The seq of the first write. The other writes follow without gaps. */
   firstSeq: bigint;
@@ -111,12 +124,14 @@ export interface ReadOptions {
   consumer?: string;
   /** Begins with the first batch from this time on, in microseconds since 1970. */
   sinceUs?: bigint;
-  /** Returns only records that are appended after the iteration has begun. */
+  /** Returns only records that are appended from now on: see {@link Reader.ready}. */
   fromEnd?: boolean;
   /** The last seq. Default: the last committed one, or no end with `follow`. */
   toSeq?: bigint;
   /** Waits for new records. */
   follow?: boolean;
+  /** Ends after this number of records, also within a batch. */
+  count?: number;
   /** Returns only records whose keys begin with these bytes. */
   prefix?: Bytes;
 }
@@ -131,6 +146,10 @@ export interface ScanOptions {
   toKey?: Bytes;
   /** Lets any member reply from its own store, which may lag. */
   stale?: boolean;
+  /** Ends after this number of keys. */
+  limit?: number;
+  /** Returns the same keys from the last to the first. */
+  reverse?: boolean;
 }
 
 /** The settings of a consumer. */
@@ -148,4 +167,10 @@ export interface Consumer extends Required<ConsumerOptions> {
   name: string;
   /** True if records that it has not processed were given up. */
   lost: boolean;
+}
+
+/** A consumer in the result of `listConsumers`. */
+export interface ListedConsumer extends Consumer {
+  /** The number of seqs from `nextSeq` up to the last PUT or DELETE. Before version 0.4: 0n. */
+  lag: bigint;
 }

@@ -1,20 +1,48 @@
-import { ReplogError, SessionTakenOver } from "./errors.js";
+import { type Outcome, ReplogError, SessionTakenOver } from "./errors.js";
 import { Waiters } from "./time.js";
 import type { AppendResult } from "./types.js";
 
+/** An append as the program has submitted it. */
+export interface Submission {
+  /** The request without the fields of the session. */
+  body: Buffer;
+  hasConditions: boolean;
+  /** False for the ack "leader", which has no session. */
+  isNumbered: boolean;
+  timeoutMs: number;
+  /** True if the timeout starts again whenever an earlier append is answered. */
+  isPatient: boolean;
+  /** The append is not sent before this is fulfilled. */
+  after?: Promise<unknown>;
+}
+
 /** An append without a reply. */
 export class Pending {
+  readonly body: Buffer;
+  readonly hasConditions: boolean;
+  readonly isNumbered: boolean;
+  readonly timeoutMs: number;
   readonly result: Promise<AppendResult>;
   deadlineMs: number;
   /** The size of its message on the current call; 0: not sent. */
   sentBytes = 0;
   /** True if an earlier call may have appended it. Such appends precede all others. */
   isUnknown = false;
+  /** True if `result` is settled. */
+  isReported = false;
+  /** True while it waits for {@link Submission.after}. */
+  isHeld = false;
+  /** True if a member has found it too large. It then waits for the replies to earlier appends. */
+  isOversized = false;
   #settle!: (result: AppendResult | ReplogError) => void;
 
   /** `extend` returns the present deadline, which may be later than the first one. */
-  constructor(readonly body: Buffer, readonly hasConditions: boolean, readonly timeoutMs: number,
-    extend: () => number, expire: (p: Pending) => void) {
+  constructor({ body, hasConditions, isNumbered, timeoutMs }: Submission,
+    readonly extend: () => number, expire: (p: Pending) => void) {
+    this.body = body;
+    this.hasConditions = hasConditions;
+    this.isNumbered = isNumbered;
+    this.timeoutMs = timeoutMs;
     const check = () => {
       const laterMs = extend();
       if (laterMs <= this.deadlineMs) return expire(this);
@@ -26,10 +54,15 @@ export class Pending {
     this.result = new Promise((resolve, reject) => {
       this.#settle = (result) => {
         clearTimeout(timer);
+        this.isReported = true;
         if (result instanceof ReplogError) reject(result);
         else resolve(result);
       };
     });
+  }
+
+  get extendedDeadlineMs(): number {
+    return Math.max(this.deadlineMs, this.extend());
   }
 
   get mayBeInLog(): boolean {
@@ -42,8 +75,7 @@ export class Pending {
   }
 
   /** Reports a failure, with the outcome of this append. */
-  fail(cause: ReplogError): void {
-    const outcome = this.mayBeInLog ? "unknown" : "not-applied";
+  fail(cause: ReplogError, outcome: Outcome = this.mayBeInLog ? "unknown" : "not-applied"): void {
     const text = `${cause.message}; outcome ${outcome}`;
     this.#settle(cause instanceof SessionTakenOver
       ? new SessionTakenOver(text, outcome)

@@ -1,25 +1,27 @@
-/** Encodes and decodes the messages of replog.proto, which the build copies into the package. */
-import { fileURLToPath } from "node:url";
-import protobuf from "protobufjs";
+/** Encodes and decodes the messages of replog.proto, from which the build makes protocol.json. */
+import { isUint8Array } from "node:util/types";
+import { Root } from "protobufjs/light";
 import { validate } from "./errors.js";
-import type { AppendResult, Bytes, Consumer, LogRecord, Pair, Position, Session } from "./types.js";
+import type {
+  AppendResult, Bytes, ListedConsumer, LogRecord, Pair, Position, Session,
+} from "./types.js";
 
 /** The fields of each reply that the module uses. */
 export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
   CloseSession: object;
   AppendStream: AppendResult & { sequence: bigint; failedCondition: number; actualSeq: bigint };
-  Read: Position & { records: LogRecord[] };
+  Read: Position & { records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint };
   Get: Pair;
-  Scan: { pairs: Pair[]; asOfSeq: bigint };
-  CreateConsumer: { consumer: Consumer };
-  CommitPosition: { consumer: Consumer };
-  ListConsumers: { consumers: Consumer[] };
+  Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
+  CreateConsumer: { consumer: ListedConsumer };
+  CommitPosition: { consumer: ListedConsumer };
+  ListConsumers: { consumers: ListedConsumer[] };
   DeleteConsumer: object;
 }
 export type Method = keyof Replies;
 
-const root = protobuf.loadSync(fileURLToPath(new URL("replog.proto", import.meta.url)));
+const root = Root.fromJSON(require("./protocol.json"));
 const { methods } = root.resolveAll().lookupService("replog.v1.Log");
 
 /** Encodes a request. The concatenation of two results is a request with the fields of both. */
@@ -38,7 +40,8 @@ export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
 /** Returns the bytes of an argument. protobufjs would read a string as base64. */
 export function bytes(name: string, data: Bytes, limitBytes = 65536): Uint8Array {
   const result = typeof data === "string" ? Buffer.from(data) : data;
-  validate(result instanceof Uint8Array, `${name} must be a string or a Uint8Array`);
+  // In a sandbox such as Jest, `instanceof` fails for the arrays that Node creates.
+  validate(isUint8Array(result), `${name} must be a string or a Uint8Array`);
   validate(result.length <= limitBytes, `${name} has ${result.length} bytes, limit ${limitBytes}`);
   return result;
 }

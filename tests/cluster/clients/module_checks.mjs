@@ -1,5 +1,6 @@
 // Checks the parts of client/node that the conformance tests cannot reach.
 import assert from "node:assert/strict";
+import { inspect } from "node:util";
 import { Client, put, SessionTakenOver } from "replog";
 
 const endpoints = process.argv[2];
@@ -19,12 +20,22 @@ for (const [message, mistake] of [
   [/must be an object/, () => client.append([put("k", "v")], [guard])],
   [/conditions must be/, () => client.append([put("k", "v")], { conditions: guard })],
   [/no seq/, () => client.append([put("k", "v")], { conditions: [{ key: "k" }] })],
+  [/ack is ALL/, () => client.append([put("k", "v")], { ack: "ALL" })],
+  [/limit is 0/, () => client.scan({ limit: 0 })],
+  [/count is 1.5/, () => client.read({ count: 1.5 })],
+  [/"http:..\.{3}@a:1"/, () => new Client("http://user:secret@a:1")],
+  [/content of a PEM/, () => new Client(endpoints, { tls: { key: Buffer.from("-----BEGIN") } })],
+  [/content of a PEM/, () => new Client(endpoints, { tls: { key: btoa("-".repeat(64)) } })],
   [/no option timeoutMs/, () => client.get("k", { timeoutMs: 1 })],
   [/must be an object/, () => client.scan("prefix/")],
   [/no option nextSeq/, () => client.read(client.read().position)],
   [/no option fromSeq/, () => client.createConsumer("c", { fromSeq: 1n })],
   [/must be an object/, () => client.commitPosition("c", { nextSeq: 1n }, true)],
 ]) await assert.rejects(async () => mistake(), { ...invalid, message });
+
+const withToken = new Client(endpoints, { tls: {}, token: "secret" });
+assert.doesNotMatch(inspect([withToken, withToken.read(), withToken.scan()],
+  { depth: null, showHidden: true }), /secret/);
 
 // 64-bit numbers are exact in both directions.
 const holdLimitBytes = 2n ** 64n - 3n;
@@ -59,7 +70,7 @@ assert.deepEqual((await client.get("empty")).value, Buffer.alloc(0));
 await assert.rejects(client.append([put("k", "v")]), SessionTakenOver);
 client.close();
 
-// close cancels all calls, and lets the process exit.
+// close cancels all calls.
 const cancelled = { status: "CANCELLED", outcome: "not-applied" };
 const calls = [
   assert.rejects(successor.append([put("k", "v")]), { ...cancelled, outcome: "unknown" }),

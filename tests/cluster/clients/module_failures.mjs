@@ -8,21 +8,22 @@ import { Client, put } from "replog";
 const { FAILED_PRECONDITION, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
 const fail = (call, code, metadata) => call.emit("error", { code, details: "scripted", metadata });
 const notApplied = grpc.Metadata.fromHttp2Headers({ "replog-outcome": "not-applied" });
-let sessions = 0, keys = [], failures = [], isLeader = true;
+let sessions = 0, keys = [], failures = [], isLeader = true, trailer = notApplied, onRead;
 
 const server = new grpc.Server();
 server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
   OpenSession: (_, reply) => reply(null, { session: ++sessions }),
   AppendStream: (call) => call.on("data", ({ session, sequence, records }) => {
     keys.push(`${records[0].key}`);
-    const code = failures.shift();
-    if (code) return fail(call, code, notApplied);
+    const code = keys.at(-1) !== "small" && failures.shift();
+    if (code) return fail(call, code, trailer);
     if (!isLeader && call.metadata.get("replog-forward")[0] === "no") {
       const hint = grpc.Metadata.fromHttp2Headers({ "replog-leader": "2 127.0.0.1:1" });
       return fail(call, UNAVAILABLE, hint);
     }
     call.write({ sequence, firstSeq: session, lastSeq: sequence });
   }),
+  Read: (call) => onRead(call),
   Scan: (call) => call.write({ pairs: [{ seq: 1 }] }, () => fail(call, UNAVAILABLE)),
 });
 const bind = promisify(server.bindAsync.bind(server));
@@ -53,6 +54,32 @@ key.write("b");
 writes[0] = put("c", "v");
 await retried;
 assert.deepEqual(keys, ["a", "a"], "a retry has the original records");
+
+// Without a session, only a certain refusal is repeated.
+const leaderAppend = () => client.append([put("l", "v")], { ack: "leader" });
+[keys, failures] = [[], [UNAVAILABLE]];
+await Promise.all([leaderAppend(), leaderAppend()]);
+assert.deepEqual(keys, ["l", "l", "l"]);
+[keys, failures, trailer] = [[], [UNAVAILABLE], undefined];
+await assert.rejects(leaderAppend(), { status: "UNAVAILABLE", outcome: "unknown" });
+assert.deepEqual(keys, ["l"]);
+
+// A proxy that never passes an append delays later ones only until its deadline.
+failures = Array(1000).fill(grpc.status.UNKNOWN);
+await assert.rejects(client.append([put("large", "v")], { timeoutMs: 1000 }),
+  { status: "DEADLINE_EXCEEDED", outcome: "unknown" });
+assert.equal((await client.append([put("small", "v")])).firstSeq, 5n, "the session");
+failures = [];
+
+// An append waits for the position of a reader. A failure to get it reaches the loop.
+const asked = new Promise((resolve) => (onRead = resolve));
+const reader = client.read({ fromEnd: true }), held = client.append([put("held", "v")]);
+const read = await asked;
+await client.scan()[Symbol.asyncIterator]().next(); // the append could have arrived before this
+assert.ok(!keys.includes("held"));
+fail(read, grpc.status.PERMISSION_DENIED);
+await held;
+await assert.rejects(reader[Symbol.asyncIterator]().next(), { status: "PERMISSION_DENIED" });
 
 const pairs = client.scan()[Symbol.asyncIterator]();
 await pairs.next();
