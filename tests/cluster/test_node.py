@@ -118,7 +118,8 @@ def test_bundles_need_no_other_file(t: Test) -> None:
     pathlib.Path(t.dir, "node_modules").unlink()
     env = with_cluster(t)
     for name in ("bundle.cjs", "bundle.mjs"):
-        equal(t.run("node", f"out/{name}", cwd=t.dir, env=env).ok().out, b"v true undefined\n", name)
+        done = t.run("node", f"out/{name}", cwd=t.dir, env=env).ok()
+        equal(done.out, b"v true undefined\n", name)
 
 
 def test_an_exit_delivers_appends_or_reports_their_loss(t: Test) -> None:

@@ -167,8 +167,9 @@ export class Appender {
     const needsOtherCall = (p: Pending) => (isForwarded && !this.cluster.forwards)
       || this.#needsProof(p) || (p.isNumbered && !opened) || (this.isSerial && p !== only);
     // Without a number, only a single append can be repeated if this member is not the leader.
-    const waitsForReply = (p: Pending) =>
-      p.isOversized || !(hasReply || (p.isNumbered && active[0].isNumbered));
+    // A repetition also goes alone: its refusal would make the outcome of later appends unknown.
+    const waitsForReply = (p: Pending) => p.isOversized
+      || (!hasReply && (!p.isNumbered || !active[0].isNumbered || active[0].isUnknown));
     this.#send = () => {
       if (!active.length) idle.refresh();
       for (; sent < active.length; sent++) {

@@ -57,15 +57,15 @@ assert.deepEqual(keys, ["a", "a"], "a retry has the original records");
 
 // Without a session, only a certain refusal is repeated.
 const leaderAppend = () => client.append([put("l", "v")], { ack: "leader" });
-[keys, failures] = [[], [UNAVAILABLE]];
-await Promise.all([leaderAppend(), leaderAppend()]);
-assert.deepEqual(keys, ["l", "l", "l"]);
 [keys, failures, trailer] = [[], [UNAVAILABLE], undefined];
 await assert.rejects(leaderAppend(), { status: "UNAVAILABLE", outcome: "unknown" });
 assert.deepEqual(keys, ["l"]);
+[keys, failures, trailer] = [[], [UNAVAILABLE], notApplied];
+await Promise.all([leaderAppend(), leaderAppend()]);
+assert.deepEqual(keys, ["l", "l", "l"]);
 
 // A proxy that never passes an append delays later ones only until its deadline.
-failures = Array(1000).fill(grpc.status.UNKNOWN);
+[failures, trailer] = [Array(1000).fill(grpc.status.UNKNOWN), undefined];
 await assert.rejects(client.append([put("large", "v")], { timeoutMs: 1000 }),
   { status: "DEADLINE_EXCEEDED", outcome: "unknown" });
 assert.equal((await client.append([put("small", "v")])).firstSeq, 5n, "the session");
