@@ -1,6 +1,7 @@
 // Builds dist/. npm runs this whenever it packs the module, or installs it from its source.
 import { execFileSync, execSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
@@ -13,12 +14,22 @@ const toStderr = { stdio: ["ignore", 2, 2] }; // scripts read the output of `npm
 // those of the outer command, which arrive in the environment.
 const { dependencies, devDependencies } = JSON.parse(readFileSync("package.json", "utf8"));
 const names = Object.keys({ ...dependencies, ...devDependencies });
-if (!names.every((name) => existsSync(`node_modules/${name}`))) {
+const hasAll = (/** @type {string} */ directory) =>
+  names.every((name) => existsSync(`${directory}/node_modules/${name}`));
+if (!hasAll(".") && !hasAll("../..")) {
   execSync("npm install --prefix . --include=dev --ignore-scripts --no-save --no-audit --no-fund "
     + "--no-global --no-dry-run --no-package-lock-only", toStderr);
 }
 
-rmSync("dist", { recursive: true, force: true });
-execFileSync(process.execPath, [require.resolve("typescript/bin/tsc")], toStderr);
-const protocol = require("protobufjs").loadSync("../../proto/replog.proto");
-writeFileSync("dist/protocol.json", JSON.stringify(protocol));
+// npm runs this twice for a git URL, and with each install in a project that links to the source.
+const PROTO = "../../proto/replog.proto", STAMP = "dist/sources.sha256";
+const sources = [PROTO, "build.mjs", "package.json", "tsconfig.json",
+  ...readdirSync("src").map((name) => `src/${name}`)];
+const digest = createHash("sha256").update(Buffer.concat(sources.map((path) => readFileSync(path))))
+  .digest("hex");
+if (!existsSync(STAMP) || readFileSync(STAMP, "utf8") !== digest) {
+  rmSync("dist", { recursive: true, force: true });
+  execFileSync(process.execPath, [require.resolve("typescript/bin/tsc")], toStderr);
+  writeFileSync("dist/protocol.json", JSON.stringify(require("protobufjs").loadSync(PROTO)));
+  writeFileSync(STAMP, digest);
+}

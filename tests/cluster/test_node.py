@@ -84,7 +84,7 @@ def test_installs_from_a_package_a_path_and_git(t: Test) -> None:
 def test_the_manifest_for_git_describes_the_same_package(t: Test) -> None:
     root, module = (json.loads((path / "package.json").read_text().replace("client/node/", ""))
                     for path in (ROOT, MODULE))
-    del root["description"], module["description"], module["devDependencies"]
+    del root["description"], module["description"]
     equal(root, module, "package.json of the root")
 
 
