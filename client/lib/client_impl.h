@@ -279,8 +279,9 @@ struct replog_client {
     uint32_t in_flight; /* number of appends in the window */
     uint32_t pending;   /* appends whose callback has not returned */
     uint64_t in_flight_bytes;
-    uint64_t next_expiry_ms; /* no append expires before this time */
-    struct buffer header;    /* of the AppendRequest that is being sent */
+    uint64_t refused_above_bytes; /* max_message_bytes, from the last refusal; 0: unknown */
+    uint64_t next_expiry_ms;      /* no append expires before this time */
+    struct buffer header;         /* of the AppendRequest that is being sent */
 };
 
 /* ---- inherited.c: each public function checks for a fork() before it takes the lock */

@@ -87,10 +87,9 @@ static replog_status check_options(const replog_read_options *o, replog_error *e
     if (o->key_prefix_bytes > REPLOG_MAX_KEY_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "key_prefix has %zu bytes, limit %u",
                          o->key_prefix_bytes, REPLOG_MAX_KEY_BYTES);
-    if (o->only_endpoint && !client_address_valid(o->only_endpoint)) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "endpoint \"%.200s\" is not HOST:PORT (or [IPV6]:PORT)", o->only_endpoint);
-    }
+    replog_error cause;
+    if (o->only_endpoint && address_check(o->only_endpoint, strlen(o->only_endpoint), &cause))
+        return error_set(err, cause.status, "endpoint %s", cause.text);
     return REPLOG_OK;
 }
 
@@ -183,7 +182,7 @@ static void check_position(replog_reader *r) {
     if (status != REPLOG_ABORTED || r->is_in_batch || in->ended) return;
     client_receiver_restart(in);
     client_position_reset(in->client, &r->position);
-    r->records.next_seq = r->returned_seq = 0;
+    r->records.next_seq = r->returned_seq = r->origin.as_of_seq = 0;
     r->processed_seq = 1;
     r->n_seeks++;
 }

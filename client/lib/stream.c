@@ -112,6 +112,14 @@ static struct rpc_piece encode_header_locked(struct client_lane *lane,
     return (struct rpc_piece){.data = b->data, .size_bytes = b->size_bytes};
 }
 
+/* Returns true if a member will probably refuse the append for its size. If its call broke, other
+ * appends of that call would fail with it. */
+static bool goes_alone(const replog_client *c, const struct client_append *a) {
+    return !client_settled(a) &&
+           (a->is_too_large ||
+            (c->refused_above_bytes && a->records->size_bytes > c->refused_above_bytes));
+}
+
 /* Returns true if the append must wait: for a session, for the feature level, for a confirmed
  * leader, for the end of a call that members no longer have to forward, or for earlier replies. */
 static bool held_back_locked(const struct client_lane *lane, const struct client_append *a,
@@ -120,7 +128,9 @@ static bool held_back_locked(const struct client_lane *lane, const struct client
     bool forwards = call ? call->forwards : client_forwards_locked(c);
     if (call && forwards && !client_forwards_locked(c)) return true;
     if (a->has_conditions && !c->has_level) return true;
-    if (a->is_too_large && call && lane->reply < lane->cursor) return true;
+    if (call && lane->reply < lane->cursor &&
+        (goes_alone(c, a) || goes_alone(c, client_slot(lane, lane->cursor - 1))))
+        return true;
     if (a->numbered) return lane->session == 0;
     return !forwards && (!c->leader_confirmed || (call && c->leader != call->endpoint));
 }
@@ -352,6 +362,7 @@ static uint64_t exceeded_limit(const struct client_call *call) {
  * but only after the earlier appends were repeated in it. */
 static bool too_large_locked(struct client_lane *lane, const struct client_call *call) {
     uint64_t limit_bytes = exceeded_limit(call);
+    if (limit_bytes) lane->client->refused_above_bytes = limit_bytes;
     for (uint64_t at = lane->reply; limit_bytes && at < lane->cursor; at++) {
         struct client_append *a = client_slot(lane, at);
         if (client_settled(a) || a->sent_bytes <= limit_bytes) continue;

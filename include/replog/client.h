@@ -68,7 +68,8 @@
  *
  * A refused append never blocks later ones. If an earlier attempt of it may be in the log, its
  * session ends, and later appends that were already sent fail with an unknown outcome. The others
- * use a new session. If the session has a name, they fail with FAILED_PRECONDITION instead.
+ * use a new session. If the session has a name, they fail with FAILED_PRECONDITION instead. Such a
+ * session outlasts refusals that would stop any append, such as PERMISSION_DENIED.
  *
  * Upgrades: while a member is too old for conditions or for session_name, appends with them wait
  * until their timeout. If the endpoints have version 0.1, they fail with FAILED_PRECONDITION.

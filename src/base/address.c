@@ -53,7 +53,7 @@ static const char *flaw_of(const char *text) {
 replog_status address_check(const char *text, size_t size_bytes, replog_error *err) {
     char copy[ADDRESS_MAX_BYTES + 1];
     if (size_bytes > ADDRESS_MAX_BYTES)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%.20s...\" has %zu bytes, limit %d", text,
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "address has %zu bytes, limit %d",
                          size_bytes, ADDRESS_MAX_BYTES);
     memcpy(copy, text, size_bytes);
     copy[size_bytes] = '\0';

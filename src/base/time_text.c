@@ -115,6 +115,7 @@ static const char *parse_date(const char *at, uint64_t *time_us, enum time_doubt
     uint64_t fraction_us = 0;
     int64_t offset_s = 0;
     const char *cause = take_date(&at, &t);
+    if (!cause && *at == '-') cause = "put a space before the time, or before the offset";
     if (!cause) cause = take_clock(&at, &t, &fraction_us);
     if (cause) return cause;
     at += strspn(at, " ");

@@ -145,6 +145,19 @@ def endpoints_may_have_spaces_and_empty_entries(t: Test, connect: Connect) -> No
 
 
 @for_each_language
+def a_named_session_outlasts_a_missing_right_but_no_size_limit(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    proxy = FaultyProxy(c[1])
+    client = connect(proxy.address, fixed=1, session="writer", timeout_ms=int(1500 * SLOW))
+    proxy.plan({"method": "AppendStream", "after": 1, "grpc": 14},
+               {"method": "AppendStream", "grpc": 7, "outcome": "not-applied"})
+    check(isinstance(client.append(("put", b"k", b"1"))[0], int), "the append is repeated")
+    equal(len(c.read("--prefix", "k")), 1, "records")
+    proxy.plan({"method": "AppendStream", "always": True, "http": 413})
+    wait(lambda: client.append(("put", b"k", b"2"))[0] == "FAILED_PRECONDITION", 10, "its end")
+
+
+@for_each_language
 def wrong_credentials_are_named_and_never_shown(t: Test, connect: Connect) -> None:
     needs(shutil.which("openssl"), "no openssl")
     keys = Certificates(t).for_cluster()

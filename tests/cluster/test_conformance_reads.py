@@ -4,7 +4,7 @@ import time
 
 from client_driver import for_each_language
 from faulty_proxy import FaultyProxy
-from harness import check, checkpoint_of, equal, wait
+from harness import SLOW, check, checkpoint_of, equal, wait
 
 
 def put(client, *keys):
@@ -123,10 +123,18 @@ def a_read_by_time_warns_of_truncated_records(t, connect):
 def a_future_time_survives_a_new_connection(t, connect):
     c = t.cluster(1)
     client = connect(c.endpoints, timeout_ms=300)
-    client.call("open", since=int(time.time() + 3600) * 10**6, follow=1)
+    since = time.time() + 3 * SLOW
+    client.call("open", since=int(since * 1e6), follow=1)
     client.status("next", 1)
     c[1].kill()
     c.start().ready()
     c.append("too", "early")
-    for _ in range(5):
-        check(client.status("next", 1) != "OK", "an earlier record was returned")
+    time.sleep(max(0, since + 0.1 - time.time()))
+    c.append("in", "time")
+    wanted = [r["key"].encode() for r in c.read() if r["time_us"] >= since * 1e6]
+
+    def first():
+        client.send("next", 1)
+        return client.receive()[0]
+
+    equal(wait(first, 10, "a record")[0][3], wanted[0], "the first key")

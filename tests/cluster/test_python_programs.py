@@ -49,7 +49,7 @@ def test_the_module_installs_in_every_way(t: Test) -> None:
 
 def test_an_exit_delivers_submitted_appends(t: Test) -> None:
     c = t.cluster(1)
-    for scenario in ("dropped", "exit_in_with", "thread", "process", "forked"):
+    for scenario in ("dropped", "exit_in_with", "thread", "handler", "process", "forked"):
         ended = t.run(*PYTHON, CLIENTS / "python_exit.py", c.endpoints, scenario, 60).ok()
         equal([r["key"] for r in c.read("--prefix", scenario)],
               [f"{scenario}/{n}" for n in range(100)], "the log")

@@ -139,6 +139,7 @@ static void wrong_times_name_the_cause(void **state) {
                                            {"26-12-26T10:00:00Z", "ambiguous"},
                                            {"10:00", "date is missing"},
                                            {"2026-12-26 10", "HH:MM"},
+                                           {"2026-12-26-05:00", "a space"},
                                            {"2026-12-26 24:00", "up to 23"},
                                            {"2026-12-26 10:00 PM", "only a zone"},
                                            {"2026-12-26 10:00+130", "only a zone"},

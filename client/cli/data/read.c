@@ -225,6 +225,8 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
     if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) > 1)
         return cli_usage("read", "use only one of --from, --since, --new and --consumer");
+    if (!o.follow && o.since_us > clock_wall_us())
+        fprintf(stderr, "replog: warning: the time of --since lies in the future\n");
     if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
     if (o.from_end && !o.follow) return cli_usage("read", "--new needs --follow");
     if (node && !cli_one_endpoint(cli)) {

@@ -17,6 +17,7 @@ const IDLE_MS = 200;
 const LAST_MOMENT_MS = 100;
 // Only the text distinguishes a message that is too large from a full disk.
 const TOO_LARGE = /, limit (\d+) \(max_message_bytes\)/;
+const HTTP_TOO_LARGE = /status\D{1,8}413\b/; // of a proxy
 
 /**
  * Returns true if a member has refused the session, and so all unanswered appends of a call. Its
@@ -29,9 +30,7 @@ function isLost(error: ReplogError): boolean {
 /** Returns true if repetitions of a refused append would delay the later ones for ever. */
 function isFinal(error: ReplogError, { isReported }: Pending): boolean {
   if (TOO_LARGE.test(error.message)) return true;
-  // A proxy may never pass it, as with HTTP 413. Only the deadline shows that.
-  if (!(error instanceof MemberError))
-    return isReported && (isRefusal(error) || error.status === "UNKNOWN");
+  if (!(error instanceof MemberError)) return isReported && HTTP_TOO_LARGE.test(error.message);
   // Missing rights stop all appends alike, and may return.
   return isRefusal(error) && !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.status);
 }
@@ -260,7 +259,8 @@ export class Appender {
       if (isTooLarge || isRefusal(error)) this.window.drop([first], error);
     } else if (first !== active[0]) {
       first.isOversized = true;
-    } else if (isFinal(error, first) || (!this.name && isRefusal(error))) {
+    } else if (isFinal(error, first) || (!this.name
+      && (isRefusal(error) || (error.status === "UNKNOWN" && first.isReported)))) {
       this.#abandon(first, error); // a refusal proves nothing about an earlier attempt
     }
     this.window.drop(active.filter((p) => !p.isNumbered && p.isUnknown), new ReplogError(

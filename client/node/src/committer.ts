@@ -30,7 +30,7 @@ export class Committer {
   /** Forgets the positions from before a seek. */
   reset(): void {
     this.#position = { clusterId: 0n, nextSeq: 0n };
-    this.#confirmedSeq = 0n;
+    this.#confirmedSeq = this.asOfSeq = 0n;
     this.isMoved = false;
   }
 

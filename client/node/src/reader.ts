@@ -44,6 +44,8 @@ export class Reader implements AsyncIterable<LogRecord> {
    */
   constructor(cluster: Cluster, options: ReadOptions, onPlacing: (placing: Promise<void>) => void) {
     const { fromSeq = 0n, clusterId = 0n, toSeq, sinceUs, fromEnd, consumer } = options;
+    validate(typeof sinceUs !== "number",
+      "sinceUs must be a bigint in microseconds, such as BigInt(Date.now()) * 1000n");
     validateUint64({ fromSeq, clusterId, toSeq, sinceUs });
     validate([fromSeq, consumer, sinceUs, fromEnd].filter(Boolean).length <= 1,
       "only one of fromSeq, consumer, sinceUs and fromEnd can be set");

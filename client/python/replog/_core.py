@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
 from ._batch import Ack, Condition, Write, encode, to_bytes
-from ._errors import ReplogError, closed_error
+from ._errors import ConditionFailed, ReplogError, closed_error
 from ._io import Io, Threads, run
 from ._members import Members
 from ._reader import BaseReader, BaseScan
@@ -53,14 +53,21 @@ class Core:
         # This also keeps a client that the program has dropped, so that its appends continue.
         _open_clients[self] = None
         atexit.register(self._at_exit)
+        # That has no effect in an exit handler, so each `submit` has to wait there.
+        main = threading.main_thread()
+        self._is_late = (self.is_blocking() and threading.current_thread() is main
+                         and not main.is_alive())
 
     async def submit(self, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
                      timeout: float | None) -> Any:
         """Returns the future of the append."""
         request, timeout_s = encode(writes, conditions, ack), self._limit_s(timeout)
         window = self._lane(ack == "all" and not self._name).window
-        return await window.add(request, timeout_s, self._is_patient and timeout is None,
-                                not self._in_callback())
+        future = await window.add(request, timeout_s, self._is_patient and timeout is None,
+                                  not self._in_callback())
+        if self._is_late and not self._in_callback():
+            await self.deliver(may_wait=True)
+        return future
 
     async def flush(self, timeout: float | None) -> None:
         self.check_may_wait("flush")
@@ -122,7 +129,7 @@ class Core:
     async def list_consumers(self, timeout: float | None) -> list[Consumer]:
         reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(),
                                          pb.ListConsumersReply, self._limit_s(timeout))
-        return [_consumer(consumer) for consumer in reply.consumers]
+        return [_consumer(consumer, consumer.lag) for consumer in reply.consumers]
 
     async def delete_consumer(self, name: str, timeout: float | None) -> None:
         await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name),
@@ -163,7 +170,7 @@ class Core:
                     await self._flush(pending, None)
         finally:
             for window, appends in pending.items():
-                if lost := [a for a in appends if not isinstance(a.result, Appended)]:
+                if lost := [a for a in appends if _may_be_lost(a)]:
                     self._given_up.update(lost)
                     print(_describe_loss(window, lost), file=sys.stderr, flush=True)
 
@@ -237,6 +244,13 @@ class Core:
         return self._timeout_s if timeout is None else _checked_s(timeout)
 
 
+def _may_be_lost(append: Append) -> bool:
+    result = append.result
+    if isinstance(result, ReplogError):
+        return result.outcome != "applied" and not isinstance(result, ConditionFailed)
+    return not isinstance(result, Appended)
+
+
 def _describe_loss(window: Window, lost: list[Append]) -> str:
     errors = [a.result for a in lost if isinstance(a.result, ReplogError)]
     cause = errors[0] if errors else window.explain("no reply has arrived")
@@ -264,8 +278,8 @@ def _position(at: int | Position) -> Position:
     return at if isinstance(at, Position) else Position(0, at)
 
 
-def _consumer(c: pb.Consumer) -> Consumer:
-    return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, c.lag)
+def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
+    return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag)
 
 
 _open_clients: dict[Core, None] = {}

@@ -5,6 +5,7 @@ last one is closed. A child of that time lacks the threads, and shares the descr
 hang, even on a new channel. A socket that it adds to the descriptor crashes the parent.
 """
 
+import atexit
 import contextlib
 import ctypes
 import os
@@ -118,9 +119,16 @@ def _in_child() -> None:
             if not os.get_blocking(fd):
                 os.dup2(own.fileno(), fd, inheritable=False)
     _is_grpc_inherited = _is_grpc_inherited or _parent_runs_grpc or bool(_open)
-    # The reference is never released, not even while the interpreter ends.
+    _keep_objects()
+
+
+def _keep_objects() -> None:
+    """Takes a reference that is never released, not even while the interpreter ends."""
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(list(_objects)))
 
+
+# A daemon thread may be ended while it has the lock of a call, whose destructor would wait for it.
+atexit.register(_keep_objects)
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_before_fork, after_in_child=_in_child)

@@ -289,6 +289,8 @@ class Members:
         if (status in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and not is_from_member
                 and not re.search(rf"ipv[46]:\S*:{member.address.rpartition(':')[2]}\b", details)):
             text += self._proxy_advice(member)
+        if status == "UNAVAILABLE" and not is_from_member:
+            text += _tls.hint(self._tls, details)
         return ReplogError(status, text, outcome)
 
     def _move_locked(self, leader_address: str) -> None:

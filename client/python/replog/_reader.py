@@ -244,7 +244,9 @@ class BaseReader:
             self._commit_at = monotonic() + COMMIT_EVERY_S
             raise
         except ReplogError as error:
-            if error.status != "ABORTED" or (self._is_closed and error.outcome == "unknown"):
+            # After an attempt without a reply, only the text shows that no proxy has answered.
+            is_proven = error.outcome != "unknown" or "was moved after" in error.text
+            if error.status != "ABORTED" or (self._is_closed and not is_proven):
                 raise
             self._is_moved = True
 

@@ -16,6 +16,7 @@ OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
 # Only the text distinguishes a message that is too large from a full disk.
 TOO_LARGE = re.compile(r", limit (\d+) \(max_message_bytes\)")
+HTTP_TOO_LARGE = re.compile(r"status\D{1,8}413\b")
 TAKEN_OVER = "was taken over by another client, or has ended: stop appending"
 
 
@@ -323,10 +324,12 @@ class Sender:
             self._window.fail_locked([rejected] if rejected and is_taken else [], failure)
             self._give_up_session_locked(failure)
         elif rejected and (failure.status in REFUSALS or TOO_LARGE.search(failure.text)):
-            self._refused_locked(failure, rejected, is_final=True)
+            may_pass = self._name and failure.status in ("PERMISSION_DENIED", "UNAUTHENTICATED")
+            self._refused_locked(failure, rejected, is_final=not may_pass)
         elif first and (failure.status in REFUSALS or failure.status == "UNKNOWN" and first.result):
             # A proxy may pass the next attempt, or never this append (HTTP 413).
-            self._refused_locked(failure, first, is_final=not self._name or bool(first.result))
+            is_too_large = bool(first.result and HTTP_TOO_LARGE.search(failure.text))
+            self._refused_locked(failure, first, is_final=not self._name or is_too_large)
 
     def _refused_locked(self, refusal: ReplogError, append: Append, is_final: bool) -> None:
         if not append.in_doubt:

@@ -142,3 +142,11 @@ def _end_of(block: bytes) -> datetime | None:
         return datetime.strptime((century + end).decode(), "%Y%m%d%H%M%S%z")
     except (ValueError, IndexError):
         return None
+
+
+def hint(tls: Tls | None, details: str) -> str:
+    """Returns an addition to a connection error that may be caused by TLS, or by its absence."""
+    if not tls:
+        return "; if the members use TLS, pass tls=" if "parsing HTTP/2" in details else ""
+    may_be_refused = tls.cert and "Endpoint read failed" in details
+    return f"; the member may have refused the certificate {tls.cert}" if may_be_refused else ""

@@ -75,8 +75,8 @@ class Consumer:
         hold: True if truncation waits for it.
         hold_limit_bytes: The size of the log that it may hold back; 0: no limit.
         lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
-        lag: The number of seqs from `next_seq` up to the last put or delete. Only from
-            `list_consumers`, and 0 from members before version 0.4.
+        lag: The number of seqs from `next_seq` up to the last put or delete. None except from
+            `list_consumers`; 0 from members before version 0.4.
     """
 
     name: str
@@ -84,4 +84,4 @@ class Consumer:
     hold: bool
     hold_limit_bytes: int
     lost: bool
-    lag: int = field(default=0, compare=False)
+    lag: int | None = field(default=None, compare=False)

@@ -63,7 +63,8 @@ static void give_way(struct core *c, struct core_effects *fx) {
 static void measure_transit(struct core *c, uint64_t sent_ms) {
     struct vitals *v = &c->vitals;
     uint64_t term = raft_term(c->raft), here_ms = c->now_ms - v->transit.received_ms;
-    uint64_t there_ms = sent_ms - v->transit.sent_ms + here_ms / FORGETS_ONE_IN;
+    uint64_t there_ms = sent_ms - v->transit.sent_ms + c->now_ms / FORGETS_ONE_IN -
+                        v->transit.received_ms / FORGETS_ONE_IN;
     uint64_t queued_ms = v->transit.term == term ? v->transit.queued_ms + here_ms : 0;
     v->transit.queued_ms = queued_ms > there_ms ? queued_ms - there_ms : 0;
     v->transit.term = term;

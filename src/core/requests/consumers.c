@@ -109,6 +109,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct c
                   record->consumer.name);
         return false;
     }
+    /* The Python client recognises the text. */
     uint64_t as_of_seq = record->change == CONSUMER_MOVE ? event->consumer.as_of_seq : 0;
     if (as_of_seq && is_placed_since(c, record->consumer.name, as_of_seq)) {
         fx_refuse(c, fx, event->token, REPLOG_ABORTED,

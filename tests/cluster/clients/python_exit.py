@@ -1,6 +1,7 @@
 """Submits 100 appends, and ends without waiting for them. Arguments: ENDPOINTS SCENARIO TIMEOUT."""
 
 import asyncio
+import atexit
 import gc
 import multiprocessing
 import os
@@ -33,6 +34,10 @@ def exit_in_with() -> None:
 
 def thread() -> None:
     threading.Thread(target=lambda: (threading.main_thread().join(), submit())).start()
+
+
+def handler() -> None:
+    atexit.register(submit)
 
 
 def process() -> None:
