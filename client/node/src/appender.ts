@@ -47,6 +47,7 @@ export class Appender {
   #firstNumber = 0n; // of the first numbered append in the window
   #answeredMs = -Infinity; // the time of the last reply
   #lostSessions = 0;
+  #refusedAboveBytes = Infinity; // a larger append goes alone, to fail alone
   #isRunning = false;
   #send?: () => void; // set while a call is open
   #lastFailure?: ReplogError;
@@ -168,6 +169,7 @@ export class Appender {
     // Without a number, only a single append can be repeated if this member is not the leader.
     // A repetition also goes alone: its refusal would make the outcome of later appends unknown.
     const waitsForReply = (p: Pending) => p.isOversized
+      || Math.max(p.body.length, active[0].body.length) > this.#refusedAboveBytes
       || (!hasReply && (!p.isNumbered || !active[0].isNumbered || active[0].isUnknown));
     this.#send = () => {
       if (!active.length) idle.refresh();
@@ -218,6 +220,7 @@ export class Appender {
   #findRejected(error: ReplogError): Pending | undefined {
     const { active } = this.window;
     const limit = TOO_LARGE.exec(error.message);
+    if (limit) this.#refusedAboveBytes = Number(limit[1]);
     if (limit) return active.find((p) => p.sentBytes > Number(limit[1]));
     const isRejected = isLost(error) || (error.outcome === "not-applied"
       && (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED"));

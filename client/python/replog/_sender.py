@@ -2,6 +2,7 @@
 
 import re
 from functools import partial
+from math import inf
 from time import monotonic
 
 from . import replog_pb2 as pb
@@ -46,6 +47,7 @@ class Sender:
         self._in_flight = 0
         self._attempt = 0  # identifies the current call
         self._failures = 0
+        self._refused_above_bytes = inf  # a larger append goes alone, to fail alone
         self._has_reply = False  # on the current call
         self.worker = members.io.worker(self._run, "replog-sender")
 
@@ -222,6 +224,8 @@ class Sender:
         if not (first.is_numbered and append.is_numbered):
             # A member that does not lead proves only of the first one that it was not appended.
             return self._has_reply and not first.is_numbered and not append.is_numbered
+        if max(first.size_bytes, append.size_bytes) > self._refused_above_bytes:
+            return False
         # If a repetition is refused for good, the appends after it must not be in doubt, too.
         return not append.is_suspect and (append.in_doubt or not first.in_doubt)
 
@@ -268,6 +272,7 @@ class Sender:
         """Returns the append that a member has rejected on this call, if the failure proves it."""
         sent = [append for append in self._window.appends if append.in_flight]
         if limit := TOO_LARGE.search(failure.text):
+            self._refused_above_bytes = int(limit[1])
             return next((a for a in sent if a.request.ByteSize() > int(limit[1])), None)
         is_rejected = _is_lost(failure, trailer) or (
             trailer == "not-applied" and failure.status in REFUSALS | {"RESOURCE_EXHAUSTED"})
