@@ -104,11 +104,17 @@ static void make_reset(unsigned char *tcp) {
     tcp[17] = (unsigned char)sum;
 }
 
+/* The queue holds QUEUE_US of data, but at least three of the largest packets. */
+static int fits(const struct link *l, long size_bytes, long now) {
+    long limit_bytes = l->mbit * QUEUE_US / 8, queued_bytes = (l->free_at_us - now) * l->mbit / 8;
+    return queued_bytes + size_bytes <= (limit_bytes > 3L * MTU ? limit_bytes : 3L * MTU);
+}
+
 static void take(long from, unsigned char *ip, size_t size_bytes) {
     if (size_bytes < 40 || ip[0] != 0x45 || ip[19] < 1 || ip[19] > n_hosts) return;
     struct link *l = &links[from][ip[19]];
     long now = now_us();
-    if ((l->mtu && (long)size_bytes > l->mtu) || l->free_at_us > now + QUEUE_US) return;
+    if ((l->mtu && (long)size_bytes > l->mtu) || !fits(l, (long)size_bytes, now)) return;
     if (now < l->reset_until_us && ip[9] == IPPROTO_TCP) make_reset(ip + 20);
     if (l->free_at_us < now) l->free_at_us = now;
     if (l->mbit) l->free_at_us += (long)size_bytes * 8 / l->mbit;
