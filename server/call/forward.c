@@ -311,14 +311,24 @@ void forward_begin(struct passage *p) {
 
 /* ---- Calls that the handlers of this member have */
 
+/* Returns true if a read may wait for a leader: this member is at most behind, and an election or a
+ * silence on its link may be about to end. */
+static bool awaits_leader_locked(const struct server *s) {
+    const struct target *target = &s->forwards->target;
+    enum ailment ailment = replica_lacks(s->replica, NEED_STORE);
+    return target->kind == TARGET_NONE && !target->is_cut_off && !replica_is_draining(s->replica) &&
+           (ailment == AILMENT_NONE || ailment == AILMENT_BEHIND);
+}
+
 bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     struct forwards *f = p->entry->s->forwards;
     if (!p->may_forward || (is_held && replica_is_draining(p->entry->s->replica))) return false;
     uint64_t now_ms = clock_mono_ms();
     mutex_lock(&f->lock);
+    bool has_leader = f->target.kind == TARGET_OTHER && f->target.level >= forward_level_of_read(p);
     /* Half of the places are left to appends. */
-    bool goes = f->target.kind == TARGET_OTHER && f->target.level >= forward_level_of_read(p) &&
-                !p->is_closed && f->n_passages < FORWARD_MAX_CALLS / 2 &&
+    bool goes = (has_leader || awaits_leader_locked(p->entry->s)) && !p->is_closed &&
+                f->n_passages < FORWARD_MAX_CALLS / 2 &&
                 (!lasts(p) || f->n_reads < FORWARD_MAX_READS);
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);
@@ -329,14 +339,20 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
         p->phase = PHASE_WAITS;
         add_locked(p);
         /* The loop still uses the passage while it starts the handlers. */
-        if (!p->is_starting) send_locked(p, now_ms);
+        if (has_leader && !p->is_starting) send_locked(p, now_ms);
     }
     mutex_unlock(&f->lock);
     return goes;
 }
 
-bool forward_instead(struct rpc_call *call) {
-    return forward_read(rpc_call_attached(call), true, 0);
+/* Forwards a read that this member has failed. Keeps the cause, in case no leader is found. */
+static bool forward_failed(struct passage *p, bool is_held, const char *text) {
+    (void)snprintf(p->text, sizeof p->text, "%s", text);
+    return forward_read(p, is_held, 0);
+}
+
+bool forward_instead(struct rpc_call *call, const char *cause) {
+    return forward_failed(rpc_call_attached(call), true, cause);
 }
 
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
@@ -345,7 +361,7 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
     struct forwards *f = s->forwards;
     if (p->entry->is_read)
         return why->status == REPLOG_UNAVAILABLE && !lasts(p) &&
-               atomic_load(&p->need) != NEED_COPY && forward_read(p, false, 0);
+               atomic_load(&p->need) != NEED_COPY && forward_failed(p, false, why->text);
     if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
         mutex_lock(&f->lock);
         correct(p, why);

@@ -429,7 +429,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (!indexed) return RUN_PARK;
     if (r->index_status != REPLOG_OK) {
-        if (r->index_status != REPLOG_UNAVAILABLE || !forward_instead(o->call))
+        if (r->index_status != REPLOG_UNAVAILABLE || !forward_instead(o->call, r->index_text))
             server_refuse(s, o->call, r->index_status, r->index_text, r->index_leader);
         return give_up(r);
     }

@@ -205,7 +205,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     mutex_unlock(&scan->s->scans->lock);
     replog_status status = err->status;
     if (!is_ready || scan->is_forwarded) return TRANSFER_PARKS;
-    if (status == REPLOG_UNAVAILABLE && !scan->is_stale && forward_instead(call)) {
+    if (status == REPLOG_UNAVAILABLE && !scan->is_stale && forward_instead(call, err->text)) {
         scan->is_forwarded = true;
         leave(scan);
         return TRANSFER_PARKS;
