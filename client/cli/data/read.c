@@ -98,7 +98,7 @@ static int check_moved(const struct cli *cli, const char *name, uint64_t next_se
                        next_seq, err.text);
 }
 
-/* What has been reported about a reader. */
+/* The warnings that were printed for a reader. */
 struct notes {
     uint64_t n_seeks;
     bool is_truncated;

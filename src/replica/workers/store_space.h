@@ -41,7 +41,7 @@ void store_space_destroy(struct store_space *s);
 void store_space_set_low(struct store_space *s, uint64_t low_bytes);
 
 /* Updates is_short if that is due, and frees the space of deleted values while it is true.
- * `applied_bytes` counts what was written to the store. Returns the delay after which it must be
+ * `applied_bytes` is the total size of the applied blocks. Returns the delay after which it must be
  * called again even without a write, or WORKER_SLEEPS. */
 uint64_t store_space_measure(struct store_space *s, struct store *store, uint64_t applied_bytes);
 
