@@ -139,27 +139,16 @@ static void tick(struct core *c, struct core_effects *fx) {
     presence_tick(c);
 }
 
-static void disconnect(struct core *c, struct core_peer *p, const char *text,
-                       struct core_effects *fx) {
-    succession_refused(c, p, text);
-    leadership_peer_down(c, p);
-    peers_down(c, p, text);
-    replication_reset(p);
-    consensus_step(
-        c, (struct raft_event){.type = RAFT_EV_DISCONNECTED, .disconnected.peer = p->incarnation},
-        fx);
-}
-
 static void on_peer_up(struct core *c, uint64_t peer, struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, peer);
     if (!p) return;
-    if (p->link.up) disconnect(c, p, NULL, fx);
+    if (p->link.up) peers_down(c, p, NULL, fx);
     peers_up(c, p, fx);
 }
 
 static void on_peer_down(struct core *c, uint64_t peer, const char *text, struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, peer);
-    if (p) disconnect(c, p, text, fx);
+    if (p) peers_down(c, p, text, fx);
 }
 
 static void on_persisted(struct core *c, uint64_t seq, uint64_t epoch, struct core_effects *fx) {

@@ -31,6 +31,7 @@ static bool is_clone(struct copy_watch *w, uint64_t process, bool is_online) {
     if (!has_returned) { /* a new process */
         w->n_returns = 0;
         w->first_process = w->process;
+        memcpy(w->first_address, w->address, sizeof w->address);
     }
     w->other_process = w->process;
     w->process = process;
@@ -62,6 +63,13 @@ bool copies_refuse(const struct core *c, struct core_peer *p, const struct peer_
 
 void copies_accept(struct core_peer *p, const struct peer_hello *h) {
     if (!p->copies.process) p->copies.process = h->process;
+    snprintf(p->copies.address, sizeof p->copies.address, "%s", h->address ? h->address : "");
+}
+
+const char *copies_original_address(const struct core_peer *p, const struct peer_hello *h) {
+    const struct copy_watch *w = &p->copies;
+    bool is_refused = h->process && h->process == w->refused_process;
+    return is_refused && w->first_address[0] ? w->first_address : NULL;
 }
 
 void copies_load(struct core *c) {

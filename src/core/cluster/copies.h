@@ -10,6 +10,8 @@ bool copies_refuse(const struct core *c, struct core_peer *p, const struct peer_
                    char *text, size_t size);
 /* Notes the process of a hello that was accepted. */
 void copies_accept(struct core_peer *p, const struct peer_hello *h);
+/* Returns the address of the original if the hello comes from a clone that is refused, or NULL. */
+const char *copies_original_address(const struct core_peer *p, const struct peer_hello *h);
 /* Refuses a peer from now on that has acknowledged records up to had_seq, but lacks those after
  * has_seq. With --sync none, members may lose records, and nothing happens. */
 void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_seq,

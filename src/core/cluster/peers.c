@@ -24,6 +24,9 @@
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/times.h"
+#include "core/common/upcalls.h"
+#include "core/log/leadership.h"
+#include "core/log/replication.h"
 #include "core/log/validate.h"
 
 enum {
@@ -211,10 +214,16 @@ static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, cons
     c->publish = true;
 }
 
-void peers_down(struct core *c, struct core_peer *p, const char *text) {
+void peers_down(struct core *c, struct core_peer *p, const char *text, struct core_effects *fx) {
+    succession_refused(c, p, text);
+    leadership_peer_down(c, p);
     p->link.up = false;
     p->link.greeted = false; /* another directory may be at this address now */
     if (text && text[0]) note_refusal(c, p->incarnation, p->id, text);
+    replication_reset(p);
+    consensus_step(
+        c, (struct raft_event){.type = RAFT_EV_DISCONNECTED, .disconnected.peer = p->incarnation},
+        fx);
 }
 
 /* ---- Introductions */
@@ -415,6 +424,19 @@ static void notice_other_cluster(struct core *c, const struct peer_hello *h) {
     note_refusal(c, h->incarnation, h->from, text);
 }
 
+/* A clone is dialled if its first hello arrives while the original is not connected. */
+static void return_to_original(struct core *c, struct core_peer *p, const struct peer_hello *h,
+                               struct core_effects *fx) {
+    const char *address = copies_original_address(p, h);
+    if (!address || !h->address || strcmp(p->address, h->address) != 0 ||
+        strcmp(p->address, address) == 0)
+        return;
+    fx_add(fx, CORE_FX_DISCONNECT)->disconnect.peer = p->incarnation;
+    peers_down(c, p, NULL, fx);
+    connect(c, p, address, fx);
+    set_announced(c, p, address);
+}
+
 struct core_peer *peers_hello(struct core *c, const struct peer_hello *h, uint64_t stream,
                               uint64_t bound, struct core_effects *fx) {
     char text[240];
@@ -430,6 +452,7 @@ struct core_peer *peers_hello(struct core *c, const struct peer_hello *h, uint64
                  members_number(c, bound), h->from);
     if (is_foreign || is_renamed || is_unwelcome(c, h, text, sizeof text) ||
         (known && copies_refuse(c, known, h, text, sizeof text))) {
+        if (known) return_to_original(c, known, h, fx);
         peers_refuse(c, stream, REPLOG_FAILED_PRECONDITION, text, fx);
         return NULL;
     }

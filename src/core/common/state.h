@@ -123,6 +123,8 @@ struct copy_watch {
     uint64_t refused_process;        /* uses a copy; 0: none */
     unsigned n_returns;              /* how often the two have replaced each other */
     uint64_t had_seq, has_seq;       /* had_seq 0: no acknowledged record is missing */
+    /* Announced by `process` and by first_process; empty: none. */
+    char address[CONFIG_MAX_ADDRESS + 1], first_address[CONFIG_MAX_ADDRESS + 1];
 };
 
 /* A leader's log contradicts this member's. A majority has lost records then. */
