@@ -73,6 +73,9 @@ static void on_idle(void *user) {
     scans_idle(user);
 }
 
+static void on_log_changed(void *user, uint64_t id) {
+    reads_log_changed(user, id);
+}
 static void on_tick(void *user) {
     forward_tick(user);
     appends_tick(user);
@@ -203,7 +206,8 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                   .progress = on_progress,
                                   .fitness = on_fitness,
                                   .idle = on_idle,
-                                  .tick = on_tick};
+                                  .tick = on_tick,
+                                  .log_changed = on_log_changed};
     return replica_open(&options, &s->io, &owner, NULL, &s->replica, err);
 }
 

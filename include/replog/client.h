@@ -451,6 +451,29 @@ replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_m
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);
 
+/* ---- Named logs */
+
+typedef struct replog_log_settings {
+    /* Records go when they are older than retain_ms, or when retain_bytes of newer ones follow them.
+     * 0: no limit. Their keys stay. */
+    uint64_t retain_ms, retain_bytes;
+    bool no_kv; /* the log keeps no keys: gets, scans and conditions with a key fail */
+} replog_log_settings;
+typedef struct replog_log_info {
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t id; /* the seq at which it was created; no other log ever has it */
+    replog_log_settings settings;
+    uint64_t first_seq; /* it has no record before this seq */
+    uint64_t
+        last_seq; /* of its last PUT or DELETE, which may have been dropped; 0: there was none */
+    uint64_t records,
+        bytes; /* the PUT and DELETE records that it has, and their size with headers */
+    uint64_t appended_records, appended_bytes; /* since its creation */
+    uint64_t records_per_s, bytes_per_s;       /* in the last 5 to 10 seconds, rounded up */
+    uint32_t consumers;
+    uint64_t lag; /* only in a list: the records that its slowest consumer has not processed */
+} replog_log_info;
+
 /* ---- Sessions with a name */
 
 typedef struct replog_session {

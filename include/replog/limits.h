@@ -11,8 +11,11 @@
 #define REPLOG_MAX_BATCH_BYTES 3145728u
 #define REPLOG_MAX_INFLIGHT    1024u /* appends of one session that have no reply yet */
 #define REPLOG_MAX_CONDITIONS  64u   /* of one append */
-#define REPLOG_MAX_NAME_BYTES  128u  /* of a consumer or a session */
-#define REPLOG_MAX_NAMES       1024u /* consumers, and sessions with a name */
+#define REPLOG_MAX_NAME_BYTES  128u  /* of a log, a consumer or a session */
+#define REPLOG_MAX_NAMES       1024u /* consumers of one log, and sessions with a name */
+
+#define REPLOG_MAX_LOGS          16384u /* named logs of a cluster */
+#define REPLOG_MAX_LOG_CONSUMERS 32768u /* of all named logs together */
 
 /* The type of a record. PUT and DELETE are written by users, all others are control records of
  * replog. The numbers are part of the formats on disk and on the wire. */
@@ -27,7 +30,10 @@ typedef enum replog_op {
     REPLOG_OP_SESSION = 20,    /* opens a client's session, whose id is the record's seq; or closes
                                   one */
     REPLOG_OP_CONSUMER = 21,   /* creates, moves or deletes a consumer */
-    REPLOG_OP_REJECTED = 22    /* takes the place of an append whose condition did not hold */
+    REPLOG_OP_REJECTED = 22,   /* takes the place of an append whose condition did not hold */
+    REPLOG_OP_LOG = 23, /* creates, changes, trims or deletes a named log; no read returns it */
+    REPLOG_OP_CARRY =
+        24 /* moves old records of the default log into the store; no read returns it */
 } replog_op;
 
 /* Returns the name of an operation: "PUT", "DELETE", "COMMIT", ...; "?" for any other number. */

@@ -81,10 +81,11 @@ void server_refuse_request(struct rpc_call *call, const char *text) {
 void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected) {
     char text[APPEND_REJECTION_BYTES], seq[24];
     (void)snprintf(seq, sizeof seq, "%" PRIu64, rejected->actual_seq);
-    append_describe_rejection(rejected->condition, rejected->actual_seq, text);
-    const struct failure why = {.status = REPLOG_ABORTED,
+    replog_status status =
+        append_describe_rejection(rejected->condition, rejected->actual_seq, text);
+    const struct failure why = {.status = status,
                                 .text = text,
                                 .outcome = REPLOG_OUTCOME_NOT_APPLIED,
-                                .actual_seq = seq};
+                                .actual_seq = status == REPLOG_ABORTED ? seq : NULL};
     server_fail(call, &why, true);
 }

@@ -41,7 +41,7 @@ void server_refuse(struct server *s, struct rpc_call *call, replog_status status
                    uint64_t leader);
 /* Ends a call whose request is invalid. */
 void server_refuse_request(struct rpc_call *call, const char *text);
-/* Ends an append whose condition did not hold. */
+/* Ends an append that has become a REJECTED record. */
 void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected);
 
 #endif

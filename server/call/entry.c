@@ -11,11 +11,8 @@
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
 #include "server/call/needs.h"
+#include "server/call/scope.h"
 #include "wire/request.h"
-
-const struct failure forward_reserved_field = {.status = REPLOG_INVALID_ARGUMENT,
-                                               .text = REQUEST_RESERVED_TEXT,
-                                               .outcome = REPLOG_OUTCOME_NOT_APPLIED};
 
 replog_status forwards_start(struct server *s, replog_error *err) {
     s->forwards = calloc(1, sizeof *s->forwards);
@@ -63,6 +60,19 @@ static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
                                 .outcome = REPLOG_OUTCOME_NOT_APPLIED};
     server_fail(call, &why, e->needs_leader);
     return false;
+}
+
+/* Returns false, after ending the call, if scope_check refuses its first request. */
+static bool is_in_scope(const struct entry *e, struct rpc_call *call, struct slice request) {
+    struct slice log;
+    replog_error err;
+    replog_status status = scope_check(e, call, request, &log, &err);
+    if (status != REPLOG_OK)
+        server_fail(call,
+                    &(struct failure){
+                        .status = status, .text = err.text, .outcome = REPLOG_OUTCOME_NOT_APPLIED},
+                    true);
+    return status == REPLOG_OK;
 }
 
 static bool may_forward(const struct entry *e, const struct rpc_call *call, const char *choice) {
@@ -119,11 +129,9 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     bool is_here = atomic_load(&e->s->forwards->is_here);
     rpc_call_set_user(call, e->s);
     if (!is_for_this_cluster(e, call)) return;
-    /* The decoder of appends finds the field itself, which saves the leader a second pass. */
-    if (!(e->is_append && is_here) && request_has_reserved((struct slice){bytes, size_bytes})) {
-        server_fail(call, &forward_reserved_field, true);
+    /* The handlers of appends do that themselves, which saves the leader a second pass. */
+    if (!(e->is_append && is_here) && !is_in_scope(e, call, (struct slice){bytes, size_bytes}))
         return;
-    }
     if (e->is_administrative) log_call(e, call, (struct slice){bytes, size_bytes});
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
@@ -200,6 +208,7 @@ struct rpc_method forward_register(struct server *s, const struct method *method
                         .is_read = method->flags & METHOD_READS,
                         .is_append = method->flags & METHOD_APPENDS,
                         .is_administrative = method->role == ROLE_ADMIN};
+    if (method->flags & METHOD_OF_LOGS) e->named_type = request_type(method->path);
     return (struct rpc_method){.name = strrchr(method->path, '/') + 1,
                                .client_stream = e->is_stream,
                                .server_stream = method->flags & METHOD_STREAM_OUT,

@@ -1,4 +1,4 @@
-/* forward.h: passes the calls of clients to the right member. All methods of the Log and Admin
+/* forward.h: passes the calls of clients to the right member. All methods of the Log, Logs and Admin
  * services begin here (entry.c). A call that needs the leader is processed by the handlers of this
  * member if it leads, and otherwise forwarded to the leader (forward.c). While there is no leader,
  * the call waits.

@@ -30,6 +30,7 @@ struct entry {
     /* Copied from `method`, because each append needs them. */
     struct rpc_handlers handlers;
     bool is_stream, needs_leader, is_append, is_administrative, is_read;
+    const ProtobufCMessageDescriptor *named_type; /* of its request; NULL without METHOD_OF_LOGS */
 };
 
 enum phase {
@@ -121,10 +122,6 @@ struct forwards {
     struct passage *passages;
     unsigned n_passages, n_streams, n_reads;
 };
-
-/* ---- entry.c */
-
-extern const struct failure forward_reserved_field; /* see wire/request.h */
 
 /* ---- forward.c */
 

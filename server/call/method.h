@@ -29,7 +29,8 @@ enum method_flag {
     METHOD_ALWAYS = 1 << 8,
     /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
     METHOD_READS = 1 << 9,
-    METHOD_SCANS = 1 << 10 /* its request is a ScanRequest */
+    METHOD_SCANS = 1 << 10,  /* its request is a ScanRequest */
+    METHOD_OF_LOGS = 1 << 11 /* it belongs to the service Logs (scope.h) */
 };
 
 struct method {

@@ -50,12 +50,12 @@ static bool outlasts_lag(const struct passage *p, enum ailment ailment) {
            ailment == AILMENT_BEHIND;
 }
 
-bool needs_follow(struct server *s, struct rpc_call *call, uint64_t next_seq) {
+bool needs_follow(struct server *s, struct rpc_call *call, enum need need, uint64_t next_seq) {
     struct passage *p = rpc_call_attached(call);
-    atomic_store(&p->need, NEED_LOG);
-    enum ailment ailment = replica_lacks(s->replica, NEED_LOG);
+    atomic_store(&p->need, need);
+    enum ailment ailment = replica_lacks(s->replica, need);
     if (outlasts_lag(p, ailment)) return !forward_read(p, true, next_seq);
-    return !refuses(s, p, NEED_LOG, ailment, REPLOG_OUTCOME_NOT_APPLIED);
+    return !refuses(s, p, need, ailment, REPLOG_OUTCOME_NOT_APPLIED);
 }
 
 static void review(void *user, struct rpc_call *call) {

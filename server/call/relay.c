@@ -1,7 +1,7 @@
 /* relay.c: the streams that are forwarded to the leader. Requests and replies are passed on as they
  * arrive. If the client or the leader does not read, the other side is paused. */
 #include "server/call/forward_impl.h"
-#include "wire/request.h"
+#include "server/call/scope.h"
 
 enum { BURST_BYTES = 512 << 10, BURST_REQUESTS = 1024 };
 
@@ -46,12 +46,16 @@ static void send_request_locked(struct passage *p, const uint8_t *bytes, size_t 
 void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct forwards *f = p->entry->s->forwards;
     struct slice request = {bytes, size_bytes};
-    bool has_reserved = request_has_reserved(request);
+    struct slice log;
+    replog_error err;
+    replog_status status = scope_check(p->entry, p->call, request, &log, &err);
     mutex_lock(&f->lock);
     if (p->phase != PHASE_SENT || !p->out || p->relay.ending.status) {
         /* the stream has ended, or will */
-    } else if (has_reserved) {
-        p->relay.ending = forward_reserved_field;
+    } else if (status != REPLOG_OK) {
+        (void)snprintf(p->text, sizeof p->text, "%.*s", (int)sizeof p->text - 1, err.text);
+        p->relay.ending = (struct failure){
+            .status = status, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
         end_if_answered_locked(p);
     } else if (forward_is_misread_locked(p, request, &p->relay.ending)) {
         end_if_answered_locked(p);

@@ -4,9 +4,11 @@
 #include <string.h>
 
 #include "server/call/needs.h"
+#include "wire/request.h"
 
 static void unary_free(struct unary *u) {
     rpc_call_unref(u->call);
+    buffer_free(&u->items);
     free(u);
 }
 
@@ -27,6 +29,19 @@ struct unary *unary_new(struct rpc_call *call, struct slice key,
     u->s = s;
     u->call = rpc_call_ref(call);
     return u;
+}
+
+struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes) {
+    struct slice log = request_log(bytes, size_bytes);
+    if (u && log.size_bytes) memcpy(u->log, log.data, log.size_bytes);
+    return u;
+}
+
+void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
+    u->task.run = run;
+    if (read_workers_offer(replica_read_workers(u->s->replica, READ_KEYS), &u->task)) return;
+    unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
+                 "too many reads are waiting on this member; try again later");
 }
 
 void unary_ask(struct unary *u, const struct core_event *question) {

@@ -11,6 +11,9 @@ struct unary {
     struct rpc_call *call;
     struct slice
         key; /* a copy of the key or the name in the request, which is part of this object */
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* see unary_take_log; empty: the default log */
+    struct buffer items;      /* what a handler passes to its worker; freed with the object */
+    struct log_record change; /* for requests that change a named log */
     struct consumer_record consumer; /* for requests that change a consumer */
 };
 
@@ -19,8 +22,15 @@ struct unary {
 struct unary *unary_new(struct rpc_call *call, struct slice key,
                         void (*done)(struct replica_request *request,
                                      const struct replica_reply *reply));
+/* Copies the name of the log from the request. Returns `u`, which may be NULL. */
+struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes);
 /* Sends a request to the replica. If that fails, ends the call and frees `u`. */
 void unary_ask(struct unary *u, const struct core_event *question);
+/* Runs a function on a worker that reads keys. If too many wait, ends the call and frees `u`. */
+void unary_read_store(struct unary *u, void (*run)(struct task *task));
+static inline struct unary *unary_of_task(struct task *task) {
+    return (struct unary *)(void *)((char *)task - offsetof(struct unary, task));
+}
 /* Sends the reply, ends the call and frees `u`. */
 void unary_answer(struct unary *u, struct buffer *out);
 /* Ends the call with an error, and frees `u`. */

@@ -1,5 +1,5 @@
 /* Append and AppendStream. Each request is decoded from the received bytes into a block and passed
- * to the replica. One with keys may first wait for the stores (pace.h). The replies of a stream
+ * to the replica. One with keys, or for a named log, may first wait for the stores (pace.h). The replies of a stream
  * have the order of its requests. */
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/call/scope.h"
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "wire/append.h"
@@ -309,7 +310,13 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                          struct rpc_call *call, struct gate **gate, replog_error *err) {
     struct append_request q;
     struct append_block block;
-    replog_status st = append_decode_request(bytes, size_bytes, a->block, &q, &block, err);
+    struct slice log;
+    bool is_named = scope_is_named(call);
+    replog_status st = is_named
+                           ? scope_check_append(call, (struct slice){bytes, size_bytes}, &log, err)
+                           : REPLOG_OK;
+    if (st != REPLOG_OK) return st;
+    st = append_decode_named(bytes, size_bytes, is_named ? &log : NULL, a->block, &q, &block, err);
     a->block = block.blob;
     if (st != REPLOG_OK) return st;
     a->bytes = block.blob->size_bytes;
@@ -329,11 +336,9 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .conditions = a->conditions,
                                        .n_conditions = q.n_conditions,
                                        .is_cut = a->stream ? &a->stream->is_cut : NULL}};
-    if (block.flags & BLOCK_KEYED) {
-        uint64_t cost = apply_cost_of(block.n_records, block.blob->size_bytes);
-        if (!pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
-            return park(a, &ev, call, cost, err);
-    }
+    uint64_t cost = apply_cost_of(block.flags, block.n_records, block.blob->size_bytes);
+    if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
+        return park(a, &ev, call, cost, err);
     return submit(a, &ev, call, gate, err);
 }
 

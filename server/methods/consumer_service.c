@@ -12,15 +12,8 @@
 
 /* ---- Consumers */
 
-bool consumer_is_lost(struct server *s, const struct consumer *consumer) {
-    const struct wal *wal = replica_log(s->replica);
-    return consumer->is_given_up || wal_skip_control(wal, consumer->next_seq) < wal_first_seq(wal);
-}
-
-/* Converts a consumer. This member knows whether its records were dropped. */
-static void describe(struct server *s, const struct consumer *consumer, replog_consumer *out) {
-    consumer_from_record(consumer, out);
-    out->lost = consumer_is_lost(s, consumer);
+bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer) {
+    return consumer->is_given_up || log_bounds_skip(bounds, consumer->next_seq) < bounds.first_seq;
 }
 
 static void changed(struct replica_request *request, const struct replica_reply *reply) {
@@ -28,19 +21,22 @@ static void changed(struct replica_request *request, const struct replica_reply 
     if (unary_is_refused(u, reply)) return;
     struct buffer out = {0};
     replog_consumer consumer;
-    describe(u->s, &reply->consumer, &consumer);
+    consumer_from_record(&reply->consumer, &consumer);
+    if (!u->log[0])
+        consumer.lost = consumer_is_lost(replica_default_bounds(u->s->replica), &reply->consumer);
     if (u->consumer.change != CONSUMER_DELETE) consumer_encode_reply(&out, &consumer);
     unary_answer(u, &out);
 }
 
 /* keeps_holds, as_of_seq: see struct core_event. */
-static void change(struct rpc_call *call, const struct consumer_record *record, bool keeps_holds,
-                   uint64_t as_of_seq) {
-    struct unary *u = unary_new(call, (struct slice){0}, changed);
+static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
+                   const struct consumer_record *record, bool keeps_holds, uint64_t as_of_seq) {
+    struct unary *u =
+        unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
     if (!u) return;
     u->consumer = *record;
     unary_ask(u, &(struct core_event){.type = CORE_EV_CONSUMER,
-                                      .consumer = {&u->consumer, keeps_holds, as_of_seq}});
+                                      .consumer = {&u->consumer, keeps_holds, as_of_seq, u->log}});
 }
 
 static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -50,7 +46,7 @@ static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         return;
     }
     if (record.consumer.holds) forward_log_call(call, bytes, size_bytes);
-    change(call, &record, false, 0);
+    change(call, bytes, size_bytes, &record, false, 0);
 }
 
 static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -71,7 +67,8 @@ static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t s
                             REPLOG_OUTCOME_NOT_APPLIED);
     } else {
         if (record.change == CONSUMER_SEEK) forward_log_call(call, bytes, size_bytes);
-        change(call, &record, !access_owns(s, call, record.consumer.name), origin.as_of_seq);
+        change(call, bytes, size_bytes, &record, !access_owns(s, call, record.consumer.name),
+               origin.as_of_seq);
     }
 }
 
@@ -82,33 +79,80 @@ static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         return;
     }
     forward_log_call(call, bytes, size_bytes);
-    change(call, &record, false, 0);
+    change(call, bytes, size_bytes, &record, false, 0);
 }
 
 const struct rpc_handlers create_consumer_handlers = {.message = create_message};
 const struct rpc_handlers commit_position_handlers = {.message = commit_message};
 const struct rpc_handlers delete_consumer_handlers = {.message = delete_message};
 
+/* Counts the lags of the consumers of a named log. `items` has its state, and then the consumers. */
+static void count_lags(struct task *task) {
+    struct unary *u = unary_of_task(task);
+    const struct log_state *log = (const struct log_state *)(const void *)u->items.data;
+    const struct consumer *consumers = (const struct consumer *)(const void *)(log + 1);
+    size_t n = (u->items.size_bytes - sizeof *log) / sizeof *consumers;
+    struct buffer out = {0};
+    replog_error err;
+    for (size_t i = 0; i < n; i++) {
+        replog_consumer_v2 one;
+        if (replica_count_from(u->s->replica, log, consumers[i].next_seq, &one.lag, &err) !=
+            REPLOG_OK) {
+            buffer_free(&out);
+            unary_refuse(u, err.status, err.text);
+            return;
+        }
+        consumer_from_record(&consumers[i], &one.base);
+        one.base.lost = log_has_lost(log, &consumers[i]);
+        list_consumers_encode(&out, &one);
+    }
+    unary_answer(u, &out);
+}
+
+static void list_named(struct unary *u, const struct log_table *logs) {
+    const struct named_log *log = log_table_find(logs, slice_of_text(u->log));
+    const struct consumer *consumer;
+    char text[240];
+    if (!log) {
+        (void)snprintf(text, sizeof text, HISTORY_NO_LOG, (int)strlen(u->log), u->log);
+        unary_refuse(u, REPLOG_NOT_FOUND, text);
+        return;
+    }
+    buffer_append(&u->items, &log->state, sizeof log->state);
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+        buffer_append(&u->items, consumer, sizeof *consumer);
+    if (u->items.failed)
+        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    else
+        unary_read_store(u, count_lags);
+}
+
 static void consumers_listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
+    if (u->log[0]) {
+        list_named(u, reply->read_index.logs);
+        return;
+    }
     struct buffer out = {0};
+    struct log_bounds bounds = replica_default_bounds(u->s->replica);
     const struct consumer *consumer;
     for (size_t i = 0; (consumer = consumer_table_at(reply->read_index.consumers, i)); i++) {
         replog_consumer_v2 one = {.lag = consumer_lag(consumer, reply->read_index.last_data_seq)};
-        describe(u->s, consumer, &one.base);
+        consumer_from_record(consumer, &one.base);
+        one.base.lost = consumer_is_lost(bounds, consumer);
         list_consumers_encode(&out, &one);
     }
     unary_answer(u, &out);
 }
 
 static void list_consumers_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    (void)bytes;
-    (void)size_bytes;
-    struct unary *u = unary_new(call, (struct slice){0}, consumers_listed);
-    if (u && unary_requires(u, NEED_LOG))
-        unary_ask(u,
-                  &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.needs_names = true});
+    struct unary *u =
+        unary_take_log(unary_new(call, (struct slice){0}, consumers_listed), bytes, size_bytes);
+    if (u && unary_requires(u, u->log[0] ? NEED_STORE : NEED_LOG))
+        unary_ask(u, &(struct core_event){
+                         .type = CORE_EV_READ_INDEX,
+                         .read_index = {.needs_names = true, .wait_applied = u->log[0]}});
 }
 
 const struct rpc_handlers list_consumers_handlers = {.message = list_consumers_message};

@@ -237,7 +237,13 @@ static replog_status gather_locked(struct live *l, struct round *round) {
         status = wal_reader_next(l->log, readable, &h, &block, &err);
         if (status != REPLOG_OK) break;
         searched_bytes += h.length;
-        add_block_locked(l, round, &h, block);
+        if (!(h.flags & BLOCK_LOG)) {
+            add_block_locked(l, round, &h, block);
+            continue;
+        }
+        round->end_seq = block_last_seq(&h) + 1;
+        /* With markers, a reply must not have a gap inside (send_group_locked). */
+        if (round->groups && l->groups[true].n > 0) break;
     }
     stats_add(&l->s->stats.read_searched_bytes, searched_bytes);
     return status;

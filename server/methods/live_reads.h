@@ -1,4 +1,4 @@
-/* live_reads.h: serves the Read calls that have reached the end of the log. One task reads each new
+/* live_reads.h: serves the Read calls that have reached the end of the default log. One task reads each new
  * block, finds the key prefixes that its records have, and encodes them once for all calls with the
  * same prefix. So a commit costs nothing for the other calls.
  *

@@ -40,13 +40,14 @@ const struct rpc_handlers open_session_handlers = {.message = open_session_messa
 /* ---- Get */
 
 static void get_run(struct task *task) {
-    struct unary *u = (struct unary *)(void *)((char *)task - offsetof(struct unary, task));
+    struct unary *u = unary_of_task(task);
     struct buffer value = {0}, out = {0};
     uint64_t seq = 0;
     replog_error err;
-    replog_status st = replica_get(u->s->replica, u->key, &value, &seq, &err);
+    replog_status st =
+        replica_get(u->s->replica, slice_of_text(u->log), u->key, &value, &seq, &err);
     if (st != REPLOG_OK) {
-        unary_refuse(u, st, st == REPLOG_NOT_FOUND ? "the key is not in the store" : err.text);
+        unary_refuse(u, st, err.text);
     } else {
         get_encode_reply(&out, &(struct get_reply){u->key, {value.data, value.size_bytes}, seq});
         if (value.failed) out.failed = true;
@@ -55,16 +56,9 @@ static void get_run(struct task *task) {
     buffer_free(&value);
 }
 
-static void get_from_store(struct unary *u) {
-    u->task.run = get_run;
-    if (read_workers_offer(replica_read_workers(u->s->replica, READ_KEYS), &u->task)) return;
-    unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
-                 "too many reads are waiting on this member; try again later");
-}
-
 static void get_done(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
-    if (!unary_is_refused(u, reply)) get_from_store(u);
+    if (!unary_is_refused(u, reply)) unary_read_store(u, get_run);
 }
 
 static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -78,10 +72,10 @@ static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size
         server_refuse_request(call, text);
         return;
     }
-    struct unary *u = unary_new(call, get.key, get_done);
+    struct unary *u = unary_take_log(unary_new(call, get.key, get_done), bytes, size_bytes);
     if (!u || !unary_requires(u, get.stale ? NEED_COPY : NEED_STORE)) return;
     if (get.stale) {
-        get_from_store(u);
+        unary_read_store(u, get_run);
     } else {
         unary_ask(
             u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
@@ -113,11 +107,12 @@ const struct rpc_handlers checkpoint_handlers = {.message = checkpoint_message};
 /* ---- Truncate */
 
 /* Adds the consumers for which the truncation waits, as far as there is room. */
-static void add_consumers(replog_truncate_result *result, const struct consumer_table *table) {
+static void add_consumers(replog_truncate_result *result, const struct consumer_table *table,
+                          uint64_t upto) {
     const struct consumer *consumer;
     for (size_t i = 0; (consumer = consumer_table_at(table, i)) && result->n_held_by < HOLDERS_MAX;
          i++) {
-        if (!consumer_holds_below(consumer, result->requested)) continue;
+        if (!consumer_holds_below(consumer, upto)) continue;
         replog_holder *holder = &result->held_by[result->n_held_by++];
         holder->checkpoint_seq = consumer->next_seq - 1;
         memcpy(holder->consumer, consumer->name, sizeof holder->consumer);
@@ -135,7 +130,13 @@ static void truncate_done(struct replica_request *request, const struct replica_
         result.held_by[result.n_held_by].id = h->id;
         result.held_by[result.n_held_by].checkpoint_seq = h->checkpoint_seq;
     }
-    add_consumers(&result, reply->truncate.consumers);
+    const struct named_log *log = log_table_find(reply->truncate.logs, slice_of_text(u->log));
+    if (reply->truncate.consumers)
+        add_consumers(&result, reply->truncate.consumers, result.requested);
+    if (log)
+        add_consumers(&result, log->consumers,
+                      result.requested < log->state.end.data_seq ? result.requested
+                                                                 : log->state.end.data_seq);
     truncate_encode_reply(&out, &result);
     unary_answer(u, &out);
 }
@@ -146,8 +147,14 @@ static void truncate_message(struct rpc_call *call, const uint8_t *bytes, size_t
         server_refuse_request(call, "a truncation needs `upto`, a seq from 1 on");
         return;
     }
-    struct unary *u = unary_new(call, (struct slice){0}, truncate_done);
-    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = upto});
+    struct unary *u =
+        unary_take_log(unary_new(call, (struct slice){0}, truncate_done), bytes, size_bytes);
+    if (!u) return;
+    u->change = (struct log_record){.change = LOG_TRUNCATE, .seq = upto};
+    if (u->log[0])
+        unary_ask(u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, false}});
+    else
+        unary_ask(u, &(struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = upto});
 }
 
 const struct rpc_handlers truncate_handlers = {.message = truncate_message};

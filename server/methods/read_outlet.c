@@ -17,7 +17,9 @@ bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer 
     uint64_t cluster_id = 0;
     if (!o->has_told_cluster) cluster_id = wal_identity(replica_log(s->replica)).cluster_id;
     o->has_told_cluster = true;
-    read_encode_position(own, replica_readable_seq(s->replica), o->next_seq, cluster_id);
+    uint64_t commit_seq = replica_readable_seq(s->replica);
+    read_encode_position(own, commit_seq > o->known_seq ? commit_seq : o->known_seq, o->next_seq,
+                         cluster_id);
     if (own->failed) {
         buffer_free(own);
         rpc_finish(o->call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");

@@ -15,9 +15,10 @@ struct read_outlet {
     struct server *s;
     struct rpc_call *call;
     struct read_request ask;
-    uint64_t next_seq; /* the next record to send */
-    uint64_t to_seq;   /* the last one; UINT64_MAX: no end */
-    uint64_t sent_seq; /* next_seq in the last message to the client; 0: it knows no position */
+    uint64_t next_seq;  /* the next record to send */
+    uint64_t to_seq;    /* the last one; UINT64_MAX: no end */
+    uint64_t known_seq; /* this seq is committed, even if the replica has not published it yet */
+    uint64_t sent_seq;  /* next_seq in the last message to the client; 0: it knows no position */
     _Atomic uint64_t sent_ms; /* time of the last message; read by all threads */
     bool has_told_cluster;    /* the first reply has the cluster's id */
     /* The handler `writable` counts its calls. The send queue is full until the number reaches

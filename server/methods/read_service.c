@@ -1,6 +1,7 @@
 /* The method Read, which returns committed records in the order of the log. Each stream is a task
  * of the read workers. It runs while there is something to send, and is parked while its client
- * has to receive the sent records. At the end of the log, live_reads.h continues the stream. */
+ * has to receive the sent records. At the end of the default log, live_reads.h continues the stream.
+ * At the end of a named log, it is parked until the store has changed that log. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -10,6 +11,8 @@
 #include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/methods/live_reads.h"
+#include "server/methods/log_watchers.h"
+#include "server/methods/read_source.h"
 #include "server/methods/services.h"
 
 enum {
@@ -21,7 +24,8 @@ enum {
     MAX_BUFFERED = 256,
     MAX_PREFIX_BYTES = 256 << 20, /* of all streams together */
     CHECK_QUEUES_MS = 100,
-    ENDED_AT_ONCE = 64
+    ENDED_AT_ONCE = 64,
+    QUIET_MS = 1400 /* with a look each second, a stream of a named log gets a reply every 2 s */
 };
 
 enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
@@ -32,6 +36,7 @@ struct read {
     struct task task;
     struct server *s;
     struct live_reader live;
+    struct log_watcher watcher;
     struct read *next, **at;                  /* in reads.all, under its lock */
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
     char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
@@ -44,12 +49,15 @@ struct read {
     uint64_t index_seq, index_leader;
     char index_text[240];
     struct consumer position; /* of the consumer; name empty: there is none */
+    uint64_t position_seq;    /* the commit seq as of which it was found */
 
     /* from here on: only used by the worker that runs the task */
-    struct wal_reader *reader;
+    struct read_source source;
+    bool is_at_end;   /* of its named log, unless the watcher has news */
     bool needs_index; /* constant */
     bool started, over;
     bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
+    bool has_gap;       /* the position has passed seqs of other logs since the last block */
     bool has_joined;    /* live_reads.h may have the stream */
     uint64_t moved_ms;  /* time at which the last block was read */
     struct buffer chunk;
@@ -67,6 +75,7 @@ struct reads {
     unsigned n;
     size_t prefix_bytes;
     struct live *live;
+    struct log_watchers watchers;
     atomic_uint max;             /* the option max_readers */
     _Atomic uint64_t checked_ms; /* time of the last look at the send queues */
 };
@@ -76,6 +85,7 @@ replog_status reads_start(struct server *s, replog_error *err) {
     if (s->reads) s->reads->live = live_new(s);
     if (!s->reads || !s->reads->live) return error_no_memory(err, "the reads");
     mutex_init(&s->reads->lock);
+    mutex_init(&s->reads->watchers.lock);
     reads_set_limit(s);
     return REPLOG_OK;
 }
@@ -109,6 +119,14 @@ static void wake(struct read *r) {
 
 static void handed_back(struct live_reader *reader) {
     wake((struct read *)(void *)((char *)reader - offsetof(struct read, live)));
+}
+
+static void wake_watcher(struct log_watcher *watcher) {
+    wake((struct read *)(void *)((char *)watcher - offsetof(struct read, watcher)));
+}
+
+void reads_log_changed(struct server *s, uint64_t id) {
+    if (s->reads) log_watchers_wake(&s->reads->watchers, id, wake_watcher);
 }
 
 void reads_wake(struct server *s) {
@@ -184,11 +202,6 @@ static void read_release(struct read *r) {
     free(r);
 }
 
-static void close_reader(struct read *r) {
-    wal_reader_close(r->reader);
-    r->reader = NULL;
-}
-
 static void leave(struct read *r) {
     struct reads *all = r->s->reads;
     mutex_lock(&all->lock);
@@ -198,14 +211,16 @@ static void leave(struct read *r) {
     all->prefix_bytes -= r->key_prefix.size_bytes;
     mutex_unlock(&all->lock);
     atomic_fetch_sub(&r->s->stats.reads_open, 1);
-    close_reader(r);
+    if (r->watcher.id && r->live.out.ask.follow) replica_follow_logs(r->s->replica, -1);
+    log_watchers_remove(&all->watchers, &r->watcher);
+    read_source_close(&r->source);
 }
 
 /* ---- One run */
 
 static enum run_result finish(struct read *r, replog_status status, const char *text) {
     r->over = true;
-    close_reader(r);
+    read_source_close(&r->source);
     server_refuse(r->s, r->live.out.call, status, text, 0);
     return RUN_PARK; /* parked until the call ends */
 }
@@ -217,27 +232,31 @@ static enum run_result out_of_range(struct read *r, const char *what, uint64_t a
     return finish(r, REPLOG_OUT_OF_RANGE, text);
 }
 
-/* Returns the seq at which the read begins. The log's timestamps never decrease, so that all blocks
- * before it are older than since_us. */
-static uint64_t find_begin(const struct read *r, uint64_t first_seq, uint64_t index) {
-    const struct read_outlet *o = &r->live.out;
-    const struct wal *wal = replica_log(r->s->replica);
-    if (r->consumer[0]) return wal_skip_control(wal, r->position.next_seq);
-    if (o->ask.from_seq)
-        return o->ask.markers ? o->ask.from_seq : wal_skip_control(wal, o->ask.from_seq);
-    if (o->ask.from_end) return index + 1;
-    if (!o->ask.since_us) return first_seq;
-    struct wal_retention older = {.before_us = o->ask.since_us};
-    uint64_t older_seq = wal_retention_seq(replica_log(r->s->replica), &older);
-    return older_seq >= first_seq ? older_seq + 1 : first_seq;
+/* Sets the seq at which the read begins. */
+static replog_status find_begin(struct read *r, uint64_t index, replog_error *err) {
+    struct read_outlet *o = &r->live.out;
+    const struct log_state *log = &r->source.log;
+    struct log_bounds bounds = r->source.bounds;
+    uint64_t seq = r->consumer[0] ? r->position.next_seq : o->ask.from_seq;
+    if (log->id)
+        o->next_seq = log_state_position(log, seq);
+    else
+        o->next_seq = o->ask.markers && !r->consumer[0] ? seq : log_bounds_skip(bounds, seq);
+    if (r->consumer[0] || seq) return REPLOG_OK;
+    o->next_seq = bounds.first_seq;
+    if (o->ask.from_end) o->next_seq = (index > log->id ? index : log->id) + 1;
+    if (!o->ask.since_us) return REPLOG_OK;
+    replog_status status = read_source_find_time(&r->source, o->ask.since_us, &o->next_seq, err);
+    r->may_lack_time = o->next_seq == bounds.first_seq && bounds.lost_seq > log->id;
+    return status;
 }
 
 /* Returns true if the read first asks the leader for the commit seq. Otherwise, a member that lags
- * could reject a position that exists. */
+ * could reject a position that exists, or know only a deleted log with that name. */
 static bool needs_index(const struct server *s, const struct read_request *ask) {
     if (ask->local) return false;
     return !ask->follow || ask->from_end || ask->consumer.size_bytes > 0 ||
-           ask->from_seq > replica_readable_seq(s->replica) + 1;
+           ask->log.size_bytes > 0 || ask->from_seq > replica_readable_seq(s->replica) + 1;
 }
 
 /* Checks the consumer at which the read begins. Returns false if the stream was ended. */
@@ -249,7 +268,7 @@ static bool check_consumer(struct read *r) {
         (void)finish(r, REPLOG_NOT_FOUND, text);
         return false;
     }
-    if (!consumer_is_lost(r->s, &r->position)) return true;
+    if (!consumer_is_lost(r->source.bounds, &r->position)) return true;
     (void)snprintf(text, sizeof text,
                    "consumer %s is lost: it needs seq %" PRIu64
                    ", and records from there on were given up or dropped. Get the state from "
@@ -259,25 +278,49 @@ static bool check_consumer(struct read *r) {
     return false;
 }
 
-/* Checks the requested range against the log. Returns false if the stream was ended. */
-static bool start(struct read *r, uint64_t readable) {
+static enum run_result below_log(struct read *r, const char *what) {
+    const struct log_state *log = &r->source.log;
+    uint64_t seq = r->live.out.next_seq;
+    if (seq > 1 && seq <= log->id)
+        return out_of_range(r, what, seq, "before the creation of this log at seq", log->id);
+    return out_of_range(r, what, seq, "below the first seq of the log,",
+                        r->source.bounds.first_seq);
+}
+
+/* Finds the log and the first seq. Returns false if the stream was ended. */
+static bool find_place(struct read *r, uint64_t *index) {
     struct read_outlet *o = &r->live.out;
-    uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
-    uint64_t index = r->needs_index ? r->index_seq : readable;
-    r->started = true;
-    o->next_seq = find_begin(r, first_seq, index);
-    o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
-    if (!check_consumer(r)) return false;
-    if (r->consumer[0]) read_encode_start(&r->chunk, index, 0);
-    r->may_lack_time = o->ask.since_us && first_seq > 1 && o->next_seq == first_seq &&
-                       wal_skip_control(replica_log(r->s->replica), 1) == 1;
-    o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
-    if (o->next_seq < first_seq) {
-        (void)out_of_range(r, "from_seq", o->next_seq, "below the first seq of the log,",
-                           first_seq);
+    replog_error err;
+    replog_status status = read_source_begin(&r->source, &err);
+    if (!r->needs_index)
+        *index = r->source.log.id ? r->source.stored_seq : replica_readable_seq(r->s->replica);
+    if (status == REPLOG_OK) status = find_begin(r, *index, &err);
+    if (status != REPLOG_OK) {
+        (void)finish(r, status, err.text);
         return false;
     }
-    if (o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
+    if (!r->source.log.id) return true;
+    log_watchers_add(&r->s->reads->watchers, &r->watcher, r->source.log.id);
+    if (o->ask.follow) replica_follow_logs(r->s->replica, 1);
+    return true;
+}
+
+/* Checks the requested range against the log. Returns false if the stream was ended. */
+static bool start(struct read *r) {
+    struct read_outlet *o = &r->live.out;
+    uint64_t index = r->index_seq;
+    r->started = true;
+    if (!find_place(r, &index) || !check_consumer(r)) return false;
+    o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
+    if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0);
+    o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
+    if (read_source_lacks(&r->source, o->next_seq)) {
+        (void)below_log(r, "from_seq");
+        return false;
+    }
+    /* Only a position that the client has chosen can be wrong. */
+    bool is_chosen = o->ask.from_seq > 1 || !r->source.log.id;
+    if (is_chosen && o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
         (void)out_of_range(r, "from_seq", o->next_seq, "above what is committed, up to", index);
         return false;
     }
@@ -290,42 +333,70 @@ static bool start(struct read *r, uint64_t readable) {
     return true;
 }
 
-static replog_status open_reader(struct read *r, replog_error *err) {
-    if (r->reader) return REPLOG_OK;
-    return wal_reader_open(replica_log(r->s->replica), r->live.out.next_seq, &r->reader, err);
-}
-
 /* The work of one run. */
 struct run {
     size_t share_bytes; /* size of a reply */
     size_t searched_bytes;
+    bool is_full; /* the client has to receive a reply that ended at a gap */
 };
 
-/* Adds whole blocks up to `readable` to r->chunk, or skips some that have nothing for the client.
- * Returns NOT_FOUND after the last one. */
-static replog_status gather(struct read *r, uint64_t readable, struct run *run, replog_error *err) {
+/* With markers, the C client of 0.3 accepts a gap in the default log only if a position has announced
+ * it. So the reply ends here. */
+static void announce_gap(struct read *r, struct run *run) {
     struct read_outlet *o = &r->live.out;
-    replog_status st = open_reader(r, err);
-    size_t before_bytes = run->searched_bytes;
-    while (st == REPLOG_OK && o->next_seq <= o->to_seq && r->chunk.size_bytes < run->share_bytes &&
-           run->searched_bytes < SEARCHED_BYTES) {
-        struct block_header header;
-        const uint8_t *block;
-        st = wal_reader_next(r->reader, readable, &header, &block, err);
-        if (st != REPLOG_OK) break;
-        run->searched_bytes += header.length;
-        uint64_t last_seq = block_last_seq(&header); /* to_seq may lie inside of the block */
-        if (r->may_lack_time && header.timestamp_us >= o->ask.since_us)
-            read_encode_start(&r->chunk, 0, header.timestamp_us);
-        r->may_lack_time = false;
-        if (header.timestamp_us < o->ask.since_us) {
-            o->next_seq = last_seq + 1;
-            continue;
-        }
-        o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
-        (void)read_encode_block(&r->chunk, block, &header, &o->ask, o->next_seq, o->to_seq);
-        o->next_seq = (last_seq < o->to_seq ? last_seq : o->to_seq) + 1;
+    bool is_needed =
+        r->has_gap && o->ask.markers && !r->source.log.id && (o->sent_seq || r->chunk.size_bytes);
+    r->has_gap = false;
+    if (is_needed && o->sent_seq != o->next_seq)
+        run->is_full = !read_outlet_send(o, NULL, &r->chunk, run->share_bytes);
+}
+
+/* Moves the position over seqs that belong to other logs. */
+static void pass_gap(struct read *r, uint64_t last_seq) {
+    struct read_outlet *o = &r->live.out;
+    if (last_seq < o->next_seq) return;
+    o->next_seq = (last_seq < o->to_seq ? last_seq : o->to_seq) + 1;
+    r->has_gap = true;
+}
+
+static void add_block(struct read *r, const struct source_block *b, struct run *run) {
+    struct read_outlet *o = &r->live.out;
+    const struct block_header *h = &b->header;
+    if (r->may_lack_time && h->timestamp_us >= o->ask.since_us)
+        read_encode_start(&r->chunk, 0, h->timestamp_us);
+    r->may_lack_time = false;
+    if (h->timestamp_us < o->ask.since_us) {
+        o->next_seq = b->last_seq + 1;
+        return;
     }
+    o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
+    pass_gap(r, h->first_seq - 1);
+    if (o->next_seq > o->to_seq) return;
+    announce_gap(r, run);
+    (void)read_encode_block(&r->chunk, b->bytes, h, &o->ask, o->next_seq, o->to_seq);
+    o->next_seq = (b->last_seq < o->to_seq ? b->last_seq : o->to_seq) + 1; /* that may lie inside */
+}
+
+/* Adds whole blocks up to `readable` to r->chunk, or skips some that have nothing for the client.
+ * Sets *is_end after the last one. */
+static replog_status gather(struct read *r, uint64_t readable, struct run *run, bool *is_end,
+                            replog_error *err) {
+    struct read_outlet *o = &r->live.out;
+    replog_status st = REPLOG_OK;
+    size_t before_bytes = run->searched_bytes;
+    struct source_block b = {0};
+    while (!b.is_end && !run->is_full && o->next_seq <= o->to_seq &&
+           r->chunk.size_bytes < run->share_bytes && run->searched_bytes < SEARCHED_BYTES) {
+        st = read_source_next(&r->source, o->next_seq, readable, &b, err);
+        if (st != REPLOG_OK) break;
+        run->searched_bytes += b.header.length;
+        o->known_seq = r->source.stored_seq;
+        if (b.bytes)
+            add_block(r, &b, run);
+        else
+            pass_gap(r, b.last_seq);
+    }
+    *is_end = b.is_end;
     r->moved_ms = clock_mono_ms();
     stats_add(&o->s->stats.read_searched_bytes, run->searched_bytes - before_bytes);
     return st;
@@ -333,7 +404,7 @@ static replog_status gather(struct read *r, uint64_t readable, struct run *run, 
 
 /* Releases the segment and the memory. */
 static void drop_buffers(struct read *r) {
-    close_reader(r);
+    read_source_close(&r->source);
     buffer_free(&r->chunk);
 }
 
@@ -343,30 +414,25 @@ static bool send_chunk(struct read *r, size_t share_bytes) {
     bool is_large = r->chunk.size_bytes > LARGE_BYTES;
     bool has_room = read_outlet_send(&r->live.out, NULL, &r->chunk, share_bytes);
     if (is_large) buffer_free(&r->chunk);
-    if (is_large && !has_room) close_reader(r); /* it has a buffer of that size, too */
+    if (is_large && !has_room)
+        read_source_close(&r->source); /* it has a buffer of that size, too */
     if (!has_room) limit_queues(r->s);
     return has_room;
 }
 
 static enum run_result failed(struct read *r, replog_status st, const replog_error *err) {
-    if (st == REPLOG_ABORTED) { /* the log was trimmed or truncated: open a new reader */
-        close_reader(r);
-        return RUN_AGAIN;
-    }
-    uint64_t first_seq = wal_first_seq(replica_log(r->s->replica));
-    if (st == REPLOG_OUT_OF_RANGE && r->live.out.next_seq < first_seq) {
-        return out_of_range(r, "seq", r->live.out.next_seq, "below the first seq of the log,",
-                            first_seq);
-    }
-    if (st == REPLOG_DATA_LOSS) {
-        replica_report_damage(r->s->replica, err->text);
-    }
-    return finish(r, st, err->text);
+    if (st == REPLOG_ABORTED) return RUN_AGAIN;
+    return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq") : finish(r, st, err->text);
 }
 
 /* Returns what a read needs while this member has records for it. */
 static enum need own_need(const struct read_request *ask) {
-    return ask->local ? NEED_OWN_LOG : NEED_COPY;
+    return ask->local && !ask->log.size_bytes ? NEED_OWN_LOG : NEED_COPY;
+}
+
+/* Returns what a read needs to get the newest records. */
+static enum need current_need(const struct read_request *ask) {
+    return ask->log.size_bytes ? NEED_STORE : NEED_LOG;
 }
 
 /* Stops serving a stream that was ended or forwarded. */
@@ -379,10 +445,16 @@ static enum run_result give_up(struct read *r) {
 /* Called at the end of this member's log. */
 static enum run_result caught_up(struct read *r) {
     const struct read_outlet *o = &r->live.out;
-    bool may_stay = o->ask.local ||
-                    (o->ask.follow ? needs_follow(r->s, o->call, o->ask.since_us ? 0 : o->next_seq)
-                                   : needs_require(r->s, o->call, NEED_LOG));
+    enum need need = current_need(&o->ask);
+    bool may_stay = o->ask.local || (o->ask.follow ? needs_follow(r->s, o->call, need,
+                                                                  o->ask.since_us ? 0 : o->next_seq)
+                                                   : needs_require(r->s, o->call, need));
     if (!may_stay) return give_up(r);
+    if (r->source.log.id) {
+        r->is_at_end = true;
+        buffer_free(&r->chunk);
+        return RUN_PARK;
+    }
     replog_status st = live_join(r->s->reads->live, &r->live);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
     if (st != REPLOG_OK) return finish(r, st, "out of memory");
@@ -392,7 +464,12 @@ static enum run_result caught_up(struct read *r) {
 }
 
 /* Returns the last seq that the stream reads by itself now. */
-static uint64_t own_last_seq(const struct read *r) {
+static uint64_t own_last_seq(struct read *r) {
+    if (r->source.log.id) { /* with to_seq, the blocks of other logs may end the stream */
+        if (atomic_exchange(&r->watcher.has_news, false) || r->live.out.to_seq != UINT64_MAX)
+            r->is_at_end = false;
+        return r->is_at_end ? 0 : UINT64_MAX;
+    }
     uint64_t readable = replica_readable_seq(r->s->replica);
     uint64_t live_seq = r->live.out.ask.follow ? live_last_seq(r->s->reads->live) : UINT64_MAX;
     return live_seq < readable ? live_seq : readable;
@@ -403,17 +480,21 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
     struct run run = {.share_bytes = share_bytes};
     while (run.searched_bytes < SEARCHED_BYTES) {
         uint64_t readable = own_last_seq(r);
-        replog_status st = REPLOG_NOT_FOUND;
+        replog_status st = REPLOG_OK;
         replog_error err = {.text = ""};
+        bool is_end = true;
         if (o->next_seq <= o->to_seq && o->next_seq <= readable)
-            st = gather(r, readable, &run, &err);
-        bool at_end = st == REPLOG_NOT_FOUND || o->next_seq > o->to_seq;
+            st = gather(r, readable, &run, &is_end, &err);
+        if (run.is_full) return RUN_PARK;
+        bool at_end = is_end || o->next_seq > o->to_seq;
+        bool is_quiet = r->source.log.id && clock_mono_ms() - o->sent_ms >= QUIET_MS;
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
-        bool is_due = r->chunk.size_bytes > 0 || (at_end && o->sent_seq != o->next_seq);
+        bool is_due =
+            r->chunk.size_bytes > 0 || (at_end && (o->sent_seq != o->next_seq || is_quiet));
         if (is_due && !send_chunk(r, share_bytes)) return RUN_PARK;
         if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
-        if (st == REPLOG_NOT_FOUND) return caught_up(r);
+        if (is_end) return caught_up(r);
         if (st != REPLOG_OK) return failed(r, st, &err);
     }
     return RUN_AGAIN;
@@ -438,10 +519,11 @@ static enum run_result run_once(struct read *r, bool indexed) {
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, own_need(&o->ask))) return give_up(r);
-    if (!r->started && !start(r, replica_readable_seq(s->replica))) return RUN_PARK;
+    if (!r->started && !start(r)) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
     enum run_result result = send_more(r, read_outlet_share(n_own));
+    read_source_pause(&r->source);
     if (n_own > MAX_BUFFERED) drop_buffers(r);
     return result;
 }
@@ -477,10 +559,15 @@ static void index_done(struct replica_request *request, const struct replica_rep
     r->indexed = true;
     r->index_status = reply->status;
     if (reply->status == REPLOG_OK) {
+        const struct named_log *log = log_table_find(reply->read_index.logs, r->live.out.ask.log);
+        bool is_named = read_source_is_named(&r->source);
         /* The position of a consumer is that of commit_seq, and may lie above the index. */
-        r->index_seq = r->consumer[0] ? reply->read_index.commit_seq : reply->read_index.seq;
+        r->position_seq = reply->read_index.commit_seq;
+        r->index_seq = r->consumer[0] && !is_named ? r->position_seq : reply->read_index.seq;
         const struct consumer *consumer =
-            consumer_table_find(reply->read_index.consumers, r->consumer);
+            is_named && !log ? NULL
+                             : consumer_table_find(
+                                   log ? log->consumers : reply->read_index.consumers, r->consumer);
         if (consumer) r->position = *consumer;
     } else {
         r->index_leader = reply->error.leader;
@@ -501,7 +588,9 @@ static void ask_index(struct read *r) {
     q->request.done = index_done;
     q->read = r;
     r->refs++; /* needs no lock: no other thread can access the read yet */
-    struct core_event ev = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = r->consumer[0]};
+    struct core_event ev = {.type = CORE_EV_READ_INDEX,
+                            .read_index = {.needs_names = r->consumer[0],
+                                           .wait_applied = read_source_is_named(&r->source)}};
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);
@@ -527,6 +616,9 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     r->live.out.ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
     if (ask->consumer.size_bytes) /* at most REPLOG_MAX_NAME_BYTES */
         memcpy(r->consumer, ask->consumer.data, ask->consumer.size_bytes);
+    r->source.replica = s->replica;
+    if (ask->log.size_bytes) memcpy(r->source.log.name, ask->log.data, ask->log.size_bytes);
+    r->live.out.ask.log = slice_of_text(r->source.log.name);
     mutex_init(&r->lock);
     struct reads *all = s->reads;
     mutex_lock(&all->lock);
@@ -587,7 +679,7 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     }
     bool asks = needs_index(s, &ask);
     bool is_behind = !ask.local && replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND;
-    if (!needs_admit(s, call, asks || is_behind ? NEED_LOG : own_need(&ask))) return;
+    if (!needs_admit(s, call, asks || is_behind ? current_need(&ask) : own_need(&ask))) return;
     struct read *r = read_new(s, call, &ask, asks);
     if (!r) {
         refuse_read(s, call);

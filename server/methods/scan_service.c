@@ -11,6 +11,7 @@
 #include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/methods/services.h"
+#include "wire/request.h"
 #include "wire/scan.h"
 
 enum {
@@ -32,6 +33,7 @@ struct scan {
     struct server *s;
     uint64_t hold_id;
     bool is_stale, is_reversed;
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
     struct question hold, index;
     struct buffer from, to; /* the range of keys; `to` empty: no end */
 
@@ -161,14 +163,14 @@ static struct slice slice_of(const struct buffer *b) {
 
 static replog_status take_snapshot(struct scan *scan, replog_error *err) {
     struct replica *r = scan->s->replica;
-    const struct store_range range = {slice_of(&scan->from), slice_of(&scan->to),
-                                      scan->is_reversed};
-    scan->store = replica_store(r);
-    if (!scan->store)
-        return error_set(err, REPLOG_UNAVAILABLE,
-                         "the store of this member is being filled: ask another member");
-    replog_status status =
-        scan->store->ops->scan_open(scan->store, &range, &scan->entries, &scan->as_of_seq, err);
+    const struct store_range range = {
+        .from = slice_of(&scan->from), .to = slice_of(&scan->to), .is_reversed = scan->is_reversed};
+    replog_status status = replica_find_store(r, &scan->store, err);
+    if (status != REPLOG_OK) return status;
+    status = scan->log[0] ? history_scan_keys(scan->store, slice_of_text(scan->log), &range,
+                                              &scan->entries, &scan->as_of_seq, err)
+                          : scan->store->ops->scan_open(scan->store, &range, &scan->entries,
+                                                        &scan->as_of_seq, err);
     if (status == REPLOG_OK) replica_move_hold(r, scan->hold_id, scan->as_of_seq + 1);
     return status;
 }
@@ -181,13 +183,15 @@ static void free_snapshot(struct scan *scan) {
 /* Fills one reply. Returns NOT_FOUND if it is the last one. */
 static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_error *err) {
     size_t limit = scan->s->scan_reply_bytes ? scan->s->scan_reply_bytes : REPLY_BYTES;
+    size_t prefix_bytes = scan->log[0] ? HISTORY_PREFIX_BYTES : 0;
     replog_status status = REPLOG_OK;
     while (status == REPLOG_OK && reply->size_bytes < limit) {
         struct store_op entry;
         status = scan->store->ops->scan_next(scan->entries, &entry, err);
-        if (status == REPLOG_OK)
-            scan_encode_pair(reply, &(struct get_reply){entry.key, entry.value, entry.seq});
-        if (status == REPLOG_OK && --scan->n_left == 0) status = REPLOG_NOT_FOUND;
+        if (status != REPLOG_OK) break;
+        struct slice key = {entry.key.data + prefix_bytes, entry.key.size_bytes - prefix_bytes};
+        scan_encode_pair(reply, &(struct get_reply){key, entry.value, entry.seq});
+        if (--scan->n_left == 0) status = REPLOG_NOT_FOUND;
     }
     scan_encode_end(reply, scan->as_of_seq, scan->is_reversed);
     return status;
@@ -216,6 +220,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     if (status == REPLOG_OK && !scan->entries) {
         if (!needs_require(scan->s, call, NEED_COPY)) return TRANSFER_PARKS;
         status = take_snapshot(scan, err);
+        if (status == REPLOG_NOT_FOUND) return TRANSFER_FAILED; /* the log, not the next key */
     }
     if (status == REPLOG_OK) status = add_pairs(scan, message, err);
     atomic_fetch_add(&scan->patience_ms, (int64_t)(message->size_bytes / LEAST_BYTES_A_MS));
@@ -257,7 +262,7 @@ static void set_range(struct scan *scan, const struct scan_request *q) {
 
 /* Returns NULL if out of memory, or if too many scans are open. */
 static struct scan *scan_new(struct server *s, struct rpc_call *call,
-                             const struct scan_request *request) {
+                             const struct scan_request *request, struct slice log) {
     struct scan *scan = calloc(1, sizeof *scan);
     if (!scan) return NULL;
     *scan = (struct scan){.s = s,
@@ -269,6 +274,7 @@ static struct scan *scan_new(struct server *s, struct rpc_call *call,
                           .refs = 2,
                           .patience_ms = STALL_MS};
     set_range(scan, request);
+    if (log.size_bytes) memcpy(scan->log, log.data, log.size_bytes);
     mutex_lock(&s->scans->lock);
     bool fits =
         !scan->from.failed && !scan->to.failed && stats_get(&s->stats.scans_open) < MAX_SCANS;
@@ -296,7 +302,7 @@ static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     if (!needs_admit(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;
-    struct scan *scan = scan_new(s, call, &request);
+    struct scan *scan = scan_new(s, call, &request, request_log(bytes, size_bytes));
     if (scan && !transfer_start(s->replica, call, &source, scan)) {
         scan->refs = 1; /* there is no question either */
         close_scan(scan, false);

@@ -29,15 +29,20 @@ static replog_status list_service(struct server *s, const ProtobufCServiceDescri
 }
 
 replog_status services_list(struct server *s, struct service_list *list, replog_error *err) {
-    struct rpc_service *log = &list->services[0], *admin = &list->services[1];
+    static const ProtobufCServiceDescriptor *const for_clients[N_SERVICES - 1] = {
+        &replog__v1__log__descriptor, &replog__v1__logs__descriptor,
+        &replog__v1__admin__descriptor};
+    struct rpc_method *methods = list->methods;
+    replog_status status = REPLOG_OK;
     replica_peer_methods(s->replica, list->peer_methods);
-    list->services[2] = (struct rpc_service){.descriptor = &replog__v1__peer__descriptor,
-                                             .methods = list->peer_methods,
-                                             .n_methods = REPLICA_PEER_METHODS};
-    replog_status status = list_service(s, &replog__v1__log__descriptor, list->methods, log, err);
-    if (status != REPLOG_OK) return status;
-    return list_service(s, &replog__v1__admin__descriptor, list->methods + log->n_methods, admin,
-                        err);
+    list->services[N_SERVICES - 1] =
+        (struct rpc_service){.descriptor = &replog__v1__peer__descriptor,
+                             .methods = list->peer_methods,
+                             .n_methods = REPLICA_PEER_METHODS};
+    for (size_t i = 0; i < N_SERVICES - 1 && status == REPLOG_OK;
+         methods += for_clients[i++]->n_methods)
+        status = list_service(s, for_clients[i], methods, &list->services[i], err);
+    return status;
 }
 
 void services_free(struct server *s) {

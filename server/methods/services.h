@@ -7,15 +7,15 @@
 #include "server/call/method.h"
 #include "server/call/state.h"
 
-enum { N_SERVICES = 3 };
+enum { N_SERVICES = 4 };
 
-/* The services Log, Admin and Peer, for an rpc server. They point into the two arrays. */
+/* The services Log, Logs, Admin and Peer, for an rpc server. They point into the two arrays. */
 struct service_list {
     struct rpc_service services[N_SERVICES];
     struct rpc_method methods[METHODS_MAX], peer_methods[REPLICA_PEER_METHODS];
 };
 /* Fills in the list from the table of methods (table.h). Called once, after forwards_start
- * (forward.h). INTERNAL: a method of Log or Admin has no row with handlers. */
+ * (forward.h). INTERNAL: a method for clients has no row with handlers. */
 replog_status services_list(struct server *s, struct service_list *list, replog_error *err);
 /* Frees the objects of the functions ..._start below, for tests. No call may be open. */
 void services_free(struct server *s);
@@ -41,8 +41,14 @@ extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint
 extern const struct rpc_handlers create_consumer_handlers, commit_position_handlers,
     delete_consumer_handlers, list_consumers_handlers, close_session_handlers,
     list_sessions_handlers;
-/* Returns true if records that the consumer has not processed were dropped or given up. */
-bool consumer_is_lost(struct server *s, const struct consumer *consumer);
+/* Returns true if records that a consumer of the default log has not processed were dropped or given
+ * up. */
+bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer);
+
+/* ---- logs_service.c */
+
+extern const struct rpc_handlers create_log_handlers, set_log_handlers, delete_log_handlers,
+    list_logs_handlers;
 
 /* ---- read_service.c */
 
@@ -53,6 +59,8 @@ void reads_set_limit(struct server *s);
 /* Wakes streams that wait for new records, or for a change of the leader. Called within a turn of
  * the replica's loop. */
 void reads_wake(struct server *s);
+/* Wakes the streams of a named log that has changed in the store. Called by the applier. */
+void reads_log_changed(struct server *s, uint64_t id);
 /* Sends waiting streams their position, and closes files that they hold open. Called about once a
  * second. */
 void reads_idle(struct server *s);

@@ -6,6 +6,7 @@
 #include "wire/append.h"
 
 #define LOG        "/replog.v1.Log/"
+#define LOGS       "/replog.v1.Logs/"
 #define ADMIN      "/replog.v1.Admin/"
 #define PEER       "/replog.v1.Peer/"
 #define HEALTH     "/grpc.health.v1.Health/"
@@ -23,33 +24,45 @@ static bool always(const uint8_t *request, size_t size_bytes) {
     return true;
 }
 
+/* A method that Log and Logs both have. */
+#define BOTH(name, role, flags, ...)                                                               \
+    {LOG name, role, flags, __VA_ARGS__}, {                                                        \
+        LOGS name, role, (flags) | METHOD_OF_LOGS, __VA_ARGS__                                     \
+    }
+
 /* The most frequent methods come first, because the table is searched for each call. */
 static const struct method table[] = {
-    {LOG "Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
-     append_is_repeatable},
-    {LOG "Get", ROLE_READ, METHOD_READS, &get_handlers, NULL},
-    {LOG "AppendStream", ROLE_APPEND,
-     METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS, &append_stream_handlers,
-     append_is_repeatable},
-    {LOG "Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
-     NULL},
-    {LOG "Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL},
+    BOTH("Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
+         append_is_repeatable),
+    BOTH("Get", ROLE_READ, METHOD_READS, &get_handlers, NULL),
+    BOTH("AppendStream", ROLE_APPEND,
+         METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS,
+         &append_stream_handlers, append_is_repeatable),
+    BOTH("Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
+         NULL),
+    BOTH("Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL),
     {LOG "Status", ROLE_READ, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
-    {LOG "CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
-     &commit_position_handlers, NULL},
-    {LOG "ListConsumers", ROLE_READ, METHOD_READS, &list_consumers_handlers, NULL},
+    BOTH("CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
+         &commit_position_handlers, NULL),
+    BOTH("ListConsumers", ROLE_READ, METHOD_READS, &list_consumers_handlers, NULL),
     /* ROLE_READ is not enough, because a consumer may hold back truncation. */
-    {LOG "CreateConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
-     &create_consumer_handlers, NULL},
-    {LOG "DeleteConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
-     &delete_consumer_handlers, NULL},
+    BOTH("CreateConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
+         &create_consumer_handlers, NULL),
+    BOTH("DeleteConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
+         &delete_consumer_handlers, NULL),
     {LOG "OpenSession", ROLE_APPEND, METHOD_LEADER | METHOD_OPENS_SESSION, &open_session_handlers,
      has_no_name},
     {LOG "CloseSession", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER, &close_session_handlers,
      NULL},
     {LOG "ListSessions", ROLE_APPEND, METHOD_READS, &list_sessions_handlers, NULL},
     {LOG "Checkpoint", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &checkpoint_handlers, NULL},
-    {LOG "Truncate", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &truncate_handlers, NULL},
+    BOTH("Truncate", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &truncate_handlers, NULL),
+
+    {LOGS "CreateLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &create_log_handlers, NULL},
+    {LOGS "SetLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &set_log_handlers, NULL},
+    {LOGS "DeleteLog", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED | METHOD_OF_LOGS,
+     &delete_log_handlers, NULL},
+    {LOGS "ListLogs", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_logs_handlers, NULL},
 
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,

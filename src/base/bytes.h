@@ -33,6 +33,10 @@ struct slice {
     size_t size_bytes;
 };
 
+/* Returns the bytes of a string, without its NUL. */
+static inline struct slice slice_of_text(const char *text) {
+    return (struct slice){(const uint8_t *)text, strlen(text)};
+}
 /* Compares byte by byte, like memcmp. If one is the beginning of the other, it comes first. */
 static inline int slice_compare(struct slice a, struct slice b) {
     size_t common = a.size_bytes < b.size_bytes ? a.size_bytes : b.size_bytes;

@@ -44,6 +44,10 @@ const char *replog_op_name(replog_op op) {
         return "CONSUMER";
     case REPLOG_OP_REJECTED:
         return "REJECTED";
+    case REPLOG_OP_LOG:
+        return "LOG";
+    case REPLOG_OP_CARRY:
+        return "CARRY";
     }
     return "?";
 }

@@ -22,6 +22,7 @@
 #include "core/requests/admission.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
+#include "core/requests/logs.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 
@@ -105,6 +106,7 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     conditions_leader_lost(c, fx);
     admission_fail_all(c, fx);
     consumers_leader_lost(c, fx);
+    logs_leader_lost(c, fx);
     reads_leader_lost(c, fx);
     checkpoint_leader_lost(c, fx);
     changes_leader_lost(c, fx);
@@ -113,14 +115,16 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
 }
 
 static void commit(struct core *c, uint64_t seq, struct core_effects *fx) {
+    static const struct commit_listeners listeners = {consumers_committed, logs_committed};
     uint64_t bytes;
-    bool has_records = local_log_commit(c, seq, consumers_committed, &bytes);
+    bool has_records = local_log_commit(c, seq, &listeners, &bytes);
     replay_committed(c, bytes);
     c->publish = true;
     admission_settle(c, fx);
     reads_settle(c, fx);
     if (!has_records) return;
     if (c->consumers.n_waits > 0) consumers_settle(c, fx);
+    logs_settle(c, fx);
     checkpoint_advance(c, fx);
 }
 

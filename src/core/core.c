@@ -21,6 +21,7 @@
 #include "core/common/upcalls.h"
 #include "core/consensus.h"
 #include "core/inbound.h"
+#include "core/log/catalog.h"
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
@@ -29,9 +30,12 @@
 #include "core/requests/admission.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
+#include "core/requests/logs.h"
 #include "core/requests/reads.h"
+#include "core/retention/carry.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/holds.h"
+#include "core/retention/keeper.h"
 #include "core/retention/space.h"
 
 /* ---- Opening */
@@ -110,28 +114,34 @@ void core_close(struct core *c) {
     admission_free(c);
     conditions_free(c);
     consumers_free(c);
+    logs_free(c);
+    carry_free(c);
     reads_free(c);
     free(c);
 }
 
 /* ---- Events */
 
-static void tick(struct core *c, struct core_effects *fx) {
+static void tick(struct core *c, const struct core_event *event, struct core_effects *fx) {
     peers_tick(c, fx);
     bootstrap_tick(c, fx);
     times_tick(c);
     if (!c->successor) consensus_tick(c, fx); /* otherwise it never campaigns again */
     succession_tick(c, fx);
     local_log_tick(c, fx);
-    replay_tick(c);
+    catalog_tick(c);
+    replay_tick(c, event->tick.has_followers);
     vitals_tick(c, fx);
     leadership_tick(c, fx);
     space_tick(c, fx);
     admission_tick(c, fx);
     conditions_tick(c, fx);
     consumers_tick(c, fx);
+    logs_tick(c, fx);
     reads_tick(c, fx);
     holds_tick(c);
+    keeper_tick(c, fx);
+    carry_tick(c, fx);
     checkpoint_tick(c, fx);
     upgrade_tick(c, fx); /* precedes ADMIT, which changes_tick sends */
     changes_tick(c, fx);
@@ -188,7 +198,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     if (event->wall_us) c->wall_us = event->wall_us;
     switch (event->type) {
     case CORE_EV_TICK:
-        tick(c, fx);
+        tick(c, event, fx);
         break;
     case CORE_EV_PEER_UP:
         on_peer_up(c, event->peer_up.peer, fx);
@@ -246,6 +256,12 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_LOOKED_UP:
         conditions_looked_up(c, event, fx);
         break;
+    case CORE_EV_CUTS_FOUND:
+        keeper_cuts_found(c, fx);
+        break;
+    case CORE_EV_GATHERED:
+        carry_gathered(c, fx);
+        break;
     case CORE_EV_FED:
         replication_fed(c, event, fx);
         break;
@@ -263,6 +279,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_CONSUMER:
         consumers_request(c, event, fx);
+        break;
+    case CORE_EV_LOG:
+        logs_request(c, event, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);
@@ -457,6 +476,22 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
                        !config_find_directory(config, c->bootstrap.incarnation));
 }
 
+/* Lists the members for which named logs wait. Those that are online flush their stores soon. */
+static void view_absent_holders(struct core *c, struct replica_view *out) {
+    unsigned n;
+    checkpoint_fill_holders(c, checkpoint_logs_wanted_seq(c), out->held_by, &n);
+    for (unsigned i = 0; i < n; i++) {
+        bool is_online = false;
+        for (unsigned k = 0; k < out->n_peers; k++)
+            is_online |= out->peers[k].id == out->held_by[i].id && out->peers[k].online;
+        if (!is_online) out->held_by[out->n_held_by++] = out->held_by[i];
+    }
+}
+
+const struct log_table *core_logs(const struct core *c) {
+    return c->catalog.table;
+}
+
 void core_view(const struct core *c, struct replica_view *out) {
     const struct bootstrap *b = &c->bootstrap;
     const struct local_log *l = &c->log;
@@ -470,6 +505,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->bootstrap = b->state;
     out->config_seq = c->members.current.seq;
     out->first_seq = l->base.seq + 1;
+    out->carried = log_state_bounds(core_carried(c));
+    out->carried_seq = core_carried(c)->last_seq;
     out->last_seq = tail_end(&l->tail).seq;
     out->commit_seq = out->durable_seq = l->base.seq;
     if (c->raft) {
@@ -487,6 +524,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     view_peers(c, out);
     if (out->drop_upto > out->safe_seq)
         checkpoint_fill_holders((struct core *)c, out->drop_upto, out->held_by, &out->n_held_by);
+    else if (checkpoint_logs_wanted_seq(c))
+        view_absent_holders((struct core *)c, out);
     if (consumer_table_limit(l->consumers) < out->drop_upto)
         out->n_holding = count_holding(c, out->drop_upto);
     out->pending_bytes = l->pending_bytes;

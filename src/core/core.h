@@ -73,6 +73,9 @@ struct replica_view {
     bool is_removed;
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
+    /* The part of the default log that is in the store, and its end. first_seq is that of the WAL. */
+    struct log_bounds carried;
+    uint64_t carried_seq;
     uint64_t store_lag_ms;        /* see struct store_lags */
     uint64_t safe_seq, drop_upto; /* of the last committed CHECKPOINT record */
     struct config
@@ -99,6 +102,8 @@ struct replica_view {
     bool has_diverged;   /* a leader lacks records that this member keeps */
 };
 void core_view(const struct core *core, struct replica_view *out);
+/* Returns the named logs as of the commit seq, valid until the next event. */
+const struct log_table *core_logs(const struct core *c);
 /* Returns the ages of the records, valid until the next event. */
 const struct ages *core_ages(const struct core *core);
 

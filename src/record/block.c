@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "record/control_record.h"
 #include "record/levels.h"
 
 enum {
@@ -23,7 +24,7 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL,
+    ALL_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL | BLOCK_LOG,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
 };
 
@@ -148,6 +149,16 @@ void block_add_control(struct block_builder *b, replog_op op, struct slice value
     if (!put_record(b, (uint8_t)op, (struct slice){0}, value)) b->failed = true;
 }
 
+void block_set_log(struct block_builder *b, struct slice name) {
+    b->failed = !reserve(b, name.size_bytes + 1);
+    if (b->failed) return;
+    uint8_t *at = b->blob->data + b->blob->size_bytes;
+    if (name.size_bytes) memcpy(at, name.data, name.size_bytes);
+    at[name.size_bytes] = (uint8_t)name.size_bytes;
+    b->blob->size_bytes += name.size_bytes + 1;
+    b->flags |= BLOCK_LOG;
+}
+
 struct blob *block_finish(struct block_builder *b, uint32_t *n_records, uint16_t *flags) {
     struct blob *blob = NULL;
     if (!b->failed) {
@@ -228,7 +239,8 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 
 /* Returns true if a record with this op may have these lengths. */
 static bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
-    if (key_bytes > REPLOG_MAX_KEY_BYTES || value_bytes > REPLOG_MAX_VALUE_BYTES) return false;
+    if (key_bytes > REPLOG_MAX_KEY_BYTES || value_bytes > REPLOG_MAX_VALUE_BYTES)
+        return op == REPLOG_OP_CARRY && key_bytes == 0;
     if (op == REPLOG_OP_PUT) return true;
     if (op == REPLOG_OP_DELETE) return key_bytes > 0 && value_bytes == 0;
     if (op == REPLOG_OP_COMMIT) return key_bytes == 0 && value_bytes == 0;
@@ -243,6 +255,14 @@ static replog_status malformed(replog_error *err, uint32_t index, const struct b
                      " bytes, value %" PRIu32 " bytes)%s",
                      index + 1, h->n_records, (unsigned)op, key_bytes, value_bytes,
                      is_later ? ", or written by a later version of replog" : "");
+}
+
+/* Returns true if the rest of a block is the name of a log, or an empty one, and its length. */
+static bool take_log_name(struct cursor *c) {
+    size_t rest = c->size_bytes - c->offset;
+    if (rest == 0 || c->data[c->size_bytes - 1] != rest - 1) return false;
+    struct slice name = {cursor_bytes(c, rest), rest - 1};
+    return name.size_bytes == 0 || name_is_valid(name);
 }
 
 /* Checks that the records are valid, fill the block exactly, and match its flags. */
@@ -263,6 +283,11 @@ static replog_status check_records(const uint8_t *bytes, const struct block_head
                              "COMMIT is record %" PRIu32 " of %" PRIu32 ", expected last", i + 1,
                              h->n_records);
         flags |= flags_of(op, key_bytes);
+    }
+    if (h->flags & BLOCK_LOG) {
+        if (!take_log_name(&c))
+            return error_set(err, REPLOG_DATA_LOSS, "the name of the block's log is malformed");
+        flags |= BLOCK_LOG;
     }
     if (c.offset != c.size_bytes)
         return error_set(err, REPLOG_DATA_LOSS, "%zu bytes follow the last record of the block",

@@ -7,7 +7,7 @@
  *              the hashes form a chain
  *     8     4  magic "RLB1"
  *    12     2  format version, 1
- *    14     2  flags: BLOCK_BATCH, BLOCK_KEYED, BLOCK_CONTROL; other bits are zero
+ *    14     2  flags: BLOCK_BATCH, BLOCK_KEYED, BLOCK_CONTROL, BLOCK_LOG; other bits are zero
  *    16     4  length in bytes, including this header
  *    20     4  number of records, including control records; at least 1
  *    24     8  first seq
@@ -20,6 +20,11 @@
  *              up to and including this block, 0: none
  *    72     8  chain: hash of the previous block, 0 in the first block
  *    80        records. Each: op (1), key length (3), value length (4), key, value
+ *              with BLOCK_LOG: the name of a log, and its length (1)
+ *
+ * A block without BLOCK_LOG belongs to the default log. With it, it belongs to the log that has the
+ * name at this place, or to none if the name is empty. The bytes of an append therefore follow from
+ * its request alone, and a retry can be compared with them after its log was deleted.
  *
  * All integers are little-endian.
  *
@@ -41,14 +46,17 @@ enum {
     BLOCK_HEADER_BYTES = 80,
     BLOCK_RECORD_HEADER_BYTES = 8,
     BLOCK_CHAIN_OFFSET = 72, /* of the previous block's hash */
-    /* the largest valid block: a full batch and its COMMIT */
-    BLOCK_MAX_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES + BLOCK_RECORD_HEADER_BYTES
+    /* the largest block of an append: a full batch, its COMMIT, and the name of its log */
+    BLOCK_MAX_APPEND_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES +
+                             BLOCK_RECORD_HEADER_BYTES + (int)REPLOG_MAX_NAME_BYTES + 1,
+    BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 256 /* has room for a CARRY of such a block */
 };
 
 enum block_flag {
-    BLOCK_BATCH = 1,  /* ends with a COMMIT */
-    BLOCK_KEYED = 2,  /* has a PUT or DELETE with a key, which changes the store */
-    BLOCK_CONTROL = 4 /* has a control record other than COMMIT, which concerns the replica */
+    BLOCK_BATCH = 1,   /* ends with a COMMIT */
+    BLOCK_KEYED = 2,   /* has a PUT or DELETE with a key, which changes the store */
+    BLOCK_CONTROL = 4, /* has a control record other than COMMIT, which concerns the replica */
+    BLOCK_LOG = 8      /* does not belong to the default log */
 };
 
 struct block_header {
@@ -66,6 +74,11 @@ static inline uint64_t block_last_seq(const struct block_header *h) {
 static inline uint64_t block_data_seq(const struct block_header *h) {
     if (h->flags & BLOCK_CONTROL) return 0;
     return block_last_seq(h) - ((h->flags & BLOCK_BATCH) != 0);
+}
+
+/* Returns the number of its PUT and DELETE records. */
+static inline uint32_t block_data_count(const struct block_header *h) {
+    return h->flags & BLOCK_CONTROL ? 0 : h->n_records - ((h->flags & BLOCK_BATCH) != 0);
 }
 
 /* ---- Writing: begin a builder, add records, finish it, and seal the bytes once the block's place
@@ -93,6 +106,9 @@ replog_status block_add(struct block_builder *b, replog_op op, struct slice key,
 /* Adds a control record. Does not check limits. COMMIT sets BLOCK_BATCH. If out of memory,
  * block_finish returns NULL. */
 void block_add_control(struct block_builder *b, replog_op op, struct slice value);
+/* Sets BLOCK_LOG, after the last record. `name` is valid or empty. If out of memory, block_finish
+ * returns NULL. */
+void block_set_log(struct block_builder *b, struct slice name);
 /* Returns the block as a blob whose header is still empty, and stores the values for that header in
  * *n_records and *flags. Returns NULL if out of memory. The builder must have a record, and is
  * empty afterwards. */
@@ -110,6 +126,16 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 /* Decodes the header and checks the whole block. Returns DATA_LOSS if it is not valid. */
 replog_status block_check(const uint8_t *bytes, size_t available, struct block_header *header,
                           replog_error *err);
+
+/* Returns the name at the end of a block, sealed or not, that has BLOCK_LOG. */
+static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
+    size_t name_bytes = bytes[length - 1];
+    return (struct slice){bytes + length - 1 - name_bytes, name_bytes};
+}
+/* Returns the type of the first record. */
+static inline replog_op block_first_op(const uint8_t *bytes) {
+    return (replog_op)bytes[BLOCK_HEADER_BYTES];
+}
 
 struct block_walk {
     size_t offset;

@@ -99,8 +99,11 @@ replog_status rejected_record_decode(struct slice value, struct rejected_record 
     record->actual_seq = cursor_u64(&c);
     bool has_content = c.offset < c.size_bytes;
     record->content = has_content ? cursor_u64(&c) : 0;
-    bool is_sound = !c.failed && c.offset == c.size_bytes && record->condition > 0 &&
-                    record->condition <= REPLOG_MAX_CONDITIONS && (record->content || !has_content);
+    uint32_t n = record->condition;
+    bool is_known =
+        (n > 0 && n <= REPLOG_MAX_CONDITIONS) || n == REJECTED_NO_LOG || n == REJECTED_NO_KV;
+    bool is_sound =
+        !c.failed && c.offset == c.size_bytes && is_known && (record->content || !has_content);
     return is_sound ? REPLOG_OK : malformed(err, REPLOG_OP_REJECTED, value);
 }
 

@@ -12,6 +12,7 @@
  *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
  *                 LEVEL_PROOFS on a hash of the append (8). The header of its block has the session
  *                 and the number of the append
+ *   LOG, CARRY    see log_record.h
  *
  * All integers are little-endian. */
 #ifndef RECORD_CONTROL_RECORD_H
@@ -33,7 +34,7 @@ void checkpoint_encode(const struct checkpoint_record *checkpoint, uint8_t out[1
 replog_status checkpoint_decode(struct slice value, struct checkpoint_record *checkpoint,
                                 replog_error *err);
 
-/* Returns true if a consumer or a session may have that name: 1 to REPLOG_MAX_NAME_BYTES letters,
+/* Returns true if a log, a consumer or a session may have that name: 1 to REPLOG_MAX_NAME_BYTES letters,
  * digits, and characters of ".-_:/@+=#". */
 bool name_is_valid(struct slice name);
 
@@ -75,6 +76,11 @@ void consumer_record_encode(const struct consumer_record *record, struct buffer 
 replog_status consumer_record_decode(struct slice value, struct consumer_record *record,
                                      replog_error *err);
 
+/* Other reasons for a REJECTED record, from LEVEL_LOGS on. They take the place of a condition. */
+enum {
+    REJECTED_NO_LOG = 1000, /* the log of the append does not exist */
+    REJECTED_NO_KV = 1001   /* a condition has a key, and the log keeps no keys */
+};
 struct rejected_record {
     uint32_t condition; /* the first one that did not hold, from 1 */
     uint64_t actual_seq;

@@ -7,11 +7,13 @@
 #include "base/error.h"
 
 static const struct level levels[] = {
-    {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX, REPLOG_MAX_INFLIGHT, false},  /* LEVEL_MEMBERS */
-    {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX, REPLOG_MAX_INFLIGHT, false}, /* LEVEL_NAMES */
-    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX_LARGE, 32, true},             /* LEVEL_PROOFS */
+    {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX, REPLOG_MAX_INFLIGHT, false,
+     false}, /* LEVEL_MEMBERS */
+    {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX, REPLOG_MAX_INFLIGHT, false, false}, /* LEVEL_NAMES */
+    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX_LARGE, 32, true, false}, /* LEVEL_PROOFS */
+    {"0.4.0", REPLOG_OP_CARRY, SESSION_MAX_LARGE, 32, true, true},     /* LEVEL_LOGS */
 #ifdef REPLOG_TEST_LEVEL
-    {"99.0.0", (replog_op)LEVEL_TEST_OP, 8, REPLOG_MAX_INFLIGHT, false},
+    {"99.0.0", (replog_op)LEVEL_TEST_OP, 8, REPLOG_MAX_INFLIGHT, false, false},
 #endif
 };
 
@@ -22,6 +24,12 @@ uint32_t level_newest(void) {
 const struct level *level_info(uint32_t level) {
     CHECK(level <= level_newest());
     return &levels[level ? level - 1 : 0];
+}
+
+uint32_t level_automatic(uint32_t level) {
+    if (level > level_newest()) level = level_newest();
+    while (level_info(level)->is_on_demand) level--;
+    return level;
 }
 
 uint32_t level_to_copy(uint32_t level) {

@@ -5,7 +5,8 @@
  *
  * The leader raises the level by itself, when every member supports the next one
  * (core/cluster/upgrade.c). Before that, every member has stored the level in its manifest, so that
- * an older version refuses to start with the directory.
+ * an older version refuses to start with the directory. A level that older clients or backups could
+ * not follow waits for the first use of its feature.
  *
  * To add a feature that earlier versions cannot read:
  *   1. Add a row to the table in levels.c, unless the last one is not released yet.
@@ -30,11 +31,12 @@ enum {
     LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends. There are more
                           of them, and those in use are not evicted. The store keeps the seq
                           of the last seek of each consumer */
-    LEVEL_LAST = LEVEL_PROOFS,
+    LEVEL_LOGS = 4,    /* named logs. It is raised when the first one is created */
+    LEVEL_LAST = LEVEL_LOGS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
-enum { LEVEL_TEST_OP = REPLOG_OP_REJECTED + 1 }; /* the record type that LEVEL_TEST permits */
+enum { LEVEL_TEST_OP = REPLOG_OP_CARRY + 1 }; /* the record type that LEVEL_TEST permits */
 
 enum { SESSION_MAX = 1024, SESSION_MAX_LARGE = 32768 }; /* `max_sessions` below and at level 3 */
 
@@ -44,10 +46,13 @@ struct level {
     size_t max_sessions;       /* sessions without a name that the store keeps */
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */
+    bool is_on_demand;         /* it is not raised before its feature is used */
 };
 
 /* Returns the highest level that this program supports. */
 uint32_t level_newest(void);
+/* Returns the highest level up to `level` that a cluster takes by itself. */
+uint32_t level_automatic(uint32_t level);
 /* Returns the description of a level: 0 and 1 mean the first one. `level` must not be above
  * level_newest(). */
 const struct level *level_info(uint32_t level);

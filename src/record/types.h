@@ -11,6 +11,16 @@ struct wal_pos {
     uint64_t seq, term, chain;
 };
 
+/* Where a log begins. A position up to lost_seq has missed a PUT or DELETE that was dropped. One
+ * between the two has missed nothing. */
+struct log_bounds {
+    uint64_t first_seq, lost_seq;
+};
+/* Returns first_seq for a position between the two, and any other one unchanged. */
+static inline uint64_t log_bounds_skip(struct log_bounds b, uint64_t seq) {
+    return seq > b.lost_seq && seq < b.first_seq ? b.first_seq : seq;
+}
+
 /* The progress of a directory's bootstrap. */
 enum wal_bootstrap {
     WAL_STANDALONE = 0,  /* a log without a cluster (replog/wal.h) */

@@ -117,6 +117,10 @@ static void report_store_damage(void *user, const char *text) {
     replica_report_store_damage(user, text);
 }
 
+static void report_log_damage(void *user, const char *text) {
+    replica_report_damage(user, text);
+}
+
 /* The store worker cannot go on. */
 static void store_damaged(void *user, const char *text) {
     struct replica *r = user;
@@ -307,6 +311,7 @@ static bool make_workers(struct replica *r) {
     r->seeds = seed_shelf_new(r->store);
     if (!r->seed || !r->snapshots || !r->seeds) return false;
     apply_on_checkpoint(r->applier, take_snapshot, r);
+    apply_on_log(r->applier, r->owner.log_changed, r->owner.user);
     r->applying = store_worker_new(&(struct store_worker_options){.applier = r->applier,
                                                                   .store = r->store,
                                                                   .seed = r->seed,
@@ -324,6 +329,13 @@ static bool make_workers(struct replica *r) {
     if (!r->writer || !r->applying) return false;
     r->feeds = feed_worker_new(r->wal, r->readers[READ_FEEDS], &r->inbox, &r->stats, &r->damaged);
     if (!r->feeds) return false;
+    r->keeper = (struct keeper_worker){.workers = r->readers[READ_BULK],
+                                       .inbox = &r->inbox,
+                                       .wal = r->wal,
+                                       .store = r->store,
+                                       .log_damaged = report_log_damage,
+                                       .store_damaged = report_store_damage,
+                                       .user = r};
     r->lookups = (struct lookup_worker){.workers = r->readers[READ_KEYS],
                                         .inbox = &r->inbox,
                                         .store = r->store,
@@ -361,6 +373,8 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .store = r->applying,
                                                     .feeds = r->feeds,
                                                     .lookups = &r->lookups,
+                                                    .keeper = &r->keeper,
+                                                    .n_followers = &r->n_followers,
                                                     .seed = r->seed,
                                                     .streams = r->streams,
                                                     .stats = &r->stats,

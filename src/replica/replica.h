@@ -59,6 +59,9 @@ struct replica_owner {
     void (*idle)(void *user);
     /* Called at least every 20 ms or so. May be NULL. */
     void (*tick)(void *user);
+    /* Called after the store has changed or deleted the named log with that id. Unlike the others, it
+     * is called by the applier's thread. May be NULL. */
+    void (*log_changed)(void *user, uint64_t id);
 };
 
 /* Receives all events and effects of the protocol core, for the checks of the simulator. */
@@ -172,10 +175,21 @@ void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s);
 
 /* Returns the log. Use it only for readers and queries. */
 struct wal *replica_log(struct replica *r);
-/* Reads one key from this member's store. Returns NOT_FOUND if it does not exist, and UNAVAILABLE
- * after replica_stop. */
-replog_status replica_get(struct replica *r, struct slice key, struct buffer *value, uint64_t *seq,
-                          replog_error *err);
+/* Reads one key of a log from this member's store. An empty name means the default log. Returns
+ * NOT_FOUND if the log or the key does not exist, FAILED_PRECONDITION if the log keeps no keys, and
+ * UNAVAILABLE after replica_stop. */
+replog_status replica_get(struct replica *r, struct slice log, struct slice key,
+                          struct buffer *value, uint64_t *seq, replog_error *err);
+/* Counts records of a named log like history_count_from, with the errors of replica_get. */
+replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,
+                                 uint64_t *n, replog_error *err);
+/* Returns the store for reading. UNAVAILABLE: after replica_stop, or while it is being filled. */
+replog_status replica_find_store(struct replica *r, struct store **store, replog_error *err);
+/* Returns where the default log begins. */
+struct log_bounds replica_default_bounds(struct replica *r);
+/* Adds 1 or -1 to the number of clients that wait for new records of named logs. While there are any,
+ * the store applies such records at once. */
+void replica_follow_logs(struct replica *r, int change);
 /* Returns the store for reading; NULL after replica_stop, or while it is being filled. */
 struct store *replica_store(struct replica *r);
 struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind);

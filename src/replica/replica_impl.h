@@ -27,6 +27,8 @@ struct replica {
     struct read_workers *readers[READ_KINDS];
     struct feed_worker *feeds;
     struct lookup_worker lookups;
+    struct keeper_worker keeper;
+    atomic_uint n_followers; /* see replica_follow_logs */
     struct seed_target *seed;
     struct snapshots *snapshots;
     struct seed_shelf *seeds;

@@ -88,13 +88,41 @@ struct wal *replica_log(struct replica *r) {
     return r->wal;
 }
 
-replog_status replica_get(struct replica *r, struct slice key, struct buffer *value, uint64_t *seq,
-                          replog_error *err) {
-    if (!r->store) return error_set(err, REPLOG_UNAVAILABLE, "this member has stopped");
-    if (atomic_load(&r->is_seeding))
-        return error_set(err, REPLOG_UNAVAILABLE,
-                         "the store of this member is being filled: ask another member");
-    replog_status status = r->store->ops->get(r->store, key, value, seq, err);
+struct log_bounds replica_default_bounds(struct replica *r) {
+    struct log_bounds bounds = wal_bounds(r->wal);
+    mutex_lock(&r->view_lock);
+    bounds = log_bounds_join(bounds, r->view.carried, r->view.carried_seq);
+    mutex_unlock(&r->view_lock);
+    return bounds;
+}
+
+void replica_follow_logs(struct replica *r, int change) {
+    atomic_fetch_add(&r->n_followers, (unsigned)change);
+}
+
+replog_status replica_find_store(struct replica *r, struct store **store, replog_error *err) {
+    *store = replica_store(r);
+    if (*store) return REPLOG_OK;
+    (void)error_set(err, REPLOG_UNAVAILABLE, "%s",
+                    r->store ? "the store of this member is being filled: ask another member"
+                             : "this member has stopped");
+    return REPLOG_UNAVAILABLE;
+}
+
+replog_status replica_get(struct replica *r, struct slice log, struct slice key,
+                          struct buffer *value, uint64_t *seq, replog_error *err) {
+    struct store *store;
+    replog_status status = replica_find_store(r, &store, err);
+    if (status == REPLOG_OK) status = history_get_named(store, log, key, value, seq, err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    return status;
+}
+
+replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,
+                                 uint64_t *n, replog_error *err) {
+    struct store *store;
+    replog_status status = replica_find_store(r, &store, err);
+    if (status == REPLOG_OK) status = history_count_from(store, log, seq, n, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
     return status;
 }

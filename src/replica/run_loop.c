@@ -103,6 +103,10 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
     case CORE_FX_LOOKUP:
         lookup_worker_look(parts->lookups, fx);
         break;
+    case CORE_FX_FIND_CUTS:
+    case CORE_FX_GATHER:
+        keeper_worker_start(parts->keeper, fx);
+        break;
     case CORE_FX_APPLY:
         store_worker_apply(parts->store, fx);
         break;
@@ -193,8 +197,10 @@ static void step(struct run_loop *l, struct event *event, uint64_t now_ms, uint6
 
 static void tick(struct run_loop *l) {
     uint64_t up[CORE_MAX_PEERS];
-    struct core_event ev = {
-        .type = CORE_EV_TICK, .now_ms = clock_mono_ms(), .wall_us = clock_wall_us()};
+    struct core_event ev = {.type = CORE_EV_TICK,
+                            .now_ms = clock_mono_ms(),
+                            .wall_us = clock_wall_us(),
+                            .tick.has_followers = atomic_load(l->parts.n_followers) > 0};
     step_core(l, &ev);
     unsigned n_up = streams_tick(l->parts.streams, ev.now_ms, up);
     ev.type = CORE_EV_PEER_UP;

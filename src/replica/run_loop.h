@@ -9,6 +9,7 @@
 
 #include "replica/workers/feed_worker.h"
 #include "replica/workers/inbox.h"
+#include "replica/workers/keeper_worker.h"
 #include "replica/workers/lookup_worker.h"
 #include "replica/replica.h"
 #include "replica/workers/store_worker.h"
@@ -25,6 +26,8 @@ struct run_loop_parts {
     struct store_worker *store;
     struct feed_worker *feeds;
     struct lookup_worker *lookups;
+    struct keeper_worker *keeper;
+    const atomic_uint *n_followers; /* clients that wait for new records of named logs */
     struct seed_target *seed;
     struct streams *streams;
     struct replica_stats *stats;

@@ -4,9 +4,8 @@
  * The meta entries of the store:
  *   "checkpoint"                      the last applied CHECKPOINT: safe_seq, drop_upto (16 bytes)
  *   "config"                          the last applied CONFIG: its seq (8), then config.h
- *   "consumer/" + name                a consumer: next_seq (8), hold_limit_bytes (8), 1 if it holds
- *                                     the log, plus 2 if it was given up (1), and from LEVEL_PROOFS
- *                                     on placed_seq (8) unless it is 0
+ *   "consumer/" + name                a consumer of the default log (consumer_table.h), with a
+ *                                     placed_seq from LEVEL_PROOFS on
  *   "session/" + id (8, big-endian)   a session, in the form of session_stored.c */
 #include "state/apply.h"
 
@@ -16,6 +15,8 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "record/levels.h"
+#include "state/apply_logs.h"
+#include "state/history.h"
 
 #define SESSION_PREFIX   "session/"
 #define CHECKPOINT_ENTRY "checkpoint"
@@ -23,8 +24,6 @@
 #define CONSUMER_PREFIX  "consumer/"
 enum {
     CONSUMER_PREFIX_BYTES = 9,
-    CONSUMER_VALUE_BYTES = 17,
-    CONSUMER_PLACED_BYTES = CONSUMER_VALUE_BYTES + 8,
     SESSION_PREFIX_BYTES = 8,
     SESSION_KEY_BYTES = 16,
     MAX_TOUCHED = 256,
@@ -46,51 +45,19 @@ struct applier {
     uint64_t reader_seq;                      /* the next seq that the reader returns */
     struct blob_slice given[APPLY_MAX_GIVEN]; /* a ring; the first element may already be applied */
     size_t given_head, n_given;
-    /* The next batch for the store. Its keys and values are in `bytes`. The buffer may move while
-     * it grows. Drafts therefore contain offsets, which are converted to pointers when the batch is
-     * complete. */
-    struct draft *drafts;
-    struct store_op *ops;
-    size_t n_ops, capacity;
-    struct buffer bytes;
+    struct store_batch batch;
+    struct log_applier logs;
     uint64_t *touched; /* sessions that this batch changes */
     size_t n_touched, touched_capacity;
     bool checkpoint_touched, config_touched;
     uint64_t checkpoint_seq; /* of the CHECKPOINT record in the batch */
     void (*on_checkpoint)(void *user, uint64_t seq);
     void *user;
+    void (*on_log)(void *user, uint64_t id);
+    void *log_user;
     bool store_failed;
     bool ahead; /* a batch failed: sessions and checkpoint are ahead of the store */
 };
-
-struct part {
-    size_t offset, size_bytes;
-};
-struct draft {
-    enum store_op_type type;
-    uint64_t seq;
-    struct part key, value;
-};
-
-static struct part keep(struct applier *a, const void *data, size_t n) {
-    struct part part = {a->bytes.size_bytes, n};
-    buffer_append(&a->bytes, data, n);
-    return part;
-}
-
-static bool push(struct applier *a, struct draft draft) {
-    if (a->n_ops == a->capacity) {
-        size_t capacity = a->capacity ? 2 * a->capacity : 64;
-        struct draft *drafts = realloc(a->drafts, capacity * sizeof *drafts);
-        if (drafts) a->drafts = drafts;
-        struct store_op *ops = realloc(a->ops, capacity * sizeof *ops);
-        if (ops) a->ops = ops;
-        if (!drafts || !ops) return false;
-        a->capacity = capacity;
-    }
-    a->drafts[a->n_ops++] = draft;
-    return true;
-}
 
 static void session_key(uint64_t session, uint8_t key[SESSION_KEY_BYTES]) {
     memcpy(key, SESSION_PREFIX, SESSION_PREFIX_BYTES);
@@ -121,22 +88,6 @@ static replog_status decode_config(struct slice value, struct apply_config *conf
                          err);
 }
 
-static replog_status load_consumer(struct applier *a, struct slice key, struct slice value,
-                                   replog_error *err) {
-    struct slice name = {key.data + CONSUMER_PREFIX_BYTES, key.size_bytes - CONSUMER_PREFIX_BYTES};
-    struct consumer consumer = {0};
-    bool is_placed = value.size_bytes == CONSUMER_PLACED_BYTES;
-    if (!name_is_valid(name) || (value.size_bytes != CONSUMER_VALUE_BYTES && !is_placed))
-        return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
-    memcpy(consumer.name, name.data, name.size_bytes);
-    consumer.next_seq = get_u64(value.data);
-    consumer.hold_limit_bytes = get_u64(value.data + 8);
-    consumer.holds = value.data[16] & 1;
-    consumer.is_given_up = value.data[16] & 2;
-    if (is_placed) consumer.placed_seq = get_u64(value.data + CONSUMER_VALUE_BYTES);
-    return consumer_table_load(a->consumers, &consumer) ? REPLOG_OK : no_memory(err);
-}
-
 static void load_entry(struct slice key, struct slice value, void *user) {
     struct load *load = user;
     if (load->status != REPLOG_OK) return;
@@ -151,7 +102,9 @@ static void load_entry(struct slice key, struct slice value, void *user) {
         load->status = decode_config(value, &load->a->config, load->err);
     } else if (key.size_bytes > CONSUMER_PREFIX_BYTES &&
                memcmp(key.data, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES) == 0) {
-        load->status = load_consumer(load->a, key, value, load->err);
+        struct slice name = {key.data + CONSUMER_PREFIX_BYTES,
+                             key.size_bytes - CONSUMER_PREFIX_BYTES};
+        load->status = consumer_table_load_stored(load->a->consumers, name, value, load->err);
     }
 }
 
@@ -167,7 +120,16 @@ void apply_find_config(struct store *store, struct apply_config *config) {
         config->config.n_members = 0;
 }
 
-/* Loads sessions, consumers and checkpoint from the store. */
+static replog_status load_logs(struct applier *a, replog_error *err) {
+    struct log_table *table = log_table_new();
+    replog_status status = table ? REPLOG_OK : no_memory(err);
+    if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, table, err);
+    log_table_free(status == REPLOG_OK ? a->logs.table : table);
+    if (status == REPLOG_OK) a->logs.table = table;
+    return status;
+}
+
+/* Loads sessions, consumers, checkpoint and logs from the store. */
 static replog_status load_meta(struct applier *a, replog_error *err) {
     struct session_table *before = a->sessions;
     struct consumer_table *consumers = a->consumers;
@@ -183,6 +145,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
     if (status == REPLOG_OK && a->applied > 0)
         status = a->store->ops->meta_each(a->store, load_entry, &load, err);
     if (status == REPLOG_OK) status = load.status;
+    if (status == REPLOG_OK) status = load_logs(a, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {
         session_table_free(a->sessions);
@@ -213,8 +176,7 @@ static void evicted(uint64_t session, void *user) {
     struct applier *a = user;
     uint8_t key[SESSION_KEY_BYTES];
     session_key(session, key);
-    struct draft op = {.type = STORE_META_DELETE, .key = keep(a, key, sizeof key)};
-    if (!push(a, op)) a->bytes.failed = true;
+    buffer_append(store_batch_key(&a->batch, STORE_META_DELETE, 0), key, sizeof key);
 }
 
 static replog_status apply_config_record(struct applier *a, struct slice value, replog_error *err) {
@@ -230,19 +192,14 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
 }
 
 /* Writes a consumer to the batch, or deletes it. */
-static bool push_consumer(struct applier *a, const struct consumer *c, bool is_deleted) {
-    struct draft op = {.type = is_deleted ? STORE_META_DELETE : STORE_META_PUT};
-    op.key = keep(a, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES);
-    op.key.size_bytes += keep(a, c->name, strlen(c->name)).size_bytes;
-    if (!is_deleted) {
-        uint8_t value[CONSUMER_PLACED_BYTES];
-        put_u64(value, c->next_seq);
-        put_u64(value + 8, c->hold_limit_bytes);
-        value[16] = (uint8_t)(c->holds + 2 * c->is_given_up);
-        put_u64(value + CONSUMER_VALUE_BYTES, c->placed_seq);
-        op.value = keep(a, value, c->placed_seq ? CONSUMER_PLACED_BYTES : CONSUMER_VALUE_BYTES);
-    }
-    return push(a, op);
+static void push_consumer(struct applier *a, const struct consumer *c, bool is_deleted) {
+    uint8_t value[CONSUMER_STORED_BYTES];
+    struct buffer *key =
+        store_batch_key(&a->batch, is_deleted ? STORE_META_DELETE : STORE_META_PUT, 0);
+    buffer_append(key, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES);
+    buffer_append(key, c->name, strlen(c->name));
+    if (!is_deleted)
+        buffer_append(store_batch_value(&a->batch), value, consumer_encode_stored(c, value));
 }
 
 static replog_status apply_consumer_record(struct applier *a, uint64_t seq, struct slice value,
@@ -254,8 +211,8 @@ static replog_status apply_consumer_record(struct applier *a, uint64_t seq, stru
     record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS ? seq : 0;
     enum consumer_verdict verdict = consumer_table_apply(a->consumers, &record, &result);
     if (verdict == CONSUMER_NO_MEMORY) return no_memory(err);
-    if (verdict != CONSUMER_DONE) return REPLOG_OK;
-    return push_consumer(a, &result, record.change == CONSUMER_DELETE) ? REPLOG_OK : no_memory(err);
+    if (verdict == CONSUMER_DONE) push_consumer(a, &result, record.change == CONSUMER_DELETE);
+    return REPLOG_OK;
 }
 
 static replog_status apply_checkpoint_record(struct applier *a, struct slice value,
@@ -266,33 +223,28 @@ static replog_status apply_checkpoint_record(struct applier *a, struct slice val
 }
 
 static replog_status apply_record(struct applier *a, const replog_record *r, replog_error *err) {
-    struct draft op = {.seq = r->seq};
+    struct slice value = {r->value, r->value_bytes};
     switch (r->op) {
     case REPLOG_OP_PUT:
     case REPLOG_OP_DELETE:
         if (r->key_bytes == 0) return REPLOG_OK;
-        op.type = r->op == REPLOG_OP_PUT ? STORE_PUT : STORE_DELETE;
-        op.key = keep(a, r->key, r->key_bytes);
-        op.value = keep(a, r->value, r->value_bytes);
-        return push(a, op) ? REPLOG_OK : no_memory(err);
+        store_batch_add(&a->batch, r->op == REPLOG_OP_PUT ? STORE_PUT : STORE_DELETE, r->seq,
+                        (struct slice){r->key, r->key_bytes}, value);
+        return REPLOG_OK;
     case REPLOG_OP_CHECKPOINT:
         a->checkpoint_touched = true;
         a->checkpoint_seq = r->seq;
-        return apply_checkpoint_record(a, (struct slice){r->value, r->value_bytes}, err);
+        return apply_checkpoint_record(a, value, err);
     case REPLOG_OP_CONSUMER:
-        return apply_consumer_record(a, r->seq, (struct slice){r->value, r->value_bytes}, err);
+        return apply_consumer_record(a, r->seq, value, err);
     case REPLOG_OP_CONFIG:
         a->config_touched = true;
         a->config.seq = r->seq;
-        return apply_config_record(a, (struct slice){r->value, r->value_bytes}, err);
+        return apply_config_record(a, value, err);
     default:
 #ifdef REPLOG_TEST_LEVEL
-        if (r->op == (replog_op)LEVEL_TEST_OP) {
-            op.type = STORE_META_PUT;
-            op.key = keep(a, "test", 4);
-            op.value = keep(a, r->value, r->value_bytes);
-            return push(a, op) ? REPLOG_OK : no_memory(err);
-        }
+        if (r->op == (replog_op)LEVEL_TEST_OP)
+            store_batch_add(&a->batch, STORE_META_PUT, r->seq, slice_of_text("test"), value);
 #endif
         return REPLOG_OK;
     }
@@ -315,21 +267,23 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
                                  const uint8_t *bytes, replog_error *err) {
     struct rejected_record rejected;
     bool is_rejected = false;
-    if (h->flags & (BLOCK_KEYED | BLOCK_CONTROL)) {
+    bool is_named = h->flags & BLOCK_LOG;
+    replog_status status = is_named ? apply_logs_block(&a->logs, h, bytes, err) : REPLOG_OK;
+    if (h->flags & (is_named ? BLOCK_CONTROL : BLOCK_KEYED | BLOCK_CONTROL)) {
         struct block_walk walk = {0};
         replog_record record;
-        while (block_next(bytes, h, &walk, &record)) {
+        while (status == REPLOG_OK && block_next(bytes, h, &walk, &record)) {
             struct slice value = {record.value, record.value_bytes};
-            replog_status status = record.op == REPLOG_OP_SESSION
-                                       ? apply_session_record(a, &record, err)
-                                       : apply_record(a, &record, err);
-            if (record.op == REPLOG_OP_REJECTED && status == REPLOG_OK) {
+            is_rejected |= record.op == REPLOG_OP_REJECTED;
+            if (record.op == REPLOG_OP_SESSION)
+                status = apply_session_record(a, &record, err);
+            else if (record.op == REPLOG_OP_REJECTED)
                 status = rejected_record_decode(value, &rejected, err);
-                is_rejected = true;
-            }
-            if (status != REPLOG_OK) return status;
+            else if (!is_named)
+                status = apply_record(a, &record, err);
         }
     }
+    if (status != REPLOG_OK) return status;
     if (h->session == 0) return REPLOG_OK;
     if (session_append(a->sessions, h, is_rejected ? &rejected : NULL) != REPLOG_OK ||
         !touch(a, h->session))
@@ -342,58 +296,42 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
 
 /* Empties the batch. After an error, the batch is built again from the log. */
 static void drop_batch(struct applier *a) {
-    a->n_ops = 0;
     a->n_touched = 0;
     a->checkpoint_touched = a->config_touched = false;
-    buffer_clear(&a->bytes);
-    a->bytes.failed = false;
+    store_batch_clear(&a->batch);
+    apply_logs_clear(&a->logs);
 }
 
-static bool add_config(struct applier *a) {
-    struct draft op = {.type = STORE_META_PUT};
-    op.key = keep(a, CONFIG_ENTRY, sizeof CONFIG_ENTRY - 1);
-    size_t start = a->bytes.size_bytes;
-    buffer_u64(&a->bytes, a->config.seq);
-    config_encode(&a->config.config, &a->bytes);
-    op.value = (struct part){start, a->bytes.size_bytes - start};
-    return push(a, op);
+/* Begins a meta entry, and returns the buffer for its value. */
+static struct buffer *add_meta(struct applier *a, const void *key, size_t key_bytes) {
+    buffer_append(store_batch_key(&a->batch, STORE_META_PUT, 0), key, key_bytes);
+    return store_batch_value(&a->batch);
 }
 
 static replog_status write_batch(struct applier *a, uint64_t applied, replog_error *err) {
-    replog_status status = REPLOG_OK;
     for (size_t i = 0; i < a->n_touched; i++) {
         uint8_t key[SESSION_KEY_BYTES];
         session_key(a->touched[i], key);
-        struct draft op = {.type = STORE_META_PUT, .key = keep(a, key, sizeof key)};
-        size_t start = a->bytes.size_bytes;
-        if (!session_encode(a->sessions, a->touched[i], &a->bytes))
-            continue; /* evicted by a later block */
-        op.value = (struct part){start, a->bytes.size_bytes - start};
-        if (!push(a, op)) status = no_memory(err);
+        if (!session_encode(a->sessions, a->touched[i], add_meta(a, key, sizeof key)))
+            store_batch_undo(&a->batch); /* evicted by a later block */
     }
     if (a->checkpoint_touched) {
         uint8_t value[16];
         checkpoint_encode(&a->checkpoint, value);
-        struct draft op = {.type = STORE_META_PUT};
-        op.key = keep(a, CHECKPOINT_ENTRY, sizeof CHECKPOINT_ENTRY - 1);
-        op.value = keep(a, value, sizeof value);
-        if (!push(a, op)) status = no_memory(err);
+        buffer_append(add_meta(a, CHECKPOINT_ENTRY, sizeof CHECKPOINT_ENTRY - 1), value,
+                      sizeof value);
     }
-    if (a->config_touched && !add_config(a)) status = no_memory(err);
-    if (a->bytes.failed) status = no_memory(err);
-    if (status == REPLOG_OK) {
-        for (size_t i = 0; i < a->n_ops; i++) {
-            const struct draft *d = &a->drafts[i];
-            a->ops[i] =
-                (struct store_op){.type = d->type,
-                                  .seq = d->seq,
-                                  .key = {a->bytes.data + d->key.offset, d->key.size_bytes},
-                                  .value = {a->bytes.data + d->value.offset, d->value.size_bytes}};
-        }
-        status = a->store->ops->write(a->store, a->ops, a->n_ops, applied, err);
+    if (a->config_touched) {
+        struct buffer *value = add_meta(a, CONFIG_ENTRY, sizeof CONFIG_ENTRY - 1);
+        buffer_u64(value, a->config.seq);
+        config_encode(&a->config.config, value);
     }
+    apply_logs_finish(&a->logs);
+    replog_status status = store_batch_write(&a->batch, a->store, applied, err);
     a->store_failed = status != REPLOG_OK;
     if (status == REPLOG_OK) a->applied = applied;
+    for (size_t i = 0; status == REPLOG_OK && a->on_log && i < a->logs.n_touched; i++)
+        a->on_log(a->log_user, a->logs.touched[i].id);
     a->ahead = status != REPLOG_OK;
     drop_batch(a);
     return status;
@@ -465,7 +403,7 @@ static replog_status next_block(struct applier *a, uint64_t seq, uint64_t upto,
 }
 
 static bool batch_full(const struct applier *a) {
-    return a->n_touched >= MAX_TOUCHED - 1 || a->bytes.size_bytes >= BATCH_BYTES;
+    return a->n_touched >= MAX_TOUCHED - 1 || a->batch.bytes.size_bytes >= BATCH_BYTES;
 }
 
 replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
@@ -493,7 +431,7 @@ replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint
         }
         reached = block_last_seq(&h);
         done_bytes += h.length;
-        if (h.flags & BLOCK_KEYED) a->cost += apply_cost_of(h.n_records, h.length);
+        a->cost += apply_cost_of(h.flags, h.n_records, h.length);
     }
     bool is_checkpoint = a->checkpoint_touched;
     status = reached > a->applied ? write_batch(a, reached, err) : REPLOG_OK;
@@ -509,6 +447,11 @@ out:
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user) {
     a->on_checkpoint = fn;
     a->user = user;
+}
+
+void apply_on_log(struct applier *a, void (*fn)(void *user, uint64_t id), void *user) {
+    a->on_log = fn;
+    a->log_user = user;
 }
 
 replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err) {
@@ -563,6 +506,7 @@ replog_status apply_open(struct wal *wal, struct store *store, size_t max_sessio
     a->wal = wal;
     a->store = store;
     a->max_sessions = max_sessions;
+    a->logs.batch = &a->batch;
     a->applied = store->ops->applied(store);
     uint64_t tail = wal_tail(wal).seq;
     /* The store lacks records before the log. It has to be filled again (seeding.c), and its
@@ -599,9 +543,10 @@ struct apply_state *apply_copy_state(const struct applier *a) {
     state->seq = a->applied;
     state->sessions = session_table_copy(a->sessions);
     state->consumers = consumer_table_copy(a->consumers);
+    state->logs = log_table_copy(a->logs.table);
     state->checkpoint = a->checkpoint;
     state->config = a->config;
-    if (state->sessions && state->consumers) return state;
+    if (state->sessions && state->consumers && state->logs) return state;
     apply_state_free(state);
     return NULL;
 }
@@ -610,6 +555,7 @@ void apply_state_free(struct apply_state *state) {
     if (!state) return;
     session_table_free(state->sessions);
     consumer_table_free(state->consumers);
+    log_table_free(state->logs);
     free(state);
 }
 
@@ -620,9 +566,9 @@ void apply_close(struct applier *a) {
     session_table_free(a->sessions);
     consumer_table_free(a->consumers);
     free(a->touched);
-    free(a->drafts);
-    free(a->ops);
-    buffer_free(&a->bytes);
+    log_table_free(a->logs.table);
+    free(a->logs.touched);
+    store_batch_free(&a->batch);
     free(a);
 }
 
@@ -646,6 +592,9 @@ const struct consumer_table *apply_consumers(const struct applier *a) {
     return a->consumers;
 }
 
+const struct log_table *apply_logs(const struct applier *a) {
+    return a->logs.table;
+}
 struct checkpoint_record apply_checkpoint(const struct applier *a) {
     return a->checkpoint;
 }

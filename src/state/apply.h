@@ -1,4 +1,4 @@
-/* apply.h: applies committed blocks to the store. Sessions, consumers, the last CHECKPOINT and the
+/* apply.h: applies committed blocks to the store. Sessions, consumers, logs, the last CHECKPOINT and the
  * applied seq are written in the same atomic batch as the data.
  *
  * Used by one thread at a time. */
@@ -7,6 +7,7 @@
 
 #include "wire/peer.h"
 #include "state/consumer_table.h"
+#include "state/log_table.h"
 #include "state/session.h"
 #include "state/window.h"
 #include "store/store.h"
@@ -38,6 +39,8 @@ replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint
 /* Calls fn(user, seq) each time when the applied seq is that of a CHECKPOINT record. Every member
  * ends a step there, and its store is then equal to that of the others. */
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
+/* Calls fn(user, id) after each write that has changed or deleted the named log with that id. */
+void apply_on_log(struct applier *a, void (*fn)(void *user, uint64_t id), void *user);
 /* Flushes the store, and sets *checkpoint to the seq up to which it is durable. */
 replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err);
 /* Starts or continues a flush up to `seq` in the background, and sets *is_durable once it is
@@ -51,11 +54,13 @@ bool apply_store_failed(const struct applier *a);
 uint64_t apply_seq(const struct applier *a);
 /* Returns the bytes of log applied since apply_open. */
 uint64_t apply_bytes(const struct applier *a);
-/* Estimates the work of the store for a block with keys, in the unit of one byte of a value. */
-static inline uint64_t apply_cost_of(uint32_t n_records, uint64_t size_bytes) {
-    return 256 * (uint64_t)n_records + size_bytes;
+/* Estimates the work of the store for a block, in the unit of one byte of a value. It is 0 for one
+ * of the default log without keys. */
+static inline uint64_t apply_cost_of(uint16_t flags, uint32_t n_records, uint64_t size_bytes) {
+    uint64_t for_keys = flags & BLOCK_KEYED ? 256 * (uint64_t)n_records + size_bytes : 0;
+    return flags & BLOCK_LOG ? for_keys + 256 + size_bytes : for_keys;
 }
-/* Returns the cost of the blocks with keys that were applied since apply_open. */
+/* Returns the cost of the blocks that were applied since apply_open. */
 uint64_t apply_cost(const struct applier *a);
 /* Returns the part of apply_bytes that was read from disk, because the blocks were not passed in
  * memory. */
@@ -63,6 +68,7 @@ uint64_t apply_read_bytes(const struct applier *a);
 /* Return the state at the applied seq, for the core when it is opened. */
 const struct session_table *apply_sessions(const struct applier *a);
 const struct consumer_table *apply_consumers(const struct applier *a);
+const struct log_table *apply_logs(const struct applier *a);
 struct checkpoint_record apply_checkpoint(const struct applier *a);
 /* The last CONFIG that was applied, and its seq. n_members is 0 if there was none, or if a version
  * up to 0.2 applied it, which did not keep it. */
@@ -82,6 +88,7 @@ struct apply_state {
     uint64_t seq;
     struct session_table *sessions;
     struct consumer_table *consumers;
+    struct log_table *logs;
     struct checkpoint_record checkpoint;
     struct apply_config config;
 };

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/error.h"
 
 struct consumer_table {
     struct consumer *items;
@@ -21,9 +22,9 @@ struct consumer_table *consumer_table_copy(const struct consumer_table *t) {
     struct consumer_table *copy = consumer_table_new();
     if (!copy) return NULL;
     *copy = *t;
-    copy->capacity = t->n ? t->n : 1;
-    copy->items = malloc(copy->capacity * sizeof *copy->items);
-    if (!copy->items) {
+    copy->capacity = t->n;
+    copy->items = t->n ? malloc(t->n * sizeof *copy->items) : NULL;
+    if (t->n && !copy->items) {
         free(copy);
         return NULL;
     }
@@ -157,4 +158,31 @@ const struct consumer *consumer_table_at(const struct consumer_table *t, size_t 
 
 const struct consumer *consumer_table_find(const struct consumer_table *t, const char *name) {
     return find(t, name);
+}
+
+/* ---- In the store */
+
+enum { UNPLACED_BYTES = CONSUMER_STORED_BYTES - 8 };
+
+size_t consumer_encode_stored(const struct consumer *c, uint8_t out[CONSUMER_STORED_BYTES]) {
+    put_u64(out, c->next_seq);
+    put_u64(out + 8, c->hold_limit_bytes);
+    out[16] = (uint8_t)(c->holds + 2 * c->is_given_up);
+    put_u64(out + UNPLACED_BYTES, c->placed_seq);
+    return c->placed_seq ? CONSUMER_STORED_BYTES : UNPLACED_BYTES;
+}
+
+replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,
+                                         struct slice value, replog_error *err) {
+    struct consumer consumer = {0};
+    bool is_placed = value.size_bytes == CONSUMER_STORED_BYTES;
+    if (!name_is_valid(name) || (value.size_bytes != UNPLACED_BYTES && !is_placed))
+        return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
+    memcpy(consumer.name, name.data, name.size_bytes);
+    consumer.next_seq = get_u64(value.data);
+    consumer.hold_limit_bytes = get_u64(value.data + 8);
+    consumer.holds = value.data[16] & 1;
+    consumer.is_given_up = value.data[16] & 2;
+    if (is_placed) consumer.placed_seq = get_u64(value.data + UNPLACED_BYTES);
+    return consumer_table_load(t, &consumer) ? REPLOG_OK : error_no_memory(err, "a consumer");
 }

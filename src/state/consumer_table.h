@@ -1,4 +1,4 @@
-/* consumer_table.h: the consumers of a cluster, and how far the log may be dropped with regard to
+/* consumer_table.h: the consumers of a log, and how far the log may be dropped with regard to
  * them. CONSUMER and CHECKPOINT records change the table, and nothing else does. So it is the same
  * on every member after the same record.
  *
@@ -27,6 +27,8 @@ enum consumer_verdict {
     CONSUMER_UNKNOWN,    /* there is no such consumer */
     CONSUMER_IS_DROPPED, /* the log no longer has next_seq */
     CONSUMER_TOO_MANY,   /* there are REPLOG_MAX_NAMES */
+    CONSUMER_LOGS_FULL,  /* the named logs have REPLOG_MAX_LOG_CONSUMERS; only from log_table.h */
+    CONSUMER_NO_LOG,     /* its named log does not exist; likewise */
     CONSUMER_NO_MEMORY   /* the table is unchanged, and differs from that of other members */
 };
 /* Applies a CONSUMER record. Sets *result to the consumer after it; after DELETE, to the deleted
@@ -39,6 +41,15 @@ void consumer_table_checkpoint(struct consumer_table *t,
                                const struct checkpoint_record *checkpoint);
 /* Adds a consumer from the store. Returns false if out of memory. */
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
+
+/* The form in the store: next_seq (8), hold_limit_bytes (8), 1 if it holds the log, plus 2 if it was
+ * given up (1), and placed_seq (8) unless it is 0. */
+enum { CONSUMER_STORED_BYTES = 25 };
+/* Returns the size that it has written. */
+size_t consumer_encode_stored(const struct consumer *consumer, uint8_t out[CONSUMER_STORED_BYTES]);
+/* Decodes a consumer and adds it. DATA_LOSS: the entry is malformed. */
+replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,
+                                         struct slice value, replog_error *err);
 
 /* Returns true if truncation up to `upto` has to wait for the consumer. */
 static inline bool consumer_holds_below(const struct consumer *c, uint64_t upto) {

@@ -1,5 +1,5 @@
 /* store.h: the state built by applying committed records: keys with their latest values, the
- * applied seq, and meta entries (the replica's own state). README.md gives an overview.
+ * applied seq, the entries of named logs, and meta entries (the replica's own state). README.md gives an overview.
  *
  * One thread calls `write`. All other functions may be called by any thread, at any time between
  * open and close. Callbacks must not call the store. */
@@ -18,7 +18,13 @@ enum store_op_type {
     STORE_DELETE,
     STORE_META_PUT,
     STORE_META_DELETE,
-    STORE_CLEAR /* deletes all keys and meta entries */
+    STORE_CLEAR, /* deletes all entries of all kinds */
+    /* The entries of named logs (state/history.h). They have a seq, like user keys. */
+    STORE_LOG_PUT,
+    STORE_LOG_DELETE,
+    /* Deletes those from `key` up to `value`, which is excluded. `seq` is about their size in
+     * bytes; UINT64_MAX: unknown. Ranges should not overlap, because that slows reads. */
+    STORE_LOG_DELETE_RANGE
 };
 struct store_op {
     enum store_op_type type;
@@ -30,6 +36,7 @@ struct store_op {
 struct store_range {
     struct slice from, to; /* `to` is excluded; empty: no end */
     bool is_reversed;      /* the last key comes first */
+    bool is_of_logs;       /* entries of named logs instead of user keys */
 };
 
 struct store_ops {
@@ -41,6 +48,9 @@ struct store_ops {
      * record that wrote it in *seq. NOT_FOUND: no such key. */
     replog_status (*get)(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                          replog_error *err);
+    /* Does the same for an entry of the named logs. */
+    replog_status (*get_log)(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
+                             replog_error *err);
     /* Calls fn for each meta entry, in key order. */
     replog_status (*meta_each)(struct store *s,
                                void (*fn)(struct slice key, struct slice value, void *user),
@@ -63,12 +73,12 @@ struct store_ops {
                                      void *user),
                           void *user, replog_error *err);
     /* Begins to read the user keys of a range as of one moment, in key order. If `range` is NULL,
-     * reads all user keys, and then all meta entries. Sets *applied_seq to the applied seq of that
+     * reads all user keys, the entries of named logs, and all meta entries. Sets *applied_seq to the applied seq of that
      * moment. Writes do not disturb a scan, but a long one holds disk space. Used by one thread at
      * a time. */
     replog_status (*scan_open)(struct store *s, const struct store_range *range,
                                struct store_scan **scan, uint64_t *applied_seq, replog_error *err);
-    /* Sets *entry to the next entry, as a STORE_PUT or STORE_META_PUT that is valid until the next
+    /* Sets *entry to the next entry, as one of the three kinds of PUT, that is valid until the next
      * call. NOT_FOUND: there are no more, without an error text. */
     replog_status (*scan_next)(struct store_scan *scan, struct store_op *entry, replog_error *err);
     /* Makes a scan of everything continue after an entry that it has returned. Uses only its type

@@ -1,7 +1,8 @@
-/* The store in RocksDB. Its only column family holds three kinds of keys:
+/* The store in RocksDB. Its only column family holds four kinds of keys:
  *
  *   'a'        the applied seq (8 bytes, little-endian)
  *   'd' KEY    a user key: seq of the record that wrote it (8 bytes), value
+ *   'l' KEY    an entry of the named logs, with a seq like a user key
  *   'm' KEY    a meta entry
  *
  * RocksDB's own write-ahead log is disabled. After a crash the store has the state of the last
@@ -22,6 +23,7 @@
 
 enum {
     PREFIX_USER = 'd',
+    PREFIX_LOG = 'l',
     PREFIX_META = 'm',
     SEQ_BYTES = 8,
     DEFAULT_WRITE_BUFFER_BYTES = 16 << 20,
@@ -43,18 +45,29 @@ enum {
 static const char applied_key[1] = {'a'};
 
 /* ---- Writing */
+static char prefix_of(enum store_op_type type) {
+    if (type == STORE_PUT || type == STORE_DELETE) return PREFIX_USER;
+    return type == STORE_META_PUT || type == STORE_META_DELETE ? PREFIX_META : PREFIX_LOG;
+}
+
 static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
     if (op->type == STORE_CLEAR) { /* everything but the applied seq */
         const char first = PREFIX_USER, end = PREFIX_META + 1;
         rocksdb_writebatch_delete_range(batch, &first, 1, &end, 1);
         return;
     }
-    bool meta = op->type == STORE_META_PUT || op->type == STORE_META_DELETE;
-    const char prefix = meta ? PREFIX_META : PREFIX_USER;
+    const char prefix = prefix_of(op->type);
+    bool meta = prefix == PREFIX_META;
     const char *key[2] = {&prefix, (const char *)op->key.data};
     size_t key_bytes[2] = {1, op->key.size_bytes};
     int key_parts = op->key.size_bytes ? 2 : 1;
-    if (op->type == STORE_DELETE || op->type == STORE_META_DELETE) {
+    if (op->type == STORE_LOG_DELETE_RANGE) {
+        const char *end[2] = {&prefix, (const char *)op->value.data};
+        size_t end_bytes[2] = {1, op->value.size_bytes};
+        rocksdb_writebatch_delete_rangev(batch, 2, key, key_bytes, end, end_bytes);
+        return;
+    }
+    if (op->type == STORE_DELETE || op->type == STORE_META_DELETE || op->type == STORE_LOG_DELETE) {
         rocksdb_writebatch_deletev(batch, key_parts, key, key_bytes);
         return;
     }
@@ -141,13 +154,12 @@ static replog_status read_value(const char *bytes, size_t size_bytes, struct buf
     return REPLOG_OK;
 }
 
-static replog_status rocks_get(struct store *s, struct slice key, struct buffer *value,
-                               uint64_t *seq, replog_error *err) {
-    struct store_rocksdb *r = rocks_of(s);
+static replog_status get(struct store_rocksdb *r, char prefix, struct slice key,
+                         struct buffer *value, uint64_t *seq, replog_error *err) {
     char small[SMALL_KEY_BYTES], *prefixed = small;
     if (key.size_bytes >= sizeof small) prefixed = malloc(key.size_bytes + 1);
     if (!prefixed) return error_no_memory(err, "a key of %zu bytes", key.size_bytes);
-    prefixed[0] = PREFIX_USER;
+    prefixed[0] = prefix;
     if (key.size_bytes) memcpy(prefixed + 1, key.data, key.size_bytes);
     char *text = NULL;
     rocksdb_pinnableslice_t *found =
@@ -160,6 +172,16 @@ static replog_status rocks_get(struct store *s, struct slice key, struct buffer 
     replog_status status = read_value(bytes, size_bytes, value, seq, err);
     rocksdb_pinnableslice_destroy(found);
     return status;
+}
+
+static replog_status rocks_get(struct store *s, struct slice key, struct buffer *value,
+                               uint64_t *seq, replog_error *err) {
+    return get(rocks_of(s), PREFIX_USER, key, value, seq, err);
+}
+
+static replog_status rocks_get_log(struct store *s, struct slice key, struct buffer *value,
+                                   uint64_t *seq, replog_error *err) {
+    return get(rocks_of(s), PREFIX_LOG, key, value, seq, err);
 }
 
 typedef replog_status (*entry_fn)(struct slice key, struct slice value, void *user,
@@ -246,9 +268,8 @@ static void put_bound(char *bound, char prefix, struct slice key) {
 /* Returns a scan without an iterator. Returns NULL if out of memory. */
 static struct store_scan *scan_new(const struct store_range *range) {
     static const struct store_range all;
-    char end_prefix = !range                 ? PREFIX_META + 1
-                      : range->to.size_bytes ? PREFIX_USER
-                                             : PREFIX_USER + 1;
+    char prefix = range && range->is_of_logs ? PREFIX_LOG : PREFIX_USER;
+    char end_prefix = (char)(!range ? PREFIX_META + 1 : prefix + !range->to.size_bytes);
     if (!range) range = &all;
     struct store_scan *scan =
         calloc(1, sizeof *scan + range->from.size_bytes + range->to.size_bytes + 2);
@@ -256,7 +277,7 @@ static struct store_scan *scan_new(const struct store_range *range) {
     scan->is_reversed = range->is_reversed;
     scan->first_bytes = range->from.size_bytes + 1;
     scan->end_bytes = range->to.size_bytes + 1;
-    put_bound(scan->bounds, PREFIX_USER, range->from);
+    put_bound(scan->bounds, prefix, range->from);
     put_bound(scan->bounds + scan->first_bytes, end_prefix, range->to);
     scan->options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_fill_cache(scan->options, 0);
@@ -331,7 +352,9 @@ static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *e
         return error_set(err, REPLOG_DATA_LOSS,
                          "store: entry of %zu bytes is too short for its seq", value_bytes);
     size_t skip = is_meta ? 0 : SEQ_BYTES;
-    *entry = (struct store_op){.type = is_meta ? STORE_META_PUT : STORE_PUT,
+    *entry = (struct store_op){.type = is_meta                ? STORE_META_PUT
+                                       : key[0] == PREFIX_LOG ? STORE_LOG_PUT
+                                                              : STORE_PUT,
                                .seq = is_meta ? 0 : get_u64(value),
                                .key = {key + 1, key_bytes - 1},
                                .value = {value + skip, value_bytes - skip}};
@@ -343,7 +366,7 @@ static replog_status rocks_scan_rewind(struct store_scan *scan, const struct sto
     size_t key_bytes = last->key.size_bytes + 1, found_bytes = 0;
     char *key = malloc(key_bytes), *text = NULL;
     if (!key) return error_no_memory(err, "a key of %zu bytes", key_bytes);
-    put_bound(key, last->type == STORE_META_PUT ? PREFIX_META : PREFIX_USER, last->key);
+    put_bound(key, prefix_of(last->type), last->key);
     rocksdb_iter_seek(scan->iterator, key, key_bytes);
     scan->is_started = rocksdb_iter_valid(scan->iterator);
     const char *found = scan->is_started ? rocksdb_iter_key(scan->iterator, &found_bytes) : NULL;
@@ -507,6 +530,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     static const struct store_ops ops = {
         .write = rocks_write,
         .get = rocks_get,
+        .get_log = rocks_get_log,
         .meta_each = rocks_meta_each,
         .flush = rocks_flush,
         .poll_flush = rocks_poll_flush,

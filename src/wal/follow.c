@@ -47,6 +47,7 @@ static replog_status apply_extension(struct wal *wal, struct extension *e, replo
     segment->data_end = e->segment.data_end;
     segment->write_end = e->segment.write_end;
     segment->last_us = e->segment.last_us;
+    segment->mix = e->segment.mix;
     segment->file_bytes = e->segment.file_bytes;
     wal->index = e->index;
     wal->torn_bytes = e->rescan.torn_bytes;

@@ -278,6 +278,7 @@ static bool use_seal(struct opening *o, struct wal_segment *segment, const struc
     segment->data_end = seal.data_end;
     segment->write_end = page_align(seal.data_end);
     segment->last_us = seal.last_us;
+    segment->mix = seal.mix;
     segment->sealed = true;
     return true;
 }

@@ -47,6 +47,7 @@ static replog_status read_group(struct rescan *rescan, struct scan *scan, bool *
                                 replog_error *err) {
     struct wal_pos before = scan->pos;
     uint64_t block_end = scan->group_offset, last_us = 0;
+    struct segment_mix mix = rescan->segment->mix;
     for (;;) {
         struct block_header header;
         const uint8_t *bytes;
@@ -57,11 +58,13 @@ static replog_status read_group(struct rescan *rescan, struct scan *scan, bool *
         if (status) return status;
         block_end = at + header.length;
         last_us = header.timestamp_us;
+        segment_mix_add(&mix, &header, bytes);
         if (rescan->target && scan->pos.seq >= rescan->target->seq) {
             *reached = true;
             break;
         }
     }
+    rescan->segment->mix = mix;
     note_group(rescan, scan, &before, block_end, last_us);
     return REPLOG_OK;
 }
@@ -144,6 +147,7 @@ static void rescan_begin(struct wal *wal, struct rescan *rescan, struct scan *sc
         segment->last = segment->header.prev;
         segment->data_end = segment->write_end = SEGMENT_DATA_OFFSET;
         segment->last_us = segment->header.first_us;
+        segment->mix = (struct segment_mix){0};
         rescan->marked = segment->header.prev;
         rescan->rewrite_from = SEGMENT_DATA_OFFSET;
         rescan->group = (struct group_header){0};

@@ -63,6 +63,7 @@ replog_status wal_repair_begin(struct wal *wal, uint64_t seq, struct wal_repair 
     if (is_sealed) {
         r->segment.header = damaged->header;
         r->segment.last_us = damaged->last_us;
+        r->segment.mix = damaged->mix;
         r->from = damaged->header.prev.seq < base.seq ? base : damaged->header.prev;
         r->to = damaged->last;
     }

@@ -5,10 +5,11 @@
 #include "base/hash.h"
 
 enum { SEAL_HEADER_BYTES = 88, ENTRY_BYTES = 8, RUN_BYTES = 12, RUNS_INCOMPLETE = 1 };
+enum { AT_MIX = SEGMENT_SEAL_BYTES - 32 };
 
 _Static_assert(SEAL_HEADER_BYTES + SEGMENT_MAX_ENTRIES * ENTRY_BYTES +
                        SEGMENT_MAX_RUNS * RUN_BYTES <=
-                   SEGMENT_SEAL_BYTES,
+                   AT_MIX,
                "a full seal fits its slot");
 
 static const uint8_t header_magic[4] = {'R', 'L', 'S', '1'};
@@ -130,6 +131,12 @@ void segment_seal_encode(const struct segment_header *header, const struct segme
     put_u32(slot + 72, n_entries);
     put_u32(slot + 76, n_runs);
     put_u64(slot + 80, index->stride_bytes);
+    if (segment_is_mixed(&seal->mix)) {
+        put_u64(slot + AT_MIX, seal->mix.own_bytes);
+        put_u64(slot + AT_MIX + 8, seal->mix.named_bytes);
+        put_u64(slot + AT_MIX + 16, seal->mix.carried_bytes);
+        put_u64(slot + AT_MIX + 24, seal->mix.data_seq);
+    }
     put_u64(slot, hash64(slot + 8, SEGMENT_SEAL_BYTES - 8));
 }
 
@@ -173,6 +180,8 @@ bool segment_seal_decode(const uint8_t slot[SEGMENT_SEAL_BYTES],
                              .last_us = get_u64(slot + 64),
                              .runs_incomplete = get_u16(slot + 14) & RUNS_INCOMPLETE,
                              .n_runs = get_u32(slot + 76)};
+    s.mix = (struct segment_mix){get_u64(slot + AT_MIX), get_u64(slot + AT_MIX + 8),
+                                 get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24)};
     uint32_t n_entries = get_u32(slot + 72);
     if (n_entries > SEGMENT_MAX_ENTRIES || s.n_runs > SEGMENT_MAX_RUNS) return false;
     if (s.data_end < SEGMENT_DATA_OFFSET || s.last.seq + 1 < header->first_seq) return false;

@@ -42,6 +42,7 @@
  *    88        index entries. Each: first seq of a group (4), offset of the group in the file (4)
  *              term runs. Each: term (8), first seq of the run (4)
  *              zeros
+ * 28640    32  struct segment_mix, if a block has BLOCK_LOG; else zeros
  * First seqs in entries and runs are relative to the first seq of the segment.
  *
  * A seal is valid if its hash is correct, if it contains the number of this segment and the hash of
@@ -87,7 +88,29 @@ void index_add(struct segment_index *index, uint64_t seq_delta, uint64_t offset)
 /* Returns the offset of the last group in the index that begins at or below seq_delta. */
 uint64_t index_find(const struct segment_index *index, uint64_t seq_delta);
 
+/* The blocks of a segment by their logs. Only valid if segment_is_mixed. */
+struct segment_mix {
+    uint64_t own_bytes;     /* of the blocks of the default log */
+    uint64_t named_bytes;   /* of those with BLOCK_LOG, except for CARRY */
+    uint64_t carried_bytes; /* of CARRY */
+    uint64_t data_seq;      /* the last PUT or DELETE of the default log; 0: it has none here */
+};
+static inline bool segment_is_mixed(const struct segment_mix *mix) {
+    return mix->named_bytes || mix->carried_bytes;
+}
+static inline void segment_mix_add(struct segment_mix *mix, const struct block_header *h,
+                                   const uint8_t *bytes) {
+    if (h->flags & BLOCK_LOG) {
+        *(block_first_op(bytes) == REPLOG_OP_CARRY ? &mix->carried_bytes : &mix->named_bytes) +=
+            h->length;
+        return;
+    }
+    mix->own_bytes += h->length;
+    if (block_data_seq(h)) mix->data_seq = block_data_seq(h);
+}
+
 struct segment_seal {
+    struct segment_mix mix;
     uint64_t data_end;
     struct wal_pos last;
     uint64_t last_us;

@@ -96,34 +96,6 @@ static replog_status round_down(struct wal *wal, uint64_t upto, struct wal_pos *
     return status ? error_set(err, status, "%s", why.text) : REPLOG_OK;
 }
 
-/* Sets *seq to that of the last PUT or DELETE in the blocks from `from` to `upto`, or to 0. */
-static replog_status find_data(struct wal *wal, uint64_t from, uint64_t upto, uint64_t *seq) {
-    struct wal_reader *reader = NULL;
-    struct block_header h = {0};
-    const uint8_t *bytes;
-    replog_record record;
-    *seq = 0;
-    replog_status status = wal_reader_open(wal, from, &reader, NULL);
-    while (!status && !(status = wal_reader_next(reader, upto, &h, &bytes, NULL)))
-        for (struct block_walk at = {0}; block_next(bytes, &h, &at, &record);)
-            if (record.op == REPLOG_OP_PUT || record.op == REPLOG_OP_DELETE) *seq = record.seq;
-    wal_reader_close(reader);
-    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
-}
-
-uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto) {
-    mutex_lock(&wal->mutex);
-    uint64_t first_seq = wal->manifest.base.seq + 1, data_seq = wal->manifest.data_seq;
-    mutex_unlock(&wal->mutex);
-    for (uint64_t span = 16; upto >= first_seq; span *= 16) {
-        uint64_t from = upto - first_seq > span ? upto - span : first_seq, seq;
-        if (find_data(wal, from, upto, &seq)) return upto; /* unknown */
-        if (seq) return seq;
-        if (from == first_seq) break;
-    }
-    return data_seq;
-}
-
 /* Returns the data_seq (manifest.h) for a manifest whose base is `upto`. */
 static uint64_t find_data_seq(struct wal *wal, uint64_t upto) {
     const struct manifest *old = &wal->manifest;
@@ -242,6 +214,7 @@ static void apply_truncation(struct wal *wal, struct truncation *t) {
     segment->data_end = t->copy.data_end;
     segment->write_end = t->copy.write_end;
     segment->last_us = t->copy.last_us;
+    segment->mix = t->copy.mix;
     segment->sealed = true;
     wal->tail = wal->durable = t->keep;
     term_runs_truncate_tail(&wal->runs, t->keep.seq);

@@ -146,13 +146,6 @@ struct wal_pos wal_base(const struct wal *wal) {
 uint64_t wal_first_seq(const struct wal *wal) {
     return get_pos(wal, &wal->manifest.base).seq + 1;
 }
-uint64_t wal_skip_control(const struct wal *wal, uint64_t seq) {
-    lock(wal);
-    const struct manifest *m = &wal->manifest;
-    if (seq > m->data_seq && seq <= m->base.seq) seq = m->base.seq + 1;
-    unlock(wal);
-    return seq;
-}
 struct wal_pos wal_tail(const struct wal *wal) {
     return get_pos(wal, &wal->tail);
 }
@@ -193,23 +186,6 @@ bool wal_broken(const struct wal *wal) {
     return broken;
 }
 
-uint64_t wal_retention_seq(const struct wal *wal, const struct wal_retention *retention) {
-    uint64_t seq = 0, bytes_above = 0;
-    lock(wal);
-    for (size_t i = wal->n_segments; i-- > 1;) {
-        const struct wal_segment *candidate = wal->segments[i - 1];
-        bytes_above += wal->segments[i]->write_end - SEGMENT_DATA_OFFSET;
-        if (!candidate->sealed || bytes_above < retention->keep_bytes) continue;
-        if (retention->upto_seq && candidate->last.seq > retention->upto_seq) continue;
-        if (retention->before_us && candidate->last_us >= retention->before_us) continue;
-        seq = candidate->last.seq;
-        break;
-    }
-    if (seq <= wal->manifest.base.seq) seq = 0;
-    unlock(wal);
-    return seq;
-}
-
 size_t wal_term_runs(const struct wal *wal, struct term_run *runs, size_t max) {
     lock(wal);
     size_t n = wal->runs.n;
@@ -225,8 +201,10 @@ replog_status wal_write_seal(struct wal *wal, const struct wal_segment *segment,
                              replog_error *err) {
     uint8_t *slot = malloc(SEGMENT_SEAL_BYTES);
     if (!slot) return error_no_memory(err, "the seal of a segment");
-    struct segment_seal seal = {
-        .data_end = segment->data_end, .last = segment->last, .last_us = segment->last_us};
+    struct segment_seal seal = {.data_end = segment->data_end,
+                                .last = segment->last,
+                                .last_us = segment->last_us,
+                                .mix = segment->mix};
     segment_seal_encode(&segment->header, &seal, index, &wal->runs, slot);
     struct iovec piece = {slot, SEGMENT_SEAL_BYTES};
     replog_status status = wal->disk->write(file, &piece, 1, SEGMENT_SEAL_OFFSET, err);
@@ -345,6 +323,7 @@ static void publish(struct wal *wal, const struct slice *pieces, size_t n,
             term_runs_add(&wal->runs, h.term, h.first_seq);
             tail = (struct wal_pos){block_last_seq(&h), h.term, h.hash};
             last_us = h.timestamp_us;
+            segment_mix_add(&segment->mix, &h, pieces[i].data + at);
         }
     }
     if (n) index_add(&wal->index, group->first_seq - segment->header.first_seq, group->offset);

@@ -64,11 +64,11 @@ void wal_base_config(const struct wal *wal, struct config *config);
 struct wal_pos wal_base(const struct wal *wal); /* the position before the first seq */
 uint64_t wal_first_seq(const struct wal *wal);
 const char *wal_dir(const struct wal *wal);
-/* Returns the first seq if all records from `seq` up to there were trimmed, and none of them was a
- * PUT or DELETE, as far as that is known. Returns `seq` otherwise. */
-uint64_t wal_skip_control(const struct wal *wal, uint64_t seq);
-/* Returns the seq of the last PUT or DELETE up to `upto`, which may already be trimmed. Reads the
- * log backwards from there, normally a few blocks. Returns `upto` if it cannot be found out. */
+/* Returns the beginning of the default log, as far as it is in this log. */
+struct log_bounds wal_bounds(const struct wal *wal);
+/* Returns the seq of the default log's last PUT or DELETE up to `upto`, which may already be
+ * trimmed. Reads the log backwards from there, normally a few blocks. Returns `upto` if it cannot be
+ * found out. */
 uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto);
 struct wal_pos wal_tail(const struct wal *wal); /* end of the log, perhaps not durable yet */
 /* Returns the end of the durable part. In a read-only log, returns the last durable mark, which may
@@ -80,12 +80,23 @@ uint32_t wal_n_segments(const struct wal *wal);
 bool wal_broken(const struct wal *wal);
 /* What a sealed segment must fulfil to be dropped by a retention policy. 0 disables a condition. */
 struct wal_retention {
-    uint64_t keep_bytes; /* at least this size of log follows it */
+    uint64_t keep_bytes; /* at least this size of the default log follows it */
     uint64_t upto_seq;   /* its last seq is at most this */
     uint64_t before_us;  /* its last block has an older timestamp */
 };
 /* Returns the last seq of the newest sealed segment that fulfils all conditions; 0: none. */
 uint64_t wal_retention_seq(const struct wal *wal, const struct wal_retention *retention);
+/* Returns the last seq of the segment that contains `seq`, or `seq` if none does. */
+uint64_t wal_segment_end(const struct wal *wal, uint64_t seq);
+/* Returns the size at which a segment is sealed. */
+uint64_t wal_segment_bytes(const struct wal *wal);
+/* Disk space by owner: the default log, the other blocks except for CARRY records, and those. */
+struct wal_shares {
+    uint64_t own_bytes, named_bytes, carried_bytes;
+};
+/* Returns the shares of the seqs after after_seq, up to upto_seq. Estimates a part of a segment from
+ * the number of its seqs. */
+struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t upto_seq);
 /* Copies up to `max` term runs in ascending order, and returns how many the log has. The first one
  * begins at or below the first seq. An empty log has none, even if it had blocks before; wal_base
  * has their last term. */

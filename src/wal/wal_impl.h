@@ -1,6 +1,7 @@
 /* wal_impl.h: the state of an open log, for the files that implement wal.h:
  *   open.c, recovery.c  opening a log
  *   wal.c               queries, appends, syncs
+ *   retention.c         the sizes and the last record of the default log
  *   truncate.c          trimming the head, truncating the tail
  *   spares.c            files of segments, the pool of spare files
  *   reader.c            readers
@@ -42,6 +43,7 @@ struct wal_segment {
     uint64_t write_end;  /* offset of the next group. Readers stop here */
     uint64_t last_us;    /* timestamp of the last block */
     uint64_t file_bytes;
+    struct segment_mix mix;
     bool sealed;
     bool removed;           /* no longer in `segments`: freed with its last user */
     unsigned users;         /* readers, and the writer if the segment is active */

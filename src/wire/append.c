@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/protobuf.h"
 #include "replog.fields.h"
-#include "record/block.h"
+#include "record/control_record.h"
 #include "wire/request.h"
 
 /* ---- AppendRequest: encoding */
@@ -132,11 +132,13 @@ bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes) {
     struct pb_field f;
     uint64_t ack = REPLOG_ACK_QUORUM;
     while (pb_next(&r, &f))
-        if (!take_field(&f, &request, &ack) && f.number != PB_APPEND_REQUEST_RECORDS) return false;
+        if (!take_field(&f, &request, &ack) && f.number != PB_APPEND_REQUEST_RECORDS &&
+            f.number != REQUEST_RESERVED_FIELD)
+            return false;
     return !r.failed && request.session && request.sequence && ack != REPLOG_ACK_LEADER;
 }
 
-static replog_status decode_fields(struct pb_reader *r, struct block_builder *b,
+static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct block_builder *b,
                                    struct append_request *request, replog_error *err) {
     struct pb_field f;
     uint64_t ack = REPLOG_ACK_QUORUM;
@@ -148,6 +150,7 @@ static replog_status decode_fields(struct pb_reader *r, struct block_builder *b,
             replog_status status = count_condition(f.bytes, request, err);
             if (status != REPLOG_OK) return status;
         } else if (!take_field(&f, request, &ack)) {
+            if (f.number == REQUEST_RESERVED_FIELD && takes_log) continue;
             if (f.number == REQUEST_RESERVED_FIELD)
                 return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);
             return malformed(err, "append", f.number);
@@ -186,6 +189,12 @@ static replog_status check(const struct append_request *request, const struct bl
 replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, struct blob *spare,
                                     struct append_request *request, struct append_block *block,
                                     replog_error *err) {
+    return append_decode_named(bytes, size_bytes, NULL, spare, request, block, err);
+}
+
+replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                  struct blob *spare, struct append_request *request,
+                                  struct append_block *block, replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
     struct block_builder b;
     *request = (struct append_request){0};
@@ -193,7 +202,7 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
     /* The overhead of a record is slightly larger in a block than in the message. The estimate is
      * too low only for very short records; the block then grows. */
     block_begin_sized(&b, size_bytes + size_bytes / 8 + 64, spare);
-    replog_status status = decode_fields(&r, &b, request, err);
+    replog_status status = decode_fields(&r, log != NULL, &b, request, err);
     if (status == REPLOG_OK) status = check(request, &b, err);
     if (status != REPLOG_OK) {
         block_builder_free(&b);
@@ -202,6 +211,7 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
     if (request->batch || b.n_records > 1) {
         block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
     }
+    if (log && log->size_bytes) block_set_log(&b, *log);
     block->blob = block_finish(&b, &block->n_records, &block->flags);
     if (!block->blob) return error_no_memory(err, "a block");
     return REPLOG_OK;
@@ -209,8 +219,19 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
 
 /* ---- AppendReply */
 
-void append_describe_rejection(uint32_t condition, uint64_t actual_seq,
-                               char text[APPEND_REJECTION_BYTES]) {
+static bool has_no_seqs(uint32_t condition) {
+    return condition == REJECTED_NO_LOG || condition == REJECTED_NO_KV;
+}
+
+replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
+                                        char text[APPEND_REJECTION_BYTES]) {
+    if (has_no_seqs(condition)) {
+        (void)snprintf(text, APPEND_REJECTION_BYTES, "%s; nothing was appended",
+                       condition == REJECTED_NO_LOG
+                           ? "there is no log with this name: create it with 'replog log create'"
+                           : "the log was created with no_kv, so a condition cannot have a key");
+        return condition == REJECTED_NO_LOG ? REPLOG_NOT_FOUND : REPLOG_FAILED_PRECONDITION;
+    }
     if (actual_seq)
         (void)snprintf(text, APPEND_REJECTION_BYTES,
                        "condition %" PRIu32 " does not hold: the last write has seq %" PRIu64
@@ -221,10 +242,19 @@ void append_describe_rejection(uint32_t condition, uint64_t actual_seq,
                        "condition %" PRIu32 " does not hold: the record does not exist; nothing "
                        "was appended",
                        condition);
+    return REPLOG_ABORTED;
 }
 
 void append_encode_reply(struct buffer *out, const struct append_reply *reply) {
     const replog_append_result *r = &reply->result;
+    if (has_no_seqs(reply->failed_condition)) {
+        pb_put_varint(out, PB_APPEND_REPLY_SEQUENCE, reply->sequence);
+        pb_put_varint(out,
+                      reply->failed_condition == REJECTED_NO_LOG ? PB_APPEND_REPLY_NO_LOG
+                                                                 : PB_APPEND_REPLY_NO_KV,
+                      true);
+        return;
+    }
     pb_put_varint(out, PB_APPEND_REPLY_FIRST_SEQ, r->first_seq);
     pb_put_varint(out, PB_APPEND_REPLY_LAST_SEQ, r->last_seq);
     pb_put_varint(out, PB_APPEND_REPLY_TERM, r->term);
@@ -252,6 +282,12 @@ static bool take_reply_field(const struct pb_field *f, struct append_reply *repl
         return pb_get_u32(f, &reply->failed_condition);
     case PB_APPEND_REPLY_ACTUAL_SEQ:
         return pb_get_u64(f, &reply->actual_seq);
+    case PB_APPEND_REPLY_NO_LOG:
+    case PB_APPEND_REPLY_NO_KV:
+        if (f->value)
+            reply->failed_condition =
+                f->number == PB_APPEND_REPLY_NO_LOG ? REJECTED_NO_LOG : REJECTED_NO_KV;
+        return f->wire_type == PB_VARINT;
     default:
         return true; /* unknown field: from a later version */
     }
@@ -264,5 +300,6 @@ bool append_decode_reply(const uint8_t *bytes, size_t size_bytes, struct append_
     while (pb_next(&r, &f))
         if (!take_reply_field(&f, reply)) return false;
     const replog_append_result *result = &reply->result;
+    if (has_no_seqs(reply->failed_condition)) return !r.failed;
     return !r.failed && result->first_seq > 0 && result->last_seq >= result->first_seq;
 }

@@ -49,6 +49,11 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
                                     struct append_request *request, struct append_block *block,
                                     replog_error *err);
 
+/* Does the same for a request of the service Logs, in which request_check has found the name `log`.
+ * If that is NULL, a name is an error. */
+replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                  struct blob *spare, struct append_request *request,
+                                  struct append_block *block, replog_error *err);
 /* Returns true if the request may be sent again after an unknown outcome, because its session and
  * sequence prevent a second append. */
 bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes);
@@ -59,14 +64,15 @@ struct append_reply {
     replog_append_result result;
     uint64_t sequence; /* of the request */
     /* The first condition that did not hold, from 1, and the seq that it would have needed. 0: the
-     * batch was appended */
+     * batch was appended. REJECTED_NO_LOG and REJECTED_NO_KV (record/control_record.h) stand for the
+     * fields no_log and no_kv, and the reply has no seqs then. */
     uint32_t failed_condition;
     uint64_t actual_seq;
 };
 enum { APPEND_REJECTION_BYTES = 120 };
-/* Writes the message for a reply with failed_condition. */
-void append_describe_rejection(uint32_t condition, uint64_t actual_seq,
-                               char text[APPEND_REJECTION_BYTES]);
+/* Writes the message for a reply with failed_condition, and returns its status. */
+replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
+                                        char text[APPEND_REJECTION_BYTES]);
 void append_encode_reply(struct buffer *out, const struct append_reply *reply);
 /* Returns false if the message is malformed or has no valid seqs. */
 bool append_decode_reply(const uint8_t *bytes, size_t size_bytes, struct append_reply *reply);

@@ -7,6 +7,7 @@
 #include "record/config.h"
 #include "record/control_record.h"
 #include "wire/consumer.h"
+#include "wire/request.h"
 
 /* ---- ReadRequest */
 
@@ -25,6 +26,7 @@ void read_encode_request(struct buffer *out, const struct read_request *request)
                      request->key_prefix.size_bytes);
     pb_put_varint(out, PB_READ_REQUEST_FROM_END, request->from_end);
     pb_put_varint(out, PB_READ_REQUEST_CLUSTER_ID, request->cluster_id);
+    request_encode_log(out, request->log);
 }
 
 static bool take_request_field(const struct pb_field *f, struct read_request *request) {
@@ -47,6 +49,8 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
         return pb_get_u64(f, &request->cluster_id);
     case PB_READ_REQUEST_CONSUMER:
         return pb_get_bytes(f, &request->consumer);
+    case PB_READ_REQUEST_LOG:
+        return pb_get_bytes(f, &request->log);
     case PB_READ_REQUEST_KEY_PREFIX:
         return pb_get_bytes(f, &request->key_prefix);
     default:

@@ -17,6 +17,7 @@ struct read_request {
     uint64_t cluster_id;     /* of the cluster from which from_seq comes; 0: no check */
     struct slice key_prefix; /* points into the request */
     struct slice consumer;   /* its name; empty: none. Points into the request */
+    struct slice log;        /* likewise; empty: the default log. The decoder does not check it */
 };
 
 void read_encode_request(struct buffer *out, const struct read_request *request);

@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "replog.pb-c.h"
+#include "wire/consumer.h"
 
 bool request_find(struct slice message, uint32_t number, struct pb_field *field) {
     if (message.size_bytes == 0) return false; /* `data` may be NULL */
@@ -22,6 +24,64 @@ bool request_has_reserved(struct slice message) {
     struct pb_field ignored;
     return request_find(message, REQUEST_RESERVED_FIELD, &ignored);
 }
+
+/* ---- The service Logs */
+
+struct slice request_log(const uint8_t *bytes, size_t size_bytes) {
+    struct pb_field f;
+    return request_find((struct slice){bytes, size_bytes}, REQUEST_RESERVED_FIELD, &f)
+               ? f.bytes
+               : (struct slice){0};
+}
+
+void request_encode_log(struct buffer *out, struct slice log) {
+    if (log.size_bytes) pb_put_bytes(out, REQUEST_RESERVED_FIELD, log.data, log.size_bytes);
+}
+
+const ProtobufCMessageDescriptor *request_type(const char *path) {
+    const ProtobufCServiceDescriptor *service =
+        strstr(path, ".Admin/")  ? &replog__v1__admin__descriptor
+        : strstr(path, ".Logs/") ? &replog__v1__logs__descriptor
+                                 : &replog__v1__log__descriptor;
+    const ProtobufCMethodDescriptor *method =
+        protobuf_c_service_descriptor_get_method_by_name(service, strrchr(path, '/') + 1);
+    return method ? method->input : NULL;
+}
+
+/* No message contains itself, so the depth of the recursion is that of the .proto file. `log` is NULL
+ * below the top. */
+static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct slice message,
+                                  struct slice *log, replog_error *err) {
+    struct pb_reader r = pb_read(message.data, message.size_bytes);
+    replog_status status = REPLOG_OK;
+    bool has_log = false;
+    for (struct pb_field f; status == REPLOG_OK && pb_next(&r, &f);) {
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field(type, f.number);
+        if (!field)
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "%s has the unknown field %" PRIu32
+                             ": upgrade the cluster, or remove the field",
+                             type->short_name, f.number);
+        if (field->type == PROTOBUF_C_TYPE_MESSAGE && f.wire_type == PB_BYTES)
+            status = check_fields(field->descriptor, f.bytes, NULL, err);
+        if (!log || f.number != REQUEST_RESERVED_FIELD) continue;
+        if (has_log) return error_set(err, REPLOG_INVALID_ARGUMENT, "the request names two logs");
+        has_log = true;
+        if (!pb_get_bytes(&f, log) || (log->size_bytes && !name_is_valid(*log)))
+            return error_set(err, REPLOG_INVALID_ARGUMENT, "invalid name of a log: " NAME_RULES);
+    }
+    return r.failed ? error_set(err, REPLOG_INVALID_ARGUMENT, "malformed %s", type->short_name)
+                    : status;
+}
+
+replog_status request_check(const ProtobufCMessageDescriptor *type, struct slice message,
+                            struct slice *log, replog_error *err) {
+    *log = (struct slice){0};
+    return check_fields(type, message, log, err);
+}
+
+/* ---- Descriptions */
 
 static void describe_field(const ProtobufCFieldDescriptor *type, const struct pb_field *f,
                            char *text, size_t size) {
@@ -59,10 +119,7 @@ static void describe_fields(const ProtobufCMessageDescriptor *type, struct slice
 }
 
 void request_describe(const char *path, struct slice message, char *text, size_t size) {
-    const ProtobufCServiceDescriptor *service =
-        strstr(path, ".Admin/") ? &replog__v1__admin__descriptor : &replog__v1__log__descriptor;
-    const ProtobufCMethodDescriptor *method =
-        protobuf_c_service_descriptor_get_method_by_name(service, strrchr(path, '/') + 1);
+    const ProtobufCMessageDescriptor *type = request_type(path);
     text[0] = '\0';
-    if (method && message.size_bytes > 0) describe_fields(method->input, message, text, size);
+    if (type && message.size_bytes > 0) describe_fields(type, message, text, size);
 }

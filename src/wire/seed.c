@@ -4,7 +4,9 @@
 #include "base/protobuf.h"
 #include "peer.fields.h"
 
-enum { ENTRY_HEADER_BYTES = 17 };
+enum { ENTRY_HEADER_BYTES = 17, ENTRY_USER = 0, ENTRY_META = 1, ENTRY_LOG = 2 };
+static const enum store_op_type entry_types[] = {
+    [ENTRY_USER] = STORE_PUT, [ENTRY_META] = STORE_META_PUT, [ENTRY_LOG] = STORE_LOG_PUT};
 
 void seed_encode_request(struct buffer *out, const struct seed_request *request) {
     const struct slice *last = &request->last_entry;
@@ -41,7 +43,9 @@ static void add_to_sum(struct seed_sum *sum, const uint8_t *entry, size_t size_b
 
 void seed_add_entry(struct buffer *entries, const struct store_op *entry, struct seed_sum *sum) {
     size_t start = entries->size_bytes;
-    buffer_u8(entries, entry->type == STORE_META_PUT);
+    buffer_u8(entries, entry->type == STORE_META_PUT  ? ENTRY_META
+                       : entry->type == STORE_LOG_PUT ? ENTRY_LOG
+                                                      : ENTRY_USER);
     buffer_u32(entries, (uint32_t)entry->key.size_bytes);
     buffer_u32(entries, (uint32_t)entry->value.size_bytes);
     buffer_u64(entries, entry->seq);
@@ -52,11 +56,11 @@ void seed_add_entry(struct buffer *entries, const struct store_op *entry, struct
 
 bool seed_next_entry(struct slice *entries, struct store_op *entry, struct seed_sum *sum) {
     const uint8_t *at = entries->data;
-    if (entries->size_bytes < ENTRY_HEADER_BYTES || at[0] > 1) return false;
+    if (entries->size_bytes < ENTRY_HEADER_BYTES || at[0] > ENTRY_LOG) return false;
     uint64_t key_bytes = get_u32(at + 1), value_bytes = get_u32(at + 5);
     uint64_t size_bytes = ENTRY_HEADER_BYTES + key_bytes + value_bytes;
     if (size_bytes > entries->size_bytes) return false;
-    *entry = (struct store_op){.type = at[0] ? STORE_META_PUT : STORE_PUT,
+    *entry = (struct store_op){.type = entry_types[at[0]],
                                .seq = get_u64(at + 9),
                                .key = {at + ENTRY_HEADER_BYTES, key_bytes},
                                .value = {at + ENTRY_HEADER_BYTES + key_bytes, value_bytes}};

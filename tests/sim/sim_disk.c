@@ -62,6 +62,10 @@ static replog_status store_get(struct store *s, struct slice key, struct buffer 
                                uint64_t *seq, replog_error *err) {
     return inner(s)->ops->get(inner(s), key, value, seq, err);
 }
+static replog_status store_get_log(struct store *s, struct slice key, struct buffer *value,
+                                   uint64_t *seq, replog_error *err) {
+    return inner(s)->ops->get_log(inner(s), key, value, seq, err);
+}
 static replog_status store_meta_each(struct store *s,
                                      void (*fn)(struct slice key, struct slice value, void *user),
                                      void *user, replog_error *err) {
@@ -129,6 +133,7 @@ static void store_end(struct store *s) {
 static struct store *full_store_new(struct sim_disk *disk) {
     static struct store_ops ops = {.write = store_write,
                                    .get = store_get,
+                                   .get_log = store_get_log,
                                    .meta_each = store_meta_each,
                                    .flush = store_flush,
                                    .poll_flush = store_poll_flush,

@@ -1,4 +1,4 @@
-/* The store in memory: two sorted tables (user keys, meta entries) and an undo journal of all
+/* The store in memory: three sorted tables (user keys, named logs, meta entries) and an undo journal of all
  * writes since the last flush. A crash undoes the journal, a flush empties it. */
 #include "store_mem.h"
 
@@ -30,7 +30,7 @@ struct undo {
 struct store_mem {
     struct store base;
     struct mutex mutex;
-    struct table user, meta;
+    struct table user, logs, meta;
     struct undo *journal;
     size_t n_journal, journal_capacity;
     uint64_t applied, durable;
@@ -96,13 +96,33 @@ static struct entry *entry_new(const struct store_op *op) {
     return entry;
 }
 
-static bool clear(struct store_mem *m, struct table *table);
+/* Removes the entries with the indexes from `first` to `end` - 1. */
+static bool remove_range(struct store_mem *m, struct table *table, size_t first, size_t end) {
+    for (; end > first; end--) {
+        if (!ARRAY_GROW(m->journal, m->n_journal, m->journal_capacity)) return false;
+        struct entry *last = replace(table, key_of(table->entries[end - 1]), NULL);
+        m->journal[m->n_journal++] = (struct undo){table, last, NULL};
+    }
+    return true;
+}
+
+static bool clear(struct store_mem *m, struct table *table) {
+    return remove_range(m, table, 0, table->n);
+}
 
 static bool apply(struct store_mem *m, const struct store_op *op) {
-    if (op->type == STORE_CLEAR) return clear(m, &m->user) && clear(m, &m->meta);
+    bool there;
+    if (op->type == STORE_CLEAR)
+        return clear(m, &m->user) && clear(m, &m->logs) && clear(m, &m->meta);
+    if (op->type == STORE_LOG_DELETE_RANGE) {
+        CHECK(slice_compare(op->key, op->value) < 0); /* RocksDB would fail */
+        return remove_range(m, &m->logs, find(&m->logs, op->key, &there),
+                            find(&m->logs, op->value, &there));
+    }
     bool meta = op->type == STORE_META_PUT || op->type == STORE_META_DELETE;
-    bool put = op->type == STORE_PUT || op->type == STORE_META_PUT;
-    struct table *table = meta ? &m->meta : &m->user;
+    bool logs = op->type == STORE_LOG_PUT || op->type == STORE_LOG_DELETE;
+    bool put = op->type == STORE_PUT || op->type == STORE_META_PUT || op->type == STORE_LOG_PUT;
+    struct table *table = meta ? &m->meta : logs ? &m->logs : &m->user;
     if (!ARRAY_GROW(m->journal, m->n_journal, m->journal_capacity) ||
         !ARRAY_GROW(table->entries, table->n, table->capacity))
         return false;
@@ -110,16 +130,6 @@ static bool apply(struct store_mem *m, const struct store_op *op) {
     if (put && !after) return false;
     struct entry *before = replace(table, op->key, after);
     if (before || after) m->journal[m->n_journal++] = (struct undo){table, before, after};
-    return true;
-}
-
-/* Removes all entries of a table. */
-static bool clear(struct store_mem *m, struct table *table) {
-    while (table->n > 0) {
-        if (!ARRAY_GROW(m->journal, m->n_journal, m->journal_capacity)) return false;
-        struct entry *last = table->entries[--table->n];
-        m->journal[m->n_journal++] = (struct undo){table, last, NULL};
-    }
     return true;
 }
 
@@ -150,17 +160,16 @@ static replog_status mem_write(struct store *s, const struct store_op *ops, size
     return status;
 }
 
-static replog_status mem_get(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
-                             replog_error *err) {
-    struct store_mem *m = mem_of(s);
+static replog_status get(struct store_mem *m, const struct table *table, struct slice key,
+                         struct buffer *value, uint64_t *seq, replog_error *err) {
     replog_status status = REPLOG_OK;
     bool there;
     mutex_lock(&m->mutex);
-    size_t at = find(&m->user, key, &there);
+    size_t at = find(table, key, &there);
     if (!there) {
         status = error_set(err, REPLOG_NOT_FOUND, "no such key");
     } else {
-        const struct entry *entry = m->user.entries[at];
+        const struct entry *entry = table->entries[at];
         struct slice found = value_of(entry);
         if (value) buffer_append(value, found.data, found.size_bytes);
         if (value && value->failed)
@@ -170,6 +179,16 @@ static replog_status mem_get(struct store *s, struct slice key, struct buffer *v
     }
     mutex_unlock(&m->mutex);
     return status;
+}
+
+static replog_status mem_get(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
+                             replog_error *err) {
+    return get(mem_of(s), &mem_of(s)->user, key, value, seq, err);
+}
+
+static replog_status mem_get_log(struct store *s, struct slice key, struct buffer *value,
+                                 uint64_t *seq, replog_error *err) {
+    return get(mem_of(s), &mem_of(s)->logs, key, value, seq, err);
 }
 
 static replog_status mem_meta_each(struct store *s,
@@ -233,13 +252,18 @@ static replog_status mem_scan_open(struct store *s, const struct store_range *ra
     struct store_scan *made = calloc(1, sizeof *made);
     bool there;
     mutex_lock(&m->mutex);
-    size_t first = range ? find(&m->user, range->from, &there) : 0, end = m->user.n;
-    if (range && range->to.size_bytes) end = find(&m->user, range->to, &there);
-    if (made) made->entries = calloc(m->user.n + m->meta.n + 1, sizeof *made->entries);
+    bool is_of_logs = range && range->is_of_logs;
+    const struct table *table = is_of_logs ? &m->logs : &m->user;
+    size_t first = range ? find(table, range->from, &there) : 0, end = table->n;
+    if (range && range->to.size_bytes) end = find(table, range->to, &there);
+    size_t most = range ? table->n : m->user.n + m->logs.n + m->meta.n;
+    if (made) made->entries = calloc(most + 1, sizeof *made->entries);
     bool ok = made && made->entries;
     for (size_t i = first; ok && i < end; i++)
-        ok = copy_entry(made, STORE_PUT,
-                        m->user.entries[range && range->is_reversed ? first + end - 1 - i : i]);
+        ok = copy_entry(made, is_of_logs ? STORE_LOG_PUT : STORE_PUT,
+                        table->entries[range && range->is_reversed ? first + end - 1 - i : i]);
+    for (size_t i = 0; ok && !range && i < m->logs.n; i++)
+        ok = copy_entry(made, STORE_LOG_PUT, m->logs.entries[i]);
     for (size_t i = 0; ok && !range && i < m->meta.n; i++)
         ok = copy_entry(made, STORE_META_PUT, m->meta.entries[i]);
     *applied_seq = m->applied;
@@ -304,6 +328,7 @@ static void mem_close(struct store *s) {
     while (m->n_journal) free(m->journal[--m->n_journal].before);
     free(m->journal);
     table_free(&m->user);
+    table_free(&m->logs);
     table_free(&m->meta);
     mutex_destroy(&m->mutex);
     free(m);
@@ -313,6 +338,7 @@ struct store *store_mem_new(void) {
     static const struct store_ops ops = {
         .write = mem_write,
         .get = mem_get,
+        .get_log = mem_get_log,
         .meta_each = mem_meta_each,
         .flush = mem_flush,
         .applied = mem_applied,

@@ -274,7 +274,7 @@ static void a_replaced_member_finds_the_last_record_of_a_user(void **state) {
     assert_int_equal(rejected(world_append_if(w, leader, &append)), last);
     /* A consumer that has read everything can continue here, too. */
     struct wal *wal = sim_node_wal(w->sim, id);
-    assert_int_equal(wal_skip_control(wal, last + 1), wal_first_seq(wal));
+    assert_int_equal(log_bounds_skip(wal_bounds(wal), last + 1), wal_first_seq(wal));
 }
 
 /* ---- The limits of the index */

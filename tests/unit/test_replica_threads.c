@@ -472,8 +472,8 @@ static void get_late(struct task *task) {
     struct buffer value = {0};
     uint64_t seq;
     replog_error err;
-    get->status = replica_get(get->fixture->replica, (struct slice){(const uint8_t *)"v", 1},
-                              &value, &seq, &err);
+    get->status = replica_get(get->fixture->replica, (struct slice){0},
+                              (struct slice){(const uint8_t *)"v", 1}, &value, &seq, &err);
     buffer_free(&value);
 }
 

@@ -256,10 +256,10 @@ static void trimmed_control_records_are_skipped(void **state) {
     world_ok(w, manifest_store(w->options.disk, "log", &m, &renamed, &w->err));
     world_ok(w, world_open(w));
     assert_int_equal(wal_last_data_seq(w->wal, 50), 44);
-    assert_int_equal(wal_skip_control(w->wal, 44), 44);
-    assert_int_equal(wal_skip_control(w->wal, 45), 51);
-    assert_int_equal(wal_skip_control(w->wal, 50), 51);
-    assert_int_equal(wal_skip_control(w->wal, 52), 52);
+    assert_int_equal(log_bounds_skip(wal_bounds(w->wal), 44), 44);
+    assert_int_equal(log_bounds_skip(wal_bounds(w->wal), 45), 51);
+    assert_int_equal(log_bounds_skip(wal_bounds(w->wal), 50), 51);
+    assert_int_equal(log_bounds_skip(wal_bounds(w->wal), 52), 52);
     world_free(w);
 }
 

@@ -28,12 +28,14 @@ SESSION: Op
 TERM: Op
 
 class AppendReply(_message.Message):
-    __slots__ = ["actual_seq", "durable_on", "failed_condition", "first_seq", "last_seq", "sequence", "term"]
+    __slots__ = ["actual_seq", "durable_on", "failed_condition", "first_seq", "last_seq", "no_kv", "no_log", "sequence", "term"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
     DURABLE_ON_FIELD_NUMBER: _ClassVar[int]
     FAILED_CONDITION_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    NO_KV_FIELD_NUMBER: _ClassVar[int]
+    NO_LOG_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     actual_seq: int
@@ -41,17 +43,20 @@ class AppendReply(_message.Message):
     failed_condition: int
     first_seq: int
     last_seq: int
+    no_kv: bool
+    no_log: bool
     sequence: int
     term: int
-    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ["ack", "acked_below", "batch", "cluster_id", "conditions", "records", "sequence", "session"]
+    __slots__ = ["ack", "acked_below", "batch", "cluster_id", "conditions", "log", "records", "sequence", "session"]
     ACKED_BELOW_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -60,10 +65,11 @@ class AppendRequest(_message.Message):
     batch: bool
     cluster_id: int
     conditions: _containers.RepeatedCompositeFieldContainer[Condition]
+    log: str
     records: _containers.RepeatedCompositeFieldContainer[WriteRecord]
     sequence: int
     session: int
-    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., cluster_id: _Optional[int] = ...) -> None: ...
+    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class BackupReply(_message.Message):
     __slots__ = ["blocks"]
@@ -150,18 +156,20 @@ class CommitPositionReply(_message.Message):
     def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
 
 class CommitPositionRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer_as_of_seq", "name", "next_seq", "seek"]
+    __slots__ = ["cluster_id", "consumer_as_of_seq", "log", "name", "next_seq", "seek"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     SEEK_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     consumer_as_of_seq: int
+    log: str
     name: str
     next_seq: int
     seek: bool
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ["key", "seq"]
@@ -196,20 +204,58 @@ class CreateConsumerReply(_message.Message):
     def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
 
 class CreateConsumerRequest(_message.Message):
-    __slots__ = ["consumer"]
+    __slots__ = ["consumer", "log"]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     consumer: Consumer
-    def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
+    log: str
+    def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ..., log: _Optional[str] = ...) -> None: ...
+
+class CreateLogReply(_message.Message):
+    __slots__ = ["created", "info"]
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    INFO_FIELD_NUMBER: _ClassVar[int]
+    created: bool
+    info: LogInfo
+    def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., created: bool = ...) -> None: ...
+
+class CreateLogRequest(_message.Message):
+    __slots__ = ["log", "no_kv", "retain_bytes", "retain_ms"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    NO_KV_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    log: str
+    no_kv: bool
+    retain_bytes: int
+    retain_ms: int
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
 class DeleteConsumerRequest(_message.Message):
-    __slots__ = ["name"]
+    __slots__ = ["log", "name"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    log: str
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
+
+class DeleteLogReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class DeleteLogRequest(_message.Message):
+    __slots__ = ["force", "id", "log"]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    force: bool
+    id: int
+    log: str
+    def __init__(self, id: _Optional[int] = ..., force: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class GetReply(_message.Message):
     __slots__ = ["key", "seq", "value"]
@@ -222,12 +268,14 @@ class GetReply(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., seq: _Optional[int] = ...) -> None: ...
 
 class GetRequest(_message.Message):
-    __slots__ = ["key", "stale"]
+    __slots__ = ["key", "log", "stale"]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     STALE_FIELD_NUMBER: _ClassVar[int]
     key: bytes
+    log: str
     stale: bool
-    def __init__(self, key: _Optional[bytes] = ..., stale: bool = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., stale: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class Holder(_message.Message):
     __slots__ = ["checkpoint_seq", "consumer", "id"]
@@ -256,8 +304,28 @@ class ListConsumersReply(_message.Message):
     def __init__(self, consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ...) -> None: ...
 
 class ListConsumersRequest(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["log"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    log: str
+    def __init__(self, log: _Optional[str] = ...) -> None: ...
+
+class ListLogsReply(_message.Message):
+    __slots__ = ["logs", "more"]
+    LOGS_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    logs: _containers.RepeatedCompositeFieldContainer[LogInfo]
+    more: bool
+    def __init__(self, logs: _Optional[_Iterable[_Union[LogInfo, _Mapping]]] = ..., more: bool = ...) -> None: ...
+
+class ListLogsRequest(_message.Message):
+    __slots__ = ["after", "limit", "prefix"]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    after: str
+    limit: int
+    prefix: str
+    def __init__(self, prefix: _Optional[str] = ..., after: _Optional[str] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class ListSessionsReply(_message.Message):
     __slots__ = ["sessions"]
@@ -268,6 +336,40 @@ class ListSessionsReply(_message.Message):
 class ListSessionsRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
+
+class LogInfo(_message.Message):
+    __slots__ = ["appended_bytes", "appended_records", "bytes", "bytes_per_s", "consumers", "first_seq", "id", "lag", "last_seq", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms"]
+    APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_S_FIELD_NUMBER: _ClassVar[int]
+    CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    LAG_FIELD_NUMBER: _ClassVar[int]
+    LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NO_KV_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_PER_S_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    appended_bytes: int
+    appended_records: int
+    bytes: int
+    bytes_per_s: int
+    consumers: int
+    first_seq: int
+    id: int
+    lag: int
+    last_seq: int
+    name: str
+    no_kv: bool
+    records: int
+    records_per_s: int
+    retain_bytes: int
+    retain_ms: int
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ["address", "id", "incarnation", "learner"]
@@ -404,7 +506,7 @@ class ReadReply(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "markers", "since_us", "to_seq"]
+    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "log", "markers", "since_us", "to_seq"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_FIELD_NUMBER: _ClassVar[int]
@@ -412,6 +514,7 @@ class ReadRequest(_message.Message):
     FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
     KEY_PREFIX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     MARKERS_FIELD_NUMBER: _ClassVar[int]
     SINCE_US_FIELD_NUMBER: _ClassVar[int]
     TO_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -422,10 +525,11 @@ class ReadRequest(_message.Message):
     from_seq: int
     key_prefix: bytes
     local: bool
+    log: str
     markers: bool
     since_us: int
     to_seq: int
-    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., cluster_id: _Optional[int] = ...) -> None: ...
+    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Record(_message.Message):
     __slots__ = ["actual_seq", "consumer", "drop_upto", "ends_batch", "key", "members", "op", "safe_seq", "seq", "session", "session_name", "term", "time_us", "value"]
@@ -470,20 +574,22 @@ class ScanReply(_message.Message):
     def __init__(self, pairs: _Optional[_Iterable[_Union[GetReply, _Mapping]]] = ..., as_of_seq: _Optional[int] = ..., reverse: bool = ...) -> None: ...
 
 class ScanRequest(_message.Message):
-    __slots__ = ["from_key", "limit", "prefix", "reverse", "stale", "to_key"]
+    __slots__ = ["from_key", "limit", "log", "prefix", "reverse", "stale", "to_key"]
     FROM_KEY_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     REVERSE_FIELD_NUMBER: _ClassVar[int]
     STALE_FIELD_NUMBER: _ClassVar[int]
     TO_KEY_FIELD_NUMBER: _ClassVar[int]
     from_key: bytes
     limit: int
+    log: str
     prefix: bytes
     reverse: bool
     stale: bool
     to_key: bytes
-    def __init__(self, prefix: _Optional[bytes] = ..., from_key: _Optional[bytes] = ..., to_key: _Optional[bytes] = ..., stale: bool = ..., limit: _Optional[int] = ..., reverse: bool = ...) -> None: ...
+    def __init__(self, prefix: _Optional[bytes] = ..., from_key: _Optional[bytes] = ..., to_key: _Optional[bytes] = ..., stale: bool = ..., limit: _Optional[int] = ..., reverse: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class Session(_message.Message):
     __slots__ = ["last_seq", "last_sequence", "name", "session"]
@@ -508,6 +614,22 @@ class SetLogLevelRequest(_message.Message):
     duration_s: int
     level: str
     def __init__(self, level: _Optional[str] = ..., duration_s: _Optional[int] = ...) -> None: ...
+
+class SetLogReply(_message.Message):
+    __slots__ = ["info"]
+    INFO_FIELD_NUMBER: _ClassVar[int]
+    info: LogInfo
+    def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ...) -> None: ...
+
+class SetLogRequest(_message.Message):
+    __slots__ = ["log", "retain_bytes", "retain_ms"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    log: str
+    retain_bytes: int
+    retain_ms: int
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
     __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
@@ -558,10 +680,12 @@ class TruncateReply(_message.Message):
     def __init__(self, requested: _Optional[int] = ..., first_seq: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ...) -> None: ...
 
 class TruncateRequest(_message.Message):
-    __slots__ = ["upto"]
+    __slots__ = ["log", "upto"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     UPTO_FIELD_NUMBER: _ClassVar[int]
+    log: str
     upto: int
-    def __init__(self, upto: _Optional[int] = ...) -> None: ...
+    def __init__(self, upto: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class VerifyReply(_message.Message):
     __slots__ = ["members", "seq"]

@@ -9,7 +9,9 @@
  * Without step 2, a member could be downgraded at the moment of step 3. It could not read the log,
  * and after the loss of another member, the cluster would have no majority.
  *
- * A new cluster begins with the highest level of all its members. They store it before they create
+ * A level that is on demand is left out, unless a request waits for it.
+ *
+ * A new cluster begins with the highest other level of all its members. They store it before they create
  * the cluster. */
 #include "core/cluster/upgrade.h"
 
@@ -23,6 +25,8 @@
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
 #include "record/levels.h"
+
+enum { DEMAND_MS = 1000 };
 
 static uint32_t level_of(const struct config *config) {
     return config->level ? config->level : 1;
@@ -90,6 +94,7 @@ void upgrade_save_common(struct core *c, const struct config *members, struct co
         const struct core_peer *p = core_find_peer(c, members->members[i].incarnation);
         if (p && p->link.hello.level < level) level = p->link.hello.level;
     }
+    level = level_automatic(level);
     if (level > 1) upgrade_save(c, level, fx);
 }
 
@@ -131,10 +136,31 @@ static bool is_supported(struct core *c, const struct config *config, uint32_t l
     return level <= c->options.max_level;
 }
 
+void upgrade_demand(struct core *c) {
+    c->upgrade.demanded_ms = c->now_ms + DEMAND_MS;
+}
+
+uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent) {
+    const struct config *config = &c->members.current.config;
+    *is_absent = false;
+    if (c->options.max_level < level) return c->options.self;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        const struct core_peer *p = core_find_peer(c, m->incarnation);
+        if (m->incarnation == c->bootstrap.incarnation) continue;
+        *is_absent = !p || !p->link.greeted || !core_peer_online(c, p);
+        if (*is_absent || p->link.hello.level < level) return m->id;
+    }
+    return 0;
+}
+
 bool upgrade_raise(struct core *c, struct config *next) {
     struct upgrade *u = &c->upgrade;
     uint32_t level = level_of(next) + 1;
     bool is_stored;
+    while (level <= level_newest() && level_info(level)->is_on_demand &&
+           c->now_ms >= u->demanded_ms)
+        level++;
     /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
      * stores are equal. */
     if (c->members.current.seq <= u->old_seq && u->old_seq &&

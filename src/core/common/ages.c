@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 
-enum { NOTES_PER_HORIZON = 32, HEAD_BYTES = 8, POINT_BYTES = 16, HASH_BYTES = 8 };
+enum { NOTES_PER_HORIZON = 32, FINE_PARTS = 8, HEAD_BYTES = 8, POINT_BYTES = 16, HASH_BYTES = 8 };
 
 static const uint8_t magic[4] = {'R', 'L', 'A', '1'};
 
@@ -33,7 +33,7 @@ static bool find_place(const struct ages *a, uint64_t seq, int64_t since_ms, uns
 static void add(struct ages *a, uint64_t seq, int64_t since_ms) {
     unsigned first, end;
     if (!find_place(a, seq, since_ms, &first)) return;
-    if (a->n == AGES_MAX_POINTS) {
+    if (a->n == (a->is_fine ? AGES_MAX_POINTS : AGES_COARSE_POINTS)) {
         thin_out(a);
         (void)find_place(a, seq, since_ms, &first);
     }
@@ -63,11 +63,28 @@ void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_m
     if (is_due) ages_learn(a, seq, 0, now_ms);
 }
 
+void ages_note_fine(struct ages *a, uint64_t seq, uint64_t now_ms) {
+    a->is_fine = true;
+    /* Without point i, its records count as young as those of the next one. */
+    for (unsigned i = a->n; i-- > 1;) {
+        if (i + 1 == a->n) continue;
+        int64_t next_ms = a->points[i + 1].since_ms;
+        if (next_ms - a->points[i - 1].since_ms <= ((int64_t)now_ms - next_ms) / FINE_PARTS)
+            remove_points(a, i, i + 1);
+    }
+    ages_learn(a, seq, 0, now_ms);
+}
+
 uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms) {
-    uint64_t seq = 0;
-    for (unsigned i = 0; i < a->n; i++)
-        if ((int64_t)now_ms - a->points[i].since_ms >= (int64_t)age_ms) seq = a->points[i].seq;
-    return seq;
+    unsigned low = 0, high = age_ms <= INT64_MAX ? a->n : 0;
+    while (low < high) {
+        unsigned middle = low + (high - low) / 2;
+        if ((int64_t)now_ms - a->points[middle].since_ms >= (int64_t)age_ms)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low ? a->points[low - 1].seq : 0;
 }
 
 void ages_encode(const struct ages *a, uint64_t now_ms, struct buffer *out) {
@@ -87,6 +104,7 @@ bool ages_decode(struct ages *a, struct slice bytes, uint64_t now_ms) {
     if (memcmp(bytes.data, magic, sizeof magic) != 0 || n > AGES_MAX_POINTS) return false;
     if (end != HEAD_BYTES + n * POINT_BYTES) return false;
     if (get_u64(bytes.data + end) != hash64(bytes.data, end)) return false;
+    if (n > AGES_COARSE_POINTS) a->is_fine = true;
     for (size_t i = 0; i < n; i++) {
         const uint8_t *point = bytes.data + HEAD_BYTES + i * POINT_BYTES;
         ages_learn(a, get_u64(point), get_u64(point + 8), now_ms);

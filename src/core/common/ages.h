@@ -16,11 +16,13 @@
 
 #include "base/bytes.h"
 
-enum { AGES_MAX_POINTS = 64 };
+/* Older versions read only files with up to AGES_COARSE_POINTS. */
+enum { AGES_COARSE_POINTS = 64, AGES_MAX_POINTS = 512 };
 
 /* Times are those of the process's monotonic clock, and negative before it began. */
 struct ages {
     uint64_t n_changes; /* of the points */
+    bool is_fine;       /* all ages matter (ages_note_fine), and there may be more points */
     unsigned n;
     struct {
         uint64_t seq;
@@ -36,6 +38,9 @@ void ages_limit(struct ages *a, uint64_t last_seq);
 /* Notes that the log reaches up to seq now. Does so only about 32 times in horizon_ms, the longest
  * age that matters. Forgets higher ages. */
 void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_ms);
+/* Does the same if all ages matter, because each log has its own retention. Keeps points at
+ * distances of up to an eighth of their age. Call it about once a second. */
+void ages_note_fine(struct ages *a, uint64_t seq, uint64_t now_ms);
 /* Returns the last seq whose record is certainly at least age_ms old; 0: none. */
 uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms);
 

@@ -7,6 +7,7 @@
 #include "core/common/ages.h"
 #include "raft/raft.h"
 #include "state/apply.h"
+#include "state/keeping.h"
 #include "wal/lineage.h"
 #include "wal/wal.h"
 #include "wire/peer.h"
@@ -115,6 +116,9 @@ enum core_event_type {
     CORE_EV_FLUSHED,   /* the store is durable up to seq */
     CORE_EV_SEEDED,    /* the store was filled with that of another member, or this has failed */
     CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
+    /* from the keeper's worker */
+    CORE_EV_CUTS_FOUND,
+    CORE_EV_GATHERED,
     /* from the feed worker */
     CORE_EV_FED, /* the result of a FEED effect: blocks for a follower, read from files */
     /* from the watchdog */
@@ -125,6 +129,7 @@ enum core_event_type {
     CORE_EV_OPEN_SESSION,
     CORE_EV_CLOSE_SESSION,
     CORE_EV_CONSUMER, /* create, move or delete a consumer */
+    CORE_EV_LOG,      /* create, change, truncate or delete a named log */
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
     CORE_EV_TRUNCATE,
@@ -174,6 +179,11 @@ struct core_append {
     bool *is_cut;
 };
 
+/* Returns the name of the log of an append that has BLOCK_LOG. */
+static inline struct slice core_append_log(const struct core_append *a) {
+    return block_log_name(a->block->data, a->block->size_bytes);
+}
+
 enum member_change {
     MEMBER_ADD = 1,
     MEMBER_REPLACE = 2,
@@ -204,6 +214,9 @@ struct core_event {
      * for appends and new sessions, a default one for all other requests. */
     uint64_t token, deadline_ms;
     union {
+        struct {
+            bool has_followers; /* clients wait for new records of named logs */
+        } tick;
         struct {
             uint64_t peer;
         } peer_up;
@@ -270,7 +283,13 @@ struct core_event {
             const struct consumer_record *record;
             bool keeps_holds;   /* fail if the consumer holds back truncation */
             uint64_t as_of_seq; /* fail if a later record has placed the consumer; 0: no check */
+            const char *log;    /* the name of its log; NULL or empty: the default log */
         } consumer;
+        struct {
+            const char *name;
+            const struct log_record *record; /* not LOG_TRIM. LOG_DELETE with id 0: any */
+            bool is_forced;                  /* LOG_DELETE: also if a consumer holds the log */
+        } log;
         struct {
             bool outlasts_lag; /* do not fail because this member is behind */
             bool wait_applied; /* reply only after the store has applied the index */
@@ -321,6 +340,9 @@ enum core_effect_type {
     CORE_FX_FEED, /* read blocks from seq to limit_seq, about max_bytes, then post FED */
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
+    /* for the keeper's worker. It borrows the job until it posts the event */
+    CORE_FX_FIND_CUTS, /* keeping_find_cut for each one, then CUTS_FOUND */
+    CORE_FX_GATHER,    /* keeping_gather, then GATHERED */
     /* for the store worker */
     CORE_FX_APPLY, /* apply all records up to seq, and post APPLIED after each step */
     CORE_FX_FLUSH, /* flush the store, then FLUSHED */
@@ -360,7 +382,13 @@ struct replica_reply {
             uint64_t session;               /* the seq of its record */
             uint64_t last_number, last_seq; /* of the name's last append; 0: there is none */
         } open_session;
-        struct consumer consumer; /* after the change */
+        struct consumer consumer; /* after the change; in a named log, given up if it is lost */
+        struct {
+            uint64_t id;
+            bool is_new;
+            const struct log_table *logs; /* as in read_index; it may have changed again */
+            uint64_t now_ms;
+        } log; /* except for LOG_TRUNCATE, whose reply is `truncate` */
         struct {
             uint64_t seq;
             uint64_t commit_seq;    /* of this member: `seq` or later */
@@ -369,6 +397,8 @@ struct replica_reply {
              * callback. */
             const struct consumer_table *consumers;
             const struct session_table *sessions;
+            const struct log_table *logs; /* like `consumers` */
+            uint64_t now_ms;              /* for log_describe */
         } read_index;
         struct {
             uint64_t seq; /* of the CHECKPOINT record */
@@ -387,7 +417,8 @@ struct replica_reply {
             uint64_t requested, first_seq;
             struct replica_holder held_by[RAFT_MAX_MEMBERS];
             unsigned n_held_by;
-            const struct consumer_table *consumers; /* as in read_index */
+            const struct consumer_table *consumers; /* as in read_index; NULL for a named log */
+            const struct log_table *logs;           /* likewise */
         } truncate;
     };
 };
@@ -457,7 +488,13 @@ struct core_effect {
             uint64_t token; /* of the append */
             struct core_condition *conditions;
             uint32_t n;
+            uint64_t log; /* its id; 0: the default log */
         } lookup;
+        struct {
+            struct log_cut *cuts;
+            unsigned n;
+        } find_cuts;
+        struct carry_job *gather;
         struct {
             uint64_t peer, min_seq;
         } seed;

@@ -69,3 +69,24 @@ uint64_t core_committed_data_seq(const struct core *c) {
     uint64_t commit_seq = c->raft ? raft_commit(c->raft) : 0;
     return c->log.last_data_seq < commit_seq ? c->log.last_data_seq : commit_seq;
 }
+
+/* ---- Named logs */
+
+bool core_has_logs(const struct core *c) {
+    return members_committed(c)->config.level >= LEVEL_LOGS;
+}
+
+const struct log_state *core_carried(const struct core *c) {
+    return &log_table_default(c->catalog.table)->state;
+}
+
+struct log_bounds core_default_bounds(const struct core *c) {
+    const struct log_state *carried = core_carried(c);
+    return log_bounds_join(wal_bounds(c->wal), log_state_bounds(carried), carried->last_seq);
+}
+
+bool core_is_cut(const struct core *c, const struct named_log *log, uint64_t seq) {
+    bool is_settled = log->notes.term == raft_term(c->raft) && log->notes.settled_seq >= seq;
+    bool is_gone = log->state.first_seq > seq || log->state.first_seq > log->state.last_seq;
+    return (is_settled || is_gone) && c->replay.applied_seq >= c->keeper.record_seq;
+}

@@ -24,6 +24,14 @@ uint64_t holds_limit(const struct core *c);
 /* Returns the last seq that may be dropped although members are being filled and somebody reads the
  * log. */
 uint64_t checkpoint_limit(const struct core *c);
+/* Returns true if named logs can be created: LEVEL_LOGS is in force. */
+bool core_has_logs(const struct core *c);
+/* Returns the state of the default log's carried part, as of the commit seq. */
+const struct log_state *core_carried(const struct core *c);
+/* Returns true if this leader's store has none of a log's blocks that may go up to `seq`. */
+bool core_is_cut(const struct core *c, const struct named_log *log, uint64_t seq);
+/* Returns where the default log begins. */
+struct log_bounds core_default_bounds(const struct core *c);
 /* Returns the seq of the last PUT or DELETE, or the commit seq if that is lower. */
 uint64_t core_committed_data_seq(const struct core *c);
 

@@ -78,10 +78,11 @@ struct changes {
 /* ---- upgrade.c */
 
 struct upgrade {
-    uint32_t stored;  /* this directory permits records up to this feature level; 0 means 1 */
-    uint32_t saving;  /* the level of a SAVE_LEVEL effect without a result; 0: none */
-    uint32_t wanted;  /* on a leader: the next level, if all members support it; 0: not now */
-    uint32_t sent;    /* level_needed in the last hello to all */
+    uint32_t stored;      /* this directory permits records up to this feature level; 0 means 1 */
+    uint32_t saving;      /* the level of a SAVE_LEVEL effect without a result; 0: none */
+    uint32_t wanted;      /* on a leader: the next level, if all members support it; 0: not now */
+    uint64_t demanded_ms; /* until then, a request waits for the next level that is on demand */
+    uint32_t sent;        /* level_needed in the last hello to all */
     uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
     uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */
 };
@@ -171,12 +172,20 @@ struct peer_report {
 
 /* ---- local_log.c */
 
-/* A CHECKPOINT, SESSION or CONSUMER record that is not committed yet. */
+/* A LOG or CARRY record. */
+struct log_change_record {
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    struct log_record log;
+    struct carry_record carry; /* without its blocks */
+};
+/* A CHECKPOINT, SESSION, CONSUMER, LOG or CARRY record that is not committed yet. */
 struct pending_record {
     uint64_t seq, block_end_seq;
     replog_op op;
     struct checkpoint_record checkpoint;
     struct consumer_record *consumer; /* owned; NULL for the others */
+    struct log_change_record *change; /* likewise */
+    uint64_t log_hash;                /* log_name_hash of the log that it concerns */
 };
 
 struct local_log {
@@ -196,12 +205,27 @@ struct local_log {
     struct session_table *sessions; /* the sessions as of the end of the log */
     struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
     struct consumer_table *consumers; /* the consumers as of the last committed record */
-    uint64_t last_data_seq;           /* of the last PUT or DELETE in the log; 0: there is none */
+    uint64_t last_data_seq; /* of the default log's last PUT or DELETE; 0: there is none */
     struct pending_record *records;
     size_t n_records, records_capacity;
     struct checkpoint_record committed; /* the last committed CHECKPOINT */
     struct checkpoint_record logged;    /* the last one in the log, perhaps uncommitted */
     uint64_t appends, appended_bytes;   /* counters of this member's appends as leader */
+};
+
+/* ---- catalog.c */
+
+/* A block with records of a named log that is not committed yet. */
+struct named_block {
+    uint64_t log_hash, first_seq, last_seq;
+    struct log_mark part;
+};
+struct catalog {
+    struct log_table *table;    /* as of the last committed record */
+    struct named_block *blocks; /* those before `first` are committed */
+    size_t first, n, capacity;
+    uint64_t changed_seq; /* the last committed record that has changed a named log */
+    uint64_t sampled_ms;  /* of the last samples for the rates */
 };
 
 /* ---- replication.c */
@@ -286,12 +310,30 @@ struct consumer_wait {
     bool is_committed; /* `verdict` and `result` are set */
     enum consumer_verdict verdict;
     struct consumer result;
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
 };
 
 struct consumers {
     struct consumer_wait *waits;
     size_t n_waits, capacity;
     uint64_t looked_ms;
+};
+
+/* ---- logs.c */
+
+/* A request that changes a named log. */
+struct log_wait {
+    uint64_t token, started_ms, deadline_ms;
+    uint64_t seq; /* of its record; 0: a CREATE waits for LEVEL_LOGS */
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    struct log_record record;
+    bool is_committed; /* the next two are set */
+    enum log_verdict verdict;
+    uint64_t id; /* of the log after the record; 0: there is none */
+};
+struct log_requests {
+    struct log_wait *waits;
+    size_t n_waits, capacity;
 };
 
 /* ---- reads.c */
@@ -332,8 +374,9 @@ struct replay {
     uint64_t ordered_ms, applied_ms;
     struct replay_mark marks[REPLAY_MARKS]; /* a ring, for the records that are not applied yet */
     unsigned first_mark, n_marks;
-    uint64_t lag_ms; /* age of the first mark at the last tick or step of the store; 0: none */
-    bool is_lagging; /* this was logged, and the store has not caught up since */
+    uint64_t lag_ms;    /* age of the first mark at the last tick or step of the store; 0: none */
+    bool has_followers; /* as in the last tick */
+    bool is_lagging;    /* this was logged, and the store has not caught up since */
 };
 
 /* ---- leadership.c */
@@ -434,8 +477,42 @@ struct checkpointing {
     uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
                                          one */
     uint64_t last_retention_ms, last_expiry_ms;
+    /* The log up to carried_seq is no longer needed once all stores have the CARRY at carried_at.
+     * They have for freed_seq, and this member may trim its log up to free_upto. */
+    uint64_t carried_seq, carried_at, freed_seq, free_upto;
     struct checkpoint_wait waits[CHECKPOINT_MAX_WAITS];
     unsigned n_waits;
+};
+
+/* ---- keeper.c */
+
+enum { KEEPER_MAX_CUTS = 32 };
+struct keeper {
+    struct log_cut cuts[KEEPER_MAX_CUTS]; /* of the running round */
+    uint64_t questions[KEEPER_MAX_CUTS];  /* hashes of what they ask */
+    unsigned n_cuts;                      /* 0: no round is running */
+    uint64_t term;                        /* in which it began */
+    uint64_t round_ms, extra_ms; /* of the last regular round, and of the last of any kind */
+    bool is_hurried;             /* a client waits for a truncation */
+    size_t next_log;             /* the number of the log whose turn it is */
+    uint64_t record_seq;         /* of the last record that it has appended in `term` */
+    uint64_t flushed_ms;         /* of its last request for a flush */
+    uint64_t wanted_seq;         /* the last seq that any named log should drop */
+    /* Of the carried part of the default log: retain_bytes permits to drop it up to size_seq. The
+     * consumers that need the seq after held_seq hold back held_bytes of it. */
+    uint64_t size_seq, held_seq, held_bytes;
+};
+
+/* ---- carry.c */
+
+struct carry {
+    struct carry_job job;
+    bool is_running;     /* a GATHER effect has no result yet */
+    uint64_t term;       /* in which the job began, and the next two were set */
+    uint64_t goal_seq;   /* the end of the segment that is being carried */
+    uint64_t record_seq; /* of the last CARRY */
+    uint64_t wanted_seq; /* the last seq that should leave the log; 0: none */
+    uint64_t due_ms;     /* of the next look */
 };
 
 /* ---- presence.c */
@@ -513,9 +590,11 @@ struct core {
     uint64_t successor; /* the cluster that has replaced this one (succession.c); 0: none */
     struct bootstrap bootstrap;
     struct local_log log;
+    struct catalog catalog;
     struct admission admission;
     struct conditions conditions;
     struct consumers consumers;
+    struct log_requests log_requests;
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;
@@ -523,6 +602,8 @@ struct core {
     struct vitals vitals;
     struct holds holds;
     struct checkpointing checkpoints;
+    struct keeper keeper;
+    struct carry carry;
     struct seeding seeding;
     struct times times;
     struct presence presence;

@@ -179,7 +179,7 @@ uint64_t tail_last_data_seq(const struct tail *t) {
         struct block_header h;
         CHECK(block_peek(b->blob->data + b->offset, b->length, &h, NULL) == REPLOG_OK);
         uint64_t seq = block_data_seq(&h);
-        if (seq) return seq;
+        if (seq && !(h.flags & BLOCK_LOG)) return seq;
     }
     return 0;
 }

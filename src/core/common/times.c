@@ -147,7 +147,10 @@ void times_tick(struct core *c) {
     if (c->now_ms - t->looked_ms >= SEND_EVERY_MS || t->looked_ms == 0) times_compare_clocks(c);
     if (!c->raft || c->now_ms - t->noted_ms < NOTE_EVERY_MS) return;
     t->noted_ms = c->now_ms;
-    ages_note(&t->ages, raft_commit(c->raft), horizon_ms(c), c->now_ms);
+    if (core_has_logs(c))
+        ages_note_fine(&t->ages, raft_commit(c->raft), c->now_ms);
+    else
+        ages_note(&t->ages, raft_commit(c->raft), horizon_ms(c), c->now_ms);
 }
 
 const struct ages *core_ages(const struct core *c) {

@@ -1,6 +1,5 @@
 /* The end of this member's log: blocks that are not yet written, durable or committed. Also keeps
- * the state of the sessions at the end of the log, and the CHECKPOINT, SESSION and CONSUMER
- * records that are not committed yet.
+ * the state of the sessions at the end of the log, and the control records that are not committed yet.
  *
  * This file does not write to the disk: the write worker does that when it carries out effects. It
  * reads the log on disk only when the core is opened, and if the tail is truncated to a position
@@ -20,6 +19,7 @@
 #include "core/common/queries.h"
 #include "core/common/times.h"
 #include "core/common/upcalls.h"
+#include "core/log/catalog.h"
 #include "core/log/leadership.h"
 #include "core/log/replication.h"
 
@@ -31,16 +31,28 @@ enum {
 
 /* ---- Sessions and control records */
 
+static void free_record(const struct pending_record *r) {
+    free(r->consumer);
+    free(r->change);
+}
+
 static bool note_consumer(struct slice value, struct pending_record *r) {
     r->consumer = malloc(sizeof *r->consumer);
-    if (r->consumer && consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK) return true;
-    free(r->consumer);
-    r->consumer = NULL;
-    return false;
+    return r->consumer && consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK;
+}
+
+static bool note_change(struct slice log, struct slice value, struct pending_record *r) {
+    r->change = calloc(1, sizeof *r->change);
+    if (!r->change) return false;
+    memcpy(r->change->name, log.data, log.size_bytes);
+    if (r->op == REPLOG_OP_LOG) return log_record_decode(value, &r->change->log, NULL) == REPLOG_OK;
+    replog_status status = carry_record_decode(value, &r->change->carry, NULL);
+    r->change->carry.blocks = (struct slice){0};
+    return status == REPLOG_OK;
 }
 
 /* Notes one control record. Returns false if it is malformed, or if out of memory. */
-static bool note_control_record(struct core *c, const replog_record *record,
+static bool note_control_record(struct core *c, struct slice log, const replog_record *record,
                                 struct pending_record *r, struct rejected_record *rejected) {
     struct slice value = {record->value, record->value_bytes};
     struct session_record session;
@@ -54,6 +66,9 @@ static bool note_control_record(struct core *c, const replog_record *record,
         return true;
     case REPLOG_OP_CONSUMER:
         return note_consumer(value, r);
+    case REPLOG_OP_LOG:
+    case REPLOG_OP_CARRY:
+        return note_change(log, value, r);
     case REPLOG_OP_REJECTED:
         return rejected_record_decode(value, rejected, NULL) == REPLOG_OK;
     default:
@@ -74,15 +89,18 @@ static bool note_control_records(struct core *c, const uint8_t *bytes, const str
     }
     struct block_walk walk = {0};
     replog_record record;
+    struct slice log = h->flags & BLOCK_LOG ? block_log_name(bytes, h->length) : slice_of_text("");
     while (block_next(bytes, h, &walk, &record)) {
-        struct pending_record r = {
-            .seq = record.seq, .block_end_seq = block_last_seq(h), .op = record.op};
-        if (!note_control_record(c, &record, &r, rejected)) return false;
+        struct pending_record r = {.seq = record.seq,
+                                   .block_end_seq = block_last_seq(h),
+                                   .op = record.op,
+                                   .log_hash = log_name_hash(log)};
+        bool ok = note_control_record(c, log, &record, &r, rejected);
         bool is_pending = record.op == REPLOG_OP_CHECKPOINT || record.op == REPLOG_OP_SESSION ||
-                          record.op == REPLOG_OP_CONSUMER;
-        if (!is_pending) continue;
-        if (!ARRAY_GROW(l->records, l->n_records, l->records_capacity)) {
-            free(r.consumer);
+                          r.consumer || r.change;
+        if (ok && !is_pending) continue;
+        if (!ok || !ARRAY_GROW(l->records, l->n_records, l->records_capacity)) {
+            free_record(&r);
             return false;
         }
         l->records[l->n_records++] = r;
@@ -96,16 +114,22 @@ static bool note_block(struct core *c, const uint8_t *bytes, const struct block_
     struct rejected_record rejected = {0};
     times_note_block(c, h->timestamp_us);
     uint64_t data_seq = block_data_seq(h);
-    if (data_seq)
+    if (data_seq && !(h->flags & BLOCK_LOG))
         c->log.last_data_seq = data_seq;
-    else if (!note_control_records(c, bytes, h, &rejected))
+    else if (data_seq ? !catalog_add(c, bytes, h) : !note_control_records(c, bytes, h, &rejected))
         return false;
     return session_append(c->log.sessions, h, rejected.condition ? &rejected : NULL) == REPLOG_OK;
 }
 
 /* Forgets the newest pending records, and keeps the first n. */
 static void drop_records(struct local_log *l, size_t n) {
-    while (l->n_records > n) free(l->records[--l->n_records].consumer);
+    while (l->n_records > n) free_record(&l->records[--l->n_records]);
+}
+
+/* The log of a restored cluster does not know the last PUT or DELETE before its base. */
+static uint64_t ask_carried(const struct core *c, uint64_t data_seq) {
+    const struct log_state *carried = core_carried(c);
+    return data_seq <= carried->last_seq ? carried->end.data_seq : data_seq;
 }
 
 /* ---- Opening */
@@ -131,7 +155,9 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     l->base = wal_base(c->wal);
     l->sessions = session_table_copy(apply_sessions(applier));
     l->consumers = consumer_table_copy(apply_consumers(applier));
-    if (!l->sessions || !l->consumers) return error_no_memory(err, "the session table");
+    catalog_load(c, log_table_copy(apply_logs(applier)));
+    if (!l->sessions || !l->consumers || !c->catalog.table)
+        return error_no_memory(err, "the session table");
     session_commit(l->sessions, apply_seq(applier));
     l->committed = l->logged = apply_checkpoint(applier);
     const struct apply_config *config = apply_config(applier);
@@ -139,7 +165,7 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     tail_init(&l->tail, wal_tail(c->wal));
     l->write_next = tail_end(&l->tail).seq + 1;
     uint64_t from_seq = apply_seq(applier) < l->base.seq ? l->base.seq : apply_seq(applier);
-    l->last_data_seq = wal_last_data_seq(c->wal, from_seq);
+    l->last_data_seq = ask_carried(c, wal_last_data_seq(c->wal, from_seq));
     replog_status status = load_blocks(c, from_seq + 1, UINT64_MAX, err);
     uint64_t saved_seq = wal_saved_commit(c->wal), bytes;
     l->loaded_commit_seq = saved_seq > apply_seq(applier) ? saved_seq : apply_seq(applier);
@@ -174,6 +200,9 @@ replog_status local_log_reload(struct core *c, struct apply_state *state, replog
     l->consumers = state->consumers;
     state->sessions = NULL;
     state->consumers = NULL;
+    catalog_load(c, state->logs);
+    state->logs = NULL;
+    l->last_data_seq = ask_carried(c, l->last_data_seq);
     session_commit(l->sessions, state->seq);
     l->committed = l->logged = state->checkpoint;
     drop_records(l, 0);
@@ -209,6 +238,7 @@ void local_log_free(struct core *c) {
     consumer_table_free(c->log.consumers);
     drop_records(&c->log, 0);
     free(c->log.records);
+    catalog_free(c);
 }
 
 /* ---- Blocks of this leader */
@@ -251,14 +281,16 @@ uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records
     return last_seq;
 }
 
-/* Appends a block with a single control record, in place of the append `of`. */
-static uint64_t append_control(struct core *c, replog_op op, struct slice value,
+/* Appends a block with a single control record, in place of the append `of`. `log` is NULL for
+ * the default log. */
+static uint64_t append_control(struct core *c, const char *log, replog_op op, struct slice value,
                                const struct core_append *of, struct core_effects *fx) {
     struct block_builder b;
     uint32_t n_records;
     uint16_t flags;
     block_begin(&b);
     block_add_control(&b, op, value);
+    if (log) block_set_log(&b, slice_of_text(log));
     struct blob *block = block_finish(&b, &n_records, &flags);
     uint64_t seq = block ? local_log_append(c, block, n_records, flags, of->session, of->number,
                                             of->acked_below, fx)
@@ -270,8 +302,32 @@ static uint64_t append_control(struct core *c, replog_op op, struct slice value,
 
 uint64_t local_log_append_control(struct core *c, replog_op op, struct slice value,
                                   struct core_effects *fx) {
+    return local_log_append_named(c, NULL, op, value, fx);
+}
+
+uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, struct slice value,
+                                struct core_effects *fx) {
     static const struct core_append none;
-    return append_control(c, op, value, &none, fx);
+    return append_control(c, log, op, value, &none, fx);
+}
+
+uint64_t local_log_append_change(struct core *c, const char *log, const struct log_record *record,
+                                 struct core_effects *fx) {
+    uint8_t value[LOG_RECORD_BYTES];
+    log_record_encode(record, value);
+    return local_log_append_named(c, log, REPLOG_OP_LOG, (struct slice){value, sizeof value}, fx);
+}
+
+uint64_t local_log_append_consumer(struct core *c, const char *log,
+                                   const struct consumer_record *record, struct core_effects *fx) {
+    struct buffer value = {0};
+    consumer_record_encode(record, &value);
+    struct slice bytes = {value.data, value.size_bytes};
+    uint64_t seq = value.failed ? 0
+                                : local_log_append_named(c, log[0] ? log : NULL, REPLOG_OP_CONSUMER,
+                                                         bytes, fx);
+    buffer_free(&value);
+    return seq;
 }
 
 uint64_t local_log_append_rejected(struct core *c, const struct core_append *append,
@@ -280,7 +336,8 @@ uint64_t local_log_append_rejected(struct core *c, const struct core_append *app
     struct buffer value = {0};
     rejected_record_encode(rejected, &value);
     struct slice bytes = {value.data, value.size_bytes};
-    uint64_t seq = value.failed ? 0 : append_control(c, REPLOG_OP_REJECTED, bytes, append, fx);
+    const char *log = append->flags & BLOCK_LOG ? "" : NULL;
+    uint64_t seq = value.failed ? 0 : append_control(c, log, REPLOG_OP_REJECTED, bytes, append, fx);
     buffer_free(&value);
     return seq;
 }
@@ -358,11 +415,13 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
     if (l->sync_requested_seq > keep_seq) l->sync_requested_seq = keep_seq;
     session_truncate(l->sessions, keep_seq);
     recent_ends_truncate(&l->ends, keep_seq);
+    catalog_truncate(c, keep_seq);
     members_truncated(c, keep_seq);
     session_set_level(l->sessions, c->members.current.config.level);
     if (l->last_data_seq > keep_seq) {
         l->last_data_seq = tail_last_data_seq(&l->tail);
-        if (!l->last_data_seq) l->last_data_seq = wal_last_data_seq(c->wal, l->tail.base.seq);
+        if (!l->last_data_seq)
+            l->last_data_seq = ask_carried(c, wal_last_data_seq(c->wal, l->tail.base.seq));
     }
     size_t n_kept = l->n_records;
     while (n_kept > 0 && l->records[n_kept - 1].seq > keep_seq) n_kept--;
@@ -380,8 +439,9 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
 /* ---- Commit */
 
 static void commit_record(struct core *c, const struct pending_record *r,
-                          consumer_changed *on_consumer) {
+                          const struct commit_listeners *listeners) {
     struct local_log *l = &c->log;
+    catalog_commit_blocks(c, r->seq);
     if (r->op == REPLOG_OP_CHECKPOINT) {
         l->committed = r->checkpoint;
         consumer_table_checkpoint(l->consumers, &r->checkpoint);
@@ -389,14 +449,20 @@ static void commit_record(struct core *c, const struct pending_record *r,
     if (r->op == REPLOG_OP_CONSUMER) {
         struct consumer result;
         r->consumer->consumer.placed_seq = r->seq;
-        enum consumer_verdict verdict = consumer_table_apply(l->consumers, r->consumer, &result);
+        enum consumer_verdict verdict =
+            r->log_hash ? catalog_commit_consumer(c, r, &result)
+                        : consumer_table_apply(l->consumers, r->consumer, &result);
         CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
-        if (on_consumer) on_consumer(c, r->seq, verdict, &result);
-        free(r->consumer);
+        if (listeners) listeners->consumer(c, r->seq, verdict, &result);
     }
+    if (r->change) {
+        enum log_verdict verdict = catalog_commit_change(c, r);
+        if (listeners) listeners->log(c, r->seq, verdict);
+    }
+    free_record(r);
 }
 
-bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consumer,
+bool local_log_commit(struct core *c, uint64_t seq, const struct commit_listeners *listeners,
                       uint64_t *bytes) {
     struct local_log *l = &c->log;
     size_t n_done = 0;
@@ -404,8 +470,9 @@ bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consume
     session_remove_ended(l->sessions, seq, NULL, NULL);
     while (n_done < l->n_records && l->records[n_done].block_end_seq <= seq) {
         const struct pending_record *r = &l->records[n_done++];
-        commit_record(c, r, on_consumer);
+        commit_record(c, r, listeners);
     }
+    if (c->catalog.n > c->catalog.first) catalog_commit_blocks(c, seq);
     if (n_done) {
         l->n_records -= n_done;
         memmove(l->records, l->records + n_done, l->n_records * sizeof *l->records);

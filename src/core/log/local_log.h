@@ -8,7 +8,7 @@
  * applied seq. */
 replog_status local_log_load(struct core *c, const struct applier *applier, replog_error *err);
 /* Replaces them by those of a store that was filled, and of the blocks after it. Takes over the
- * sessions and the consumers. */
+ * sessions, the consumers and the logs. */
 replog_status local_log_reload(struct core *c, struct apply_state *state, replog_error *err);
 void local_log_free(struct core *c);
 /* Begins an empty log after `base`, when this member joins a cluster. */
@@ -21,7 +21,16 @@ uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records
 /* Appends a block with a single control record. Returns its seq, 0 if out of memory. */
 uint64_t local_log_append_control(struct core *c, replog_op op, struct slice value,
                                   struct core_effects *fx);
-/* Does the same with the number of the append that the record replaces. */
+/* Does the same in a block with BLOCK_LOG, for the log with that name, or for none if it is empty. */
+uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, struct slice value,
+                                struct core_effects *fx);
+/* Appends a LOG record like that. */
+uint64_t local_log_append_change(struct core *c, const char *log, const struct log_record *record,
+                                 struct core_effects *fx);
+/* Appends a CONSUMER record. An empty name means the default log. */
+uint64_t local_log_append_consumer(struct core *c, const char *log,
+                                   const struct consumer_record *record, struct core_effects *fx);
+/* Appends a REJECTED record with the number of the append that the record replaces. */
 uint64_t local_log_append_rejected(struct core *c, const struct core_append *append,
                                    const struct rejected_record *rejected, struct core_effects *fx);
 /* Appends the TERM record with which a leader begins its term. In an empty log, a CONFIG record
@@ -32,12 +41,16 @@ void local_log_accept(struct core *c, const struct incoming *in, size_t first, s
                       struct core_effects *fx);
 void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
                              struct core_effects *fx);
-/* Receives the result of a committed CONSUMER record. */
-typedef void consumer_changed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
-                              const struct consumer *result);
-/* Commits the log up to seq. Returns true if CHECKPOINT, SESSION or CONSUMER records were
- * committed. Sets *bytes to the size of the committed blocks. on_consumer may be NULL. */
-bool local_log_commit(struct core *c, uint64_t seq, consumer_changed *on_consumer, uint64_t *bytes);
+/* Receive the results of committed CONSUMER and LOG records. */
+struct commit_listeners {
+    void (*consumer)(struct core *c, uint64_t seq, enum consumer_verdict verdict,
+                     const struct consumer *result);
+    void (*log)(struct core *c, uint64_t seq, enum log_verdict verdict);
+};
+/* Commits the log up to seq. Returns true if pending records were committed. Sets *bytes to the size
+ * of the committed blocks. `listeners` may be NULL. */
+bool local_log_commit(struct core *c, uint64_t seq, const struct commit_listeners *listeners,
+                      uint64_t *bytes);
 /* Adds WRITE effects for all blocks that have none. */
 void local_log_write(struct core *c, struct core_effects *fx);
 /* Updates write_since_ms after the raft core has processed PERSISTED. */

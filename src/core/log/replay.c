@@ -33,8 +33,9 @@ static void update_lag(struct replay *r, uint64_t now_ms) {
     r->lag_ms = r->n_marks ? now_ms - mark_at(r, 0)->ms : 0;
 }
 
-void replay_tick(struct core *c) {
+void replay_tick(struct core *c, bool has_followers) {
     struct replay *r = &c->replay;
+    r->has_followers = has_followers;
     if (c->seeding.is_needed) r->n_marks = 0;
     update_lag(r, c->now_ms);
     if (r->is_lagging ? r->lag_ms >= CAUGHT_UP_MS : r->lag_ms < CORE_STORE_LAGS_MS) return;
@@ -75,6 +76,10 @@ void replay_applied(struct core *c, uint64_t seq) {
 
 static bool is_due(const struct core *c) {
     const struct replay *r = &c->replay;
+    /* Readers get the records of named logs from the store. One step at a time is enough. */
+    if (r->has_followers && c->catalog.changed_seq > r->ordered_seq &&
+        r->applied_seq == r->ordered_seq)
+        return true;
     return c->now_ms - r->ordered_ms >= STEP_MS || c->reads.n > 0 || r->waiting_bytes >= STEP_BYTES;
 }
 

@@ -152,6 +152,13 @@ static replog_status check_config(const struct core *c, struct slice value, repl
     return error_set(err, REPLOG_DATA_LOSS, "a CONFIG without voters, or with a directory twice");
 }
 
+/* Returns true if a block may have a record of this type, with regard to BLOCK_LOG. */
+static bool is_in_its_place(const struct block_header *h, const uint8_t *bytes, replog_op op) {
+    if (!(h->flags & BLOCK_LOG)) return op != REPLOG_OP_LOG && op != REPLOG_OP_CARRY;
+    if (op == REPLOG_OP_CONSUMER) return block_log_name(bytes, h->length).size_bytes > 0;
+    return op != REPLOG_OP_CHECKPOINT && op != REPLOG_OP_CONFIG;
+}
+
 static bool check_control_records(const struct core *c, const uint8_t *bytes,
                                   const struct block_header *h, struct violation *violation) {
     struct block_walk walk = {0};
@@ -163,6 +170,12 @@ static bool check_control_records(const struct core *c, const uint8_t *bytes,
         replog_status status = REPLOG_OK;
         if (r.op == REPLOG_OP_CHECKPOINT) status = checkpoint_decode(value, &checkpoint, &err);
         if (r.op == REPLOG_OP_CONFIG) status = check_config(c, value, &err);
+        if (r.op == REPLOG_OP_LOG) status = log_record_decode(value, &(struct log_record){0}, &err);
+        if (r.op == REPLOG_OP_CARRY)
+            status = carry_record_decode(value, &(struct carry_record){0}, &err);
+        if (status == REPLOG_OK && !is_in_its_place(h, bytes, r.op))
+            status =
+                error_set(&err, REPLOG_DATA_LOSS, "a %s of the wrong log", replog_op_name(r.op));
         if (status != REPLOG_OK)
             return invalid(violation, "sent a block at seq %" PRIu64 " that holds %s", h->first_seq,
                            err.text);

@@ -10,6 +10,7 @@
 #include "core/common/effects.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
+#include "core/log/catalog.h"
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/requests/conditions.h"
@@ -272,6 +273,11 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                   "records: open a new session",
                   why->number, why->session);
         break;
+    case SESSION_NO_LOG:
+        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no log with this name%s",
+                  why->expected ? " and id: it was deleted"
+                                : ": create it with 'replog log create'");
+        break;
     case SESSION_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
             fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
@@ -329,15 +335,28 @@ static bool is_for_another(struct core *c, const struct core_event *event,
     return true;
 }
 
-/* Appends the batch, or a REJECTED record if a condition does not hold. Sets p->last_seq to 0 if
- * out of memory. */
+/* Returns true if an append may enter its log, and sets *log to that; NULL: the default log. */
+static bool is_accepted(struct core *c, const struct core_append *a, struct named_log **log,
+                        struct rejected_record *rejected) {
+    *log = a->flags & BLOCK_LOG ? catalog_find(c, core_append_log(a)) : NULL;
+    if (*log || !(a->flags & BLOCK_LOG))
+        return a->n_conditions == 0 || conditions_hold(c, a, *log, rejected);
+    rejected->condition = REJECTED_NO_LOG;
+    return false;
+}
+
+/* Appends the batch, or a REJECTED record if its log is missing or a condition does not hold. So a
+ * retry gets the same answer, even if the log exists by then. Sets p->last_seq to 0 if out of
+ * memory. */
 static void append(struct core *c, const struct core_append *a, struct pending *p,
                    struct core_effects *fx) {
+    struct named_log *log;
     p->term = raft_term(c->raft);
     p->first_seq = tail_end(&c->log.tail).seq + 1;
-    if (a->n_conditions == 0 || conditions_hold(c, a, &p->rejected)) {
+    if (is_accepted(c, a, &log, &p->rejected)) {
         p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, a->session, a->number,
                                        a->acked_below, fx);
+        if (log && p->last_seq) log->notes.data_seq = p->last_seq - ((a->flags & BLOCK_BATCH) != 0);
         return;
     }
     if (a->session && upgrade_has_level(c, LEVEL_PROOFS)) p->rejected.content = retries_content(a);
@@ -404,6 +423,10 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
             return;
         }
         if (lacks_result_space(c, event, fx)) return;
+    }
+    if ((a->flags & BLOCK_LOG) && !core_has_logs(c)) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        return;
     }
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
     if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) return;

@@ -9,6 +9,9 @@
  * 2. With the answer (LOOKED_UP), it asks the index for all records since that position, and
  *    decides. The next record of the log is the append, or REJECTED.
  *
+ * Both know the keys of named logs, the store by the id of the log, and the index by its name. A seq
+ * below the id belongs to an earlier log with that name, so the key does not exist.
+ *
  * The index begins with the first such append, and ends some time after the last one. Without them,
  * appends cost nothing more. */
 #include "core/requests/conditions.h"
@@ -20,6 +23,7 @@
 #include "base/clock.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
+#include "core/log/catalog.h"
 #include "core/requests/admission.h"
 #include "core/requests/recent_keys.h"
 
@@ -141,8 +145,9 @@ static bool index_run(struct recent_keys *recent, const struct blob_slice *run) 
         struct block_walk walk = {0};
         replog_record record;
         CHECK(block_peek(bytes, run->size_bytes - at, &h, NULL) == REPLOG_OK);
+        uint64_t log = h.flags & BLOCK_LOG ? log_name_hash(block_log_name(bytes, h.length)) : 0;
         while ((h.flags & BLOCK_KEYED) && block_next(bytes, &h, &walk, &record))
-            if (!recent_keys_add(recent, &record)) return false;
+            if (!recent_keys_add(recent, log, &record)) return false;
     }
     return true;
 }
@@ -202,6 +207,10 @@ static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
     e->lookup.token = d->event.token;
     e->lookup.conditions = a->conditions;
     e->lookup.n = a->n_conditions;
+    e->lookup.log = 0;
+    if (!(a->flags & BLOCK_LOG)) return;
+    const struct named_log *log = log_table_find(c->catalog.table, core_append_log(a));
+    e->lookup.log = log ? log->state.id : UINT64_MAX;
 }
 
 void conditions_applied(struct core *c, struct core_effects *fx) {
@@ -255,17 +264,25 @@ static bool is_covered(const struct core *c, const struct delayed *d) {
            (recent && recent_keys_begin_seq(recent) <= d->looked_seq);
 }
 
-static uint64_t actual_seq(const struct core *c, const struct core_condition *condition) {
+static uint64_t actual_seq(struct core *c, struct named_log *log,
+                           const struct core_condition *condition) {
     uint64_t seq = condition->found_seq;
-    if (condition->key.size_bytes == 0) return c->log.last_data_seq;
-    (void)recent_keys_find(c->conditions.recent, condition->key, &seq);
-    return seq;
+    if (condition->key.size_bytes == 0)
+        return log ? catalog_last_data_seq(c, log) : c->log.last_data_seq;
+    uint64_t hash = log ? log_name_hash(slice_of_text(log->state.name)) : 0;
+    (void)recent_keys_find(c->conditions.recent, hash, condition->key, &seq);
+    return log && seq < log->state.id ? 0 : seq;
 }
 
-bool conditions_hold(struct core *c, const struct core_append *a,
+bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
                      struct rejected_record *rejected) {
+    for (uint32_t i = 0; log && log->state.no_kv && i < a->n_conditions; i++) {
+        if (a->conditions[i].key.size_bytes == 0) continue;
+        *rejected = (struct rejected_record){.condition = REJECTED_NO_KV};
+        return false;
+    }
     for (uint32_t i = 0; i < a->n_conditions; i++) {
-        uint64_t seq = actual_seq(c, &a->conditions[i]);
+        uint64_t seq = actual_seq(c, log, &a->conditions[i]);
         if (seq == a->conditions[i].seq) continue;
         *rejected = (struct rejected_record){.condition = i + 1, .actual_seq = seq};
         return false;

@@ -9,8 +9,9 @@ void conditions_free(struct core *c);
  * false if it can be appended at once. */
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Returns true if all conditions hold at the end of the log. Otherwise sets *rejected. Only for
- * admission_resume. */
-bool conditions_hold(struct core *c, const struct core_append *a, struct rejected_record *rejected);
+ * admission_resume. `log` is that of the append; NULL: the default log. */
+bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
+                     struct rejected_record *rejected);
 /* Processes the result of a LOOKUP effect. */
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Adds new blocks to the index, if there is one. Called before blocks are dropped from memory. */

@@ -1,7 +1,8 @@
 /* Changes of the consumers. The leader appends a CONSUMER record for each, and every member applies
  * it to its table when it is committed (consumer_table.h). The answer is the state after that.
  *
- * The leader also writes records of its own, for consumers that hold back a requested truncation:
+ * The leader also writes records of its own, for consumers that hold back a requested truncation of
+ * the default log (keeper.c does that for named logs):
  *
  * - One that has nothing left to read but control records is moved over them. Its own requests for
  *   that change nothing: each move writes a control record, and there would be no end.
@@ -17,27 +18,56 @@
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
+#include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/keeper.h"
 
 enum { MAX_WAITS = 1024, LOOK_EVERY_MS = 50 };
 
-/* Appends a record. Returns its seq, 0 if out of memory. */
-static uint64_t append(struct core *c, const struct consumer_record *record,
-                       struct core_effects *fx) {
-    struct buffer value = {0};
-    consumer_record_encode(record, &value);
-    struct slice bytes = {value.data, value.size_bytes};
-    uint64_t seq = value.failed ? 0 : local_log_append_control(c, REPLOG_OP_CONSUMER, bytes, fx);
-    buffer_free(&value);
-    return seq;
+/* The log of a request. */
+struct scope {
+    const char *name; /* empty: the default log */
+    uint64_t hash;
+    const struct consumer *present; /* the consumer of the request; NULL: it does not exist */
+    uint64_t last_data_seq;
+    bool is_lost; /* `present`, in a named log */
+};
+
+static struct scope scope_of(struct core *c, const struct core_event *event) {
+    const char *name = event->consumer.log ? event->consumer.log : "",
+               *consumer = event->consumer.record->consumer.name;
+    struct scope s = {.name = name, .hash = log_name_hash(slice_of_text(name))};
+    struct named_log *log = name[0] ? catalog_find(c, slice_of_text(name)) : NULL;
+    if (log || !name[0])
+        s.present = consumer_table_find(log ? log->consumers : c->log.consumers, consumer);
+    s.last_data_seq = log ? catalog_last_data_seq(c, log) : c->log.last_data_seq;
+    s.is_lost = log && s.present && log_has_lost(&log->state, s.present);
+    return s;
+}
+
+/* Returns the next record about a consumer that is not committed yet, from *at on, or NULL. */
+static const struct consumer_record *next_pending(const struct core *c, uint64_t log_hash,
+                                                  const char *name, size_t *at) {
+    while (*at < c->log.n_records) {
+        const struct pending_record *r = &c->log.records[(*at)++];
+        if (r->consumer && r->log_hash == log_hash && strcmp(r->consumer->consumer.name, name) == 0)
+            return r->consumer;
+    }
+    return NULL;
 }
 
 /* ---- Requests */
 
-static void answer(struct core *c, uint64_t token, enum consumer_verdict verdict,
+static uint64_t first_seq_of(const struct core *c, const char *name) {
+    if (!name[0]) return consumer_table_dropped_seq(c->log.consumers) + 1;
+    const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(name));
+    return log ? log->state.first_seq : 0;
+}
+
+static void answer(struct core *c, uint64_t token, const char *log, enum consumer_verdict verdict,
                    const struct consumer *consumer, struct core_effects *fx) {
     switch (verdict) {
     case CONSUMER_DONE:
@@ -49,11 +79,19 @@ static void answer(struct core *c, uint64_t token, enum consumer_verdict verdict
     case CONSUMER_IS_DROPPED:
         fx_refuse(c, fx, token, REPLOG_OUT_OF_RANGE,
                   "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, consumer->next_seq,
-                  consumer_table_dropped_seq(c->log.consumers) + 1);
+                  first_seq_of(c, log));
         return;
     case CONSUMER_TOO_MANY:
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
                   "there are %u consumers, which is the limit: delete some", REPLOG_MAX_NAMES);
+        return;
+    case CONSUMER_LOGS_FULL:
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "all named logs together have %u consumers, which is the limit: delete some",
+                  REPLOG_MAX_LOG_CONSUMERS);
+        return;
+    case CONSUMER_NO_LOG:
+        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
         return;
     case CONSUMER_NO_MEMORY:
         fx_fatal(c, fx, "out of memory for a consumer");
@@ -61,48 +99,48 @@ static void answer(struct core *c, uint64_t token, enum consumer_verdict verdict
 }
 
 /* Returns true if a move would change nothing, or only pass control records. */
-static bool is_idle_move(const struct core *c, const struct consumer_record *record,
-                         const struct consumer *present) {
-    if (record->change != CONSUMER_MOVE || !present || present->is_given_up) return false;
-    return record->consumer.next_seq <= present->next_seq ||
-           present->next_seq > c->log.last_data_seq;
+static bool is_idle_move(const struct scope *s, const struct consumer_record *record) {
+    const struct consumer *present = s->present;
+    if (record->change != CONSUMER_MOVE || !present || present->is_given_up || s->is_lost)
+        return false;
+    return record->consumer.next_seq <= present->next_seq || present->next_seq > s->last_data_seq;
 }
 
 /* Returns true if a consumer holds back truncation, or will when its record is committed. */
-static bool has_hold(const struct core *c, const char *name) {
-    const struct consumer *present = consumer_table_find(c->log.consumers, name);
-    if (present && present->holds) return true;
-    for (size_t i = 0; i < c->log.n_records; i++) {
-        const struct consumer_record *record = c->log.records[i].consumer;
-        if (record && record->consumer.holds && strcmp(record->consumer.name, name) == 0)
-            return true;
-    }
+static bool has_hold(const struct core *c, const struct scope *s, const char *name) {
+    const struct consumer_record *record;
+    if (s->present && s->present->holds) return true;
+    for (size_t at = 0; (record = next_pending(c, s->hash, name, &at));)
+        if (record->consumer.holds) return true;
     return false;
 }
 
 /* Returns true if a record after as_of_seq has placed the consumer, or is about to. */
-static bool is_placed_since(const struct core *c, const char *name, uint64_t as_of_seq) {
-    const struct consumer *present = consumer_table_find(c->log.consumers, name);
-    if (present && present->placed_seq > as_of_seq) return true;
-    for (size_t i = 0; i < c->log.n_records; i++) {
-        const struct consumer_record *record = c->log.records[i].consumer;
-        if (record && (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE) &&
-            strcmp(record->consumer.name, name) == 0)
+static bool is_placed_since(const struct core *c, const struct scope *s, const char *name,
+                            uint64_t as_of_seq) {
+    const struct consumer_record *record;
+    if (s->present && s->present->placed_seq > as_of_seq) return true;
+    for (size_t at = 0; (record = next_pending(c, s->hash, name, &at));)
+        if (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE ||
+            (s->hash && !s->present))
             return true;
-    }
     return false;
 }
 
-/* Returns true if this member can append the record. Otherwise fails the request. */
-static bool is_possible(struct core *c, const struct core_event *event, struct core_effects *fx) {
-    if (!admission_leads(c, event->token, fx)) return false;
+/* Returns true if this leader can append the record. Otherwise fails the request. */
+static bool is_possible(struct core *c, const struct core_event *event, const struct scope *s,
+                        struct core_effects *fx) {
     const struct consumer_record *record = event->consumer.record;
     uint64_t next_seq = record->consumer.next_seq, commit_seq = raft_commit(c->raft);
+    if (s->hash && !core_has_logs(c)) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        return false;
+    }
     if (!upgrade_has_level(c, LEVEL_NAMES)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "consumers");
         return false;
     }
-    if (event->consumer.keeps_holds && has_hold(c, record->consumer.name)) {
+    if (event->consumer.keeps_holds && has_hold(c, s, record->consumer.name)) {
         fx_refuse(c, fx, event->token, REPLOG_PERMISSION_DENIED,
                   "consumer %.60s holds back truncation: only its owner, and callers with the role "
                   "append, may commit its position",
@@ -111,7 +149,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct c
     }
     /* The Python client recognises the text. */
     uint64_t as_of_seq = record->change == CONSUMER_MOVE ? event->consumer.as_of_seq : 0;
-    if (as_of_seq && is_placed_since(c, record->consumer.name, as_of_seq)) {
+    if (as_of_seq && is_placed_since(c, s, record->consumer.name, as_of_seq)) {
         fx_refuse(c, fx, event->token, REPLOG_ABORTED,
                   "consumer %.60s was moved after this read began: read from its new position",
                   record->consumer.name);
@@ -134,15 +172,17 @@ static bool is_possible(struct core *c, const struct core_event *event, struct c
 
 void consumers_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct consumer_record record = *event->consumer.record;
-    const struct consumer *present = consumer_table_find(c->log.consumers, record.consumer.name);
-    if (!is_possible(c, event, fx)) return;
-    if (is_idle_move(c, &record, present)) {
-        answer(c, event->token, CONSUMER_DONE, present, fx);
+    if (!admission_leads(c, event->token, fx)) return;
+    const struct scope s = scope_of(c, event);
+    if (!is_possible(c, event, &s, fx)) return;
+    if (is_idle_move(&s, &record)) {
+        answer(c, event->token, s.name, CONSUMER_DONE, s.present, fx);
         return;
     }
-    if (record.consumer.next_seq)
-        record.consumer.next_seq = wal_skip_control(c->wal, record.consumer.next_seq);
-    uint64_t seq = append(c, &record, fx);
+    if (record.consumer.next_seq && !s.hash)
+        record.consumer.next_seq =
+            log_bounds_skip(core_default_bounds(c), record.consumer.next_seq);
+    uint64_t seq = local_log_append_consumer(c, s.name, &record, fx);
     if (seq == 0) {
         fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a consumer");
         return;
@@ -152,6 +192,7 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
         (struct consumer_wait){.token = event->token,
                                .seq = seq,
                                .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
+    memcpy(c->consumers.waits[c->consumers.n_waits - 1].log, s.name, strlen(s.name));
 }
 
 void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
@@ -176,7 +217,7 @@ void consumers_settle(struct core *c, struct core_effects *fx) {
         }
         k->waits[i] = k->waits[--k->n_waits];
         if (w.is_committed)
-            answer(c, w.token, w.verdict, &w.result, fx);
+            answer(c, w.token, w.log, w.verdict, &w.result, fx);
         else
             fx_fail(c, fx, w.token, REPLOG_DEADLINE_EXCEEDED,
                     "the change was not committed in time; it may still take effect%s",
@@ -205,8 +246,7 @@ static bool has_to_change(struct core *c, const struct consumer *consumer, uint6
     *record = (struct consumer_record){.change = CONSUMER_MOVE, .consumer = *consumer};
     record->consumer.next_seq = upto + 1;
     if (consumer->next_seq > c->log.last_data_seq) return true;
-    uint64_t held_bytes =
-        local_log_bytes_above(c, consumer->next_seq - 1) - local_log_bytes_above(c, upto);
+    uint64_t held_bytes = keeper_held_bytes(c, consumer, upto);
     if (!consumer->hold_limit_bytes || held_bytes <= consumer->hold_limit_bytes) return false;
     record->change = CONSUMER_GIVE_UP;
     log_event(c->options.log, LOG_WARN, "consumer_given_up", log_text("consumer", consumer->name),
@@ -217,11 +257,7 @@ static bool has_to_change(struct core *c, const struct consumer *consumer, uint6
 /* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
  * not decide from a state that is about to change. */
 static bool is_changing(const struct core *c, const char *name) {
-    for (size_t i = 0; i < c->log.n_records; i++) {
-        const struct consumer_record *record = c->log.records[i].consumer;
-        if (record && strcmp(record->consumer.name, name) == 0) return true;
-    }
-    return false;
+    return next_pending(c, 0, name, &(size_t){0}) != NULL;
 }
 
 void consumers_tick(struct core *c, struct core_effects *fx) {
@@ -237,6 +273,6 @@ void consumers_tick(struct core *c, struct core_effects *fx) {
         struct consumer_record record;
         if (consumer_holds_below(consumer, upto) && !is_changing(c, consumer->name) &&
             has_to_change(c, consumer, upto, &record))
-            (void)append(c, &record, fx); /* out of memory: again later */
+            (void)local_log_append_consumer(c, "", &record, fx); /* out of memory: again later */
     }
 }

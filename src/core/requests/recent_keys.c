@@ -72,12 +72,12 @@ uint64_t recent_keys_end_seq(const struct recent_keys *r) {
     return r->end_seq;
 }
 
-bool recent_keys_add(struct recent_keys *r, const replog_record *record) {
+bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *record) {
     struct table *t = &r->young;
     if (record->key_bytes == 0) return true;
     if (t->n_records + r->old.n_records >= RECENT_KEYS_TABLES * r->table_records) return false;
     if (2 * (t->n + 1) > t->n_slots && !grow(t)) return false;
-    struct hash128 key = hash128(record->key, record->key_bytes, r->seed);
+    struct hash128 key = hash128(record->key, record->key_bytes, r->seed ^ log);
     struct slot *slot = find(t, key);
     if (!slot->seq) t->n++;
     t->n_records++;
@@ -89,9 +89,9 @@ void recent_keys_cover(struct recent_keys *r, uint64_t seq) {
     r->end_seq = seq;
 }
 
-bool recent_keys_find(const struct recent_keys *r, struct slice key, uint64_t *seq) {
+bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice key, uint64_t *seq) {
     const struct table *tables[] = {&r->young, &r->old};
-    struct hash128 hash = hash128(key.data, key.size_bytes, r->seed);
+    struct hash128 hash = hash128(key.data, key.size_bytes, r->seed ^ log);
     for (int i = 0; i < 2; i++) {
         const struct slot *slot = tables[i]->n_slots ? find(tables[i], hash) : NULL;
         if (!slot || !slot->seq) continue;

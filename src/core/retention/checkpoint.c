@@ -6,7 +6,10 @@
  * an absent member, its last known checkpoint counts. The leader writes a CHECKPOINT record with
  * the safe seq, and with drop_upto, the seq up to which the log may be dropped. Once the record is
  * committed, every member trims its log up to the lower of the two, but not beyond what a consumer
- * holds. The record keeps this effect after a restart, and under a later leader. */
+ * holds. The record keeps this effect after a restart, and under a later leader.
+ *
+ * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq and
+ * its own checkpoint have reached these records. That never changes drop_upto. */
 #include "core/retention/checkpoint.h"
 
 #include <inttypes.h>
@@ -53,9 +56,8 @@ static uint64_t least_checkpoint(struct core *c, const struct config *config, bo
     return least;
 }
 
-/* Returns the lowest checkpoint of all members that count. A member whose removal is not committed
- * still counts. */
-static uint64_t lowest_checkpoint(struct core *c, bool only_online) {
+/* A member whose removal is not committed still counts. */
+uint64_t checkpoint_lowest(struct core *c, bool only_online) {
     const struct config_at *committed = members_committed(c);
     uint64_t least = least_checkpoint(c, &c->members.current.config, only_online);
     if (committed == &c->members.current) return least;
@@ -63,11 +65,19 @@ static uint64_t lowest_checkpoint(struct core *c, bool only_online) {
 }
 
 static uint64_t safe_seq(struct core *c) {
-    return lowest_checkpoint(c, false);
+    return checkpoint_lowest(c, false);
 }
 
 static uint64_t online_checkpoint(struct core *c) {
-    return lowest_checkpoint(c, true);
+    return checkpoint_lowest(c, true);
+}
+
+uint64_t checkpoint_unneeded_seq(struct core *c) {
+    return min_u64(safe_seq(c), checkpoint_limit(c));
+}
+
+uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
+    return max_u64(c->keeper.wanted_seq, c->carry.wanted_seq);
 }
 
 uint64_t checkpoint_wanted_seq(const struct core *c) {
@@ -77,7 +87,7 @@ uint64_t checkpoint_wanted_seq(const struct core *c) {
 uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m) {
     bool is_online;
     uint64_t seq = checkpoint_of(c, m, &is_online);
-    uint64_t upto = checkpoint_wanted_seq(c);
+    uint64_t upto = max_u64(checkpoint_wanted_seq(c), checkpoint_logs_wanted_seq(c));
     if (is_online || m->is_released) return 0;
     if (m->needed_seq) seq = m->needed_seq - 1;
     if (seq >= upto) return 0;
@@ -102,6 +112,38 @@ void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holde
         seq = min_u64(seq, holds_of(c, m->incarnation) - 1);
         if (seq < upto) held_by[(*n_held_by)++] = (struct replica_holder){m->id, seq};
     }
+}
+
+/* ---- Carried records */
+
+/* Returns the end of the last whole segment up to `seq`; 0: none. */
+static uint64_t segments_upto(const struct core *c, uint64_t seq) {
+    return seq ? wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = seq}) : 0;
+}
+
+/* Waits for one CARRY at a time: while there are ever new ones, the last one is never safe. */
+static void follow_carry(struct core *c) {
+    struct checkpointing *k = &c->checkpoints;
+    const struct log_state *carried = core_carried(c);
+    uint64_t safe =
+        min_u64(max_u64(c->log.committed.safe_seq, k->from_leader.safe_seq), k->durable_seq);
+    while (k->freed_seq < carried->last_seq) {
+        if (k->carried_seq != carried->last_seq &&
+            (k->carried_seq <= k->freed_seq || !segments_upto(c, k->carried_seq))) {
+            k->carried_seq = carried->last_seq;
+            k->carried_at = carried->carried_at;
+        }
+        if (k->carried_at > safe) return;
+        k->freed_seq = k->carried_seq;
+        k->free_upto = segments_upto(c, k->freed_seq);
+    }
+}
+
+/* Returns true if a segment can go once the safe seq has reached carried_at. */
+static bool awaits_safe_carry(const struct core *c) {
+    const struct checkpointing *k = &c->checkpoints;
+    return k->carried_seq > k->freed_seq && k->carried_at > c->log.logged.safe_seq &&
+           segments_upto(c, k->carried_seq);
 }
 
 /* ---- CHECKPOINT records, trimming, flushes */
@@ -130,6 +172,10 @@ static void maybe_write_record(struct core *c, struct core_effects *fx) {
     if (!core_can_serve(c) || c->consensus.in_step || record_in_flight(c)) return;
     const struct checkpoint_record *old = &c->log.logged;
     bool asked = c->checkpoints.drop_requested > old->drop_upto;
+    if (awaits_safe_carry(c)) {
+        checkpoint_want_flush(c, c->checkpoints.carried_at);
+        asked |= checkpoint_unneeded_seq(c) >= c->checkpoints.carried_at;
+    }
     if (!asked && old->safe_seq >= old->drop_upto) return; /* nothing is left to be dropped */
     bool useful = min_u64(safe_seq(c), checkpoint_limit(c)) > old->safe_seq &&
                   old->safe_seq < checkpoint_wanted_seq(c);
@@ -141,7 +187,7 @@ static void maybe_trim(struct core *c, struct core_effects *fx) {
     uint64_t announced =
         min_u64(c->checkpoints.from_leader.safe_seq, c->checkpoints.from_leader.drop_upto);
     uint64_t upto = min_u64(max_u64(own, announced), c->checkpoints.durable_seq);
-    upto = min_u64(upto, checkpoint_limit(c));
+    upto = min_u64(max_u64(upto, c->checkpoints.free_upto), checkpoint_limit(c));
     if (upto <= c->checkpoints.trim_ordered || upto <= c->log.base.seq ||
         c->checkpoints.trim_ordered != c->checkpoints.trim_done)
         return;
@@ -170,7 +216,8 @@ static void maybe_flush(struct core *c, struct core_effects *fx) {
 static void answer_truncate(struct core *c, struct checkpoint_wait *w, struct core_effects *fx) {
     struct replica_reply *reply = fx_reply(fx, w->token);
     reply->truncate.requested = w->target_seq;
-    reply->truncate.first_seq = c->log.base.seq + 1;
+    reply->truncate.first_seq = core_default_bounds(c).first_seq;
+    reply->truncate.logs = c->catalog.table;
     reply->truncate.consumers = c->log.consumers;
     checkpoint_fill_holders(c, w->target_seq, reply->truncate.held_by, &reply->truncate.n_held_by);
 }
@@ -199,6 +246,7 @@ static bool advance_truncate(struct core *c, struct checkpoint_wait *w, bool ove
     possible = min_u64(possible, consumer_table_limit(c->log.consumers));
     bool flushed = online_checkpoint(c) >= w->target_seq;
     bool dropped = m->safe_seq >= possible && c->checkpoints.trim_done >= possible;
+    if (core_has_logs(c)) dropped &= core_is_cut(c, log_table_default(c->catalog.table), possible);
     if (!(flushed && dropped) && !overdue) return false;
     answer_truncate(c, w, fx);
     return true;
@@ -228,6 +276,7 @@ static void advance_waits(struct core *c, struct core_effects *fx) {
 
 void checkpoint_advance(struct core *c, struct core_effects *fx) {
     if (!c->raft) return;
+    follow_carry(c);
     maybe_flush(c, fx);
     maybe_write_record(c, fx);
     maybe_trim(c, fx);
@@ -291,7 +340,7 @@ void checkpoint_request(struct core *c, const struct core_event *event, struct c
         fx_refuse(c, fx, event->token, REPLOG_OUT_OF_RANGE,
                   "upto %" PRIu64 " is not in the log, whose committed records are seq %" PRIu64
                   " to %" PRIu64,
-                  event->truncate.upto, c->log.base.seq + 1, commit);
+                  event->truncate.upto, core_default_bounds(c).first_seq, commit);
         return;
     }
     bool marks = event->type == CORE_EV_MARK;
@@ -328,7 +377,8 @@ static uint64_t expired_seq(struct core *c) {
     /* Without data, each CHECKPOINT record would only make way for the next one. */
     if (c->log.last_data_seq <= checkpoint_wanted_seq(c) ||
         c->now_ms - k->last_expiry_ms < c->options.retain_ms / 10)
-        return wal_retention_seq(c->wal, &by_age);
+        return max_u64(wal_retention_seq(c->wal, &by_age),
+                       min_u64(by_age.upto_seq, core_carried(c)->last_seq));
     k->last_expiry_ms = c->now_ms;
     return by_age.upto_seq;
 }
@@ -339,7 +389,7 @@ static void apply_retention(struct core *c) {
     uint64_t upto = 0;
     if (c->options.retain_bytes) {
         struct wal_retention by_size = {.keep_bytes = c->options.retain_bytes};
-        upto = wal_retention_seq(c->wal, &by_size);
+        upto = max_u64(wal_retention_seq(c->wal, &by_size), c->keeper.size_seq);
     }
     uint64_t old_seq = expired_seq(c);
     bool has_both = c->options.retain_bytes && c->options.retain_ms;

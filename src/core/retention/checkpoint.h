@@ -23,7 +23,13 @@ void checkpoint_trimmed(struct core *c);
 void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
 /* Fails all waiting calls, because this member has stepped down. */
 void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
-/* Returns the last seq that somebody wants to drop. */
+/* Returns the seq up to which all members' stores are durable; with only_online, of those that work. */
+uint64_t checkpoint_lowest(struct core *c, bool only_online);
+/* Returns the last seq that no member, backup or scan needs in any log. */
+uint64_t checkpoint_unneeded_seq(struct core *c);
+/* Returns the last seq that named logs want to drop, or to remove from the WAL. */
+uint64_t checkpoint_logs_wanted_seq(const struct core *c);
+/* Returns the last seq that somebody wants to drop of the default log. */
 uint64_t checkpoint_wanted_seq(const struct core *c);
 /* Returns the size of the log that could be dropped without this member; 0 if it is online. */
 uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m);

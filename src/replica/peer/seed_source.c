@@ -112,7 +112,9 @@ static void seed_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     struct store *store = replica_store(r);
-    if (!store || view.applied_seq < request.min_seq || view.applied_seq == 0) {
+    /* Below the safe seq, it may lack carried records that the receiver's log lacks, too. */
+    bool lacks_carried = view.config.level >= LEVEL_LOGS && view.applied_seq < view.safe_seq;
+    if (!store || lacks_carried || view.applied_seq < request.min_seq || view.applied_seq == 0) {
         rpc_finish(call, REPLOG_UNAVAILABLE, "the store of this member is not ready");
         return;
     }

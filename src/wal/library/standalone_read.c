@@ -96,11 +96,11 @@ static replog_status walk_log(struct replog_wal *wal, struct walk *walk, replog_
      * record is dropped, the reader cannot be opened, which ends the loop. */
     for (;;) {
         /* A store does not know the seqs of control records after its last record. */
-        if (!walk->markers) walk->next_seq = wal_skip_control(wal->log, walk->next_seq);
+        if (!walk->markers) walk->next_seq = log_bounds_skip(wal_bounds(wal->log), walk->next_seq);
         bool disturbed;
         replog_status status = walk_blocks(wal, walk, &disturbed, err);
         if (status == REPLOG_OUT_OF_RANGE && !walk->markers)
-            disturbed = wal_skip_control(wal->log, walk->next_seq) != walk->next_seq;
+            disturbed = log_bounds_skip(wal_bounds(wal->log), walk->next_seq) != walk->next_seq;
         if (!disturbed) return status;
     }
 }

@@ -1,0 +1,149 @@
+/* The methods CreateLog, SetLog, DeleteLog and ListLogs. Each sends one request to the replica.
+ * ListLogs then reads the store for the lags. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/call/unary.h"
+#include "server/methods/services.h"
+#include "wire/consumer.h"
+#include "wire/logs.h"
+
+/* ---- Changes */
+
+/* Other blocks may fill as much of the WAL as the default log has. It is then carried, and is both in
+ * the WAL and in the store for a while. */
+enum { FIRST_LOG_SPACE_TIMES = 3 };
+
+/* Returns true, after ending the call, if this member lacks the disk space for the first log. */
+static bool lacks_space(struct unary *u) {
+    const struct wal *wal = replica_log(u->s->replica);
+    const struct replica_stats *stats = replica_stats(u->s->replica);
+    uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_size_bytes(wal),
+             free_bytes = stats_get(&stats->disk_free_bytes);
+    char text[240];
+    if (wal_level(wal) >= LEVEL_LOGS || !stats_get(&stats->disk_total_bytes) ||
+        free_bytes >= needed_bytes)
+        return false;
+    (void)snprintf(
+        text, sizeof text,
+        "the first named log needs %" PRIu64
+        " MiB of free disk space, %d times the size of the default log, and the leader has %" PRIu64
+        " MiB: truncate the default log, or enlarge the disks",
+        (needed_bytes >> 20) + 1, FIRST_LOG_SPACE_TIMES, free_bytes >> 20);
+    unary_refuse(u, REPLOG_FAILED_PRECONDITION, text);
+    return true;
+}
+
+static void changed(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    const struct named_log *log = log_table_find(reply->log.logs, slice_of_text(u->log));
+    replog_log_info info = {.id = reply->log.id};
+    struct buffer out = {0};
+    memcpy(info.name, u->log, sizeof info.name);
+    if (log && log->state.id == info.id)
+        log_describe(log, reply->log.now_ms, &info); /* or it is gone */
+    if (u->change.change != LOG_DELETE) change_log_encode_reply(&out, &info, reply->log.is_new);
+    unary_answer(u, &out);
+}
+
+static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
+                   enum log_change what) {
+    struct unary *u =
+        unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
+    bool is_forced;
+    if (!u) return;
+    if (!change_log_decode_request(bytes, size_bytes, what, &u->change, &is_forced))
+        unary_refuse(u, REPLOG_INVALID_ARGUMENT, "malformed request");
+    else if (!u->log[0])
+        unary_refuse(u, REPLOG_INVALID_ARGUMENT,
+                     "give the name of the log in the field `log`: " NAME_RULES);
+    else if (what != LOG_CREATE || !lacks_space(u))
+        unary_ask(
+            u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, is_forced}});
+}
+
+static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    change(call, bytes, size_bytes, LOG_CREATE);
+}
+static void set_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    change(call, bytes, size_bytes, LOG_SET);
+}
+static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    change(call, bytes, size_bytes, LOG_DELETE);
+}
+
+const struct rpc_handlers create_log_handlers = {.message = create_message};
+const struct rpc_handlers set_log_handlers = {.message = set_message};
+const struct rpc_handlers delete_log_handlers = {.message = delete_message};
+
+/* ---- ListLogs. `key` of the call has the request, and `items` the logs that were found. */
+
+struct listed {
+    replog_log_info info;
+    struct log_state state;
+    uint64_t slowest_seq;
+};
+
+static const struct list_logs_request *request_of(const struct unary *u) {
+    return (const struct list_logs_request *)(const void *)u->key.data;
+}
+
+static void count_lags(struct task *task) {
+    struct unary *u = unary_of_task(task);
+    struct listed *logs = (struct listed *)(void *)u->items.data;
+    size_t n = u->items.size_bytes / sizeof *logs, limit = request_of(u)->limit;
+    struct buffer out = {0};
+    replog_error err;
+    for (size_t i = 0; i < n && i < limit; i++) {
+        if (replica_count_from(u->s->replica, &logs[i].state, logs[i].slowest_seq,
+                               &logs[i].info.lag, &err) != REPLOG_OK) {
+            buffer_free(&out);
+            unary_refuse(u, err.status, err.text);
+            return;
+        }
+        list_logs_encode(&out, &logs[i].info);
+    }
+    list_logs_encode_end(&out, n > limit);
+    unary_answer(u, &out);
+}
+
+/* Finds one log beyond the limit, to know whether more follow. */
+static void listed(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    const struct list_logs_request *q = request_of(u);
+    const struct log_table *table = reply->read_index.logs;
+    const struct named_log *log;
+    size_t at = log_table_lower_bound(
+        table, slice_of_text(strcmp(q->after, q->prefix) > 0 ? q->after : q->prefix));
+    for (size_t n = 0; n <= q->limit && (log = log_table_at(table, at)); at++) {
+        if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
+        if (strcmp(log->state.name, q->after) == 0) continue;
+        struct listed one = {.state = log->state, .slowest_seq = log_slowest_seq(log)};
+        log_describe(log, reply->read_index.now_ms, &one.info);
+        buffer_append(&u->items, &one, sizeof one);
+        n++;
+    }
+    if (u->items.failed)
+        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    else
+        unary_read_store(u, count_lags);
+}
+
+static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct list_logs_request q = {0};
+    if (!list_logs_decode_request(bytes, size_bytes, &q)) {
+        server_refuse_request(call, "`prefix` and `after` are empty or names: " NAME_RULES);
+        return;
+    }
+    if (q.limit == 0 || q.limit > LIST_LOGS_MAX) q.limit = LIST_LOGS_MAX;
+    struct unary *u = unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed);
+    if (u && unary_requires(u, NEED_STORE))
+        unary_ask(u,
+                  &(struct core_event){.type = CORE_EV_READ_INDEX,
+                                       .read_index = {.needs_names = true, .wait_applied = true}});
+}
+
+const struct rpc_handlers list_logs_handlers = {.message = list_message};

@@ -1,0 +1,127 @@
+#include "server/methods/read_source.h"
+
+#include "base/error.h"
+
+void read_source_pause(struct read_source *s) {
+    history_close(&s->stored);
+}
+
+void read_source_close(struct read_source *s) {
+    read_source_pause(s);
+    wal_reader_close(s->wal);
+    s->wal = NULL;
+}
+
+static replog_status checked(struct read_source *s, replog_status status, const replog_error *err) {
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err->text);
+    return status;
+}
+
+/* ---- The beginning */
+
+/* Looks at the store, if it may have a part of the log. Sets *store to NULL otherwise. */
+static replog_status look(struct read_source *s, struct store **store, replog_error *err) {
+    const struct wal *wal = replica_log(s->replica);
+    char name[sizeof s->log.name];
+    s->bounds = wal_bounds(wal);
+    *store = NULL;
+    if (!read_source_is_named(s) && (s->bounds.first_seq == 1 || wal_level(wal) < LEVEL_LOGS))
+        return REPLOG_OK;
+    replog_status status = replica_find_store(s->replica, store, err);
+    if (status != REPLOG_OK) return status;
+    memcpy(name, s->log.name, sizeof name);
+    status = s->log.id ? history_refresh(*store, &s->log, err)
+                       : history_find_log(*store, slice_of_text(name), &s->log, err);
+    s->stored_seq = (*store)->ops->applied(*store);
+    if (s->stored_seq < s->log.last_seq)
+        s->stored_seq = s->log.last_seq; /* it is set after a write */
+    struct log_bounds stored = log_state_bounds(&s->log);
+    s->bounds = s->log.id ? stored : log_bounds_join(s->bounds, stored, s->log.last_seq);
+    return checked(s, status, err);
+}
+
+replog_status read_source_begin(struct read_source *s, replog_error *err) {
+    struct store *store;
+    return look(s, &store, err);
+}
+
+/* The timestamps of a log never decrease. */
+replog_status read_source_find_time(struct read_source *s, uint64_t since_us, uint64_t *seq,
+                                    replog_error *err) {
+    const struct wal *wal = replica_log(s->replica);
+    struct history_place place;
+    struct store *store;
+    uint64_t older_seq =
+        s->log.id ? 0 : wal_retention_seq(wal, &(struct wal_retention){.before_us = since_us});
+    *seq = older_seq >= s->bounds.first_seq ? older_seq + 1 : s->bounds.first_seq;
+    if (older_seq || s->log.last_seq < s->bounds.first_seq) return REPLOG_OK;
+    replog_status status = replica_find_store(s->replica, &store, err);
+    if (status == REPLOG_OK)
+        status = history_find(store, &s->log, HISTORY_BY_TIME, since_us - 1, &place, err);
+    if (status == REPLOG_OK && place.before.bytes > s->log.dropped.bytes) *seq = place.seq;
+    return checked(s, status, err);
+}
+
+/* ---- Blocks */
+
+/* A look before the snapshot shows how far that certainly reaches. One after it shows that nothing
+ * was dropped from it. */
+static replog_status open_stored(struct read_source *s, uint64_t seq, replog_error *err) {
+    struct store *store;
+    replog_status status =
+        s->log.id ? replica_find_store(s->replica, &store, err) : look(s, &store, err);
+    if (status != REPLOG_OK) return status;
+    if (!store || (!s->log.id && seq > s->log.last_seq)) return REPLOG_OUT_OF_RANGE;
+    s->stored_end_seq = s->log.last_seq;
+    status = checked(s,
+                     history_open(&s->stored, store, s->log.id,
+                                  seq < s->log.first_seq ? s->log.first_seq : seq, err),
+                     err);
+    if (status == REPLOG_OK) status = look(s, &store, err);
+    return status == REPLOG_OK && read_source_lacks(s, seq) ? REPLOG_OUT_OF_RANGE : status;
+}
+
+static replog_status next_stored(struct read_source *s, struct source_block *block,
+                                 replog_error *err) {
+    struct history_block b;
+    replog_status status = checked(s, history_next(&s->stored, &b, err), err);
+    if (status == REPLOG_OK)
+        *block = (struct source_block){b.header, b.bytes, block_last_seq(&b.header), false};
+    if (status != REPLOG_NOT_FOUND) return status;
+    block->last_seq = s->log.id ? s->stored.applied_seq : s->stored_end_seq;
+    block->is_end = s->log.id != 0;
+    read_source_pause(s);
+    return REPLOG_OK;
+}
+
+static replog_status next_logged(struct read_source *s, uint64_t readable_seq,
+                                 struct source_block *block, replog_error *err) {
+    replog_status status =
+        wal_reader_next(s->wal, readable_seq, &block->header, &block->bytes, err);
+    if (status == REPLOG_OK) block->last_seq = block_last_seq(&block->header);
+    if (status != REPLOG_OK || (block->header.flags & BLOCK_LOG)) block->bytes = NULL;
+    block->is_end = status == REPLOG_NOT_FOUND;
+    return block->is_end ? REPLOG_OK : status;
+}
+
+replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
+                               struct source_block *block, replog_error *err) {
+    struct wal *wal = replica_log(s->replica);
+    replog_status status = REPLOG_OK;
+    *block = (struct source_block){0};
+    if (!s->wal && !s->stored.scan) {
+        bool is_stored = s->log.id || seq < wal_first_seq(wal);
+        status = is_stored ? open_stored(s, seq, err) : wal_reader_open(wal, seq, &s->wal, err);
+        if (!is_stored && status == REPLOG_OUT_OF_RANGE)
+            status = seq < wal_first_seq(wal) ? REPLOG_ABORTED : REPLOG_UNAVAILABLE;
+        if (!is_stored && status == REPLOG_DATA_LOSS) replica_report_damage(s->replica, err->text);
+    }
+    if (status == REPLOG_OK && s->wal) {
+        status = next_logged(s, readable_seq, block, err);
+        if (status == REPLOG_DATA_LOSS) replica_report_damage(s->replica, err->text);
+    } else if (status == REPLOG_OK) {
+        status = next_stored(s, block, err);
+    }
+    if (status != REPLOG_OK) read_source_close(s);
+    return status;
+}

@@ -1,0 +1,109 @@
+#include "core/log/catalog.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+
+enum { SAMPLE_MS = 5000 };
+
+void catalog_load(struct core *c, struct log_table *table) {
+    struct catalog *k = &c->catalog;
+    log_table_free(k->table);
+    k->table = table;
+    k->first = k->n = 0;
+}
+
+void catalog_free(struct core *c) {
+    log_table_free(c->catalog.table);
+    free(c->catalog.blocks);
+}
+
+/* ---- Blocks */
+
+bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h) {
+    struct catalog *k = &c->catalog;
+    if (k->first > 0 && k->first >= k->n / 2) {
+        k->n -= k->first;
+        memmove(k->blocks, k->blocks + k->first, k->n * sizeof *k->blocks);
+        k->first = 0;
+    }
+    if (!ARRAY_GROW(k->blocks, k->n, k->capacity)) return false;
+    k->blocks[k->n++] = (struct named_block){log_name_hash(block_log_name(bytes, h->length)),
+                                             h->first_seq, block_last_seq(h), log_mark_of(h)};
+    return true;
+}
+
+void catalog_truncate(struct core *c, uint64_t keep_seq) {
+    struct catalog *k = &c->catalog;
+    while (k->n > k->first && k->blocks[k->n - 1].last_seq > keep_seq) k->n--;
+}
+
+void catalog_commit_blocks(struct core *c, uint64_t seq) {
+    struct catalog *k = &c->catalog;
+    for (; k->first < k->n && k->blocks[k->first].last_seq <= seq; k->first++) {
+        const struct named_block *b = &k->blocks[k->first];
+        struct named_log *log = log_table_find_hash(k->table, b->log_hash);
+        if (log) log_state_add(&log->state, b->first_seq, b->last_seq, b->part);
+        k->changed_seq = b->last_seq;
+    }
+}
+
+/* ---- Control records */
+
+enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r) {
+    struct catalog *k = &c->catalog;
+    struct slice name = slice_of_text(r->change->name);
+    if (r->op == REPLOG_OP_CARRY)
+        return log_table_carry(k->table, r->seq, &r->change->carry) ? LOG_DONE : LOG_UNCHANGED;
+    enum log_verdict verdict = log_table_apply(k->table, name, r->seq, &r->change->log);
+    CHECK_MEMORY(verdict != LOG_NO_MEMORY);
+    k->changed_seq = r->seq;
+    if (verdict == LOG_DONE && r->change->log.change == LOG_CREATE) {
+        struct log_notes *notes = &log_table_find(k->table, name)->notes;
+        notes->samples[0].ms = notes->samples[1].ms = c->now_ms;
+    }
+    return verdict;
+}
+
+enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
+                                              struct consumer *result) {
+    struct named_log *log = log_table_find_hash(c->catalog.table, r->log_hash);
+    enum consumer_verdict verdict =
+        log_table_apply_consumer(c->catalog.table, log, r->consumer, result);
+    if (log) result->is_given_up = log_has_lost(&log->state, result);
+    return verdict;
+}
+
+void catalog_tick(struct core *c) {
+    struct catalog *k = &c->catalog;
+    struct named_log *log;
+    if (k->sampled_ms && c->now_ms - k->sampled_ms < SAMPLE_MS) return;
+    k->sampled_ms = c->now_ms;
+    for (size_t i = 0; (log = log_table_at(k->table, i)); i++) {
+        struct log_sample *samples = log->notes.samples;
+        struct log_sample now = {c->now_ms, log->state.end.bytes, log->state.end.records};
+        samples[0] = samples[1].ms ? samples[1] : now;
+        samples[1] = now;
+    }
+}
+
+/* ---- For a leader */
+
+struct log_notes *catalog_notes(struct core *c, struct named_log *log) {
+    struct log_notes *notes = &log->notes;
+    if (notes->term != raft_term(c->raft))
+        *notes = (struct log_notes){.term = raft_term(c->raft),
+                                    .samples = {notes->samples[0], notes->samples[1]}};
+    return notes;
+}
+
+struct named_log *catalog_find(struct core *c, struct slice name) {
+    struct named_log *log = log_table_find(c->catalog.table, name);
+    return log && !catalog_notes(c, log)->is_deleted ? log : NULL;
+}
+
+uint64_t catalog_last_data_seq(struct core *c, struct named_log *log) {
+    uint64_t own_seq = catalog_notes(c, log)->data_seq;
+    return own_seq ? own_seq : log->state.end.data_seq;
+}

@@ -1,0 +1,33 @@
+/* catalog.h: the named logs as of the commit seq. local_log.c passes on what concerns them. */
+#ifndef CORE_LOG_CATALOG_H
+#define CORE_LOG_CATALOG_H
+
+#include "core/common/state.h"
+
+/* Begins again with this table, and takes it over. */
+void catalog_load(struct core *c, struct log_table *table);
+void catalog_free(struct core *c);
+/* Notes a block with records of a named log at the end of the log. Returns false if out of memory. */
+bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h);
+void catalog_truncate(struct core *c, uint64_t keep_seq);
+/* Commits such blocks up to seq. */
+void catalog_commit_blocks(struct core *c, uint64_t seq);
+/* Commits a LOG or CARRY record. The blocks before it must be committed. */
+enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r);
+/* Commits a CONSUMER record of a named log. Marks the result as given up if it is lost. */
+enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
+                                              struct consumer *result);
+/* Takes the samples for the rates. */
+void catalog_tick(struct core *c);
+
+/* ---- For a leader that is ready. All records of earlier terms are committed then. */
+
+/* Returns the log that an append with this name enters. NULL: there is none, or it is being deleted.
+ * A log counts once its CREATE is committed. */
+struct named_log *catalog_find(struct core *c, struct slice name);
+/* Returns the seq of a log's last PUT or DELETE, committed or not. */
+uint64_t catalog_last_data_seq(struct core *c, struct named_log *log);
+/* Returns the notes about a log. Those of an earlier term are cleared. */
+struct log_notes *catalog_notes(struct core *c, struct named_log *log);
+
+#endif

@@ -1,0 +1,253 @@
+/* The leader appends a LOG record for each request, and every member applies it to its table when it
+ * is committed (log_table.h). The answer follows from that. Three requests need more:
+ *
+ * - The first CREATE waits until LEVEL_LOGS is in force.
+ * - The leader decides about a DELETE itself, because it refuses appends from that record on.
+ * - A TRUNCATE waits until the keeper has dropped what can go. */
+#include "core/requests/logs.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/logger.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/catalog.h"
+#include "core/log/local_log.h"
+#include "core/requests/admission.h"
+#include "core/requests/reads.h"
+#include "core/retention/checkpoint.h"
+#include "core/retention/keeper.h"
+
+enum {
+    MAX_WAITS = 1024,
+    LACKING_MS = 3000, /* the first CREATE waits so long for a member that may be starting */
+    TRUNCATE_MS = 5000 /* a TRUNCATE is answered after this time, with what has gone by then */
+};
+
+/* ---- Requests */
+
+/* Returns the name of a consumer that holds the log, or will when its record is committed; NULL:
+ * none. One that has processed everything counts, because more may be on its way. */
+static const char *find_holder(const struct core *c, const struct named_log *log) {
+    uint64_t hash = log_name_hash(slice_of_text(log->state.name));
+    const struct consumer *consumer;
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+        if (consumer_holds_below(consumer, UINT64_MAX)) return consumer->name;
+    for (size_t i = 0; i < c->log.n_records; i++) {
+        const struct pending_record *r = &c->log.records[i];
+        if (r->consumer && r->log_hash == hash && r->consumer->consumer.holds)
+            return r->consumer->consumer.name;
+    }
+    return NULL;
+}
+
+/* Sets the id in a DELETE. Returns false, after failing the request, if it is not possible. */
+static bool may_delete(struct core *c, const struct core_event *event, struct log_record *record,
+                       struct core_effects *fx) {
+    const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(event->log.name));
+    if (!log || (record->id && record->id != log->state.id)) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id},
+                     fx);
+        return false;
+    }
+    const char *holder = event->log.is_forced ? NULL : find_holder(c, log);
+    record->id = log->state.id;
+    if (holder)
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "consumer %s holds this log: delete the consumer first, or use force", holder);
+    return !holder;
+}
+
+/* Returns true if the record can be appended, now or at the next level. Otherwise fails the request. */
+static bool is_possible(struct core *c, const struct core_event *event, struct log_record *record,
+                        struct core_effects *fx) {
+    struct log_requests *k = &c->log_requests;
+    if (!admission_leads(c, event->token, fx)) return false;
+    if (record->change != LOG_CREATE && !core_has_logs(c)) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        return false;
+    }
+    if (record->seq > raft_commit(c->raft)) {
+        fx_refuse(c, fx, event->token, REPLOG_OUT_OF_RANGE,
+                  "upto %" PRIu64 " lies above what is committed, up to %" PRIu64, record->seq,
+                  raft_commit(c->raft));
+        return false;
+    }
+    if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
+    /* The others are always possible: they free a full disk. */
+    if (record->change == LOG_CREATE && !admission_has_space(c, event->token, 0, true, fx))
+        return false;
+    if (k->n_waits < MAX_WAITS && ARRAY_GROW(k->waits, k->n_waits, k->capacity)) return true;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "%zu changes of logs wait for their commit: retry later", k->n_waits);
+    return false;
+}
+
+/* Appends the record of a request. Returns false, after failing the request, if out of memory. */
+static bool append(struct core *c, struct log_wait *w, struct core_effects *fx) {
+    w->seq = local_log_append_change(c, w->name, &w->record, fx);
+    struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
+    if (log && w->record.change == LOG_SET) log->notes.changed_seq = w->seq;
+    if (log && w->record.change == LOG_DELETE) log->notes.is_deleted = true;
+    if (log && w->record.change == LOG_TRUNCATE) checkpoint_want_flush(c, w->record.seq);
+    if (!w->seq) fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a log");
+    return w->seq != 0;
+}
+
+void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct log_wait w = {.token = event->token,
+                         .started_ms = c->now_ms,
+                         .deadline_ms = event->deadline_ms ? event->deadline_ms
+                                                           : c->now_ms + CORE_DEFAULT_DEADLINE_MS,
+                         .record = *event->log.record};
+    (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
+    if (!is_possible(c, event, &w.record, fx) || (core_has_logs(c) && !append(c, &w, fx))) return;
+    c->log_requests.waits[c->log_requests.n_waits++] = w;
+}
+
+/* Returns true if a CREATE has ended, because the level cannot be raised. */
+static bool gives_up_level(struct core *c, const struct log_wait *w, struct core_effects *fx) {
+    bool is_absent;
+    uint64_t id = upgrade_find_lacking(c, LEVEL_LOGS, &is_absent);
+    if (!id) upgrade_demand(c);
+    if (!id || (is_absent && c->now_ms - w->started_ms < LACKING_MS && c->now_ms < w->deadline_ms))
+        return false;
+    fx_refuse(
+        c, fx, w->token, REPLOG_FAILED_PRECONDITION,
+        "the first named log needs all members, and member %" PRIu64 " %s", id,
+        is_absent
+            ? "is absent: start or remove it, then retry"
+            : "does not support named logs: install this version there, without the setting feature_level, then retry");
+    return true;
+}
+
+/* ---- Answers */
+
+void logs_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
+    struct log_requests *k = &c->log_requests;
+    for (size_t i = 0; i < k->n_waits; i++) {
+        struct log_wait *w = &k->waits[i];
+        if (w->seq != seq) continue;
+        const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(w->name));
+        w->is_committed = true;
+        w->verdict = verdict;
+        w->id = log ? log->state.id : 0;
+    }
+}
+
+static void refuse(struct core *c, const struct log_wait *w, struct core_effects *fx) {
+    if (w->verdict == LOG_DIFFERS)
+        fx_refuse(
+            c, fx, w->token, REPLOG_ALREADY_EXISTS,
+            "log %s exists with other settings: 'replog log set' changes the retention; no_kv never changes",
+            w->name);
+    else if (w->verdict == LOG_COLLIDES)
+        fx_refuse(c, fx, w->token, REPLOG_INVALID_ARGUMENT,
+                  "the name %s has the hash of another log's name: choose another one", w->name);
+    else if (w->verdict == LOG_TOO_MANY)
+        fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "there are %u logs, which is the limit: delete some", REPLOG_MAX_LOGS);
+    else
+        fx_refuse(c, fx, w->token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(w->name), w->name);
+}
+
+/* Returns true if all has gone that consumers, absent members and scans permit. */
+static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
+    uint64_t limits[] = {log->state.last_seq, consumer_table_limit(log->consumers),
+                         checkpoint_unneeded_seq(c)};
+    if (upto > limits[0]) upto = limits[0];
+    if (checkpoint_lowest(c, true) < upto) return false;
+    for (size_t i = 1; i < sizeof limits / sizeof limits[0]; i++)
+        if (upto > limits[i]) upto = limits[i];
+    return core_is_cut(c, log, upto);
+}
+
+/* Returns true if it has answered a TRUNCATE that is committed. */
+static bool answer_truncate(struct core *c, struct log_wait *w, struct core_effects *fx) {
+    const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(w->name));
+    if (!log || log->state.id != w->id) {
+        w->verdict = LOG_UNKNOWN;
+        refuse(c, w, fx);
+        return true;
+    }
+    bool is_overdue = c->now_ms - w->started_ms >= TRUNCATE_MS || c->now_ms >= w->deadline_ms;
+    if (!is_overdue && !is_truncated(c, log, w->record.seq)) {
+        keeper_hurry(c);
+        return false;
+    }
+    struct replica_reply *reply = fx_reply(fx, w->token);
+    uint64_t upto =
+        w->record.seq < log->state.end.data_seq ? w->record.seq : log->state.end.data_seq;
+    reply->truncate.requested = w->record.seq;
+    reply->truncate.first_seq = log->state.first_seq;
+    reply->truncate.consumers = NULL;
+    reply->truncate.logs = c->catalog.table;
+    checkpoint_fill_holders(c, upto >= log->state.first_seq ? upto : 0, reply->truncate.held_by,
+                            &reply->truncate.n_held_by);
+    return true;
+}
+
+/* Returns true if it has answered the request. */
+static bool answer(struct core *c, struct log_wait *w, struct core_effects *fx) {
+    if (!w->is_committed) {
+        if (c->now_ms < w->deadline_ms) return false;
+        (w->seq ? fx_fail : fx_refuse)(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED,
+                                       "the change was not committed in time%s%s",
+                                       w->seq ? "; it may still take effect" : "", c->space.full);
+    } else if (w->verdict != LOG_DONE && w->verdict != LOG_UNCHANGED) {
+        refuse(c, w, fx);
+    } else if (w->record.change == LOG_TRUNCATE) {
+        return answer_truncate(c, w, fx);
+    } else {
+        struct replica_reply *reply = fx_reply(fx, w->token);
+        reply->log.id = w->id;
+        reply->log.is_new = w->record.change == LOG_CREATE && w->verdict == LOG_DONE;
+        reply->log.logs = c->catalog.table;
+        reply->log.now_ms = c->now_ms;
+    }
+    return true;
+}
+
+void logs_settle(struct core *c, struct core_effects *fx) {
+    struct log_requests *k = &c->log_requests;
+    for (size_t i = 0; i < k->n_waits;) {
+        if (answer(c, &k->waits[i], fx))
+            k->waits[i] = k->waits[--k->n_waits];
+        else
+            i++;
+    }
+}
+
+void logs_tick(struct core *c, struct core_effects *fx) {
+    struct log_requests *k = &c->log_requests;
+    for (size_t i = 0; i < k->n_waits;) {
+        struct log_wait *w = &k->waits[i];
+        bool has_ended =
+            !w->seq && (core_has_logs(c) ? !append(c, w, fx) : gives_up_level(c, w, fx));
+        if (has_ended)
+            *w = k->waits[--k->n_waits];
+        else
+            i++;
+    }
+    logs_settle(c, fx);
+}
+
+void logs_leader_lost(struct core *c, struct core_effects *fx) {
+    struct log_requests *k = &c->log_requests;
+    for (size_t i = 0; i < k->n_waits; i++) {
+        if (k->waits[i].seq)
+            fx_fail(c, fx, k->waits[i].token, REPLOG_UNAVAILABLE,
+                    "this member is no longer the leader; the change may still take effect, retry");
+        else
+            core_not_leader(c, fx, k->waits[i].token);
+    }
+    k->n_waits = 0;
+}
+
+void logs_free(struct core *c) {
+    free(c->log_requests.waits);
+}

@@ -1,0 +1,16 @@
+/* logs.h: requests that create, change, truncate or delete a named log. */
+#ifndef CORE_REQUESTS_LOGS_H
+#define CORE_REQUESTS_LOGS_H
+
+#include "core/common/state.h"
+
+void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Keeps the result of a committed LOG record for the request that waits for it. */
+void logs_committed(struct core *c, uint64_t seq, enum log_verdict verdict);
+/* Answers the requests that are done or late. */
+void logs_settle(struct core *c, struct core_effects *fx);
+void logs_tick(struct core *c, struct core_effects *fx);
+void logs_leader_lost(struct core *c, struct core_effects *fx);
+void logs_free(struct core *c);
+
+#endif

@@ -1,0 +1,87 @@
+/* Named logs need the WAL only until the stores have their blocks. The default log stays there, by
+ * default for ever, and would keep all of it. So when the WAL is mostly full of other blocks, the
+ * leader appends the oldest blocks of the default log again, in CARRY records. Every member stores
+ * them like a named log, and later trims its WAL (checkpoint.c).
+ *
+ * The next CARRY waits until the stores have applied the last one. */
+#include "core/retention/carry.h"
+
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
+#include "core/log/replay.h"
+#include "core/retention/checkpoint.h"
+
+enum {
+    SPARED_SEGMENTS = 2, /* the WAL may have so much that it no longer needs */
+    CARRY_BYTES = 1 << 20,
+    LOOK_MS = 200,
+    LOW_SPACE_GAIN = 3 /* on a low disk, a CARRY must free this multiple of its size */
+};
+
+/* Returns the seq after which the default log is only in the WAL. */
+static uint64_t first_uncarried(const struct core *c) {
+    uint64_t seq = core_carried(c)->last_seq,
+             dropped_seq = consumer_table_dropped_seq(c->log.consumers);
+    if (seq < dropped_seq) seq = dropped_seq;
+    return seq < c->log.base.seq ? c->log.base.seq : seq;
+}
+
+/* CARRY records are compared separately. Otherwise carrying would cause more of it. */
+static bool is_worthwhile(const struct core *c, uint64_t after_seq) {
+    struct wal_shares s = wal_shares(c->wal, after_seq, UINT64_MAX);
+    uint64_t spared_bytes = SPARED_SEGMENTS * wal_segment_bytes(c->wal);
+    return (s.named_bytes > s.own_bytes && s.named_bytes > spared_bytes) ||
+           s.carried_bytes > s.own_bytes + spared_bytes;
+}
+
+/* Chooses the next segment, if one should go. */
+static void look(struct core *c, uint64_t after_seq) {
+    struct carry *k = &c->carry;
+    uint64_t sealed_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
+    k->wanted_seq = sealed_seq > after_seq && is_worthwhile(c, after_seq) ? sealed_seq : 0;
+    if (k->wanted_seq > raft_commit(c->raft)) k->wanted_seq = raft_commit(c->raft);
+    if (k->wanted_seq > after_seq && k->goal_seq <= after_seq)
+        k->goal_seq = wal_segment_end(c->wal, after_seq + 1);
+}
+
+void carry_tick(struct core *c, struct core_effects *fx) {
+    struct carry *k = &c->carry;
+    if (!core_can_serve(c) || k->term != raft_term(c->raft))
+        k->wanted_seq = k->goal_seq = k->record_seq = 0;
+    if (!core_can_serve(c) || !core_has_logs(c) || k->is_running || c->now_ms < k->due_ms) return;
+    k->term = raft_term(c->raft);
+    if (c->replay.applied_seq < k->record_seq) return;
+    uint64_t after_seq = first_uncarried(c), unneeded_seq = checkpoint_unneeded_seq(c);
+    k->due_ms = c->now_ms + LOOK_MS;
+    look(c, after_seq);
+    if (k->goal_seq <= after_seq || k->goal_seq > raft_commit(c->raft)) return;
+    if (unneeded_seq < k->goal_seq) {
+        checkpoint_want_flush(c, k->goal_seq);
+        return;
+    }
+    size_t max_bytes = (size_t)(c->options.pending_bytes / 8);
+    k->job.after_seq = after_seq;
+    k->job.upto_seq = k->goal_seq;
+    k->job.max_bytes = max_bytes < CARRY_BYTES ? max_bytes : CARRY_BYTES;
+    k->is_running = true;
+    fx_add(fx, CORE_FX_GATHER)->gather = &k->job;
+}
+
+void carry_gathered(struct core *c, struct core_effects *fx) {
+    struct carry *k = &c->carry;
+    struct slice value = {k->job.value.data, k->job.value.size_bytes};
+    bool is_current =
+        k->job.error.status == REPLOG_OK && core_can_serve(c) && k->term == raft_term(c->raft);
+    bool has_space =
+        !c->space.blocks_appends || k->job.passed_bytes >= LOW_SPACE_GAIN * value.size_bytes;
+    k->is_running = false;
+    if (is_current && has_space)
+        k->record_seq = local_log_append_named(c, "", REPLOG_OP_CARRY, value, fx);
+    if (is_current && has_space && replay_follower_lag_ms(c) < CORE_STORE_LAGS_MS) k->due_ms = 0;
+    buffer_free(&k->job.value);
+}
+
+void carry_free(struct core *c) {
+    buffer_free(&c->carry.job.value);
+}

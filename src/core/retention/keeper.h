@@ -1,0 +1,14 @@
+/* keeper.h: trims the logs that are in the store. */
+#ifndef CORE_RETENTION_KEEPER_H
+#define CORE_RETENTION_KEEPER_H
+
+#include "core/common/state.h"
+
+void keeper_tick(struct core *c, struct core_effects *fx);
+void keeper_cuts_found(struct core *c, struct core_effects *fx);
+/* Lets requested truncations go on at the next tick, because a client waits. */
+void keeper_hurry(struct core *c);
+/* Estimates the size of the default log that a consumer holds back from a truncation up to `upto`. */
+uint64_t keeper_held_bytes(const struct core *c, const struct consumer *consumer, uint64_t upto);
+
+#endif

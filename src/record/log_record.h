@@ -1,0 +1,71 @@
+/* log_record.h: encodes and decodes the values of LOG and CARRY records. Their blocks have
+ * BLOCK_LOG, with the name of the log that they concern. An empty name means the default log.
+ *
+ *   LOG    enum log_change (1), enum log_flag (1), then 8 bytes each: id, retain_ms, retain_bytes,
+ *          seq, and the three numbers of a struct log_mark
+ *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
+ *
+ * All integers are little-endian. */
+#ifndef RECORD_LOG_RECORD_H
+#define RECORD_LOG_RECORD_H
+
+#include "record/block.h"
+
+/* A place between two blocks of a log, described by all that the log has ever had before it. */
+struct log_mark {
+    uint64_t data_seq; /* of the last PUT or DELETE; 0: there is none */
+    uint64_t bytes;    /* of the blocks */
+    uint64_t records;  /* number of PUT and DELETE records */
+};
+/* Returns the part that one block adds. */
+static inline struct log_mark log_mark_of(const struct block_header *h) {
+    return (struct log_mark){block_data_seq(h), h->length, block_data_count(h)};
+}
+/* Moves a mark over a part. */
+static inline void log_mark_add(struct log_mark *mark, struct log_mark part) {
+    if (part.data_seq) mark->data_seq = part.data_seq;
+    mark->bytes += part.bytes;
+    mark->records += part.records;
+}
+
+enum log_change {
+    LOG_CREATE = 1,   /* the seq of the record becomes the id */
+    LOG_SET = 2,      /* changes the retention */
+    LOG_DELETE = 3,   /* the log with `id` */
+    LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */
+    LOG_TRIM = 5      /* by the leader: the log with `id` begins at `seq`, after `mark` */
+};
+enum log_flag {
+    LOG_NO_KV = 1,     /* CREATE: keyed records stay out of the key-value view */
+    LOG_SETS_MS = 2,   /* SET changes retain_ms */
+    LOG_SETS_BYTES = 4 /* SET changes retain_bytes */
+};
+/* Fields that a change does not use are 0. */
+struct log_record {
+    enum log_change change;
+    unsigned flags;
+    uint64_t id, retain_ms, retain_bytes, seq;
+    struct log_mark mark;
+};
+enum { LOG_RECORD_BYTES = 58 };
+void log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_BYTES]);
+/* Returns DATA_LOSS if the value is malformed. */
+replog_status log_record_decode(struct slice value, struct log_record *record, replog_error *err);
+
+/* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last
+ * CARRY has ended before after_seq, the records up to there were dropped. */
+struct carry_record {
+    uint64_t after_seq, upto_seq;
+    uint64_t data_seq;    /* of the default log's last PUT or DELETE up to after_seq */
+    struct slice blocks;  /* points into the decoded value */
+    struct log_mark part; /* that the blocks add; set by the decoder */
+};
+enum { CARRY_HEADER_BYTES = 24 };
+/* Writes the bytes that precede the blocks. */
+void carry_record_encode(const struct carry_record *record, uint8_t out[CARRY_HEADER_BYTES]);
+/* Returns DATA_LOSS if the value is malformed, or has a block that is invalid, out of order or of
+ * another log. */
+replog_status carry_record_decode(struct slice value, struct carry_record *record,
+                                  replog_error *err);
+
+#endif

@@ -1,0 +1,44 @@
+#include "replica/workers/keeper_worker.h"
+
+#include "base/logger.h"
+
+#define WORKER_OF(task, field)                                                                     \
+    ((struct keeper_worker *)(void *)((char *)(task)-offsetof(struct keeper_worker, field)))
+
+/* The core asks again later. The other errors mean that the question is outdated. */
+static void report(const struct keeper_worker *k, const replog_error *err,
+                   void (*damaged)(void *user, const char *text)) {
+    if (err->status == REPLOG_DATA_LOSS)
+        damaged(k->user, err->text);
+    else if (err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_RESOURCE_EXHAUSTED)
+        log_problem(k->inbox->io->log, LOG_WARN, "retention_failed", log_text("error", err->text));
+}
+
+static void find_cuts(struct task *task) {
+    struct keeper_worker *k = WORKER_OF(task, cut_task);
+    for (unsigned i = 0; i < k->n_cuts; i++) {
+        keeping_find_cut(k->store, &k->cuts[i]);
+        report(k, &k->cuts[i].error, k->store_damaged);
+    }
+    inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_CUTS_FOUND});
+}
+
+static void gather(struct task *task) {
+    struct keeper_worker *k = WORKER_OF(task, gather_task);
+    keeping_gather(k->wal, k->job);
+    report(k, &k->job->error, k->log_damaged);
+    inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_GATHERED});
+}
+
+void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) {
+    struct task *task = fx->type == CORE_FX_GATHER ? &k->gather_task : &k->cut_task;
+    if (fx->type == CORE_FX_GATHER) {
+        k->job = fx->gather;
+        task->run = gather;
+    } else {
+        k->cuts = fx->find_cuts.cuts;
+        k->n_cuts = fx->find_cuts.n;
+        task->run = find_cuts;
+    }
+    read_workers_push(k->workers, task);
+}

@@ -1,0 +1,29 @@
+/* keeper_worker.h: does the reads of state/keeping.h for the core. Runs on the read workers. The core
+ * has at most one job of each kind at a time. Only for the thread that runs the loop. */
+#ifndef REPLICA_WORKERS_KEEPER_WORKER_H
+#define REPLICA_WORKERS_KEEPER_WORKER_H
+
+#include "replica/workers/inbox.h"
+#include "replica/workers/read_workers.h"
+
+/* The owner sets the fields up to `user`. */
+struct keeper_worker {
+    struct read_workers *workers;
+    struct inbox *inbox;
+    struct wal *wal;
+    struct store *store;
+    /* Report damage. */
+    void (*log_damaged)(void *user, const char *text);
+    void (*store_damaged)(void *user, const char *text);
+    void *user;
+
+    struct task cut_task, gather_task;
+    struct log_cut *cuts;
+    unsigned n_cuts;
+    struct carry_job *job;
+};
+
+/* Starts a FIND_CUTS or GATHER effect. The worker posts its event, and borrows `k` until then. */
+void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx);
+
+#endif

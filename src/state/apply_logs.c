@@ -1,0 +1,169 @@
+#include "state/apply_logs.h"
+
+#include "base/array.h"
+#include "base/check.h"
+#include "base/error.h"
+#include "state/history.h"
+
+static void touch(struct log_applier *a, struct named_log *log) {
+    if (log->notes.is_touched) return;
+    if (!ARRAY_GROW(a->touched, a->n_touched, a->capacity)) {
+        a->batch->bytes.failed = true;
+        return;
+    }
+    a->touched[a->n_touched++] = (struct touched_log){log->state.id, log};
+    log->notes.is_touched = true;
+}
+
+void apply_logs_finish(struct log_applier *a) {
+    for (size_t i = 0; i < a->n_touched; i++) {
+        const struct named_log *log = a->touched[i].log;
+        if (!log) continue;
+        history_put_name(store_batch_key(a->batch, STORE_LOG_PUT, 0),
+                         slice_of_text(log->state.name), NULL);
+        history_put_state(store_batch_value(a->batch), &log->state);
+    }
+}
+
+void apply_logs_clear(struct log_applier *a) {
+    for (size_t i = 0; i < a->n_touched; i++)
+        if (a->touched[i].log) a->touched[i].log->notes.is_touched = false;
+    a->n_touched = 0;
+}
+
+/* ---- Blocks and keys */
+
+static void put_block(struct store_batch *b, uint64_t id, struct log_mark before,
+                      const struct block_header *h, const uint8_t *bytes) {
+    history_put_block_key(store_batch_key(b, STORE_LOG_PUT, before.data_seq), id,
+                          block_last_seq(h));
+    history_put_block(store_batch_value(b), before, (struct slice){bytes, h->length});
+}
+
+static void put_keys(struct store_batch *b, uint64_t id, const struct block_header *h,
+                     const uint8_t *bytes) {
+    replog_record r;
+    for (struct block_walk walk = {0}; block_next(bytes, h, &walk, &r);) {
+        if (r.key_bytes == 0) continue;
+        struct buffer *key =
+            store_batch_key(b, r.op == REPLOG_OP_PUT ? STORE_LOG_PUT : STORE_LOG_DELETE, r.seq);
+        history_put_prefix(key, HISTORY_KEYS, id);
+        buffer_append(key, r.key, r.key_bytes);
+        buffer_append(store_batch_value(b), r.value, r.value_bytes);
+    }
+}
+
+static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
+                     const uint8_t *bytes) {
+    struct log_state *s = &log->state;
+    put_block(a->batch, s->id, s->end, h, bytes);
+    if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
+    log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
+    touch(a, log);
+}
+
+/* Deletes the blocks from the beginning in `before` up to a new one. So no two ranges overlap. */
+static void delete_blocks(struct store_batch *b, const struct log_state *before, uint64_t first_seq,
+                          uint64_t dropped_bytes) {
+    uint64_t freed_bytes = dropped_bytes - before->dropped.bytes;
+    if (freed_bytes == 0 || first_seq <= before->first_seq) return;
+    history_put_block_key(store_batch_key(b, STORE_LOG_DELETE_RANGE, freed_bytes), before->id,
+                          before->first_seq);
+    history_put_block_key(store_batch_value(b), before->id, first_seq);
+}
+
+/* ---- Control records */
+
+static replog_status carry(struct log_applier *a, uint64_t seq, struct slice value,
+                           replog_error *err) {
+    struct named_log *log = log_table_default(a->table);
+    const struct log_state before = log->state;
+    struct carry_record r;
+    replog_status status = carry_record_decode(value, &r, err);
+    if (status != REPLOG_OK || !log_table_carry(a->table, seq, &r)) return status;
+    delete_blocks(a->batch, &before, log->state.first_seq, log->state.dropped.bytes);
+    struct log_mark mark = r.after_seq > before.last_seq ? log->state.dropped : before.end;
+    struct block_header h;
+    for (size_t at = 0; at < r.blocks.size_bytes; at += h.length) {
+        CHECK(block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
+        put_block(a->batch, 0, mark, &h, r.blocks.data + at);
+        log_mark_add(&mark, log_mark_of(&h));
+    }
+    touch(a, log);
+    return REPLOG_OK;
+}
+
+/* Deletes all entries of a log that is about to leave the table. */
+static void delete_log(struct log_applier *a, struct named_log *log, struct slice name) {
+    const struct log_state *s = &log->state;
+    const struct consumer *consumer;
+    history_put_name(store_batch_key(a->batch, STORE_LOG_DELETE, 0), name, NULL);
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+        history_put_name(store_batch_key(a->batch, STORE_LOG_DELETE, 0), name, consumer->name);
+    delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
+    if (!s->no_kv && s->end.records > 0) {
+        history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, UINT64_MAX),
+                           HISTORY_KEYS, s->id);
+        history_put_prefix(store_batch_value(a->batch), HISTORY_KEYS, s->id + 1);
+    }
+    touch(a, log);
+    for (size_t i = 0; i < a->n_touched; i++)
+        if (a->touched[i].log == log) a->touched[i].log = NULL;
+}
+
+static replog_status change_log(struct log_applier *a, struct slice name, uint64_t seq,
+                                struct slice value, replog_error *err) {
+    struct log_record r;
+    replog_status status = log_record_decode(value, &r, err);
+    if (status != REPLOG_OK) return status;
+    struct named_log *log =
+        name.size_bytes ? log_table_find(a->table, name) : log_table_default(a->table);
+    const struct log_state before = log ? log->state : (struct log_state){0};
+    if (r.change == LOG_DELETE && name.size_bytes && log && r.id == before.id)
+        delete_log(a, log, name);
+    enum log_verdict verdict = log_table_apply(a->table, name, seq, &r);
+    if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
+    if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
+    if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
+    touch(a, log ? log : log_table_find(a->table, name));
+    return REPLOG_OK;
+}
+
+static replog_status change_consumer(struct log_applier *a, struct slice name, uint64_t seq,
+                                     struct slice value, replog_error *err) {
+    struct consumer_record r;
+    struct consumer result;
+    uint8_t stored[CONSUMER_STORED_BYTES];
+    replog_status status = consumer_record_decode(value, &r, err);
+    if (status != REPLOG_OK) return status;
+    r.consumer.placed_seq = seq;
+    enum consumer_verdict verdict =
+        log_table_apply_consumer(a->table, log_table_find(a->table, name), &r, &result);
+    if (verdict == CONSUMER_NO_MEMORY) return error_no_memory(err, "a consumer");
+    if (verdict != CONSUMER_DONE) return REPLOG_OK;
+    bool is_deleted = r.change == CONSUMER_DELETE;
+    history_put_name(store_batch_key(a->batch, is_deleted ? STORE_LOG_DELETE : STORE_LOG_PUT, 0),
+                     name, result.name);
+    if (!is_deleted)
+        buffer_append(store_batch_value(a->batch), stored, consumer_encode_stored(&result, stored));
+    return REPLOG_OK;
+}
+
+replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
+                               const uint8_t *bytes, replog_error *err) {
+    struct slice name = block_log_name(bytes, h->length);
+    replog_status status = REPLOG_OK;
+    replog_record r;
+    if (!(h->flags & BLOCK_CONTROL)) {
+        struct named_log *log = log_table_find(a->table, name);
+        if (log) add_data(a, log, h, bytes);
+        return REPLOG_OK;
+    }
+    for (struct block_walk walk = {0}; status == REPLOG_OK && block_next(bytes, h, &walk, &r);) {
+        struct slice value = {r.value, r.value_bytes};
+        if (r.op == REPLOG_OP_CARRY) status = carry(a, r.seq, value, err);
+        if (r.op == REPLOG_OP_LOG) status = change_log(a, name, r.seq, value, err);
+        if (r.op == REPLOG_OP_CONSUMER) status = change_consumer(a, name, r.seq, value, err);
+    }
+    return status;
+}

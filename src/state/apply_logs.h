@@ -1,0 +1,29 @@
+/* apply_logs.h: the part of the applier that concerns named logs. It changes their table, and adds
+ * the entries of history.h to the next batch. Only for apply.c. */
+#ifndef STATE_APPLY_LOGS_H
+#define STATE_APPLY_LOGS_H
+
+#include "state/log_table.h"
+#include "state/store_batch.h"
+
+struct log_applier {
+    struct log_table *table;
+    struct store_batch *batch;
+    /* The logs that the batch changes. */
+    struct touched_log {
+        uint64_t id;
+        struct named_log *log; /* NULL: it was deleted */
+    } * touched;
+    size_t n_touched, capacity;
+};
+
+/* Applies a block with BLOCK_LOG, except for its effect on the sessions. After an error, the table
+ * may be ahead of the store. */
+replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
+                               const uint8_t *bytes, replog_error *err);
+/* Adds the states of the touched logs to the batch, before it is written. */
+void apply_logs_finish(struct log_applier *a);
+/* Forgets the touched logs, when the batch is emptied. */
+void apply_logs_clear(struct log_applier *a);
+
+#endif

@@ -1,0 +1,293 @@
+#include "state/history.h"
+
+#include "base/error.h"
+
+enum { CATALOG = 'c' };
+
+/* ---- The form */
+
+static void put_sorted(struct buffer *out, uint64_t number) {
+    buffer_u64(out, __builtin_bswap64(number));
+}
+
+void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id) {
+    buffer_u8(out, (uint8_t)kind);
+    put_sorted(out, id);
+}
+
+void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq) {
+    history_put_prefix(out, HISTORY_BLOCKS, id);
+    put_sorted(out, last_seq);
+}
+
+void history_put_block(struct buffer *out, struct log_mark before, struct slice block) {
+    buffer_u64(out, before.bytes);
+    buffer_u64(out, before.records);
+    buffer_append(out, block.data, block.size_bytes);
+}
+
+static replog_status malformed(replog_error *err) {
+    return error_set(err, REPLOG_DATA_LOSS, "an entry of a named log in the store is malformed");
+}
+
+static replog_status decode_block(const struct store_op *entry, struct history_block *block,
+                                  replog_error *err) {
+    struct cursor c = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
+    block->before.data_seq = entry->seq;
+    block->before.bytes = cursor_u64(&c);
+    block->before.records = cursor_u64(&c);
+    if (c.failed) return malformed(err);
+    block->bytes = c.data + c.offset;
+    return block_check(block->bytes, c.size_bytes - c.offset, &block->header, err);
+}
+
+void history_put_name(struct buffer *out, struct slice name, const char *consumer) {
+    buffer_u8(out, CATALOG);
+    buffer_append(out, name.data, name.size_bytes);
+    if (!consumer) return;
+    buffer_u8(out, 0);
+    buffer_append(out, consumer, strlen(consumer));
+}
+
+#define STATE_NUMBERS(X)                                                                           \
+    X(id)                                                                                          \
+    X(retain_ms)                                                                                   \
+    X(retain_bytes)                                                                                \
+    X(drop_upto)                                                                                   \
+    X(first_seq)                                                                                   \
+    X(last_seq) X(dropped.data_seq) X(dropped.bytes) X(dropped.records) X(end.data_seq)            \
+        X(end.bytes) X(end.records) X(carried_at)
+
+void history_put_state(struct buffer *out, const struct log_state *state) {
+    buffer_u8(out, state->no_kv);
+#define PUT(field) buffer_u64(out, state->field);
+    STATE_NUMBERS(PUT)
+#undef PUT
+}
+
+static replog_status decode_state(struct slice name, struct slice value, struct log_state *state,
+                                  replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    if (name.size_bytes && !name_is_valid(name)) return malformed(err);
+    *state = (struct log_state){.no_kv = cursor_u8(&c)};
+    if (name.size_bytes) memcpy(state->name, name.data, name.size_bytes);
+#define GET(field) state->field = cursor_u64(&c);
+    STATE_NUMBERS(GET)
+#undef GET
+    return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
+}
+
+/* ---- Access to the store */
+
+static struct slice slice_of(const struct buffer *b) {
+    return (struct slice){b->data, b->size_bytes};
+}
+
+/* Reads an entry, and frees `key`. */
+static replog_status get(struct store *store, struct buffer *key, struct buffer *value,
+                         uint64_t *seq, replog_error *err) {
+    replog_status status = key->failed ? error_no_memory(err, "a key")
+                                       : store->ops->get_log(store, slice_of(key), value, seq, err);
+    buffer_free(key);
+    return status;
+}
+
+/* Opens a scan, and frees its bounds. */
+static replog_status open_scan(struct store *store, struct buffer bounds[2], bool is_reversed,
+                               struct store_scan **scan, uint64_t *applied_seq, replog_error *err) {
+    struct store_range range = {slice_of(&bounds[0]), slice_of(&bounds[1]), is_reversed, true};
+    replog_status status = bounds[0].failed || bounds[1].failed
+                               ? error_no_memory(err, "a scan of the store")
+                               : store->ops->scan_open(store, &range, scan, applied_seq, err);
+    buffer_free(&bounds[0]);
+    buffer_free(&bounds[1]);
+    return status;
+}
+
+/* ---- Logs and keys */
+
+/* Loads a log, or a consumer of *last, which is the log before it. */
+static replog_status load_entry(struct log_table *table, const struct store_op *entry,
+                                struct named_log **last, replog_error *err) {
+    struct slice name = {entry->key.data + 1, entry->key.size_bytes - 1};
+    const uint8_t *end = memchr(name.data, 0, name.size_bytes);
+    struct log_state state;
+    if (end) {
+        struct slice consumer = {end + 1, name.size_bytes - (size_t)(end + 1 - name.data)};
+        if (!*last || !(*last)->consumers ||
+            strcmp((*last)->state.name, (const char *)name.data) != 0)
+            return malformed(err);
+        return consumer_table_load_stored((*last)->consumers, consumer, entry->value, err);
+    }
+    replog_status status = decode_state(name, entry->value, &state, err);
+    if (status != REPLOG_OK) return status;
+    *last = log_table_load(table, &state);
+    return *last ? REPLOG_OK : error_no_memory(err, "the table of logs");
+}
+
+replog_status history_load(struct store *store, struct log_table *table, replog_error *err) {
+    struct buffer bounds[2] = {{0}};
+    struct store_scan *scan = NULL;
+    struct named_log *last = NULL;
+    struct store_op entry;
+    uint64_t applied_seq;
+    buffer_u8(&bounds[0], CATALOG);
+    buffer_u8(&bounds[1], CATALOG + 1);
+    replog_status status = open_scan(store, bounds, false, &scan, &applied_seq, err);
+    if (status != REPLOG_OK) return status;
+    while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &entry, err)) == REPLOG_OK)
+        status = load_entry(table, &entry, &last, err);
+    store->ops->scan_close(scan);
+    log_table_loaded(table);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
+                               replog_error *err) {
+    struct buffer key = {0}, value = {0};
+    uint64_t seq;
+    history_put_name(&key, name, NULL);
+    replog_status status = get(store, &key, &value, &seq, err);
+    if (status == REPLOG_OK) status = decode_state(name, slice_of(&value), state, err);
+    buffer_free(&value);
+    if (status != REPLOG_NOT_FOUND) return status;
+    if (name.size_bytes)
+        return error_set(err, status, HISTORY_NO_LOG, (int)name.size_bytes,
+                         (const char *)name.data);
+    *state = (struct log_state){.first_seq = 1};
+    return REPLOG_OK;
+}
+
+replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err) {
+    struct log_state now;
+    replog_status status = history_find_log(store, slice_of_text(state->name), &now, err);
+    if (status == REPLOG_NOT_FOUND || (status == REPLOG_OK && now.id != state->id))
+        return error_set(err, REPLOG_NOT_FOUND,
+                         "there is no log %s: it was deleted during this call", state->name);
+    if (status == REPLOG_OK) *state = now;
+    return status;
+}
+
+replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
+                          uint64_t *seq, replog_error *err) {
+    struct buffer whole = {0};
+    history_put_prefix(&whole, HISTORY_KEYS, id);
+    buffer_append(&whole, key.data, key.size_bytes);
+    return get(store, &whole, value, seq, err);
+}
+
+static replog_status find_keyed(struct store *store, struct slice name, struct log_state *state,
+                                replog_error *err) {
+    replog_status status = history_find_log(store, name, state, err);
+    if (status != REPLOG_OK || !state->no_kv) return status;
+    return error_set(err, REPLOG_FAILED_PRECONDITION, HISTORY_NO_KV, (int)name.size_bytes,
+                     (const char *)name.data);
+}
+
+/* Ids are never used again. So a log that exists before and after a read has existed during it. */
+replog_status history_get_named(struct store *store, struct slice name, struct slice key,
+                                struct buffer *value, uint64_t *seq, replog_error *err) {
+    struct log_state log = {0};
+    replog_status status = name.size_bytes ? find_keyed(store, name, &log, err) : REPLOG_OK;
+    if (status != REPLOG_OK) return status;
+    status = log.id ? history_get(store, log.id, key, value, seq, err)
+                    : store->ops->get(store, key, value, seq, err);
+    if (status != REPLOG_NOT_FOUND) return status;
+    status = log.id ? history_refresh(store, &log, err) : REPLOG_OK;
+    return status ? status : error_set(err, REPLOG_NOT_FOUND, "the key is not in the store");
+}
+
+replog_status history_scan_keys(struct store *store, struct slice name,
+                                const struct store_range *range, struct store_scan **scan,
+                                uint64_t *applied_seq, replog_error *err) {
+    struct buffer bounds[2] = {{0}};
+    struct log_state log = {0};
+    replog_status status = find_keyed(store, name, &log, err);
+    if (status != REPLOG_OK) return status;
+    history_put_prefix(&bounds[0], HISTORY_KEYS, log.id);
+    buffer_append(&bounds[0], range->from.data, range->from.size_bytes);
+    history_put_prefix(&bounds[1], HISTORY_KEYS, range->to.size_bytes ? log.id : log.id + 1);
+    buffer_append(&bounds[1], range->to.data, range->to.size_bytes);
+    status = open_scan(store, bounds, range->is_reversed, scan, applied_seq, err);
+    if (status != REPLOG_OK) return status;
+    status = history_refresh(store, &log, err);
+    if (status == REPLOG_OK) return status;
+    store->ops->scan_close(*scan);
+    *scan = NULL;
+    return status;
+}
+
+/* ---- Blocks */
+
+replog_status history_open(struct history_cursor *c, struct store *store, uint64_t id, uint64_t seq,
+                           replog_error *err) {
+    struct buffer bounds[2] = {{0}};
+    *c = (struct history_cursor){.store = store};
+    history_put_block_key(&bounds[0], id, seq);
+    history_put_prefix(&bounds[1], HISTORY_BLOCKS, id + 1);
+    return open_scan(store, bounds, false, &c->scan, &c->applied_seq, err);
+}
+
+replog_status history_next(struct history_cursor *c, struct history_block *block,
+                           replog_error *err) {
+    struct store_op entry;
+    replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
+    return status ? status : decode_block(&entry, block, err);
+}
+
+void history_close(struct history_cursor *c) {
+    if (c->scan) c->store->ops->scan_close(c->scan);
+    c->scan = NULL;
+}
+
+/* Finds the first block that ends at `seq` or later, without its bytes. NOT_FOUND: there is none up
+ * to the end in `state`. */
+static replog_status probe(struct store *store, const struct log_state *state, uint64_t seq,
+                           struct history_block *block, replog_error *err) {
+    struct history_cursor c;
+    replog_status status = history_open(&c, store, state->id, seq, err);
+    if (status == REPLOG_OK) status = history_next(&c, block, err);
+    history_close(&c);
+    block->bytes = NULL;
+    return status == REPLOG_OK && block->header.first_seq > state->last_seq ? REPLOG_NOT_FOUND
+                                                                            : status;
+}
+
+static uint64_t measure(const struct history_block *b, enum history_measure by) {
+    if (by == HISTORY_BY_TIME) return b->header.timestamp_us;
+    if (by == HISTORY_BY_BYTES) return b->before.bytes + b->header.length;
+    return b->header.flags & BLOCK_LOG ? block_data_seq(&b->header) : block_last_seq(&b->header);
+}
+
+/* Bisects the seqs. All blocks that end below `low` are within the limit. */
+replog_status history_find(struct store *store, const struct log_state *state,
+                           enum history_measure by, uint64_t limit, struct history_place *place,
+                           replog_error *err) {
+    uint64_t low = state->first_seq, high = state->last_seq + 1;
+    *place = (struct history_place){high, state->end};
+    if (by == HISTORY_BY_SEQ && limit >= low) low = limit < high ? limit + 1 : high;
+    while (low < high) {
+        struct history_block b = {0};
+        uint64_t middle = by == HISTORY_BY_SEQ ? low : low + (high - low) / 2;
+        replog_status status = probe(store, state, middle, &b, err);
+        if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+        if (status == REPLOG_OK && measure(&b, by) <= limit) {
+            low = block_last_seq(&b.header) + 1;
+            continue;
+        }
+        if (status == REPLOG_OK) *place = (struct history_place){b.header.first_seq, b.before};
+        high = middle;
+    }
+    return REPLOG_OK;
+}
+
+replog_status history_count_from(struct store *store, const struct log_state *state, uint64_t seq,
+                                 uint64_t *n, replog_error *err) {
+    struct history_place place;
+    *n = 0;
+    if (seq > state->end.data_seq) return REPLOG_OK;
+    replog_status status = history_find(store, state, HISTORY_BY_SEQ, seq - 1, &place, err);
+    uint64_t within = seq > place.seq ? seq - place.seq : 0;
+    if (status == REPLOG_OK) *n = state->end.records - place.before.records - within;
+    return status;
+}

@@ -1,0 +1,99 @@
+/* history.h: the named logs in the store: the form of their entries, and reads of them. The carried
+ * part of the default log has the id 0 and an empty name (log_table.h). apply_logs.h writes the
+ * entries. Numbers in keys are big-endian, and all have 8 bytes.
+ *
+ *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
+ *                        first_seq, last_seq, dropped, end, carried_at
+ *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
+ *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT
+ *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
+ *                        records), and the unchanged block. Named logs keep only those with data
+ *
+ * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
+ * errors of the store, and return DATA_LOSS for a malformed entry. */
+#ifndef STATE_HISTORY_H
+#define STATE_HISTORY_H
+
+#include "state/log_table.h"
+#include "store/store.h"
+
+/* The text of errors about a log that does not exist. Takes the length of its name, and the name. */
+#define HISTORY_NO_LOG "there is no log %.*s: create it with 'replog log create'"
+/* The same for a log that keeps no keys. */
+#define HISTORY_NO_KV "log %.*s was created with no_kv, and keeps no keys: read its records instead"
+
+/* ---- The form. Each function appends to `out`. */
+
+enum history_kind { HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
+enum { HISTORY_PREFIX_BYTES = 9 };
+/* Appends what precedes a key of a log, or the seq of a block. */
+void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
+void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);
+void history_put_block(struct buffer *out, struct log_mark before, struct slice block);
+/* Appends the key of a log's state, or that of one of its consumers unless `consumer` is NULL. */
+void history_put_name(struct buffer *out, struct slice name, const char *consumer);
+void history_put_state(struct buffer *out, const struct log_state *state);
+
+/* ---- Logs and keys */
+
+/* Fills an empty table. */
+replog_status history_load(struct store *store, struct log_table *table, replog_error *err);
+/* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
+replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
+                               replog_error *err);
+/* Finds the present state of a log again. NOT_FOUND: it was deleted. */
+replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err);
+/* Reads a key of a log, like `get` of store.h. */
+replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
+                          uint64_t *seq, replog_error *err);
+/* Reads a key of the log with that name; of the default log if it is empty. NOT_FOUND: the log or the
+ * key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
+replog_status history_get_named(struct store *store, struct slice name, struct slice key,
+                                struct buffer *value, uint64_t *seq, replog_error *err);
+/* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The key
+ * of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
+replog_status history_scan_keys(struct store *store, struct slice name,
+                                const struct store_range *range, struct store_scan **scan,
+                                uint64_t *applied_seq, replog_error *err);
+
+/* ---- Blocks */
+
+struct history_cursor {
+    struct store *store;
+    struct store_scan *scan; /* NULL: it is closed */
+    uint64_t applied_seq;    /* it sees the store as of this seq */
+};
+struct history_block {
+    struct log_mark before;
+    struct block_header header;
+    const uint8_t *bytes; /* checked; valid until the next call for the cursor */
+};
+/* Opens a cursor at the first block that ends at `seq` or later. It does not notice missing blocks:
+ * call history_refresh afterwards, and compare the log's beginning. */
+replog_status history_open(struct history_cursor *c, struct store *store, uint64_t id, uint64_t seq,
+                           replog_error *err);
+/* Returns the next block. NOT_FOUND: there is none, without an error text. */
+replog_status history_next(struct history_cursor *c, struct history_block *block,
+                           replog_error *err);
+void history_close(struct history_cursor *c); /* ignores a closed one */
+
+/* The beginning of a block, or the end of a log. */
+struct history_place {
+    uint64_t seq;
+    struct log_mark before;
+};
+enum history_measure {
+    HISTORY_BY_SEQ,   /* the last seq of a block; in a named log, that of its last PUT or DELETE */
+    HISTORY_BY_BYTES, /* the bytes of its log up to its end */
+    HISTORY_BY_TIME   /* its timestamp */
+};
+/* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
+ * log in `state`, and returns that end if there is none. */
+replog_status history_find(struct store *store, const struct log_state *state,
+                           enum history_measure by, uint64_t limit, struct history_place *place,
+                           replog_error *err);
+/* Counts the PUT and DELETE records of a named log from `seq` on, up to the end in `state`. */
+replog_status history_count_from(struct store *store, const struct log_state *state, uint64_t seq,
+                                 uint64_t *n, replog_error *err);
+
+#endif

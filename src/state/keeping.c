@@ -1,0 +1,90 @@
+#include "state/keeping.h"
+
+#include "base/error.h"
+
+enum { SEARCHED_BYTES = 16 << 20 };
+
+/* ---- Cuts */
+
+/* `stored` is the state of the log in the store. */
+static replog_status find_size_seq(struct store *store, const struct log_state *stored,
+                                   struct log_cut *cut) {
+    struct history_place place;
+    cut->size_seq = 0;
+    if (cut->upto_bytes <= stored->dropped.bytes) return REPLOG_OK;
+    replog_status status =
+        history_find(store, stored, HISTORY_BY_BYTES, cut->upto_bytes, &place, &cut->error);
+    if (place.before.bytes > stored->dropped.bytes)
+        cut->size_seq = stored->id ? place.before.data_seq : place.seq - 1;
+    return status;
+}
+
+static replog_status find_places(struct store *store, const struct log_state *stored,
+                                 struct log_cut *cut) {
+    struct history_place wanted, held;
+    uint64_t seq = cut->wanted_seq < cut->hold_seq ? cut->wanted_seq : cut->hold_seq;
+    replog_status status =
+        history_find(store, stored, HISTORY_BY_SEQ, seq < cut->limit_seq ? seq : cut->limit_seq,
+                     &cut->place, &cut->error);
+    cut->held_bytes = 0;
+    if (status != REPLOG_OK || cut->wanted_seq <= cut->hold_seq) return status;
+    status = history_find(store, stored, HISTORY_BY_SEQ, cut->hold_seq, &held, &cut->error);
+    if (status == REPLOG_OK)
+        status = history_find(store, stored, HISTORY_BY_SEQ, cut->wanted_seq, &wanted, &cut->error);
+    if (status == REPLOG_OK && wanted.before.bytes > held.before.bytes)
+        cut->held_bytes = wanted.before.bytes - held.before.bytes;
+    return status;
+}
+
+void keeping_find_cut(struct store *store, struct log_cut *cut) {
+    struct log_state stored = cut->log;
+    replog_status status = history_refresh(store, &stored, &cut->error);
+    if (status == REPLOG_OK) status = find_size_seq(store, &stored, cut);
+    cut->wanted_seq = stored.id && cut->size_seq > cut->upto_seq ? cut->size_seq : cut->upto_seq;
+    if (status == REPLOG_OK) status = find_places(store, &stored, cut);
+    /* Without more of the log, the answer is incomplete. */
+    if (status == REPLOG_OK && stored.id && cut->upto_bytes > stored.end.bytes &&
+        cut->wanted_seq <= stored.last_seq)
+        cut->wanted_seq = cut->log.last_seq;
+    cut->error.status = status;
+}
+
+/* ---- Blocks to carry */
+
+static replog_status add_blocks(struct wal_reader *reader, struct carry_job *job,
+                                struct carry_record *r) {
+    replog_status status = REPLOG_OK;
+    while (job->passed_bytes < SEARCHED_BYTES) {
+        struct block_header h;
+        const uint8_t *bytes;
+        status = wal_reader_next(reader, job->upto_seq, &h, &bytes, &job->error);
+        if (status != REPLOG_OK) break;
+        bool is_own = !(h.flags & BLOCK_LOG);
+        size_t size_bytes = job->value.size_bytes - CARRY_HEADER_BYTES;
+        if (is_own && size_bytes > 0 && size_bytes + h.length > job->max_bytes) break;
+        if (is_own) buffer_append(&job->value, bytes, h.length);
+        if (job->passed_bytes == 0) r->after_seq = h.first_seq - 1;
+        r->upto_seq = block_last_seq(&h);
+        job->passed_bytes += h.length;
+    }
+    return status == REPLOG_NOT_FOUND && job->passed_bytes > 0 ? REPLOG_OK : status;
+}
+
+void keeping_gather(struct wal *wal, struct carry_job *job) {
+    struct wal_reader *reader = NULL;
+    struct carry_record r = {0};
+    job->passed_bytes = 0;
+    job->error = (replog_error){.text = ""};
+    buffer_free(&job->value);
+    replog_status status = buffer_extend(&job->value, CARRY_HEADER_BYTES)
+                               ? wal_reader_open(wal, job->after_seq + 1, &reader, &job->error)
+                               : REPLOG_OK;
+    if (reader) status = add_blocks(reader, job, &r);
+    wal_reader_close(reader);
+    if (job->value.failed) status = error_no_memory(&job->error, "blocks of the default log");
+    job->error.status = status;
+    if (status != REPLOG_OK) return;
+    uint64_t data_seq = wal_last_data_seq(wal, r.after_seq);
+    r.data_seq = data_seq < r.after_seq ? data_seq : r.after_seq;
+    carry_record_encode(&r, job->value.data);
+}

@@ -1,0 +1,288 @@
+/* Two sorted arrays point to the logs: one by name, and one by the hash of the name. */
+#include "state/log_table.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/hash.h"
+
+struct slot {
+    uint64_t hash;
+    struct named_log *log;
+};
+
+struct log_table {
+    struct slot *by_name, *by_hash;
+    size_t n, names_capacity, hashes_capacity;
+    size_t n_consumers; /* of all logs */
+    struct named_log carried;
+};
+
+struct log_table *log_table_new(void) {
+    struct log_table *t = calloc(1, sizeof *t);
+    if (t) t->carried.state.first_seq = 1;
+    return t;
+}
+
+static void free_log(struct named_log *log) {
+    consumer_table_free(log->consumers);
+    free(log);
+}
+
+void log_table_free(struct log_table *t) {
+    if (!t) return;
+    for (size_t i = 0; i < t->n; i++) free_log(t->by_name[i].log);
+    free(t->by_name);
+    free(t->by_hash);
+    free(t);
+}
+
+/* ---- Figures */
+
+void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info *info) {
+    const struct log_state *s = &log->state;
+    const struct log_sample *then = &log->notes.samples[0];
+    *info = (replog_log_info){.id = s->id,
+                              .settings = {s->retain_ms, s->retain_bytes, s->no_kv},
+                              .first_seq = s->first_seq,
+                              .last_seq = s->end.data_seq,
+                              .records = s->end.records - s->dropped.records,
+                              .bytes = s->end.bytes - s->dropped.bytes,
+                              .appended_records = s->end.records,
+                              .appended_bytes = s->end.bytes,
+                              .consumers = (uint32_t)consumer_table_count(log->consumers)};
+    memcpy(info->name, s->name, sizeof info->name);
+    if (then->ms == 0) return;
+    uint64_t ms = now_ms > then->ms + 1000 ? now_ms - then->ms : 1000;
+    info->records_per_s = ((s->end.records - then->records) * 1000 + ms - 1) / ms;
+    info->bytes_per_s = ((s->end.bytes - then->bytes) * 1000 + ms - 1) / ms;
+}
+
+uint64_t log_slowest_seq(const struct named_log *log) {
+    const struct consumer *c;
+    uint64_t seq = UINT64_MAX;
+    for (size_t i = 0; (c = consumer_table_at(log->consumers, i)); i++)
+        if (c->next_seq < seq && !log_has_lost(&log->state, c)) seq = c->next_seq;
+    return seq;
+}
+
+/* ---- Finding logs */
+
+uint64_t log_name_hash(struct slice name) {
+    return name.size_bytes ? hash64(name.data, name.size_bytes) | 1 : 0;
+}
+
+static size_t find_hash(const struct log_table *t, uint64_t hash) {
+    size_t low = 0, high = t->n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (t->by_hash[middle].hash < hash)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+size_t log_table_lower_bound(const struct log_table *t, struct slice name) {
+    size_t low = 0, high = t->n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (slice_compare(slice_of_text(t->by_name[middle].log->state.name), name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash) {
+    size_t i = find_hash(t, hash);
+    return i < t->n && t->by_hash[i].hash == hash ? t->by_hash[i].log : NULL;
+}
+
+struct named_log *log_table_find(const struct log_table *t, struct slice name) {
+    struct named_log *log = log_table_find_hash(t, log_name_hash(name));
+    return log && slice_compare(slice_of_text(log->state.name), name) == 0 ? log : NULL;
+}
+
+struct named_log *log_table_default(const struct log_table *t) {
+    return (struct named_log *)&t->carried;
+}
+
+size_t log_table_count(const struct log_table *t) {
+    return t->n;
+}
+
+struct named_log *log_table_at(const struct log_table *t, size_t i) {
+    return i < t->n ? t->by_name[i].log : NULL;
+}
+
+/* ---- Adding and removing logs */
+
+/* Lets the consumers refuse positions before the log's beginning. */
+static void bound_consumers(struct named_log *log) {
+    uint64_t lost_seq = log_state_bounds(&log->state).lost_seq;
+    consumer_table_checkpoint(log->consumers, &(struct checkpoint_record){lost_seq, lost_seq});
+}
+
+/* Inserts a log at these indexes. Takes over `consumers`, which is NULL if out of memory. */
+static struct named_log *insert(struct log_table *t, const struct log_state *state,
+                                struct consumer_table *consumers, size_t name_at, size_t hash_at) {
+    struct named_log *log = consumers ? malloc(sizeof *log) : NULL;
+    if (!log || !ARRAY_GROW(t->by_name, t->n, t->names_capacity) ||
+        !ARRAY_GROW(t->by_hash, t->n, t->hashes_capacity)) {
+        consumer_table_free(consumers);
+        free(log);
+        return NULL;
+    }
+    *log = (struct named_log){.state = *state, .consumers = consumers};
+    bound_consumers(log);
+    struct slot slot = {log_name_hash(slice_of_text(state->name)), log};
+    memmove(&t->by_name[name_at + 1], &t->by_name[name_at], (t->n - name_at) * sizeof slot);
+    memmove(&t->by_hash[hash_at + 1], &t->by_hash[hash_at], (t->n - hash_at) * sizeof slot);
+    t->by_name[name_at] = t->by_hash[hash_at] = slot;
+    t->n++;
+    return log;
+}
+
+struct named_log *log_table_load(struct log_table *t, const struct log_state *state) {
+    if (state->name[0]) return insert(t, state, consumer_table_new(), t->n, t->n);
+    t->carried.state = *state;
+    return &t->carried;
+}
+
+static int compare_hashes(const void *a, const void *b) {
+    uint64_t x = ((const struct slot *)a)->hash, y = ((const struct slot *)b)->hash;
+    return (x > y) - (x < y);
+}
+
+void log_table_loaded(struct log_table *t) {
+    if (t->n) qsort(t->by_hash, t->n, sizeof *t->by_hash, compare_hashes);
+    t->n_consumers = 0;
+    for (size_t i = 0; i < t->n; i++)
+        t->n_consumers += consumer_table_count(t->by_name[i].log->consumers);
+}
+
+struct log_table *log_table_copy(const struct log_table *t) {
+    struct log_table *copy = log_table_new();
+    if (!copy) return NULL;
+    copy->carried.state = t->carried.state;
+    for (size_t i = 0; i < t->n; i++) {
+        const struct named_log *log = t->by_name[i].log;
+        if (insert(copy, &log->state, consumer_table_copy(log->consumers), i, i)) continue;
+        log_table_free(copy);
+        return NULL;
+    }
+    log_table_loaded(copy);
+    return copy;
+}
+
+static enum log_verdict create(struct log_table *t, struct slice name, uint64_t seq,
+                               const struct log_record *r) {
+    uint64_t hash = log_name_hash(name);
+    if (name.size_bytes == 0) return LOG_UNKNOWN;
+    if (log_table_find_hash(t, hash)) return LOG_COLLIDES;
+    if (t->n >= REPLOG_MAX_LOGS) return LOG_TOO_MANY;
+    struct log_state state = {.no_kv = r->flags & LOG_NO_KV,
+                              .id = seq,
+                              .retain_ms = r->retain_ms,
+                              .retain_bytes = r->retain_bytes,
+                              .first_seq = seq + 1,
+                              .last_seq = seq};
+    memcpy(state.name, name.data, name.size_bytes);
+    return insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name),
+                  find_hash(t, hash))
+               ? LOG_DONE
+               : LOG_NO_MEMORY;
+}
+
+static void remove_log(struct log_table *t, struct named_log *log, struct slice name) {
+    size_t name_at = log_table_lower_bound(t, name), hash_at = find_hash(t, log_name_hash(name));
+    t->n--;
+    memmove(&t->by_name[name_at], &t->by_name[name_at + 1], (t->n - name_at) * sizeof *t->by_name);
+    memmove(&t->by_hash[hash_at], &t->by_hash[hash_at + 1], (t->n - hash_at) * sizeof *t->by_hash);
+    t->n_consumers -= consumer_table_count(log->consumers);
+    free_log(log);
+}
+
+/* ---- Changes */
+
+void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
+                   struct log_mark part) {
+    if (s->end.bytes == s->dropped.bytes) s->first_seq = first_seq;
+    s->last_seq = last_seq;
+    log_mark_add(&s->end, part);
+}
+
+bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *r) {
+    struct log_state *s = &t->carried.state;
+    if (r->after_seq < s->last_seq) return false;
+    if (r->after_seq > s->last_seq) {
+        s->end.data_seq = r->data_seq;
+        s->dropped = s->end;
+        s->first_seq = r->after_seq + 1;
+    }
+    log_mark_add(&s->end, r->part);
+    s->last_seq = r->upto_seq;
+    s->carried_at = seq;
+    return true;
+}
+
+/* A consumer may have been created since the leader has decided. */
+static enum log_verdict trim(struct named_log *log, const struct log_record *r) {
+    struct log_state *s = &log->state;
+    bool is_held = log->consumers && consumer_table_limit(log->consumers) < r->mark.data_seq;
+    if (is_held || r->seq <= s->first_seq || r->seq > s->last_seq + 1) return LOG_UNCHANGED;
+    s->first_seq = r->seq;
+    s->dropped = r->mark;
+    if (log->consumers) bound_consumers(log);
+    return LOG_DONE;
+}
+
+static bool has_settings(const struct log_state *s, const struct log_record *r) {
+    return s->retain_ms == r->retain_ms && s->retain_bytes == r->retain_bytes &&
+           s->no_kv == ((r->flags & LOG_NO_KV) != 0);
+}
+
+enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
+                                 const struct log_record *r) {
+    bool is_default = name.size_bytes == 0 && r->change == LOG_TRIM;
+    struct named_log *log = is_default ? &t->carried : log_table_find(t, name);
+    if (!log) return r->change == LOG_CREATE ? create(t, name, seq, r) : LOG_UNKNOWN;
+    struct log_state *s = &log->state;
+    if ((r->change == LOG_DELETE || r->change == LOG_TRIM) && r->id != s->id) return LOG_UNKNOWN;
+    switch (r->change) {
+    case LOG_CREATE:
+        return has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
+    case LOG_SET:
+        if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
+        if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
+        break;
+    case LOG_DELETE:
+        remove_log(t, log, name);
+        break;
+    case LOG_TRUNCATE:
+        if (r->seq > s->drop_upto) s->drop_upto = r->seq;
+        break;
+    case LOG_TRIM:
+        return trim(log, r);
+    }
+    return LOG_DONE;
+}
+
+enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named_log *log,
+                                               const struct consumer_record *record,
+                                               struct consumer *result) {
+    *result = record->consumer;
+    if (!log) return CONSUMER_NO_LOG;
+    struct consumer_record placed = *record;
+    placed.consumer.next_seq = log_state_position(&log->state, record->consumer.next_seq);
+    if (record->change == CONSUMER_CREATE && t->n_consumers >= REPLOG_MAX_LOG_CONSUMERS &&
+        !consumer_table_find(log->consumers, record->consumer.name))
+        return CONSUMER_LOGS_FULL;
+    t->n_consumers -= consumer_table_count(log->consumers);
+    enum consumer_verdict verdict = consumer_table_apply(log->consumers, &placed, result);
+    t->n_consumers += consumer_table_count(log->consumers);
+    return verdict;
+}

@@ -1,0 +1,131 @@
+/* log_table.h: the named logs of a cluster, with their consumers. Only blocks with BLOCK_LOG change
+ * the table, so it is the same on every member after the same record. The records themselves are in
+ * the store (history.h).
+ *
+ * The table also describes the part of the default log that CARRY records have moved into the
+ * store, as a log with the id 0 and an empty name. It has no consumers here.
+ *
+ * A replica has two tables: one as of the last committed record, and one as of the last applied
+ * record, which is saved in the store.
+ *
+ * Not thread-safe. */
+#ifndef STATE_LOG_TABLE_H
+#define STATE_LOG_TABLE_H
+
+#include "record/log_record.h"
+#include "record/types.h"
+#include "replog/client.h"
+#include "state/consumer_table.h"
+
+struct log_state {
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    bool no_kv;
+    uint64_t id;                      /* the seq of its CREATE */
+    uint64_t retain_ms, retain_bytes; /* 0: no limit */
+    uint64_t drop_upto;               /* the highest seq of a TRUNCATE */
+    /* The store has all its blocks in this range. Of a named log, last_seq is the end of its last
+     * block, or its id. Of the default log, it is the end of the last CARRY, or 0. */
+    uint64_t first_seq, last_seq;
+    struct log_mark dropped, end; /* the places before first_seq, and after last_seq */
+    uint64_t carried_at;          /* the default log only: the seq of the last CARRY */
+};
+
+/* Returns where the log begins. Positions up to its id belong to an earlier log with this name. */
+static inline struct log_bounds log_state_bounds(const struct log_state *s) {
+    return (struct log_bounds){s->first_seq,
+                               s->dropped.data_seq > s->id ? s->dropped.data_seq : s->id};
+}
+/* Returns a position in a named log. It translates seq 1, which means "from its creation". */
+static inline uint64_t log_state_position(const struct log_state *s, uint64_t seq) {
+    return seq == 1 && s->dropped.data_seq == 0 ? s->id + 1 : seq;
+}
+/* Returns true if records that a consumer of a named log has not processed were given up or dropped. */
+static inline bool log_has_lost(const struct log_state *s, const struct consumer *consumer) {
+    return consumer->is_given_up || consumer->next_seq <= log_state_bounds(s).lost_seq;
+}
+/* Returns where the default log begins, from the bounds of the WAL and of the carried part, which
+ * ends at carried_seq. The caller must get those of the WAL first. */
+static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct log_bounds carried,
+                                                uint64_t carried_seq) {
+    return carried_seq + 1 >= wal.first_seq && carried.first_seq < wal.first_seq ? carried : wal;
+}
+
+/* What the owner of a table notes about a log. All zero in a new log, and in a copy. */
+struct log_notes {
+    bool is_touched; /* the applier has to write its state */
+    /* Of a leader, valid in `term`: the effect of its own records, committed or not. */
+    bool is_deleted;
+    uint64_t term, data_seq, changed_seq;
+    /* Of the keeper: the last question that had no record as its result, the seq up to which that
+     * could have dropped the log, and the seq up to which it should be dropped. */
+    uint64_t settled_question, settled_seq, wanted_seq;
+    struct log_sample {
+        uint64_t ms, bytes, records;
+    } samples[2]; /* of `end`, for the rates; the older one first */
+};
+
+struct named_log {
+    struct log_state state;
+    struct consumer_table *consumers;
+    struct log_notes notes;
+};
+
+/* Returns the position of its slowest consumer that is not lost; UINT64_MAX: there is none. */
+uint64_t log_slowest_seq(const struct named_log *log);
+
+/* Describes a log, except for its lag, which needs the store (history_count_from). */
+void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info *info);
+
+struct log_table;
+
+/* Both return NULL if out of memory. */
+struct log_table *log_table_new(void);
+struct log_table *log_table_copy(const struct log_table *t);
+void log_table_free(struct log_table *t);
+
+/* ---- Finding logs. A log stays at its address until it is deleted. NULL: there is none. */
+
+/* Returns a hash that identifies a name among the logs of a table; 0 for an empty name. */
+uint64_t log_name_hash(struct slice name);
+struct named_log *log_table_find(const struct log_table *t, struct slice name);
+struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash);
+struct named_log *log_table_default(const struct log_table *t);
+size_t log_table_count(const struct log_table *t);
+/* Returns the named log with that number, in the order of the names. */
+struct named_log *log_table_at(const struct log_table *t, size_t i);
+/* Returns the number of the first log whose name is not lower. */
+size_t log_table_lower_bound(const struct log_table *t, struct slice name);
+
+/* ---- Changes */
+
+/* Adds a block with PUT or DELETE records to a named log. */
+void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
+                   struct log_mark part);
+/* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is outdated. */
+bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *record);
+
+enum log_verdict {
+    LOG_DONE,
+    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM: it is outdated, or held back */
+    LOG_UNKNOWN,   /* there is no log with this name and id */
+    LOG_DIFFERS,   /* CREATE: it exists with other settings */
+    LOG_COLLIDES,  /* CREATE: another name has the same hash */
+    LOG_TOO_MANY,  /* there are REPLOG_MAX_LOGS */
+    LOG_NO_MEMORY  /* the table is unchanged, and differs from that of other members */
+};
+/* Applies the LOG record at `seq`. */
+enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
+                                 const struct log_record *record);
+/* Applies a CONSUMER record of a log, which may be NULL, like consumer_table_apply. */
+enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named_log *log,
+                                               const struct consumer_record *record,
+                                               struct consumer *result);
+
+/* ---- Loading from the store. Call log_table_loaded before any other use of the table. */
+
+/* Adds a log whose name follows all others. Returns NULL if out of memory. */
+struct named_log *log_table_load(struct log_table *t, const struct log_state *state);
+/* Completes the table, after the logs have got their consumers. */
+void log_table_loaded(struct log_table *t);
+
+#endif

@@ -1,0 +1,143 @@
+#include "wire/logs.h"
+
+#include "record/control_record.h"
+#include "replog.fields.h"
+#include "replog.pb-c.h"
+#include "wire/message.h"
+
+/* ---- LogInfo */
+
+#define NUMBERS(X)                                                                                 \
+    X(id)                                                                                          \
+    X(first_seq)                                                                                   \
+    X(last_seq)                                                                                    \
+    X(records)                                                                                     \
+    X(bytes)                                                                                       \
+    X(appended_records) X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag)
+
+static void encode_info(struct buffer *out, uint32_t number, const replog_log_info *info) {
+    Replog__V1__LogInfo m =
+        MESSAGE(log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
+                .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv);
+#define PUT(field) m.field = info->field;
+    NUMBERS(PUT)
+#undef PUT
+    message_pack_field(out, number, &m.base);
+}
+
+static bool decode_info(const struct pb_field *field, replog_log_info *info) {
+    struct unpacked u = {.accepts = name_is_valid};
+    if (field->wire_type != PB_BYTES) return false;
+    const Replog__V1__LogInfo *m =
+        MESSAGE_UNPACK(&u, log_info, field->bytes.data, field->bytes.size_bytes);
+    *info = (replog_log_info){.settings = {m->retain_ms, m->retain_bytes, m->no_kv}};
+    MESSAGE_TEXT(info->name, m->name);
+#define TAKE(field) info->field = m->field;
+    NUMBERS(TAKE)
+#undef TAKE
+    return message_finish(&u) && info->name[0];
+}
+
+/* ---- Changes */
+
+void change_log_encode_request(struct buffer *out, const struct log_record *r, bool force) {
+    if (r->change == LOG_CREATE)
+        MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
+                     .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0);
+    if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
+    if (r->change != LOG_SET) return;
+    Replog__V1__SetLogRequest m =
+        MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes);
+    if (r->flags & LOG_SETS_MS)
+        m.time_limit_case = REPLOG__V1__SET_LOG_REQUEST__TIME_LIMIT_RETAIN_MS;
+    if (r->flags & LOG_SETS_BYTES)
+        m.size_limit_case = REPLOG__V1__SET_LOG_REQUEST__SIZE_LIMIT_RETAIN_BYTES;
+    message_pack(out, &m.base);
+}
+
+bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
+                               struct log_record *r, bool *force) {
+    struct unpacked u = {0};
+    *r = (struct log_record){.change = change};
+    *force = false;
+    if (change == LOG_CREATE) {
+        const Replog__V1__CreateLogRequest *m =
+            MESSAGE_UNPACK(&u, create_log_request, bytes, size_bytes);
+        r->retain_ms = m->retain_ms;
+        r->retain_bytes = m->retain_bytes;
+        r->flags = m->no_kv ? LOG_NO_KV : 0;
+    } else if (change == LOG_SET) {
+        const Replog__V1__SetLogRequest *m = MESSAGE_UNPACK(&u, set_log_request, bytes, size_bytes);
+        r->retain_ms = m->retain_ms;
+        r->retain_bytes = m->retain_bytes;
+        r->flags =
+            (m->time_limit_case ? LOG_SETS_MS : 0u) | (m->size_limit_case ? LOG_SETS_BYTES : 0u);
+    } else {
+        const Replog__V1__DeleteLogRequest *m =
+            MESSAGE_UNPACK(&u, delete_log_request, bytes, size_bytes);
+        r->id = m->id;
+        *force = m->force;
+    }
+    return message_finish(&u);
+}
+
+_Static_assert((int)PB_CREATE_LOG_REPLY_INFO == (int)PB_SET_LOG_REPLY_INFO,
+               "one codec serves both replies");
+
+void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created) {
+    encode_info(out, PB_CREATE_LOG_REPLY_INFO, info);
+    pb_put_varint(out, PB_CREATE_LOG_REPLY_CREATED, is_created);
+}
+
+bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
+                             bool *is_created) {
+    struct pb_reader r = pb_read(bytes, size_bytes);
+    bool ok = true, has_info = false;
+    *is_created = false;
+    for (struct pb_field f; ok && pb_next(&r, &f);) {
+        if (f.number == PB_CREATE_LOG_REPLY_INFO) ok = has_info = decode_info(&f, info);
+        if (f.number == PB_CREATE_LOG_REPLY_CREATED) ok = pb_get_bool(&f, is_created);
+    }
+    return ok && has_info && !r.failed;
+}
+
+/* ---- ListLogs */
+
+void list_logs_encode_request(struct buffer *out, const struct list_logs_request *q) {
+    MESSAGE_PACK(out, list_logs_request, .prefix = (char *)q->prefix, .after = (char *)q->after,
+                 .limit = q->limit);
+}
+
+static bool is_name_or_empty(struct slice text) {
+    return text.size_bytes == 0 || name_is_valid(text);
+}
+
+bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
+                              struct list_logs_request *q) {
+    struct unpacked u = {.accepts = is_name_or_empty};
+    const Replog__V1__ListLogsRequest *m = MESSAGE_UNPACK(&u, list_logs_request, bytes, size_bytes);
+    MESSAGE_TEXT(q->prefix, m->prefix);
+    MESSAGE_TEXT(q->after, m->after);
+    q->limit = m->limit;
+    return message_finish(&u);
+}
+
+void list_logs_encode(struct buffer *out, const replog_log_info *info) {
+    encode_info(out, PB_LIST_LOGS_REPLY_LOGS, info);
+}
+
+void list_logs_encode_end(struct buffer *out, bool has_more) {
+    pb_put_varint(out, PB_LIST_LOGS_REPLY_MORE, has_more);
+}
+
+bool list_logs_decode(struct pb_reader *at, replog_log_info *info, bool *has_more) {
+    bool ok = true;
+    for (struct pb_field f; ok && pb_next(at, &f);) {
+        if (f.number == PB_LIST_LOGS_REPLY_MORE) ok = pb_get_bool(&f, has_more);
+        if (f.number != PB_LIST_LOGS_REPLY_LOGS) continue;
+        if (decode_info(&f, info)) return true;
+        ok = false;
+    }
+    at->failed |= !ok;
+    return false;
+}

@@ -1,0 +1,41 @@
+/* logs.h: the messages that create, change, delete and list named logs (proto/replog.proto). The name
+ * of the log is added and found with request.h.
+ *
+ * Decoders accept any bytes and return false if the message is malformed. */
+#ifndef WIRE_LOGS_H
+#define WIRE_LOGS_H
+
+#include "base/protobuf.h"
+#include "record/log_record.h"
+#include "replog/client.h"
+
+/* ---- CreateLog, SetLog, DeleteLog: the requests become LOG records, whose `change` selects the
+ * method. `force` is that of DeleteLog. */
+
+void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
+bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
+                               struct log_record *record, bool *force);
+/* Encodes the reply to CreateLog or SetLog. */
+void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created);
+bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
+                             bool *is_created);
+
+/* ---- ListLogs */
+
+enum { LIST_LOGS_MAX = 1000 }; /* in one reply */
+struct list_logs_request {
+    char prefix[REPLOG_MAX_NAME_BYTES + 1],
+        after[REPLOG_MAX_NAME_BYTES + 1]; /* empty, or valid names */
+    uint32_t limit;
+};
+void list_logs_encode_request(struct buffer *out, const struct list_logs_request *request);
+bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
+                              struct list_logs_request *request);
+/* Encodes one log of a reply. list_logs_encode_end follows the last one. */
+void list_logs_encode(struct buffer *out, const replog_log_info *info);
+void list_logs_encode_end(struct buffer *out, bool has_more);
+/* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end, or
+ * if the reply is malformed; at->failed is then set. Sets *has_more when it passes that field. */
+bool list_logs_decode(struct pb_reader *at, replog_log_info *info, bool *has_more);
+
+#endif
