@@ -1,0 +1,216 @@
+"""Named logs, through grpcio."""
+
+from harness import SLOW, check, equal, wait
+from named_logs import SMALL_WAL, Logs
+from stock_grpc import fails, trailers_of
+
+T = 20 * SLOW
+
+
+def alone(t, extra=()):
+    c = t.cluster(1, extra=extra)
+    return c, Logs(t, c[1])
+
+
+def test_logs_have_their_own_records_keys_and_conditions(t):
+    c = t.cluster(3, calm=True)
+    logs = Logs(t, c.others(c.leader())[0])
+    fails(lambda: logs.put("a", b"k"), "NOT_FOUND", "there is no log")
+    ids = [logs.create(name).id for name in "ab"]
+    seqs = {name: logs.put(name, b"k", name.encode()) for name in ("a", "", "b")}
+    for name, seq in seqs.items():
+        equal(logs("Get", log=name, key=b"k").seq, seq, f"the key in {name!r}")
+        equal([(p.key, p.seq) for m in logs.open("Scan", log=name) for p in m.pairs],
+              [(b"k", seq)], f"the scan of {name!r}")
+        equal(logs.seqs(name, key_prefix=b"k"), [seq], f"the records of {name!r}")
+    for key in (b"k", b""):
+        for name in seqs:
+            other = logs.pb.Condition(key=key, seq=seqs["b" if name != "b" else "a"])
+            error = fails(lambda n=name, o=other: logs.put(n, b"k", conditions=[o]), "ABORTED")
+            equal(int(trailers_of(error)["replog-actual-seq"]), seqs[name], "the actual seq")
+            seqs[name] = logs.put(name, b"k", conditions=[logs.pb.Condition(key=key, seq=seqs[name])])
+    equal([(i.name, i.id, i.records, i.last_seq) for i in logs("ListLogs").logs],
+          [("a", ids[0], 3, seqs["a"]), ("b", ids[1], 3, seqs["b"])], "the list")
+    markers = {r.op for r in logs.read("", markers=True, from_seq=ids[0])}
+    equal(markers, {logs.pb.PUT, logs.pb.REJECTED}, "the records in the default log")
+    equal(len([r for r in logs.read("", markers=True) if r.op == logs.pb.REJECTED]), 2, "REJECTED")
+    c.cli("verify").ok()
+
+
+def test_a_new_log_has_nothing_of_a_deleted_one(t):
+    _, logs = alone(t)
+    old = logs.create("a")
+    session = logs.stub.OpenSession(logs.pb.OpenSessionRequest(), timeout=T).session
+    seq = logs.put("a", b"k", session=session, sequence=1)
+    logs("CreateConsumer", log="a", consumer=logs.pb.Consumer(name="c", hold=True))
+    follower = logs.open("Read", log="a", follow=True)
+    equal([r.seq for r in next(follower).records], [seq], "the followed read")
+    fails(lambda: logs("DeleteLog", log="a"), "FAILED_PRECONDITION", "consumer c", "force")
+    logs("DeleteLog", log="a", id=old.id, force=True)
+    fails(lambda: list(follower), "NOT_FOUND", "there is no log a")
+    late = logs.stub.batch([(b"k", b"late")], log="a", session=session, sequence=2)
+    equal([(r.no_log, r.first_seq) for r in logs.stream("AppendStream", late)], [(True, 0)], "late")
+
+    check(logs.create("a").id > old.id, "the id is new")
+    equal(logs.put("a", b"k", session=session, sequence=1), seq, "the retry of an append")
+    fails(lambda: logs.stream("Append", late), "NOT_FOUND", "there is no log")
+    fails(lambda: logs.put("", b"k", session=session, sequence=1), "ALREADY_EXISTS")
+    fails(lambda: logs("DeleteLog", log="a", id=old.id), "NOT_FOUND")
+    fails(lambda: logs("Get", log="a", key=b"k"), "NOT_FOUND", "the key")
+    fails(lambda: logs.read("a", from_seq=seq + 1), "OUT_OF_RANGE", "before the creation")
+    equal(list(logs("ListConsumers", log="a").consumers), [], "the consumers")
+    absent = [logs.pb.Condition(key=key, seq=0) for key in (b"k", b"")]
+    equal([logs.put("a", b"k", conditions=absent)], logs.seqs("a", from_seq=1), "the records")
+
+
+def test_bad_requests_change_nothing(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    Logs(t, leader).create("a", no_kv=True)
+    for logs in (Logs(t, leader), Logs(t, c.others(leader)[0])):
+        good = logs.stub.batch([(b"k", b"v")], log="a").SerializeToString()
+        before = len(logs.read("a")), len(logs.read(""))
+        for bad, words in ((good + b"\x7a\x01a", "two logs"), (good + b"\x68\x01", "unknown field 13"),
+                           (good + b"\x32\x02\x20\x01", "WriteRecord has the unknown field 4"),
+                           (good[:-1] + b" ", "invalid name"), (good[:-3] + b"\x78\x01", "invalid name")):
+            fails(lambda b=bad: logs.stream("Append", b), "INVALID_ARGUMENT", words)
+            call = logs.stream("AppendStream", good, bad)
+            check(next(call).first_seq, "the request before the bad one is answered")
+            fails(lambda c=call: c, "INVALID_ARGUMENT", words)
+        equal((len(logs.read("a")), len(logs.read(""))), (before[0] + 5, before[1]), "the records")
+        fails(lambda: logs.stub.Append(logs.pb.AppendRequest.FromString(good)), "INVALID_ARGUMENT", "field 15")
+        fails(lambda: logs.create(""), "INVALID_ARGUMENT", "name")
+        fails(lambda: logs.create("x" * 129), "INVALID_ARGUMENT", "128")
+        fails(lambda: logs.create("a"), "ALREADY_EXISTS", "other settings")
+        check(not logs("CreateLog", log="a", no_kv=True).created, "the same settings")
+        for name, fields in (("Get", {"key": b"k"}), ("Scan", {}), ("Read", {}), ("SetLog", {}),
+                             ("DeleteLog", {}), ("Truncate", {"upto": 1}), ("ListConsumers", {}),
+                             ("CreateConsumer", {"consumer": {"name": "c"}}),
+                             ("CommitPosition", {"name": "c", "next_seq": 1}),
+                             ("DeleteConsumer", {"name": "c"})):
+            fails(lambda n=name, f=fields: logs.open(n, log="b", **f), "NOT_FOUND", "there is no log")
+        fails(lambda: logs("Get", log="a", key=b"k"), "FAILED_PRECONDITION", "no_kv")
+        fails(lambda: logs.open("Scan", log="a"), "FAILED_PRECONDITION", "no_kv")
+        fails(lambda: logs.put("a", b"k", conditions=[{"key": b"k"}]), "FAILED_PRECONDITION", "no_kv")
+        logs.put("a", b"k", conditions=[{"seq": logs.info("a").last_seq}])
+
+
+def test_the_first_log_needs_all_members(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    old = c.others(leader)[0]
+    old.stop()
+    old.extra += ["--feature-level", "3"]
+    old.start()
+    logs = Logs(t, leader)
+    fails(lambda: logs.create("a"), "FAILED_PRECONDITION", f"member {old.id} does not support")
+    old.stop()
+    del old.extra[-2:]
+    old.start()
+    c.wait_equal()
+    logs.create("a")
+
+
+def test_the_list_has_pages(t):
+    _, logs = alone(t)
+    for name in ("a", "a/1", "a/2", "a/3", "b"):
+        logs.create(name)
+
+    def page(**fields):
+        reply = logs("ListLogs", **fields)
+        return [i.name for i in reply.logs], reply.more
+
+    equal(page(prefix="a/", limit=2), (["a/1", "a/2"], True), "the first page")
+    equal(page(prefix="a/", limit=1, after="a/2"), (["a/3"], False), "the last page")
+    equal(page(after="a/25"), (["a/3", "b"], False), "after a name that no log has")
+
+
+def test_truncation_waits_for_consumers_and_members(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    logs = Logs(t, leader)
+    for name in "ab":
+        logs.create(name)
+    logs.put("a", b"k")
+    a, b = logs.fill("a", 30), logs.fill("b", 30)
+    logs("CreateConsumer", log="a", consumer={"name": "c", "hold": True, "next_seq": a[13]})
+    equal([x.lag for x in logs("ListConsumers", log="a").consumers], [17], "the lag")
+    equal(logs.info("a").lag, 17, "the lag of the log")
+    reply = logs("Truncate", log="a", upto=b[-1])
+    equal((reply.first_seq, [h.consumer for h in reply.held_by]), (a[10], ["c"]), "the reply")
+    equal((logs.seqs("a"), logs.seqs("b")), (a[10:], b), "the records")
+    equal(logs.seqs("a", from_seq=a[9] + 1), a[10:], "a position after the last dropped record")
+    fails(lambda: logs.read("a", from_seq=a[9]), "OUT_OF_RANGE", str(a[10]))
+    equal(logs("Get", log="a", key=b"k").value, b"v", "the key of a dropped record")
+
+    absent = c.others(leader)[0]
+    absent.kill()
+    late = logs.fill("a", 10)
+    logs("DeleteConsumer", log="a", name="c")
+    logs("SetLog", log="a", retain_ms=1)
+    wait(lambda: logs.seqs("a") == late, T, "only what the absent member has is dropped")
+    wait(lambda: [h.id for h in logs.status().held_by] == [absent.id], T, "the status names it")
+    equal(logs.seqs("a"), late, "the records")
+    absent.start()
+    wait(lambda: not logs.seqs("a"), T, "the rest is dropped")
+
+
+def test_each_log_has_its_own_retention(t):
+    _, logs = alone(t)
+    for name, settings in (("kept", {}), ("old", {"retain_ms": 1000}), ("big", {"retain_bytes": 25000})):
+        logs.create(name, **settings)
+    logs("CreateConsumer", log="big", consumer={"name": "stuck", "hold": True, "hold_limit_bytes": 30000})
+    seqs = {name: logs.fill(name, 100) for name in ("kept", "old", "big")}
+    wait(lambda: logs.seqs("big") == seqs["big"][70:], T, "three batches are left")
+    wait(lambda: not logs.seqs("old"), T, "the old records are gone")
+    equal(logs.seqs("kept"), seqs["kept"], "the log without retention")
+    equal([x.lost for x in logs("ListConsumers", log="big").consumers], [True], "the consumer")
+    changed = logs("SetLog", log="big", retain_ms=7).info
+    equal((changed.retain_ms, changed.retain_bytes), (7, 25000), "the settings")
+
+
+def test_a_busy_neighbour_leaves_the_default_log_alone(t):
+    """The WAL is trimmed, although the default log keeps all its records."""
+    c = t.cluster(3, extra=[*SMALL_WAL, "--retain-bytes", "200K"], calm=True)
+    logs = Logs(t, c.leader())
+    logs.create("busy", no_kv=True)
+    own = logs.seqs("") + logs.fill("", 20)
+    logs("CreateConsumer", consumer={"name": "idle", "next_seq": own[-1] + 1})
+    for _ in range(3):
+        own.append(logs.put("", b"k"))
+        busy = logs.fill("busy", 400)
+    times = {r.seq: r.time_us for r in logs.read("")}
+    for node in c.nodes:
+        wait(lambda n=node: logs.wal_first_seq(n) > own[-1], T, f"member {node.id} trims its WAL")
+    c.leader().kill()
+    for node in c.nodes:
+        node.stop() if node.alive() else None
+    c.start()
+    for logs in (Logs(t, node) for node in c.nodes):
+        equal(logs.seqs(""), own, "the default log")
+        equal(logs.seqs("", consumer="idle"), own[-3:], "what the consumer has left")
+        equal(logs.seqs("", since_us=times[own[-2]]), own[-2:], "the records since a time")
+        equal(logs.seqs("busy")[-400:], busy, "the named log")
+    c.cli("verify").ok()
+    own.append(logs.put("", b"k", conditions=[{"seq": own[-1]}]))
+
+    reply = logs("Truncate", upto=own[-3])
+    equal(logs.seqs(""), own[-2:], f"the default log after {reply}")
+    equal(logs.seqs("", from_seq=own[-3] + 1), own[-2:], "a position after the dropped records")
+    fails(lambda: logs.read("", from_seq=own[-3]), "OUT_OF_RANGE")
+    own += logs.fill("", 400)
+    wait(lambda: logs.seqs("")[0] > own[-400], T, "its own size makes it drop records")
+    check(len(logs.seqs("")) >= 150, "it keeps retain_bytes")
+
+
+def test_the_largest_batch_is_carried(t):
+    c, logs = alone(t, SMALL_WAL)
+    name = "n" * 128
+    logs.create(name)
+    pairs = [(b"", bytes([k]) * ((1 << 20) - 8)) for k in range(3)]
+    (first,) = logs.stream("Append", logs.stub.batch(pairs))
+    for _ in range(3):
+        list(logs.stream("Append", logs.stub.batch(pairs, log=name)))
+    wait(lambda: logs.wal_first_seq(c[1]) > first.last_seq, T, "the WAL is trimmed")
+    equal([r.value for r in logs.read("", from_seq=first.first_seq)], [v for _, v in pairs], "values")
+    equal(len(logs.read(name)), 9, "the records of the named log")
