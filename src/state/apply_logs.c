@@ -65,9 +65,8 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
 /* Deletes the blocks from the beginning in `before` up to a new one. So no two ranges overlap. */
 static void delete_blocks(struct store_batch *b, const struct log_state *before, uint64_t first_seq,
                           uint64_t dropped_bytes) {
-    uint64_t freed_bytes = dropped_bytes - before->dropped.bytes;
-    if (freed_bytes == 0 || first_seq <= before->first_seq) return;
-    history_put_block_key(store_batch_key(b, STORE_LOG_DELETE_RANGE, freed_bytes), before->id,
+    if (dropped_bytes == before->dropped.bytes || first_seq <= before->first_seq) return;
+    history_put_block_key(store_batch_key(b, STORE_LOG_DELETE_RANGE, 0), before->id,
                           before->first_seq);
     history_put_block_key(store_batch_value(b), before->id, first_seq);
 }
@@ -102,8 +101,8 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
         history_put_name(store_batch_key(a->batch, STORE_LOG_DELETE, 0), name, consumer->name);
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
     if (!s->no_kv && s->end.records > 0) {
-        history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, UINT64_MAX),
-                           HISTORY_KEYS, s->id);
+        history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
+                           s->id);
         history_put_prefix(store_batch_value(a->batch), HISTORY_KEYS, s->id + 1);
     }
     touch(a, log);

@@ -94,16 +94,29 @@ static replog_status merge_at_once(struct store_rocksdb *r, bool is_on, replog_e
     return REPLOG_OK;
 }
 
+static replog_status sink_garbage(struct store_rocksdb *r, replog_error *err) {
+    struct levels l = measure(r);
+    bool is_busy;
+    replog_status status = rocks_sink_garbage(r, l.last ? (unsigned)(l.last - l.next + 1) : 0,
+                                              l.total_bytes, &is_busy, err);
+    return status ? status : merge_at_once(r, is_busy && l.last == 0, err);
+}
+
 /* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
  * moves entries down by one level. */
 replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
-    if (!is_short) return merge_at_once(r, false, err);
+    if (!is_short)
+        return r->garbage.n || r->sinking.n ? sink_garbage(r, err) : merge_at_once(r, false, err);
     struct levels l = measure(r);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {
         deletions += l.deletions[level];
         upper_bytes += l.bytes[level];
+    }
+    if (r->garbage.n || r->sinking.n) {
+        replog_status status = sink_garbage(r, err);
+        if (status || r->sinking.n) return status;
     }
     bool is_worth = deletions > 0 || upper_bytes > l.total_bytes / 16;
     /* RocksDB takes no suggestion for its last level with files, even if that is level 0. */

@@ -13,6 +13,18 @@ enum {
     MERGE_BYTES = 768 << 20 /* limit for the input of a compaction below level 0 */
 };
 
+/* Ranges of keys with deleted entries that may still be in the files, in the order of the keys. */
+enum { GARBAGE_RANGES = 64 };
+struct garbage {
+    struct garbage_range {
+        struct range_key {
+            uint8_t bytes[1 + STORE_RANGE_KEY_BYTES], size_bytes;
+        } from, to;
+        uint64_t bytes; /* of the deleted entries on disk; a merged range has others, too */
+    } ranges[GARBAGE_RANGES + 1];
+    unsigned n;
+};
+
 struct store_rocksdb {
     struct store base;
     rocksdb_t *db;
@@ -25,6 +37,9 @@ struct store_rocksdb {
     _Atomic uint64_t applied;
     _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
     bool merges_at_once;            /* rocks_reclaim has lowered LEVEL0_MERGE_FILES */
+    /* For the writing thread: the ranges that wait, and those that are being compacted. */
+    struct garbage garbage, sinking;
+    unsigned n_steps; /* that the latter have taken */
     char dir[];
 };
 
@@ -49,5 +64,14 @@ uint64_t rocks_room_bytes(const struct store *s);
 replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err);
 replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
                           replog_error *err);
+
+/* ---- rocksdb_garbage.c */
+
+/* Notes a range that was deleted. `prefix` precedes both of its keys. */
+void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to);
+/* Takes the next step to free the space of such ranges. `n_levels` of the store have files below level
+ * 0, and all files have total_bytes. Sets *is_busy until the ranges are done. */
+replog_status rocks_sink_garbage(struct store_rocksdb *r, unsigned n_levels, uint64_t total_bytes,
+                                 bool *is_busy, replog_error *err);
 
 #endif

@@ -12,6 +12,8 @@
 struct store;
 struct store_scan;
 
+enum { STORE_RANGE_KEY_BYTES = 17 };
+
 /* One operation of a batch; `key` and `value` are borrowed until `write` returns. */
 enum store_op_type {
     STORE_PUT,
@@ -22,8 +24,8 @@ enum store_op_type {
     /* The entries of named logs (state/history.h). They have a seq, like user keys. */
     STORE_LOG_PUT,
     STORE_LOG_DELETE,
-    /* Deletes those from `key` up to `value`, which is excluded. `seq` is about their size in
-     * bytes; UINT64_MAX: unknown. Ranges should not overlap, because that slows reads. */
+    /* Deletes those from `key` up to `value`, which is excluded. Both have at most
+     * STORE_RANGE_KEY_BYTES. Ranges should not overlap, because that slows reads. */
     STORE_LOG_DELETE_RANGE
 };
 struct store_op {
@@ -94,9 +96,9 @@ struct store_ops {
     /* Returns the free disk space that the store needs to flush and compact what it holds. May be
      * NULL, and `reclaim` with it. */
     uint64_t (*room_bytes)(const struct store *s);
-    /* Starts background work that frees the space of deleted and overwritten values, which needs
-     * room_bytes. Does not wait: call it regularly while space is short, and once after that.
-     * For the writing thread. */
+    /* Starts background work that frees the space of deleted ranges, and while space is short also
+     * that of deleted and overwritten values. It needs room_bytes. Does not wait: call it about once
+     * a second. For the writing thread. */
     replog_status (*reclaim)(struct store *s, bool is_short, replog_error *err);
     /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
      * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.

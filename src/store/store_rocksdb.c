@@ -98,6 +98,9 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
     rocksdb_writebatch_destroy(batch);
     if (text) return rocks_fail(r, err, text, "write");
     atomic_store(&r->applied, applied_seq);
+    for (size_t i = 0; i < n; i++)
+        if (ops[i].type == STORE_LOG_DELETE_RANGE)
+            rocks_note_garbage(r, PREFIX_LOG, ops[i].key, ops[i].value);
     return REPLOG_OK;
 }
 

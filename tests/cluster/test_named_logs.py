@@ -184,8 +184,10 @@ def test_a_busy_neighbour_leaves_the_default_log_alone(t):
         wait(lambda n=node: logs.wal_first_seq(n) > own[-1], T, f"member {node.id} trims its WAL")
     c.leader().kill()
     for node in c.nodes:
-        node.stop() if node.alive() else None
+        if node.alive():
+            node.stop()
     c.start()
+    c.leader()
     for logs in (Logs(t, node) for node in c.nodes):
         equal(logs.seqs(""), own, "the default log")
         equal(logs.seqs("", consumer="idle"), own[-3:], "what the consumer has left")

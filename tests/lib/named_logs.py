@@ -19,7 +19,7 @@ class Logs:
         call = self.channel.stream_stream(f"/replog.v1.Logs/{name}",
                                           lambda m: m if isinstance(m, bytes) else m.SerializeToString(),
                                           getattr(self.pb, method.output_type.name).FromString)
-        return call(iter(requests), timeout=6 * T)
+        return call(iter(requests), timeout=6 * T, wait_for_ready=True)
 
     def open(self, name, /, **fields):
         return self.stream(name, getattr(self.pb, name + "Request")(**fields))

@@ -69,10 +69,10 @@ static void a_file_keeps_the_ages_and_not_the_time_between(void **state) {
 static void repeated_notes_change_nothing(void **state) {
     (void)state;
     struct ages a = {0};
-    for (uint64_t i = 1; i <= AGES_MAX_POINTS; i++) ages_learn(&a, i, 0, i * 1000);
+    for (uint64_t i = 1; i <= AGES_COARSE_POINTS; i++) ages_learn(&a, i, 0, i * 1000);
     uint64_t n_changes = a.n_changes;
-    for (uint64_t i = 1; i <= AGES_MAX_POINTS; i++) ages_learn(&a, i, 0, i * 1000);
-    assert_int_equal(a.n, AGES_MAX_POINTS);
+    for (uint64_t i = 1; i <= AGES_COARSE_POINTS; i++) ages_learn(&a, i, 0, i * 1000);
+    assert_int_equal(a.n, AGES_COARSE_POINTS);
     assert_int_equal(a.n_changes, n_changes);
 }
 

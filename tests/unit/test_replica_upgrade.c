@@ -53,7 +53,7 @@ static void the_level_rises_when_every_member_supports_it(void **state) {
     for (uint64_t id = 1; id <= 3; id++) {
         world_run(w, 3000);
         for (uint64_t k = 1; k <= 3; k++)
-            assert_true(level_of(w, k) == LEVEL_LAST && !new_records(w, k));
+            assert_true(level_of(w, k) == level_automatic(LEVEL_LAST) && !new_records(w, k));
         install(w, id, LEVEL_TEST);
         world_start(w, id);
         append(w);
@@ -84,7 +84,7 @@ static void a_member_that_was_downgraded_while_absent_can_return(void **state) {
         world_start(w, 3);
         append(w);
         world_run(w, 3000);
-        assert_int_equal(level_of(w, 2), LEVEL_LAST);
+        assert_int_equal(level_of(w, 2), level_automatic(LEVEL_LAST));
         world_start(w, 1);
         append(w);
         world_crash(w, 2); /* the other two still have a majority */

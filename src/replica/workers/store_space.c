@@ -51,7 +51,7 @@ static void reclaim(struct store_space *s, struct store *store, uint64_t now_ms)
     replog_error err;
     /* A compaction that runs out of space would make the store refuse flushes. */
     if (now_ms < s->reclaim_ms || s->is_full || s->free_bytes < s->room_bytes) return;
-    s->reclaim_ms = s->is_short ? now_ms + RECLAIM_EVERY_MS : 0;
+    s->reclaim_ms = now_ms + RECLAIM_EVERY_MS;
     if (store->ops->reclaim(store, s->is_short, &err) != REPLOG_OK)
         log_problem(s->io->log, LOG_WARN, "store_frees_no_space", log_text("error", err.text));
 }
@@ -64,7 +64,7 @@ uint64_t store_space_measure(struct store_space *s, struct store *store, uint64_
     s->free_bytes = free_bytes(s);
     uint64_t least = s->is_short ? enough_bytes(s) : atomic_load(&s->low_bytes) + s->room_bytes;
     s->is_short = s->free_bytes < least;
-    if (s->is_short || s->reclaim_ms) reclaim(s, store, now_ms);
+    reclaim(s, store, now_ms);
     /* A byte for the store takes one in the log, one in a table, and one of room. */
     s->measure_at = s->is_short ? UINT64_MAX : applied_bytes + (s->free_bytes - least) / 8 + 1;
     s->measure_ms = now_ms + CHECK_EVERY_MS;
