@@ -407,7 +407,21 @@ while IFS=$'\t' read -r key value; do
 done < <(sample)
 prove "keys outlive the log" "$count packages read by key after their log was dropped"
 
-# ---- 7. The end
+# ---- 7. Named logs
+
+step "giving two applications a log each"
+in_log() { replog -e "$endpoints" --log "$@" 2>"$logs/named.log"; }
+for name in orders payments; do
+    replog -e "$endpoints" log create "$name" --retain-ms 30d >/dev/null 2>"$logs/named.log" &&
+        in_log "$name" append id-7 "$name" >/dev/null || fail "log $name: $(cat "$logs/named.log")"
+done
+for name in orders payments; do
+    [ "$(in_log "$name" get id-7)" = "$name" ] && [ "$(in_log "$name" read | wc -l)" = 1 ] ||
+        fail "log $name does not have just its own record: $(cat "$logs/named.log")"
+done
+prove "named logs are separate" "orders and payments each keep their own value of one key"
+
+# ---- 8. The end
 
 table() {
     printf '\nWhat was proved\n'
@@ -427,6 +441,8 @@ The cluster is running. Try:
   replog append hello world
   replog get hello
   replog read --follow --markers
+  replog log list
+  replog --log orders read
   replog bench --seconds 5 --batch 100
   kill -9 ${node_pid[1]}          # and watch: replog status
 Pages: http://$(address 51)/ (52, 53); data and logs: $dir

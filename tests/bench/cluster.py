@@ -54,12 +54,16 @@ class Cluster:
         os.makedirs(directory)
         self.group = Group(directory)
         self.base = free_ports([i for k in NODES for i in (k, k + HTTP_OFFSET)])
-        self.endpoints = ",".join(self.address(k) for k in NODES)
+        self.use_nodes(NODES)
         self.nodes = {}   # id: Popen
         self.starts = {}  # id: how often it was started
         # command that runs a node's program, such as valgrind
         self.nodes_bin, self.under = bin_dir, lambda i: []
         self.client_flags = []
+
+    def use_nodes(self, ids):
+        """Makes the cluster consist of these nodes, before its start."""
+        self.ids, self.endpoints = ids, ",".join(self.address(k) for k in ids)
 
     def address(self, i):
         return f"127.0.0.1:{self.base + i}"
@@ -71,7 +75,7 @@ class Cluster:
 
     def start_node(self, i):
         self.starts[i] = self.starts.get(i, 0) + 1
-        members = ",".join(f"{k}={self.address(k)}" for k in NODES)
+        members = ",".join(f"{k}={self.address(k)}" for k in self.ids)
         self.nodes[i] = self.group.start(f"node{i}-{self.starts[i]}", [
             *self.under(i), os.path.join(self.nodes_bin, "replogd"), "--id", str(i),
             "--listen", self.address(i), "--cluster", members, "--dir", self.data(i),
@@ -85,7 +89,7 @@ class Cluster:
             return f.read()
 
     def start(self):
-        for i in NODES:
+        for i in self.ids:
             self.start_node(i)
         subprocess.run(self.program("--timeout", "30000", "init"), check=True, capture_output=True)
         return self.wait_whole()

@@ -175,6 +175,10 @@ class Nats(System):
     fsynced = False
     promise = "**no**"
     loads = [ONE, WINDOW_64, WINDOW_256]
+    streams = 1
+
+    def command(self, load):
+        return [*super().command(load), str(self.streams)]
 
     def start(self):
         self.base = free_ports(range(6))

@@ -28,7 +28,7 @@ struct store_space {
     bool is_short;       /* less than low_bytes would be left during a compaction */
     uint64_t room_bytes, free_bytes; /* as store_space_measure has found them */
     uint64_t measure_ms, measure_at; /* its next call is due at this time or this applied size */
-    uint64_t reclaim_ms;             /* time of the next store_ops.reclaim; 0: none is due */
+    uint64_t reclaim_ms;             /* time of the next store_ops.reclaim */
 };
 
 /* Fills in the fields up to `reserve`, whose size is enough to flush the store. If size_bytes is 0,

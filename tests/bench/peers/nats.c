@@ -1,13 +1,23 @@
 /* nats URL1,URL2,URL3 ...: publishes to a JetStream stream with three replicas on disk, over a
  * connection to the stream's leader. An answer is the leader's acknowledgement after a majority has
- * stored the message. Each open request has its own reply subject. There are no batches. */
+ * stored the message. Each open request has its own reply subject. There are no batches.
+ * A further argument is the number of streams, which take turns. The connection goes to the leader of
+ * the first one. */
 #include <nats/nats.h>
 
 #include "bench.h"
 
 enum { REPLICAS = 3, SERVERS = 3, INBOX_BYTES = 128, NAME_BYTES = 64 };
 
-static const char stream_name[] = "BENCH", subject[] = "bench";
+/* The name of a stream, which is also its subject. */
+struct name {
+    char text[NAME_BYTES];
+};
+static struct name name_of(unsigned stream) {
+    struct name name;
+    snprintf(name.text, sizeof name.text, "BENCH%u", stream);
+    return name;
+}
 
 struct load {
     struct bench b;
@@ -15,7 +25,7 @@ struct load {
     natsSubscription *answers;
     char inbox[INBOX_BYTES]; /* prefix of the reply subjects; the request's number follows */
     uint64_t *sent_ns;
-    unsigned n_busy;
+    unsigned n_busy, n_streams, turn;
 };
 
 static void check(natsStatus status, const char *what) {
@@ -42,10 +52,10 @@ static void dial(const char *const *urls, int n_urls, bool at_once, natsConnecti
 
 /* Creates the stream. Calls fail until the servers have elected a leader for themselves, and one
  * for the stream. */
-static void make_stream(jsCtx *js, char leader[NAME_BYTES]) {
+static void make_stream(jsCtx *js, const char *stream_name, char leader[NAME_BYTES]) {
     jsStreamConfig config;
     jsStreamConfig_Init(&config);
-    const char *subjects[] = {subject};
+    const char *subjects[] = {stream_name};
     config.Name = stream_name;
     config.Subjects = subjects;
     config.SubjectsLen = 1;
@@ -80,8 +90,8 @@ static void publish(struct load *l, unsigned slot) {
     char reply[INBOX_BYTES + 16];
     snprintf(reply, sizeof reply, "%s.%u", l->inbox, slot);
     l->sent_ns[slot] = bench_now_ns();
-    check(natsConnection_PublishRequest(l->connection, subject, reply, l->b.value,
-                                        (int)l->b.size_bytes),
+    check(natsConnection_PublishRequest(l->connection, name_of(l->turn++ % l->n_streams).text,
+                                        reply, l->b.value, (int)l->b.size_bytes),
           "publish");
 }
 
@@ -109,7 +119,7 @@ static void subscribe(struct load *l) {
     check(natsConnection_SubscribeSync(&l->answers, l->connection, wildcard), "subscribe");
 }
 
-static uint64_t held(jsCtx *js) {
+static uint64_t held(jsCtx *js, const char *stream_name) {
     jsStreamInfo *info = NULL;
     check(js_GetStreamInfo(&info, js, stream_name, NULL, NULL), "stream info");
     uint64_t n = info->State.Msgs;
@@ -123,12 +133,14 @@ int main(int argc, char **argv) {
     jsCtx *js;
     char leader[NAME_BYTES], urls[SERVERS][64];
     const char *const each[SERVERS] = {urls[0], urls[1], urls[2]};
+    l.n_streams = argc == 8 ? (unsigned)strtoul(argv[--argc], NULL, 10) : 1;
     bench_options(&l.b, argc, argv);
+    if (l.n_streams == 0) bench_die("nats: no stream");
     if (l.b.batch != 1) bench_die("nats: JetStream has no batches");
     if (sscanf(l.b.target, "%63[^,],%63[^,],%63s", urls[0], urls[1], urls[2]) != SERVERS)
         bench_die("nats: not URL1,URL2,URL3: %s", l.b.target);
     dial(each, SERVERS, true, &first, &js);
-    make_stream(js, leader);
+    for (unsigned i = l.n_streams; i-- > 0;) make_stream(js, name_of(i).text, leader);
     jsCtx_Destroy(js);
     natsConnection_Destroy(first);
     dial(&each[index_of(leader)], 1, l.b.inflight == 1, &l.connection, &js);
@@ -143,6 +155,8 @@ int main(int argc, char **argv) {
         take_answer(&l, msg);
         natsMsg_Destroy(msg);
     }
-    bench_report(&l.b, held(js));
+    uint64_t n_held = 0;
+    for (unsigned i = 0; i < l.n_streams; i++) n_held += held(js, name_of(i).text);
+    bench_report(&l.b, n_held);
     return 0;
 }

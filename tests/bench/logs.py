@@ -1,0 +1,274 @@
+"""Measures named logs against their goals. README.md has the method."""
+
+import argparse
+import contextlib
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import report
+from cluster import MIB, Cluster
+from processes import Failed
+from steps import ROOT, build_release, end_on_signals, prepare_peers, say, settle
+from systems import NODES, WINDOW_64, Nats, check_figures
+
+GIB = 1 << 30
+# A load repeats one value. Records of this size share no block of the store, so none is compressed.
+BULK = ["--size", "16384", "--inflight", "64", "--warmup", "0"]
+BEGIN, END = "<!-- logs.sh: begin -->", "<!-- logs.sh: end -->"
+
+Row = tuple[str, str, str, bool]  # what, goal, measured, met
+
+
+class Logs(Cluster):
+    def run(self, *args: object) -> list[Any]:
+        """Runs a command, and returns its lines of JSON."""
+        out = self.group.output("command", self.program(*map(str, args)), 3600)
+        return [json.loads(line) for line in out.splitlines()]
+
+    def load(self, log: str, seconds: float, *args: object) -> dict[str, Any]:
+        out = self.run("--log", log, "bench", "--dir", self.directory, "--seconds", seconds, *args)
+        return dict(check_figures(json.dumps(out[-1]), None))
+
+    def pour(self, log: str, total_bytes: float, *args: object,
+             watch: Callable[[], object] = lambda: None) -> None:
+        """Appends until the logs with this prefix have had total_bytes. Calls `watch` each second."""
+        command = self.program("--log", log, "bench", *BULK, "--seconds", "36000", "--dir",
+                               self.directory, *map(str, args))
+        process = self.group.start("pour", command)
+        try:
+            while sum(x["appended_bytes"] for x in self.run("log", "list", log)) < total_bytes:
+                watch()
+                time.sleep(1)
+        finally:
+            self.group.stop(process)
+
+    def disk_bytes(self) -> int:
+        out = subprocess.run(["du", "-s", "-B1", self.data(1)], capture_output=True, text=True)
+        return int(out.stdout.split()[0])
+
+    def memory_bytes(self, i: int) -> int:
+        with open(f"/proc/{self.nodes[i].pid}/status") as f:
+            return 1024 * next(int(line.split()[1]) for line in f if line.startswith("RssAnon:"))
+
+
+@contextlib.contextmanager
+def cluster_of(o: argparse.Namespace, ids: tuple[int, ...]) -> Iterator[Any]:
+    c = Logs(os.path.join(o.data, "logs"), o.bin)
+    c.use_nodes(ids)
+    try:
+        settle()
+        c.start()
+        yield c
+    finally:
+        c.stop()
+
+
+def ratio(value: float, base: float, unit: str, digits: int = 0) -> str:
+    return f"{value:,.{digits}f} against {base:,.{digits}f}{unit}: {100 * value / base:.0f} %"
+
+
+def idle_figures(c: Any) -> dict[str, float]:
+    """Kills the leader and starts it again, several times. Then watches the idle cluster."""
+    failovers, starts = [], []
+    for _ in range(15):
+        c.run("checkpoint")
+        leader = c.wait_whole()
+        began = time.monotonic()
+        c.kill(leader)
+        c.run("append", "", "x")
+        failovers.append(time.monotonic() - began)
+        began = time.monotonic()
+        c.start_node(leader)
+        while (c.http_get(leader, "/ready") or (0,))[0] != 200:
+            c.group.check()
+            time.sleep(0.005)
+        starts.append(time.monotonic() - began)
+    leader = c.wait_whole()
+    before = c.metrics(leader)["peer_messages_out_total"]
+    time.sleep(10)
+    return {"messages": (c.metrics(leader)["peer_messages_out_total"] - before) / 10,
+            "memory": max(map(c.memory_bytes, NODES)) / MIB,
+            "failover": 1000 * statistics.median(failovers), "start": 1000 * statistics.median(starts)}
+
+
+def idle(o: argparse.Namespace) -> Iterator[Row]:
+    n = max(round(10_000 * o.scale), 2)
+    with cluster_of(o, NODES) as c:
+        c.load("idle", 1, "--logs", 2, "--size", 16)
+        few = idle_figures(c)
+        c.load("idle", 1, "--logs", n, "--size", 16)
+        many = idle_figures(c)
+    more = many["memory"] - few["memory"]
+    yield f"{n:,} idle logs: memory of a member", "under 32 MiB more", f"{more:.0f} MiB more", more < 32
+    for key, what, unit, most in (("messages", "messages of the leader", "/s", 1.05),
+                                  ("start", "from the start of a member until it is ready", " ms", 1.2),
+                                  ("failover", "first append after the leader is killed", " ms", 1.2)):
+        yield (f"{n:,} idle logs against 2: {what}", f"at most {100 * most:.0f} %",
+               ratio(many[key], few[key], unit), many[key] <= most * few[key])
+
+
+def spread(o: argparse.Namespace) -> Iterator[Row]:
+    rates: dict[int, list[float]] = {1: [], 1000: []}
+    for _ in range(3):
+        for n, runs in rates.items():
+            with cluster_of(o, NODES) as c:
+                runs.append(c.load("spread", max(20 * o.scale, 1), "--logs", n)["records_per_s"])
+    one, many = (statistics.median(runs) for runs in rates.values())
+    yield "appends over 1,000 logs against one", "80 %", ratio(many, one, "/s"), many >= 0.8 * one
+
+
+def jetstream(o: argparse.Namespace) -> Iterator[Row]:
+    reason = prepare_peers("logs.sh", o.build, [Nats.name], [], not o.skip_install).get(Nats.name)
+    if reason:
+        raise Failed(reason)
+    seconds = max(120 * o.scale, 1)
+    for n in (1, 100):
+        with cluster_of(o, NODES) as c:
+            own = c.load("stream", seconds, "--logs", n)["records_per_s"]
+        settle()
+        nats = Nats(os.path.join(o.data, "nats"), o.build, o.bin, seconds)
+        nats.streams = n
+        try:
+            nats.start()
+            other = nats.run(WINDOW_64)["records_per_s"]
+        finally:
+            nats.stop()
+        yield (f"{n} named logs against as many streams of JetStream, 64 in flight, {seconds:g} s",
+               "over 100 %", ratio(own, other, "/s"), own > other)
+
+
+def read_ms(c: Any) -> float:
+    """Returns the median time in which `replog read` prints the small log."""
+    times = []
+    for _ in range(31):
+        began = time.monotonic()
+        lines = c.read_lines(c.endpoints, "--log", "small")
+        times.append(time.monotonic() - began)
+        if lines != 1000:
+            raise Failed(f"the small log has {lines} records")
+    return 1000 * statistics.median(times)
+
+
+def fill_small(c: Any, n: int) -> None:
+    lines = "".join(f"{os.urandom(8).hex()}\t{os.urandom(512).hex()}\n" for _ in range(n))
+    subprocess.run(c.program("--log", "small", "append", "--file", "-", "--batch", "1"),
+                   input=lines, text=True, check=True, capture_output=True)
+
+
+def neighbour(o: argparse.Namespace) -> Iterator[Row]:
+    with cluster_of(o, (1,)) as c:
+        c.run("log", "create", "small")
+        fill_small(c, 1000)
+        c.run("checkpoint")
+        alone = read_ms(c)
+        for command in (("delete", "small"), ("create", "small"), ("create", "big")):
+            c.run("log", *command)
+        for step in range(1, 11):
+            fill_small(c, 100)
+            c.pour("big", 5 * GIB * o.scale * step / 10)
+        c.run("checkpoint")
+        time.sleep(20 * o.scale)
+        beside, full = read_ms(c), c.disk_bytes()
+        yield (f"reading 1,000 records beside a log of {5 * o.scale:g} GiB", "under 200 %",
+               ratio(beside, alone, " ms", 1), beside < 2 * alone)
+        began = time.monotonic()
+        c.run("log", "delete", "big")
+        while full - c.disk_bytes() < 0.95 * 5 * GIB * o.scale and time.monotonic() - began < 120:
+            time.sleep(0.5)
+        seconds = time.monotonic() - began
+        yield ("deleting that log on the idle member: until 95 % of its size is free", "60 s",
+               f"{seconds:.0f} s; {full / MIB:,.0f} MiB before, {c.disk_bytes() / MIB:,.0f} after", seconds <= 60)
+
+
+def retention(o: argparse.Namespace) -> Iterator[Row]:
+    with cluster_of(o, (1,)) as c:
+        c.run("append", "old", "record")
+        c.run("log", "create", "small")
+        c.run("log", "create", "busy", "--no-kv", "--retain-bytes", 256 * MIB)
+        c.run("--log", "small", "consumer", "create", "stuck", "--hold")
+        fill_small(c, 1000)
+        sizes: list[int] = []
+        c.pour("busy", 20 * GIB * o.scale, watch=lambda: sizes.append(c.disk_bytes()))
+        if (c.read_lines(c.endpoints), c.read_lines(c.endpoints, "--log", "small")) != (1, 1000):
+            raise Failed("a neighbour of the busy log has lost records")
+    half = len(sizes) // 2
+    yield (f"disk use while {20 * o.scale:g} GiB pass through a log with 256 MiB of retention", "2,048 MiB",
+           f"at most {max(sizes[:half + 1]) / MIB:,.0f} MiB in the first half, {max(sizes[half:]) / MIB:,.0f} in the second "
+           f"({len(sizes)} samples)", max(sizes) < 2 * GIB)
+
+
+def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
+    keys, seconds = max(round(50_000 * gib * o.scale), 100), max(10 * o.scale, 1)
+    c.load("keys", 1, "--size", 256, "--fill", keys)
+    c.pour("bulk", gib * GIB * o.scale, "--logs", 100)
+    runs = [(c.load("keys", seconds, "--get", keys)["records_per_s"],
+             c.load("bulk", seconds / 2, "--logs", 100)["records_per_s"]) for _ in range(3)]
+    gets, appends = map(statistics.median, zip(*runs))
+    return {"gets": gets, "appends": appends, "memory": c.memory_bytes(1) / MIB}
+
+
+def large(o: argparse.Namespace) -> Iterator[Row]:
+    with cluster_of(o, (1,)) as c:
+        c.run("log", "create", "keys")
+        small, big = (large_figures(c, o, gib) for gib in (2, 20))
+    what = f"a store of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
+    for key in ("appends", "gets"):
+        yield f"{what}: {key}", "70 %", ratio(big[key], small[key], "/s"), big[key] >= 0.7 * small[key]
+    yield (f"{what}: memory", "at most 110 %", ratio(big["memory"], small["memory"], " MiB"),
+           big["memory"] <= 1.1 * small["memory"])
+
+
+GROUPS = {f.__name__: f for f in (idle, spread, jetstream, neighbour, retention, large)}
+
+
+def parse() -> argparse.Namespace:
+    p = argparse.ArgumentParser(prog="tests/bench/logs.sh", description=__doc__)
+    p.add_argument("--only", default=",".join(GROUPS), help="groups, of %(default)s")
+    p.add_argument("--scale", type=float, default=1, help="of sizes and times; checks the script")
+    p.add_argument("--dir", default="/var/tmp", help="where the data go (default %(default)s)")
+    p.add_argument("--bin", help="programs that are built already")
+    p.add_argument("--build", default=os.path.join(ROOT, "build-bench"), help="for results and tools")
+    p.add_argument("--skip-install", action="store_true")
+    p.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
+    o = p.parse_args()
+    if set(o.only.split(",")) - set(GROUPS) or (o.write and o.scale != 1):
+        p.error(f"--only takes some of {', '.join(GROUPS)}; --write needs the full scale")
+    return o
+
+
+def main() -> int:
+    o, has_failed = parse(), False
+    end_on_signals()
+    o.bin = os.path.abspath(o.bin or build_release("logs.sh"))
+    os.makedirs(o.build, exist_ok=True)
+    path, rows = os.path.join(o.build, f"logs-{o.scale:g}.json"), {}
+    with contextlib.suppress(FileNotFoundError), open(path) as f:
+        rows = json.load(f)  # other groups keep their last figures
+    for name in o.only.split(","):
+        with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
+            try:
+                rows[name] = list(GROUPS[name](o))
+                say(f"{name}: {rows[name]}")
+            except Failed as error:
+                say(f"{name}: FAILED: {error}")
+                has_failed = True
+        with open(path, "w") as f:
+            json.dump(rows, f)
+    table = [[*row[:3], "yes" if row[3] else "**no**"] for name in GROUPS for row in rows.get(name, [])]
+    text = (f"{report.machine_line(report.machine(o.dir))}\n\n"
+            f"{report.markdown([['what', 'goal', 'measured', 'met'], *table])}")
+    print(text)
+    if o.write and not has_failed:
+        report.write_between(os.path.join(ROOT, "docs", "performance.md"), BEGIN, END, text)
+    return int(has_failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
