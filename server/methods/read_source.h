@@ -30,7 +30,7 @@ static inline bool read_source_lacks(const struct read_source *s, uint64_t seq) 
  * name. NOT_FOUND: there is none. */
 replog_status read_source_begin(struct read_source *s, replog_error *err);
 /* Finds a seq before which all blocks are older than since_us. It is bounds.first_seq if the first
- * block may be the one that is wanted. */
+ * block may be new enough. */
 replog_status read_source_find_time(struct read_source *s, uint64_t since_us, uint64_t *seq,
                                     replog_error *err);
 

@@ -49,14 +49,11 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
     buffer_append(out, consumer, strlen(consumer));
 }
 
-#define STATE_NUMBERS(X)                                                                           \
-    X(id)                                                                                          \
-    X(retain_ms)                                                                                   \
-    X(retain_bytes)                                                                                \
-    X(drop_upto)                                                                                   \
-    X(first_seq)                                                                                   \
-    X(last_seq) X(dropped.data_seq) X(dropped.bytes) X(dropped.records) X(end.data_seq)            \
-        X(end.bytes) X(end.records) X(carried_at)
+// clang-format off
+#define STATE_NUMBERS(X) X(id) X(retain_ms) X(retain_bytes) X(drop_upto) X(first_seq) X(last_seq) \
+    X(dropped.data_seq) X(dropped.bytes) X(dropped.records) \
+    X(end.data_seq) X(end.bytes) X(end.records) X(carried_at)
+// clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
     buffer_u8(out, state->no_kv);

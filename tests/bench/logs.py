@@ -38,7 +38,7 @@ class Logs(Cluster):
 
     def pour(self, log: str, total_bytes: float, *args: object,
              watch: Callable[[], object] = lambda: None) -> None:
-        """Appends until the logs with this prefix have had total_bytes. Calls `watch` each second."""
+        """Appends until the logs with this prefix have had total_bytes. Calls `watch` often."""
         command = self.program("--log", log, "bench", *BULK, "--seconds", "36000", "--dir",
                                self.directory, *map(str, args))
         process = self.group.start("pour", command)
@@ -95,7 +95,8 @@ def idle_figures(c: Any) -> dict[str, float]:
     time.sleep(10)
     return {"messages": (c.metrics(leader)["peer_messages_out_total"] - before) / 10,
             "memory": max(map(c.memory_bytes, NODES)) / MIB,
-            "failover": 1000 * statistics.median(failovers), "start": 1000 * statistics.median(starts)}
+            "failover": 1000 * statistics.median(failovers),
+            "start": 1000 * statistics.median(starts)}
 
 
 def idle(o: argparse.Namespace) -> Iterator[Row]:
@@ -106,10 +107,12 @@ def idle(o: argparse.Namespace) -> Iterator[Row]:
         c.load("idle", 1, "--logs", n, "--size", 16)
         many = idle_figures(c)
     more = many["memory"] - few["memory"]
-    yield f"{n:,} idle logs: memory of a member", "under 32 MiB more", f"{more:.0f} MiB more", more < 32
+    yield f"{n:,} idle logs: more memory of a member", "under 32 MiB", f"{more:.0f} MiB", more < 32
     for key, what, unit, most in (("messages", "messages of the leader", "/s", 1.05),
-                                  ("start", "from the start of a member until it is ready", " ms", 1.2),
-                                  ("failover", "first append after the leader is killed", " ms", 1.2)):
+                                  ("start", "from the start of a member until it is ready", " ms",
+                                   1.2),
+                                  ("failover", "first append after the leader is killed", " ms",
+                                   1.2)):
         yield (f"{n:,} idle logs against 2: {what}", f"at most {100 * most:.0f} %",
                ratio(many[key], few[key], unit), many[key] <= most * few[key])
 
@@ -184,7 +187,8 @@ def neighbour(o: argparse.Namespace) -> Iterator[Row]:
             time.sleep(0.5)
         seconds = time.monotonic() - began
         yield ("deleting that log on the idle member: until 95 % of its size is free", "60 s",
-               f"{seconds:.0f} s; {full / MIB:,.0f} MiB before, {c.disk_bytes() / MIB:,.0f} after", seconds <= 60)
+               f"{seconds:.0f} s; {full / MIB:,.0f} MiB before, {c.disk_bytes() / MIB:,.0f} after",
+               seconds <= 60)
 
 
 def retention(o: argparse.Namespace) -> Iterator[Row]:
@@ -199,8 +203,10 @@ def retention(o: argparse.Namespace) -> Iterator[Row]:
         if (c.read_lines(c.endpoints), c.read_lines(c.endpoints, "--log", "small")) != (1, 1000):
             raise Failed("a neighbour of the busy log has lost records")
     half = len(sizes) // 2
-    yield (f"disk use while {20 * o.scale:g} GiB pass through a log with 256 MiB of retention", "2,048 MiB",
-           f"at most {max(sizes[:half + 1]) / MIB:,.0f} MiB in the first half, {max(sizes[half:]) / MIB:,.0f} in the second "
+    yield (f"disk use while {20 * o.scale:g} GiB pass through a log with 256 MiB of retention",
+           "2,048 MiB",
+           f"at most {max(sizes[:half + 1]) / MIB:,.0f} MiB in the first half, "
+           f"{max(sizes[half:]) / MIB:,.0f} in the second "
            f"({len(sizes)} samples)", max(sizes) < 2 * GIB)
 
 
@@ -220,7 +226,8 @@ def large(o: argparse.Namespace) -> Iterator[Row]:
         small, big = (large_figures(c, o, gib) for gib in (2, 20))
     what = f"a store of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
     for key in ("appends", "gets"):
-        yield f"{what}: {key}", "70 %", ratio(big[key], small[key], "/s"), big[key] >= 0.7 * small[key]
+        yield f"{what}: {key}", "70 %", ratio(big[key], small[key],
+                                              "/s"), big[key] >= 0.7 * small[key]
     yield (f"{what}: memory", "at most 110 %", ratio(big["memory"], small["memory"], " MiB"),
            big["memory"] <= 1.1 * small["memory"])
 
@@ -234,7 +241,8 @@ def parse() -> argparse.Namespace:
     p.add_argument("--scale", type=float, default=1, help="of sizes and times; checks the script")
     p.add_argument("--dir", default="/var/tmp", help="where the data go (default %(default)s)")
     p.add_argument("--bin", help="programs that are built already")
-    p.add_argument("--build", default=os.path.join(ROOT, "build-bench"), help="for results and tools")
+    p.add_argument("--build", default=os.path.join(ROOT, "build-bench"),
+                   help="for results and tools")
     p.add_argument("--skip-install", action="store_true")
     p.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
     o = p.parse_args()
@@ -261,7 +269,8 @@ def main() -> int:
                 has_failed = True
         with open(path, "w") as f:
             json.dump(rows, f)
-    table = [[*row[:3], "yes" if row[3] else "**no**"] for name in GROUPS for row in rows.get(name, [])]
+    table = [[*row[:3], "yes" if row[3] else "**no**"] for name in GROUPS for row in rows.get(name,
+                                                                                              [])]
     text = (f"{report.machine_line(report.machine(o.dir))}\n\n"
             f"{report.markdown([['what', 'goal', 'measured', 'met'], *table])}")
     print(text)

@@ -28,7 +28,8 @@ def test_logs_have_their_own_records_keys_and_conditions(t):
             other = logs.pb.Condition(key=key, seq=seqs["b" if name != "b" else "a"])
             error = fails(lambda n=name, o=other: logs.put(n, b"k", conditions=[o]), "ABORTED")
             equal(int(trailers_of(error)["replog-actual-seq"]), seqs[name], "the actual seq")
-            seqs[name] = logs.put(name, b"k", conditions=[logs.pb.Condition(key=key, seq=seqs[name])])
+            seqs[name] = logs.put(name, b"k",
+                                  conditions=[logs.pb.Condition(key=key, seq=seqs[name])])
     equal([(i.name, i.id, i.records, i.last_seq) for i in logs("ListLogs").logs],
           [("a", ids[0], 3, seqs["a"]), ("b", ids[1], 3, seqs["b"])], "the list")
     markers = {r.op for r in logs.read("", markers=True, from_seq=ids[0])}
@@ -70,15 +71,18 @@ def test_bad_requests_change_nothing(t):
     for logs in (Logs(t, leader), Logs(t, c.others(leader)[0])):
         good = logs.stub.batch([(b"k", b"v")], log="a").SerializeToString()
         before = len(logs.read("a")), len(logs.read(""))
-        for bad, words in ((good + b"\x7a\x01a", "two logs"), (good + b"\x68\x01", "unknown field 13"),
+        for bad, words in ((good + b"\x7a\x01a", "two logs"),
+                           (good + b"\x68\x01", "unknown field 13"),
                            (good + b"\x32\x02\x20\x01", "WriteRecord has the unknown field 4"),
-                           (good[:-1] + b" ", "invalid name"), (good[:-3] + b"\x78\x01", "invalid name")):
+                           (good[:-1] + b" ", "invalid name"),
+                           (good[:-3] + b"\x78\x01", "invalid name")):
             fails(lambda b=bad: logs.stream("Append", b), "INVALID_ARGUMENT", words)
             call = logs.stream("AppendStream", good, bad)
             check(next(call).first_seq, "the request before the bad one is answered")
             fails(lambda c=call: c, "INVALID_ARGUMENT", words)
         equal((len(logs.read("a")), len(logs.read(""))), (before[0] + 5, before[1]), "the records")
-        fails(lambda: logs.stub.Append(logs.pb.AppendRequest.FromString(good)), "INVALID_ARGUMENT", "field 15")
+        fails(lambda: logs.stub.Append(logs.pb.AppendRequest.FromString(good)), "INVALID_ARGUMENT",
+              "field 15")
         fails(lambda: logs.create(""), "INVALID_ARGUMENT", "name")
         fails(lambda: logs.create("x" * 129), "INVALID_ARGUMENT", "128")
         fails(lambda: logs.create("a"), "ALREADY_EXISTS", "other settings")
@@ -88,10 +92,12 @@ def test_bad_requests_change_nothing(t):
                              ("CreateConsumer", {"consumer": {"name": "c"}}),
                              ("CommitPosition", {"name": "c", "next_seq": 1}),
                              ("DeleteConsumer", {"name": "c"})):
-            fails(lambda n=name, f=fields: logs.open(n, log="b", **f), "NOT_FOUND", "there is no log")
+            fails(lambda n=name, f=fields: logs.open(n, log="b", **f), "NOT_FOUND",
+                  "there is no log")
         fails(lambda: logs("Get", log="a", key=b"k"), "FAILED_PRECONDITION", "no_kv")
         fails(lambda: logs.open("Scan", log="a"), "FAILED_PRECONDITION", "no_kv")
-        fails(lambda: logs.put("a", b"k", conditions=[{"key": b"k"}]), "FAILED_PRECONDITION", "no_kv")
+        fails(lambda: logs.put("a", b"k", conditions=[{"key": b"k"}]), "FAILED_PRECONDITION",
+              "no_kv")
         logs.put("a", b"k", conditions=[{"seq": logs.info("a").last_seq}])
 
 
@@ -157,9 +163,11 @@ def test_truncation_waits_for_consumers_and_members(t):
 
 def test_each_log_has_its_own_retention(t):
     _, logs = alone(t)
-    for name, settings in (("kept", {}), ("old", {"retain_ms": 1000}), ("big", {"retain_bytes": 25000})):
+    for name, settings in (("kept", {}), ("old", {"retain_ms": 1000}),
+                           ("big", {"retain_bytes": 25000})):
         logs.create(name, **settings)
-    logs("CreateConsumer", log="big", consumer={"name": "stuck", "hold": True, "hold_limit_bytes": 30000})
+    logs("CreateConsumer", log="big",
+         consumer={"name": "stuck", "hold": True, "hold_limit_bytes": 30000})
     seqs = {name: logs.fill(name, 100) for name in ("kept", "old", "big")}
     wait(lambda: logs.seqs("big") == seqs["big"][70:], T, "three batches are left")
     wait(lambda: not logs.seqs("old"), T, "the old records are gone")
@@ -214,5 +222,6 @@ def test_the_largest_batch_is_carried(t):
     for _ in range(3):
         list(logs.stream("Append", logs.stub.batch(pairs, log=name)))
     wait(lambda: logs.wal_first_seq(c[1]) > first.last_seq, T, "the WAL is trimmed")
-    equal([r.value for r in logs.read("", from_seq=first.first_seq)], [v for _, v in pairs], "values")
+    equal([r.value for r in logs.read("", from_seq=first.first_seq)], [v for _, v in pairs],
+          "values")
     equal(len(logs.read(name)), 9, "the records of the named log")

@@ -16,9 +16,10 @@ class Logs:
     def stream(self, name, *requests):
         """Sends messages to a method of any kind, and returns the call, which yields replies."""
         method = self.pb.DESCRIPTOR.services_by_name["Logs"].methods_by_name[name]
-        call = self.channel.stream_stream(f"/replog.v1.Logs/{name}",
-                                          lambda m: m if isinstance(m, bytes) else m.SerializeToString(),
-                                          getattr(self.pb, method.output_type.name).FromString)
+        call = self.channel.stream_stream(
+            f"/replog.v1.Logs/{name}",
+            lambda m: m if isinstance(m, bytes) else m.SerializeToString(),
+            getattr(self.pb, method.output_type.name).FromString)
         return call(iter(requests), timeout=6 * T, wait_for_ready=True)
 
     def open(self, name, /, **fields):
@@ -42,7 +43,8 @@ class Logs:
 
     def fill(self, log, n, size=1000):
         """Appends n records without a key in batches of 10, and returns their seqs."""
-        batches = [self.stub.batch([(b"", b"%06d" % k * (size // 6)) for k in range(i, min(i + 10, n))],
+        batches = [self.stub.batch([(b"",
+                                     b"%06d" % k * (size // 6)) for k in range(i, min(i + 10, n))],
                                    log=log, batch=True) for i in range(0, n, 10)]
         return [seq for reply in self.stream("AppendStream", *batches)
                 for seq in range(reply.first_seq, reply.last_seq)]

@@ -96,11 +96,32 @@ static void random_notes_never_make_a_record_older(void **state) {
     }
 }
 
+/* One record a second, for two weeks. */
+static void fine_notes_serve_all_ages_at_once(void **state) {
+    (void)state;
+    struct ages a = {0}, loaded = {0};
+    struct buffer file = {0};
+    const uint64_t last = (uint64_t)14 * 24 * 3600;
+    for (uint64_t s = 1; s <= last; s += 1 + (last - s) / 5000) ages_note_fine(&a, s, 1000 * s);
+    check_order(&a);
+    assert_in_range(a.n, AGES_COARSE_POINTS + 1, AGES_MAX_POINTS / 2);
+    ages_encode(&a, 1000 * last, &file);
+    assert_true(ages_decode(&loaded, (struct slice){file.data, file.size_bytes}, 0));
+    for (uint64_t age = 1; age < last / 2; age += 1 + age / 10) {
+        uint64_t found = ages_find(&a, 1000 * age, 1000 * last);
+        assert_in_range(last - found, age, age + age / 8 + 1);
+        assert_int_equal(ages_find(&loaded, 1000 * age, 0), found);
+    }
+    assert_int_equal(ages_find(&a, UINT64_MAX, 1000 * last), 0);
+    buffer_free(&file);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(records_are_found_once_they_are_old_enough),
         cmocka_unit_test(the_notes_of_a_leader_are_taken_over),
         cmocka_unit_test(a_file_keeps_the_ages_and_not_the_time_between),
+        cmocka_unit_test(fine_notes_serve_all_ages_at_once),
         cmocka_unit_test(repeated_notes_change_nothing),
         cmocka_unit_test(random_notes_never_make_a_record_older),
     };

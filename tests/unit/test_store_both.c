@@ -553,6 +553,51 @@ static void a_get_reads_little_of_a_large_store(void **state) {
     assert_in_range((thread_read_bytes() - before) / N_GETS, 1, 16 << 10);
 }
 
+static uint64_t directory_bytes(const struct fixture *f) {
+    char path[TMP_PATH_BYTES];
+    uint64_t bytes = 0;
+    struct stat st;
+    data_dir(f, path);
+    DIR *dir = opendir(path);
+    for (const struct dirent *entry; (entry = readdir(dir));)
+        if (strstr(entry->d_name, ".sst") && !fstatat(dirfd(dir), entry->d_name, &st, 0))
+            bytes += (uint64_t)st.st_size;
+    closedir(dir);
+    return bytes;
+}
+
+/* With 2 MiB, the store has only level 0. */
+static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
+    struct fixture *f = *state;
+    static uint64_t value[2048];
+    char key[16];
+    uint64_t seq = 0;
+    for (unsigned n = 128; n <= 1024; n *= 8) {
+        for (unsigned i = 0; i < n; i++) {
+            for (size_t k = 0; k < sizeof value / 8; k++) value[k] = hash64(&(uint64_t){++seq}, 8);
+            snprintf(key, sizeof key, "%c%u/%04u", i % 16 ? 'b' : 'c', n, i);
+            write_ops(f,
+                      &(struct store_op){
+                          STORE_LOG_PUT, 1, text(key), {(const uint8_t *)value, sizeof value}},
+                      1, 0);
+        }
+        flush(f, 0);
+        uint64_t before = directory_bytes(f);
+        write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", 0);
+        for (int i = 0; i < 3000 && directory_bytes(f) > before / 4; i++) {
+            assert_int_equal(f->store->ops->reclaim(f->store, false, NULL), REPLOG_OK);
+            nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        }
+        assert_in_range(directory_bytes(f), n / 16 * sizeof value, before / 4);
+    }
+    assert_int_equal(f->store->ops->get_log(f->store, text("c128/0000"), NULL, &seq, NULL),
+                     REPLOG_OK);
+    assert_int_equal(f->store->ops->get_log(f->store, text("b128/0001"), NULL, &seq, NULL),
+                     REPLOG_NOT_FOUND);
+    assert_int_equal(f->store->ops->get(f->store, text("c128/0000"), NULL, &seq, NULL),
+                     REPLOG_NOT_FOUND);
+}
+
 #define ON_ROCKS(test)                                                                             \
     { "rocksdb: " #test, test, rocks_setup, teardown, NULL }
 #define ON_MEM(test)                                                                               \
@@ -562,6 +607,7 @@ static void a_get_reads_little_of_a_large_store(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         ON_BOTH(an_empty_store),
+        ON_ROCKS(a_deleted_range_frees_the_disk_of_an_idle_store),
         ON_BOTH(keys_are_put_and_deleted),
         ON_BOTH(get_appends_to_the_buffer),
         ON_BOTH(one_batch_in_order),

@@ -1,0 +1,363 @@
+/* Tests named logs from their blocks to the store: the WAL, the applier, the table, and reads. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "state/apply.h"
+#include "state/keeping.h"
+#include "store_mem.h"
+#include "wal_world.h"
+#include "wire/seed.h"
+
+struct stage {
+    struct world *w;
+    struct store *store;
+    struct applier *applier;
+};
+
+static int setup(void **state) {
+    struct stage *s = *state = calloc(1, sizeof *s);
+    s->w = world_new();
+    s->store = store_mem_new();
+    world_ok(s->w, world_open(s->w));
+    return (int)apply_open(s->w->wal, s->store, 0, &s->applier, NULL);
+}
+
+static uint64_t apply_all(struct stage *s, struct applier *applier, size_t step_bytes) {
+    uint64_t applied = 0, last = wal_tail(s->w->wal).seq;
+    while (applied < last)
+        world_ok(s->w, apply_run(applier, last, step_bytes, &applied, &s->w->err));
+    return last;
+}
+
+static struct seed_sum sum_of(struct store *store) {
+    struct seed_sum sum = {0};
+    struct buffer entries = {0};
+    struct store_scan *scan;
+    struct store_op entry;
+    uint64_t seq;
+    assert_int_equal(store->ops->scan_open(store, NULL, &scan, &seq, NULL), REPLOG_OK);
+    while (store->ops->scan_next(scan, &entry, NULL) == REPLOG_OK)
+        seed_add_entry(&entries, &entry, &sum);
+    store->ops->scan_close(scan);
+    buffer_free(&entries);
+    return sum;
+}
+
+/* Every test ends with this check: the store is the same if the log is applied in one step, and if
+ * the applier is opened again after each block. */
+static int teardown(void **state) {
+    struct stage *s = *state;
+    for (int is_stepwise = 0; is_stepwise < 2; is_stepwise++) {
+        struct store *other = store_mem_new();
+        for (uint64_t applied = 0, last = apply_seq(s->applier); applied < last;) {
+            struct applier *applier;
+            assert_int_equal(apply_open(s->w->wal, other, 0, &applier, NULL), REPLOG_OK);
+            assert_int_equal(apply_run(applier, last, is_stepwise ? 1 : SIZE_MAX, &applied, NULL),
+                             REPLOG_OK);
+            apply_close(applier);
+        }
+        assert_int_equal(sum_of(other).hash, sum_of(s->store).hash);
+        store_close(other);
+    }
+    apply_close(s->applier);
+    store_close(s->store);
+    world_free(s->w);
+    free(s);
+    return 0;
+}
+
+/* ---- Blocks. A log NULL is the default log. Each function applies its block, and returns the last
+ * seq of that. */
+
+static uint64_t add(struct stage *s, const char *log, struct block_builder *b) {
+    struct wal_pos prev = wal_tail(s->w->wal);
+    struct block_header h = {.first_seq = prev.seq + 1,
+                             .term = 1,
+                             .timestamp_us = 1000 * (prev.seq + 1),
+                             .prev_chain = prev.chain};
+    if (log) block_set_log(b, slice_of_text(log));
+    struct blob *blob = block_finish(b, &h.n_records, &h.flags);
+    h.length = (uint32_t)blob->size_bytes;
+    block_seal(blob->data, &h);
+    world_ok(s->w, wal_append(s->w->wal, &(struct slice){blob->data, blob->size_bytes}, 1, NULL,
+                              &s->w->err));
+    blob_unref(blob);
+    return apply_all(s, s->applier, SIZE_MAX);
+}
+
+static uint64_t put(struct stage *s, const char *log, unsigned n, size_t value_bytes) {
+    static const uint8_t zeros[4096];
+    struct block_builder b;
+    block_begin(&b);
+    for (unsigned i = 0; i < n; i++)
+        assert_int_equal(block_add(&b, REPLOG_OP_PUT, slice_of_text("k"),
+                                   (struct slice){zeros, value_bytes}, NULL),
+                         REPLOG_OK);
+    if (n > 1) block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
+    return add(s, log, &b);
+}
+
+static uint64_t control(struct stage *s, const char *log, replog_op op, const void *value,
+                        size_t size_bytes) {
+    struct block_builder b;
+    block_begin(&b);
+    block_add_control(&b, op, (struct slice){value, size_bytes});
+    return add(s, log, &b);
+}
+
+static uint64_t change(struct stage *s, const char *log, struct log_record record) {
+    uint8_t value[LOG_RECORD_BYTES];
+    log_record_encode(&record, value);
+    return control(s, log, REPLOG_OP_LOG, value, sizeof value);
+}
+
+static uint64_t create(struct stage *s, const char *log) {
+    return change(s, log, (struct log_record){.change = LOG_CREATE});
+}
+
+static void hold(struct stage *s, const char *log, uint64_t next_seq) {
+    struct buffer value = {0};
+    consumer_record_encode(
+        &(struct consumer_record){CONSUMER_CREATE,
+                                  {.name = "c", .next_seq = next_seq, .holds = true}},
+        &value);
+    control(s, log, REPLOG_OP_CONSUMER, value.data, value.size_bytes);
+    buffer_free(&value);
+}
+
+/* ---- Reads */
+
+static struct log_state state_of(struct stage *s, const char *log) {
+    struct log_state state;
+    world_ok(s->w, history_find_log(s->store, slice_of_text(log), &state, &s->w->err));
+    return state;
+}
+
+static struct history_place find(struct stage *s, const char *log, enum history_measure by,
+                                 uint64_t limit) {
+    struct log_state state = state_of(s, log);
+    struct history_place place;
+    world_ok(s->w, history_find(s->store, &state, by, limit, &place, &s->w->err));
+    return place;
+}
+
+static unsigned count_blocks(struct stage *s, uint64_t id) {
+    struct history_cursor cursor;
+    struct history_block block;
+    unsigned n = 0;
+    world_ok(s->w, history_open(&cursor, s->store, id, 0, &s->w->err));
+    while (history_next(&cursor, &block, NULL) == REPLOG_OK) n++;
+    history_close(&cursor);
+    return n;
+}
+
+static struct log_record trim_at(uint64_t id, struct history_place place) {
+    return (struct log_record){
+        .change = LOG_TRIM, .id = id, .seq = place.seq, .mark = place.before};
+}
+
+/* ---- Tests */
+
+static void places_are_found_by_seq_size_and_time(void **state) {
+    enum { N = 40 };
+    struct stage *s = *state;
+    struct history_place places[N + 1];
+    uint64_t n_left;
+    create(s, "a");
+    create(s, "b");
+    for (unsigned i = 0; i < N; i++) {
+        if (i % 3) put(s, i % 2 ? "b" : NULL, 1 + i * i % 50, 1);
+        places[i] = (struct history_place){wal_tail(s->w->wal).seq + 1, state_of(s, "a").end};
+        put(s, "a", 1 + i % 4, 10 * (size_t)i);
+    }
+    struct log_state a = state_of(s, "a");
+    places[N] = (struct history_place){a.last_seq + 1, a.end};
+    for (unsigned i = 0; i < N; i++) {
+        const struct log_mark *end = &places[i + 1].before;
+        const uint64_t measures[] = {[HISTORY_BY_SEQ] = end->data_seq,
+                                     [HISTORY_BY_BYTES] = end->bytes,
+                                     [HISTORY_BY_TIME] = 1000 * places[i].seq};
+        for (enum history_measure by = HISTORY_BY_SEQ; by <= HISTORY_BY_TIME; by++) {
+            struct history_place below = find(s, "a", by, measures[by] - 1),
+                                 at = find(s, "a", by, measures[by]);
+            assert_memory_equal(&below, &places[i], sizeof below);
+            assert_memory_equal(&at, &places[i + 1], sizeof at);
+        }
+        world_ok(s->w, history_count_from(s->store, &a, end->data_seq, &n_left, &s->w->err));
+        assert_int_equal(n_left, a.end.records - end->records + 1);
+        world_ok(s->w, history_count_from(s->store, &a, end->data_seq + 1, &n_left, &s->w->err));
+        assert_int_equal(n_left, a.end.records - end->records);
+    }
+}
+
+static void a_trim_obeys_consumers_and_the_id(void **state) {
+    struct stage *s = *state;
+    uint64_t id = create(s, "a"), first = put(s, "a", 1, 1), second = put(s, "a", 1, 1);
+    put(s, "a", 1, 1);
+    struct log_record one = trim_at(id, find(s, "a", HISTORY_BY_SEQ, first)),
+                      two = trim_at(id, find(s, "a", HISTORY_BY_SEQ, second));
+    hold(s, "a", second);
+    change(s, "a", two);
+    change(s, "a", trim_at(id + 1, find(s, "a", HISTORY_BY_SEQ, first)));
+    assert_int_equal(count_blocks(s, id), 3);
+    for (int i = 0; i < 2; i++) change(s, "a", one);
+    assert_int_equal(count_blocks(s, id), 2);
+    assert_int_equal(log_state_bounds(&log_table_at(apply_logs(s->applier), 0)->state).lost_seq,
+                     first);
+}
+
+static void a_deleted_log_leaves_nothing(void **state) {
+    struct stage *s = *state;
+    create(s, "a.");
+    put(s, "a.", 1, 1);
+    struct seed_sum before = sum_of(s->store);
+    for (int i = 0; i < 2; i++) {
+        uint64_t id = create(s, "a");
+        put(s, "a", 3, 1);
+        hold(s, "a", 1);
+        change(s, "a", (struct log_record){.change = LOG_DELETE, .id = id - 1});
+        assert_int_equal(sum_of(s->store).n_entries, before.n_entries + 4);
+        change(s, "a", (struct log_record){.change = LOG_DELETE, .id = id});
+        put(s, "a", 1, 1);
+        assert_int_equal(sum_of(s->store).hash, before.hash);
+    }
+}
+
+static void the_table_has_limits(void **state) {
+    (void)state;
+    struct log_table *t = log_table_new();
+    struct consumer_record consumer = {.change = CONSUMER_CREATE};
+    struct consumer result;
+    char name[16];
+    for (unsigned i = 0; i <= REPLOG_MAX_LOGS; i++) {
+        snprintf(name, sizeof name, "%05u", i);
+        assert_int_equal(log_table_apply(t, slice_of_text(name), i + 1,
+                                         &(struct log_record){.change = LOG_CREATE}),
+                         i < REPLOG_MAX_LOGS ? LOG_DONE : LOG_TOO_MANY);
+    }
+    for (unsigned i = 0; i <= REPLOG_MAX_LOG_CONSUMERS; i++) {
+        snprintf(consumer.consumer.name, sizeof consumer.consumer.name, "%u", i);
+        assert_int_equal(log_table_apply_consumer(t, log_table_at(t, i / 100), &consumer, &result),
+                         i < REPLOG_MAX_LOG_CONSUMERS ? CONSUMER_DONE : CONSUMER_LOGS_FULL);
+    }
+    assert_int_equal(log_table_apply(t, slice_of_text("00000"), 99999,
+                                     &(struct log_record){.change = LOG_DELETE, .id = 1}),
+                     LOG_DONE);
+    assert_int_equal(
+        log_table_apply_consumer(t, log_table_find(t, slice_of_text("09000")), &consumer, &result),
+        CONSUMER_DONE);
+    log_table_free(t);
+}
+
+/* Returns a job that has gathered the blocks after after_seq. */
+static struct carry_job gather(struct stage *s, uint64_t after_seq, uint64_t upto_seq) {
+    struct carry_job job = {.after_seq = after_seq, .upto_seq = upto_seq, .max_bytes = 1 << 20};
+    keeping_gather(s->w->wal, &job);
+    assert_int_equal(job.error.status, REPLOG_OK);
+    return job;
+}
+
+static void carry(struct stage *s, struct carry_job job) {
+    control(s, "", REPLOG_OP_CARRY, job.value.data, job.value.size_bytes);
+    buffer_free(&job.value);
+}
+
+static void a_carry_continues_the_last_one_or_what_was_dropped(void **state) {
+    struct stage *s = *state;
+    uint64_t ends[6];
+    create(s, "a");
+    for (int i = 0; i < 6; i++) {
+        put(s, "a", 2, 1);
+        ends[i] = put(s, NULL, 3, 1);
+    }
+    carry(s, gather(s, 0, ends[1]));
+    carry(s, gather(s, ends[0], ends[3])); /* of a leader that did not know the first one */
+    assert_int_equal(count_blocks(s, 0), 2);
+    carry(s, gather(s, ends[1], ends[2]));
+    assert_int_equal(count_blocks(s, 0), 3);
+    assert_int_equal(state_of(s, "").first_seq, 1);
+
+    carry(s, gather(s, ends[4] - 1, ends[5])); /* the log was dropped up to the middle of a block */
+    struct log_state carried = state_of(s, "");
+    assert_int_equal(count_blocks(s, 0), 2);
+    assert_int_equal(carried.first_seq, ends[4] - 3);
+    assert_int_equal(carried.dropped.data_seq, ends[3] - 1);
+    assert_int_equal(carried.end.data_seq, ends[5] - 1);
+}
+
+static void a_malformed_carry_is_refused(void **state) {
+    struct stage *s = *state;
+    struct carry_record record;
+    struct carry_job job = gather(s, 0, put(s, NULL, 2, 1));
+    uint8_t *value = job.value.data;
+    for (size_t n = 0; n <= job.value.size_bytes; n++) {
+        bool is_whole = n == CARRY_HEADER_BYTES || n == job.value.size_bytes;
+        assert_int_equal(carry_record_decode((struct slice){value, n}, &record, NULL),
+                         is_whole ? REPLOG_OK : REPLOG_DATA_LOSS);
+    }
+    put_u64(value + 8, 2); /* the block ends after the range */
+    assert_int_equal(
+        carry_record_decode((struct slice){value, job.value.size_bytes}, &record, NULL),
+        REPLOG_DATA_LOSS);
+    buffer_free(&job.value);
+}
+
+static void other_logs_do_not_count_for_the_default_log(void **state) {
+    struct stage *s = *state;
+    put(s, NULL, 1, 1);
+    create(s, "a");
+    uint64_t own = put(s, NULL, 1, 100), last = 0;
+    for (int i = 0; i < 100; i++) last = put(s, "a", 1, 3000);
+    for (int is_reopened = 0; is_reopened < 2; is_reopened++) {
+        struct wal *wal = s->w->wal;
+        struct wal_shares shares = wal_shares(wal, 0, UINT64_MAX);
+        assert_true(wal_n_segments(wal) > 5);
+        assert_in_range(shares.own_bytes, 200, 1000);
+        assert_true(shares.named_bytes > 300000);
+        assert_int_equal(wal_retention_seq(wal, &(struct wal_retention){.keep_bytes = 1}), 0);
+        assert_int_equal(wal_last_data_seq(wal, last), own);
+        assert_int_equal(wal_last_data_seq(wal, own - 1), 1);
+        apply_close(s->applier);
+        world_reopen(s->w);
+        assert_int_equal(apply_open(s->w->wal, s->store, 0, &s->applier, NULL), REPLOG_OK);
+    }
+}
+
+static void the_name_of_a_block_is_checked(void **state) {
+    (void)state;
+    static const char *const names[] = {"", "a/b", "a b"};
+    for (unsigned i = 0; i < 4; i++) {
+        struct block_builder b;
+        struct block_header h = {.first_seq = 1, .term = 1};
+        block_begin(&b);
+        assert_int_equal(
+            block_add(&b, REPLOG_OP_PUT, (struct slice){0}, slice_of_text("value"), NULL),
+            REPLOG_OK);
+        block_set_log(&b, slice_of_text(names[i % 3]));
+        struct blob *blob = block_finish(&b, &h.n_records, &h.flags);
+        h.length = (uint32_t)blob->size_bytes;
+        if (i == 3) blob->data[h.length - 1] = 2; /* would take the end of the value for the name */
+        block_seal(blob->data, &h);
+        assert_int_equal(block_check(blob->data, h.length, &h, NULL),
+                         i < 2 ? REPLOG_OK : REPLOG_DATA_LOSS);
+        blob_unref(blob);
+    }
+}
+
+#define STAGED(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        STAGED(places_are_found_by_seq_size_and_time),
+        STAGED(a_trim_obeys_consumers_and_the_id),
+        STAGED(a_deleted_log_leaves_nothing),
+        STAGED(a_carry_continues_the_last_one_or_what_was_dropped),
+        STAGED(a_malformed_carry_is_refused),
+        STAGED(other_logs_do_not_count_for_the_default_log),
+        cmocka_unit_test(the_table_has_limits),
+        cmocka_unit_test(the_name_of_a_block_is_checked),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
