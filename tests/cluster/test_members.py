@@ -7,6 +7,7 @@ import time
 
 from harness import SLOW, Appender, check, check_once, equal, free_port, put_back, wait
 from operations import change, health, join, waits_at
+from proxy import Proxy
 
 
 def test_a_cluster_grows_shrinks_and_replaces_members_while_clients_append(t):
@@ -204,6 +205,31 @@ def test_a_clone_is_refused_and_the_original_stays(t):
     wait(lambda: health(original)[0] == 200, 20, "the original is well")
     clone.kill()
     c.wait_equal()
+
+
+def test_a_clone_that_was_dialled_first_is_given_up(t):
+    """The others cannot reach the original when the clone appears."""
+    c = t.cluster(3, http=True)
+    c.wait_equal()
+    original = c.others(c.leader())[0]
+    original.kill()
+    clone = t.node(original.id, "clone")
+    shutil.copytree(original.dir, clone.dir)
+    t.run(t.replog, "moved", clone.dir).ok()
+    old, original.port = original.address, free_port()
+    door = Proxy(original)
+    door.rewrite = lambda data: b""
+    clone.members = original.members.replace(old, clone.address)
+    original.members = original.members.replace(old, door.address)
+    original.start()
+    wait(lambda: len(door.sockets) >= 2, 20, "the others dial the original")
+    clone.start()
+    wait(lambda: "two processes use the identity" in clone.log(), 60, "the clone is refused")
+    door.rewrite = lambda data: data
+    door.cut()
+    seq = c.append("k", "v", call_ms=20000)["last_seq"]
+    wait(lambda: t.run(t.replog, "-e", original.address, "get", "--stale", "k").rc == 0, 30,
+         f"the original has seq {seq}")
 
 
 def test_members_that_move_one_after_the_other_find_each_other(t):
