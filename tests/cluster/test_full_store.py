@@ -4,24 +4,27 @@ import base64
 import os
 
 from harness import check, checkpoint_of, equal, wait
+from named_logs import Logs
 from small_disks import free_mib, small_disk
+from stock_grpc import fails
 
 OPTIONS = ["--retain-bytes", "4M", "--segment-bytes", "2M", "--store-write-buffer-bytes", "4M"]
 BATCH = 1000
 
 
-def put(c, first):
+def put(c, first, *log):
     """Appends keys in a scattered order, with values that cannot be compressed."""
     lines = [b"k%06d\t%s\n" % (i * 7919 % 999983, base64.b64encode(os.urandom(750)))
              for i in range(first, first + BATCH)]
-    return c.cli("append", "--file", "-", "--batch", "100", stdin=b"".join(lines), call_ms=1500)
+    return c.cli(*log, "append", "--file", "-", "--batch", "100", stdin=b"".join(lines),
+                 call_ms=1500)
 
 
-def fill_with_keys(c):
+def fill_with_keys(c, *log):
     """Returns the number of the keys that the cluster has accepted."""
     n = refusals = 0
     while refusals < 2:
-        result = put(c, n)
+        result = put(c, n, *log)
         n += BATCH * (result.rc == 0)
         refusals = refusals + 1 if result.rc else 0
         check(n < 200 * BATCH, "the disks hold more than their size")
@@ -51,6 +54,36 @@ def test_deletes_free_a_disk_that_the_store_has_filled(t):
     wait(lambda: free_mib(c[1].dir) > before_mib + 10, 20, "the deletes free space")
     wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
     check(not any("store_disk_full" in node.log() for node in c.nodes), "no store has failed")
+
+
+def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
+    c = t.cluster(1, extra=OPTIONS[2:], start=False)
+    small_disk(c[1].dir, 120)
+    c.start().ready()
+    c.append("old", "record")
+    logs = Logs(t, c[1])
+    logs.create("a", no_kv=True)
+    for free in (lambda: logs("SetLog", log="a", retain_bytes=1 << 20),
+                 lambda: logs("DeleteLog", log="a")):
+        logs("SetLog", log="a", retain_bytes=0)
+        check(fill_with_keys(c, "--log", "a") > 10 * BATCH, "the log takes what fits")
+        before_mib = free_mib(c[1].dir)
+        free()
+        wait(lambda b=before_mib: free_mib(c[1].dir) > b + 10, 30, "space is freed")
+        wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
+    equal([r.value for r in logs.read("", key_prefix=b"old")], [b"record"], "the default log")
+
+
+def test_the_first_named_log_needs_space_to_carry_the_default_log(t):
+    c = t.cluster(1, extra=OPTIONS[2:], start=False)
+    small_disk(c[1].dir, 120)
+    c.start().ready()
+    logs = Logs(t, c[1])
+    seqs = logs.fill("", 300, size=100000)
+    wait(lambda: logs.status().members[0].figures.disk_free_bytes < 80 << 20, 10, "it has measured")
+    fails(lambda: logs.create("a"), "FAILED_PRECONDITION", "3 times", "truncate")
+    logs("Truncate", upto=seqs[-1] + 1)
+    logs.create("a")
 
 
 def test_a_disk_that_is_too_small_for_the_settings_is_refused(t):

@@ -204,7 +204,10 @@ class KillLoop:
             # Mostly a short pause, so that the cluster has not yet recovered from the last event.
             time.sleep(self.rng.choice((0, self.rng.uniform(0, 0.5), self.rng.uniform(0, 2))))
             if self.rng.random() < 0.2:
-                feed_committed(self.cluster, self.rng.choice(self.cluster.nodes), self.oracle)
+                self.look()
+
+    def look(self):
+        feed_committed(self.cluster, self.rng.choice(self.cluster.nodes), self.oracle)
 
     def round(self, seconds):
         """Runs load and faults, waits for recovery, and checks the log."""
