@@ -10,6 +10,8 @@ const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=
 const given = settings(process.argv.slice(3));
 const tls = { ca: given.tls_ca, cert: given.tls_cert, key: given.tls_key };
 const optional = (word) => Number(word) || undefined;
+const retention = ({ retain_ms: ms, retain_bytes: size }) =>
+  ({ retainMs: ms && BigInt(ms), retainBytes: size && BigInt(size) });
 let client;
 try {
   client = new Client(process.argv[2], {
@@ -27,7 +29,7 @@ try {
   process.exit(1);
 }
 const results = [];
-let reader, records, outcome, follows, waiting;
+let log = client, reader, records, outcome, follows, waiting;
 
 /** Returns the next step of the reader's loop. With `follow`, only the driver limits the wait. */
 async function nextRecord() {
@@ -52,8 +54,8 @@ const commands = {
       if (kind === "if") conditions.push({ key: bytes(key), seq: BigInt(rest) });
       else writes.push(kind === "put" ? put(bytes(key), bytes(rest)) : del(bytes(key)));
     }
-    const ready = client.ready();
-    results.push(ready.then(() => client.append(writes, { conditions, ack })).then(
+    const target = log, ready = target.ready();
+    results.push(ready.then(() => target.append(writes, { conditions, ack })).then(
       (result) => ["appended", result.firstSeq, result.lastSeq],
       (error) => ["failed", error.status, error.outcome, error.actualSeq ?? 0, error.message]));
     await Promise.allSettled([ready]);
@@ -68,14 +70,14 @@ const commands = {
     return [lastSequence, lastSeq];
   },
   async get(key) {
-    const pair = await client.get(bytes(key));
+    const pair = await log.get(bytes(key));
     if (!pair) throw new ReplogError("NOT_FOUND", "no such key");
     return [hex(pair.value), pair.seq];
   },
   async scan(prefix, ...words) {
     const { limit, reverse } = settings(words);
     const scan =
-      client.scan({ prefix: bytes(prefix), limit: optional(limit), reverse: reverse === "1" });
+      log.scan({ prefix: bytes(prefix), limit: optional(limit), reverse: reverse === "1" });
     for await (const pair of scan) print("pair", hex(pair.key), hex(pair.value), pair.seq);
     return [scan.asOfSeq];
   },
@@ -86,7 +88,7 @@ const commands = {
     reader = waiting = undefined;
     follows = follow === "1";
     await old?.close();
-    reader = client.read({ fromSeq: BigInt(from), clusterId: BigInt(cluster), consumer,
+    reader = log.read({ fromSeq: BigInt(from), clusterId: BigInt(cluster), consumer,
       prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
       count: optional(count) });
     await reader.ready().catch(() => {}); // `next` tries again, and reports the error
@@ -106,13 +108,31 @@ const commands = {
   },
   truncated: () => [reader.truncatedBeforeUs],
   async "create-consumer"(name, hold) {
-    await client.createConsumer(name, { hold: hold === "1" });
+    await log.createConsumer(name, { hold: hold === "1" });
   },
   async consumers() {
-    for (const { name, nextSeq, hold, lag } of await client.listConsumers())
+    for (const { name, nextSeq, hold, lag } of await log.listConsumers())
       print("consumer", name, nextSeq, Number(hold), lag);
   },
-  "delete-consumer": (name) => client.deleteConsumer(name),
+  "delete-consumer": (name) => log.deleteConsumer(name),
+  truncate: async (seq) => [(await log.truncate(BigInt(seq))).firstSeq],
+  use(name) {
+    log = name === "-" ? client : client.log(name);
+  },
+  async "create-log"(name, ...words) {
+    const options = settings(words);
+    return [(await client.createLog(name, { ...retention(options), noKv: !!options.no_kv })).id];
+  },
+  async "set-log"(name, ...words) {
+    await client.setLog(name, retention(settings(words)));
+  },
+  "delete-log": (name, ...words) => client.deleteLog(name, { force: !!settings(words).force }),
+  async logs(prefix) {
+    for (const l of await client.logs(prefix)) {
+      print("log", l.name, l.id, l.retainMs, l.retainBytes, Number(l.noKv), l.firstSeq, l.lastSeq,
+        l.records, l.lag);
+    }
+  },
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

@@ -1,14 +1,14 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import {
-  ConditionFailed, expected, isRefusal, MemberError, ReplogError, SessionTakenOver,
+  ConditionFailed, expected, isRefusal, MemberError, noLog, ReplogError, SessionTakenOver,
 } from "./errors.js";
 import { watchExit } from "./exit.js";
 import { ConditionSupport, unsupported } from "./features.js";
 import { Backoff } from "./time.js";
 import type { AppendResult } from "./types.js";
 import { Pending, type Submission, type Window } from "./window.js";
-import { decode, encode, type Replies } from "./wire.js";
+import { decode, encode, type Replies, type Service } from "./wire.js";
 
 const MAX_LOST_SESSIONS = 3;
 // An open call keeps the process alive, so it ends after this time without appends.
@@ -18,6 +18,7 @@ const LAST_MOMENT_MS = 100;
 // Only the text distinguishes a message that is too large from a full disk.
 const TOO_LARGE = /, limit (\d+) \(max_message_bytes\)/;
 const HTTP_TOO_LARGE = /status\D{1,8}413\b/; // of a proxy
+const GAP = /does not follow: session \d+ expects (\d+)/;
 
 /**
  * Returns true if a member has refused the session, and so all unanswered appends of a call. Its
@@ -35,6 +36,23 @@ function isFinal(error: ReplogError, { isReported }: Pending): boolean {
   return isRefusal(error) && !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.status);
 }
 
+/** Returns true if a member has refused an append because of its log, and may accept others. */
+function concernsOneLog(error: ReplogError): boolean {
+  return error instanceof MemberError && error.outcome === "not-applied"
+    && ["NOT_FOUND", "PERMISSION_DENIED", "UNIMPLEMENTED"].includes(error.status);
+}
+
+/** Returns the result of an append according to its reply. */
+function resultOf({ log = "" }: Pending, reply: Replies["AppendStream"]) {
+  if (reply.noLog) return noLog(log);
+  if (reply.noKv) {
+    return new ReplogError("FAILED_PRECONDITION",
+      `log ${log} keeps no keys (noKv): use only a condition with an empty key`);
+  }
+  if (reply.failedCondition) return new ConditionFailed(reply.failedCondition - 1, reply.actualSeq);
+  return { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq };
+}
+
 /**
  * Sends the appends of a window, on one call at a time. A number of the session that may be in the
  * log is never used for another batch: the cluster would acknowledge it as a repetition.
@@ -45,6 +63,8 @@ export class Appender {
   readonly #conditions: ConditionSupport;
   #session?: Promise<Replies["OpenSession"]>;
   #firstNumber = 0n; // of the first numbered append in the window
+  #hasSkipped = false; // the numbers before it may not be in the log
+  #service: Service = "Log"; // Logs from its first reply on, until it refuses a log
   #answeredMs = -Infinity; // the time of the last reply
   #lostSessions = 0;
   #refusedAboveBytes = Infinity; // a larger append goes alone, to fail alone
@@ -100,6 +120,7 @@ export class Appender {
       if (this.name && !reply.clusterId) throw unsupported("session names", "the leader runs 0.1");
       if (this.name) this.#conditions.isProven = true;
       this.#firstNumber = reply.lastSequence + 1n;
+      this.#hasSkipped = false;
       this.#lastFailure = undefined;
       return reply;
     } catch (caught) {
@@ -128,9 +149,9 @@ export class Appender {
           this.#abandon(only, new ReplogError("DEADLINE_EXCEEDED", "no reply in time"));
           continue;
         }
-        const call = await this.cluster.start("AppendStream", only?.extendedDeadlineMs);
-        await this.#stream(call, session, only);
-        if (call.isFinished) continue;
+        const service = this.window.active[0]?.log ? "Logs" : this.#service;
+        const call = await this.cluster.start(service, "AppendStream", only?.extendedDeadlineMs);
+        if (await this.#stream(call, service, session, only)) continue;
       } catch (caught) {
         const error = (this.#lastFailure = expected(caught));
         const isEnd = error instanceof SessionTakenOver;
@@ -153,9 +174,11 @@ export class Appender {
 
   /**
    * Sends appends and receives their replies, until the call ends. `only` is the append of a serial
-   * call.
+   * call. Returns true if the next call needs no pause.
    */
-  async #stream(call: Call, opened?: Replies["OpenSession"], only?: Pending): Promise<void> {
+  async #stream(
+    call: Call, service: Service, opened?: Replies["OpenSession"], only?: Pending,
+  ): Promise<boolean> {
     const { active } = this.window;
     const isForwarded = this.cluster.forwards;
     let sent = 0, sequence = this.#firstNumber, hasReply = false;
@@ -165,10 +188,12 @@ export class Appender {
     };
     const idle = setTimeout(() => active.length || finish(), IDLE_MS).unref();
     const needsOtherCall = (p: Pending) => (isForwarded && !this.cluster.forwards)
-      || this.#needsProof(p) || (p.isNumbered && !opened) || (this.isSerial && p !== only);
+      || this.#needsProof(p) || (p.isNumbered && !opened) || (this.isSerial && p !== only)
+      || (!!p.log && service !== "Logs");
     // Without a number, only a single append can be repeated if this member is not the leader.
     // A repetition also goes alone: its refusal would make the outcome of later appends unknown.
-    const waitsForReply = (p: Pending) => p.isOversized
+    // So does the first append to the service Logs, which an older member refuses.
+    const waitsForReply = (p: Pending) => p.isOversized || service !== this.#service
       || Math.max(p.body.length, active[0].body.length) > this.#refusedAboveBytes
       || (!hasReply && (!p.isNumbered || !active[0].isNumbered || active[0].isUnknown));
     this.#send = () => {
@@ -189,31 +214,88 @@ export class Appender {
       for (; ; sent--, hasReply = true) {
         this.#send?.();
         const data = await call.next();
-        if (call.isFinished) return;
+        if (call.isFinished) return true;
         const reply = data && decode("AppendStream", data), [first] = active;
         if (!first?.sentBytes || reply?.sequence !== (first.isNumbered ? this.#firstNumber : 0n))
           throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
+        this.#service = service;
         this.#acknowledge(first, reply);
       }
-    } catch (error) {
+    } catch (caught) {
+      const error = expected(caught);
       this.#send = undefined;
       call.stream.cancel();
-      this.#recover(expected(error), isForwarded);
+      if (active[0]?.sentBytes && (this.#refuseLog(error, service) || this.#closeGap(error)))
+        return true;
+      this.#recover(error, isForwarded);
+      return false;
     } finally {
       clearTimeout(idle);
     }
   }
 
   #acknowledge(first: Pending, reply: Replies["AppendStream"]): void {
-    first.settle(reply.failedCondition
-      ? new ConditionFailed(reply.failedCondition - 1, reply.actualSeq)
-      : { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq });
+    first.settle(resultOf(first, reply));
     this.window.remove(first);
     if (first.isNumbered) this.#firstNumber++;
+    this.#hasSkipped &&= !first.isNumbered;
     this.#answeredMs = performance.now();
     this.#lostSessions = 0;
     this.#lastFailure = undefined;
     this.#backoff.reset();
+  }
+
+  /**
+   * Fails the first append alone, if its log was refused. Returns false for any other error. If its
+   * number may be in the log, the next append skips it: see `#closeGap`.
+   */
+  #refuseLog(error: ReplogError, service: Service): boolean {
+    const { active } = this.window, [first] = active;
+    if (!concernsOneLog(error) || (service === "Log" && !active.some((p) => p.log))) return false;
+    const isOld = error.status === "UNIMPLEMENTED";
+    if (isOld && service === "Log") return false;
+    // A member looks for the log after it has found that the number is unused.
+    if (first.isNumbered && error.status === "NOT_FOUND") this.#noteUnused();
+    const isGap = first.isNumbered && !first.isUnknown;
+    this.#endCall(error, (p) => isOld || p === first || (isGap && p.isNumbered));
+    this.#service = "Log";
+    if (isOld && !first.log) return true;
+    if (first.isUnknown) this.#firstNumber++;
+    this.#hasSkipped ||= first.isUnknown;
+    const { log = "" } = first;
+    this.window.drop([first], error.status === "NOT_FOUND" ? noLog(log)
+      : new ReplogError(error.status, `${log ? `log ${log}` : "default log"}: ${error.message}`));
+    return true;
+  }
+
+  /** Returns to a skipped number, if the member expects it. Returns false for any other error. */
+  #closeGap(error: ReplogError): boolean {
+    const gap = this.#hasSkipped && isLost(error) && GAP.exec(error.message);
+    if (!gap) return false;
+    this.#firstNumber = BigInt(gap[1]);
+    this.#hasSkipped = false;
+    this.#noteUnused();
+    this.#endCall(error, (p) => p.isNumbered);
+    return true;
+  }
+
+  /** Notes that the first number is not in the log, and therefore no higher one. */
+  #noteUnused(): void {
+    for (const pending of this.window.active) pending.isUnknown = false;
+  }
+
+  /** Makes the outcome of the sent appends unknown, except for those that were refused. */
+  #endCall(error: ReplogError, isRefused: (p: Pending) => boolean): void {
+    for (const pending of this.window.active) {
+      pending.isUnknown ||= pending.sentBytes > 0 && !isRefused(pending);
+      pending.sentBytes = 0;
+    }
+    this.#dropUnrepeatable(error);
+  }
+
+  #dropUnrepeatable({ message }: ReplogError): void {
+    this.window.drop(this.window.active.filter((p) => !p.isNumbered && p.isUnknown),
+      new ReplogError("UNAVAILABLE", `${message}; an append with the ack "leader" is not repeated`));
   }
 
   /** Returns the append that the member has rejected, if the error proves that. */
@@ -266,8 +348,7 @@ export class Appender {
       && (isRefusal(error) || (error.status === "UNKNOWN" && first.isReported)))) {
       this.#abandon(first, error); // a refusal proves nothing about an earlier attempt
     }
-    this.window.drop(active.filter((p) => !p.isNumbered && p.isUnknown), new ReplogError(
-      "UNAVAILABLE", `${error.message}; an append with the ack "leader" is not repeated`));
+    this.#dropUnrepeatable(error);
   }
 
   /** Fails an append whose number may be in the log. No later append can use its session. */

@@ -20,7 +20,7 @@ export function del(key: Bytes): Write {
 
 /** Validates a batch, and returns it as an AppendRequest without the fields of the session. */
 export function encodeBatch(
-  writes: readonly Write[], required: readonly Condition[], ack: Ack,
+  writes: readonly Write[], required: readonly Condition[], ack: Ack, log?: string,
 ): Buffer {
   validate(["leader", "quorum", "all"].includes(ack),
     `ack is ${ack}: choose "leader", "quorum" or "all"`);
@@ -48,5 +48,5 @@ export function encodeBatch(
   for (const condition of conditions) sizeBytes += condition.key.length;
   validate(sizeBytes <= MAX_BATCH_BYTES,
     `batch has ${sizeBytes} bytes, limit ${MAX_BATCH_BYTES}: split it`);
-  return encode("AppendStream", { ack: ack.toUpperCase(), batch: true, records, conditions });
+  return encode("AppendStream", { ack: ack.toUpperCase(), batch: true, records, conditions, log });
 }

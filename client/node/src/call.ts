@@ -1,7 +1,10 @@
 import * as grpc from "@grpc/grpc-js";
-import { MemberError, ReplogError, type Status } from "./errors.js";
+import { MemberError, NO_LOG, ReplogError, type Status } from "./errors.js";
 import type { Identity } from "./identity.js";
 import { Waiters } from "./time.js";
+
+// From a member up to version 0.3, which has not read the call. A proxy has other texts.
+const NO_SERVICE = /^no method \/?replog\.v1\.Logs\//;
 
 const unchanged = (data: Buffer) => data;
 
@@ -62,7 +65,12 @@ export class Call {
     if (reply || this.#end?.code === grpc.status.NOT_FOUND) this.#checkCluster();
     if (reply || !this.#end?.code) return reply ?? undefined;
     const { code, details, metadata } = this.#end;
-    const status = (grpc.status[code] ?? "UNKNOWN") as Status, text = `${this.address}: ${details}`;
+    const status = (grpc.status[code] ?? "UNKNOWN") as Status;
+    if (status === "UNIMPLEMENTED" && NO_SERVICE.test(details)) {
+      throw new MemberError(status,
+        `${this.address}: this version has no named logs: upgrade all members, then retry`);
+    }
+    const text = details.startsWith(NO_LOG) ? details : `${this.address}: ${details}`;
     const [trailer] = metadata.get("replog-outcome");
     // A status proves nothing: a proxy may have made it after a member has processed the call.
     if (!trailer) throw new ReplogError(status, text, "unknown");

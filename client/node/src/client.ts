@@ -1,158 +1,108 @@
 import { Appender } from "./appender.js";
-import { encodeBatch } from "./batch.js";
+import { findLog, listLogs } from "./catalog.js";
 import { Cluster } from "./cluster.js";
 import { parseEndpoints } from "./endpoints.js";
-import { expected, positive, ReplogError, validate } from "./errors.js";
+import {
+  expected, isNoLog, noLog, positive, ReplogError, validate, validateName,
+} from "./errors.js";
+import { Log, type Shared } from "./log.js";
 import { checked } from "./options.js";
-import { Reader, Scan } from "./reader.js";
-import type {
-  AppendOptions, AppendResult, Bytes, ClientOptions, Consumer, ConsumerOptions, ListedConsumer,
-  Pair, Position, ReadOptions, ScanOptions, Session, Write,
-} from "./types.js";
+import type { ClientOptions, LogInfo, LogOptions, Retention, Session } from "./types.js";
 import { Window } from "./window.js";
-import { bytes, validateUint64 } from "./wire.js";
+import { validateUint64 } from "./wire.js";
 
-/** Removes the lag, which members only report in a list. */
-const withoutLag = ({ lag: _, ...consumer }: ListedConsumer): Consumer => consumer;
+function share(endpoints: string | readonly string[], options: ClientOptions): Shared {
+  const { sessionName, window = 256, windowBytes = 16 * 2 ** 20 } = checked("Client", options);
+  if (options.tls) checked("tls", options.tls);
+  if (sessionName !== undefined) validateName("sessionName", `${sessionName}`);
+  const cluster = new Cluster(parseEndpoints(endpoints), { ...options });
+  const newWindow = () =>
+    new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
+  const appender = new Appender(cluster, newWindow(), sessionName);
+  const allAppender = sessionName ? appender : new Appender(cluster, newWindow(), undefined, true);
+  return { cluster, appender, allAppender, placing: new Set() };
+}
 
 /**
  * A client of one cluster. It finds the leader, and retries calls until their timeout. Any number
- * of tasks may share it. Its methods fail with {@link ReplogError}.
+ * of tasks may share it. Its methods fail with {@link ReplogError}. Those of {@link Log} use the
+ * default log.
  */
-export class Client {
-  readonly #cluster: Cluster;
-  readonly #appender: Appender;
-  readonly #allAppender: Appender; // for the ack "all", which may wait for an absent member
-  readonly #placing = new Set<Promise<void>>(); // of readers that ask for the end of the log
+export class Client extends Log {
+  readonly #shared: Shared;
 
   /**
    * Creates a client, which connects at its first call.
    * @param endpoints HOST:PORT of several members, as an array or separated by commas.
    */
   constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
-    const { sessionName, window = 256, windowBytes = 16 * 2 ** 20 } = checked("Client", options);
-    if (options.tls) checked("tls", options.tls);
-    validate(sessionName === undefined || /^[\w.:/@+=#-]{1,128}$/.test(sessionName),
-      `sessionName is "${sessionName}": use 1 to 128 letters, digits, and .-_:/@+=#`);
-    this.#cluster = new Cluster(parseEndpoints(endpoints), { ...options });
-    const newWindow = () =>
-      new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
-    this.#appender = new Appender(this.#cluster, newWindow(), sessionName);
-    this.#allAppender =
-      sessionName ? this.#appender : new Appender(this.#cluster, newWindow(), undefined, true);
-  }
-
-  /**
-   * Appends a copy of the writes, atomically and exactly once. Resolves when they are durable on a
-   * majority. Batches enter the log in the order of the calls, also without `await` between them.
-   * The option `ack` changes these guarantees.
-   * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
-   */
-  async append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
-    validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
-    checked("append", options);
-    const timeoutMs = positive("timeoutMs", options.timeoutMs ?? this.#cluster.timeoutMs);
-    const conditions = options.conditions ?? [];
-    const isPatient = (options.timeoutMs ?? this.#cluster.options.timeoutMs) === undefined;
-    const { ack = "quorum" } = options;
-    return (ack === "all" ? this.#allAppender : this.#appender).append({
-      body: encodeBatch(writes, conditions, ack),
-      hasConditions: conditions.length > 0,
-      isNumbered: ack !== "leader",
-      timeoutMs,
-      isPatient,
-      after: this.#placing.size ? Promise.all(this.#placing) : undefined,
-    });
-  }
-
-  /**
-   * Waits for space in the window. This bounds the memory of a producer that does not await each
-   * append. Fails with RESOURCE_EXHAUSTED after the timeout.
-   */
-  async ready(): Promise<void> {
-    const { timeoutMs } = this.#cluster;
-    const full = [this.#appender, this.#allAppender].filter(({ window }) => !window.hasSpace);
-    const waits = full.map(({ window }) => window.waiters.until(() => window.hasSpace, timeoutMs));
-    if (!full.length || (await Promise.all(waits)).every(Boolean)) return;
-    throw new ReplogError("RESOURCE_EXHAUSTED", `no space in the window within ${timeoutMs} ms`);
-  }
-
-  /** Waits until all earlier appends have succeeded or failed. Only they report their errors. */
-  async flush(): Promise<void> {
-    const appends = [...this.#appender.window.all(), ...this.#allAppender.window.all()];
-    await Promise.allSettled(appends.map((pending) => pending.result));
-    await new Promise((resolve) => setImmediate(resolve)); // lets their handlers run first
+    const shared = share(endpoints, options);
+    super(shared);
+    this.#shared = shared;
   }
 
   /** Takes over `sessionName`, unless an append has done so, and returns its previous state. */
   async session(): Promise<Session> {
-    if (!this.#appender.name)
+    const { appender } = this.#shared;
+    if (!appender.name)
       throw new ReplogError("FAILED_PRECONDITION", "session has no name: set option sessionName");
-    const { lastSequence, lastSeq } = await this.#appender.session();
+    const { lastSequence, lastSeq } = await appender.session();
     return { lastSequence, lastSeq };
   }
 
   /**
-   * Returns the value of a key with its seq, or undefined if the key does not exist. The read is
-   * linearizable. With `stale`, any member replies from its own store, which may lag.
+   * Returns the log with this name, without a call to the cluster. It uses the connections, the
+   * window and the session of the client, and needs no closing.
    */
-  async get(key: Bytes, options: { stale?: boolean } = {}): Promise<Pair | undefined> {
-    const { stale } = checked("get", options);
+  log(name: string): Log {
+    validateName("log name", name);
+    return new Log(this.#shared, name);
+  }
+
+  /**
+   * Creates a log, or returns an existing one with the same settings. With other ones, it fails
+   * with ALREADY_EXISTS.
+   */
+  async createLog(name: string, options: LogOptions = {}): Promise<LogInfo> {
+    validateName("log name", name);
+    const { retainMs, retainBytes, noKv } = checked("createLog", options);
+    validateUint64({ retainMs, retainBytes });
+    const request = { log: name, retainMs, retainBytes, noKv };
+    return (await this.#shared.cluster.unary("CreateLog", request)).info;
+  }
+
+  /** Changes the given limits of a log. 0n removes a limit. */
+  async setLog(name: string, retention: Retention): Promise<LogInfo> {
+    validateName("log name", name);
+    const { retainMs, retainBytes } = checked("setLog", retention);
+    validateUint64({ retainMs, retainBytes });
+    validate(retainMs !== undefined || retainBytes !== undefined,
+      "setLog has nothing to change: pass retainMs or retainBytes");
+    return (await this.#shared.cluster.unary("SetLog", { log: name, retainMs, retainBytes })).info;
+  }
+
+  /**
+   * Deletes a log with its records, keys and consumers. Without `force`, it fails with
+   * FAILED_PRECONDITION if a consumer has `hold`.
+   */
+  async deleteLog(name: string, options: { force?: boolean } = {}): Promise<void> {
+    validateName("log name", name);
+    const { force } = checked("deleteLog", options), { cluster } = this.#shared;
+    const log = await findLog(cluster, name);
+    if (!log) throw noLog(name, "logs() returns the existing ones");
     try {
-      return await this.#cluster.unary("Get", { key: bytes("key", key), stale });
-    } catch (error) {
-      if (expected(error).status === "NOT_FOUND") return undefined;
-      throw error;
+      // With the id, a retry cannot delete a new log of this name.
+      await cluster.unary("DeleteLog", { log: name, id: log.id, force });
+    } catch (caught) {
+      const error = expected(caught);
+      if (!isNoLog(error) || error.outcome !== "unknown") throw error;
     }
   }
 
-  /** Returns a scan of the store, for `for await`. */
-  scan(options: ScanOptions = {}): Scan {
-    return new Scan(this.#cluster, checked("scan", options));
-  }
-
-  /**
-   * Returns a reader of the log, for `for await`. With `fromEnd`, it receives all later appends of
-   * this client, because they wait until it has its position.
-   */
-  read(options: ReadOptions = {}): Reader {
-    return new Reader(this.#cluster, checked("read", options), (placing) => {
-      this.#placing.add(placing);
-      void placing.then(() => this.#placing.delete(placing));
-    });
-  }
-
-  /** Creates a consumer, or returns the existing one unchanged. */
-  async createConsumer(name: string, options: ConsumerOptions = {}): Promise<Consumer> {
-    checked("createConsumer", options);
-    validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
-    const consumer = { ...options, name };
-    return withoutLag((await this.#cluster.unary("CreateConsumer", { consumer })).consumer);
-  }
-
-  /** Returns the consumers in the order of their names. */
-  async listConsumers(): Promise<ListedConsumer[]> {
-    return (await this.#cluster.unary("ListConsumers", {})).consumers;
-  }
-
-  /**
-   * Moves a consumer forward, or with `seek` in any direction. Costs a record in the log: call it
-   * about once a second. Fails with NOT_FOUND if the consumer does not exist.
-   */
-  async commitPosition(
-    name: string, position: Position, options: { seek?: boolean } = {},
-  ): Promise<Consumer> {
-    const { seek } = checked("commitPosition", options);
-    const { clusterId, nextSeq } = position;
-    validate(nextSeq !== undefined, "position has no nextSeq: pass reader.position");
-    validateUint64({ clusterId, nextSeq });
-    const request = { name, clusterId, nextSeq, seek };
-    return withoutLag((await this.#cluster.unary("CommitPosition", request)).consumer);
-  }
-
-  /** Deletes a consumer, so that it no longer holds back truncation. */
-  async deleteConsumer(name: string): Promise<void> {
-    await this.#cluster.unary("DeleteConsumer", { name });
+  /** Returns the named logs whose names begin with the prefix, in the order of their names. */
+  async logs(prefix = ""): Promise<LogInfo[]> {
+    if (prefix !== "") validateName("prefix", prefix);
+    return listLogs(this.#shared.cluster, prefix);
   }
 
   /**
@@ -160,9 +110,10 @@ export class Client {
    * each reader that has a consumer.
    */
   close(): void {
+    const { cluster, appender, allAppender } = this.#shared;
     const cause = new ReplogError("CANCELLED", "client was closed");
-    this.#appender.close(cause);
-    this.#allAppender.close(cause);
-    this.#cluster.close();
+    appender.close(cause);
+    allAppender.close(cause);
+    cluster.close();
   }
 }

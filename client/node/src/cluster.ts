@@ -9,7 +9,9 @@ import { Member } from "./member.js";
 import { Backoff } from "./time.js";
 import { credentials, describeFiles } from "./tls.js";
 import type { ClientOptions } from "./types.js";
-import { decode, encode, type Method, type Replies, validateUint64 } from "./wire.js";
+import {
+  decode, encode, type Fields, type Method, type Replies, type Service, serviceOf, validateUint64,
+} from "./wire.js";
 
 const MAX_MEMBERS = 64;
 const NEAR_MS = 25; // if a connection takes longer, the other members are tried
@@ -67,7 +69,9 @@ export class Cluster {
   }
 
   /** Starts a call on a connected member. If this throws, nothing was sent. */
-  async start(method: Method, deadlineMs = Infinity, member = this.preferred()): Promise<Call> {
+  async start(
+    service: Service, method: Method, deadlineMs = Infinity, member = this.preferred(),
+  ): Promise<Call> {
     this.checkOpen();
     const isRead = method === "Read" || method === "Scan";
     const channel = await this.#connect(member, deadlineMs);
@@ -77,7 +81,7 @@ export class Cluster {
     const forwards = this.forwards || (isRead && this.members.length === 1);
     metadata.set("replog-forward", forwards ? "brief" : "no");
     const startMs = performance.now(), leftMs = deadlineMs - startMs;
-    const path = `/replog.v1.Log/${method}`;
+    const path = `/replog.v1.${service}/${method}`;
     this.#identity.name(metadata);
     const call = new Call(channel, member.address, path, metadata, leftMs, this.#identity);
     this.#calls.add(call);
@@ -91,15 +95,15 @@ export class Cluster {
   }
 
   /** Makes a call that is safe to repeat, until the timeout of the client. */
-  async unary<M extends Method>(method: M, fields: object): Promise<Replies[M]> {
-    const request = encode(method, fields);
+  async unary<M extends Method>(method: M, fields: Fields): Promise<Replies[M]> {
+    const request = encode(method, fields), service = serviceOf(method, fields);
     const deadlineMs = performance.now() + this.timeoutMs;
-    const writes = method !== "Get" && method !== "ListConsumers";
+    const writes = !["Get", "ListConsumers", "ListLogs"].includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = "not-applied";
     for (;;) {
       try {
-        const reply = await (await this.start(method, deadlineMs)).exchange(request);
+        const reply = await (await this.start(service, method, deadlineMs)).exchange(request);
         this.lastFailure = undefined;
         return decode(method, reply);
       } catch (caught) {

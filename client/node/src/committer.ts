@@ -1,5 +1,5 @@
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, isSeek, type Outcome, ReplogError } from "./errors.js";
+import { expected, isNoLog, isRefusal, isSeek, type Outcome, ReplogError } from "./errors.js";
 import { Waiters } from "./time.js";
 import type { Position } from "./types.js";
 
@@ -18,7 +18,7 @@ export class Committer {
   #failure?: ReplogError;
   #isClosing = false;
 
-  constructor(readonly cluster: Cluster, readonly name: string) {}
+  constructor(readonly cluster: Cluster, readonly name: string, readonly log?: string) {}
 
   note(position: Position): void {
     this.check();
@@ -53,7 +53,7 @@ export class Committer {
       const position = this.#position;
       try {
         const request = { name: this.name, ...position, consumerAsOfSeq: this.asOfSeq };
-        await this.cluster.unary("CommitPosition", request);
+        await this.cluster.unary("CommitPosition", { ...request, log: this.log });
         this.#confirmedSeq = position.nextSeq;
         outcome = "not-applied";
       } catch (caught) {
@@ -62,6 +62,7 @@ export class Committer {
         const status = error.status === "NOT_FOUND" ? "FAILED_PRECONDITION" : error.status;
         const text = `cannot commit the position of consumer ${this.name}: ${error.message}`;
         if (isSeek(error)) this.isMoved = true;
+        else if (isNoLog(error)) this.#failure = error;
         else if (isRefusal(error) || this.#isClosing || this.cluster.isClosed)
           this.#failure = new ReplogError(status, text, outcome);
       }

@@ -50,6 +50,14 @@ export function validate(isValid: unknown, message: string): asserts isValid {
   if (!isValid) throw new ReplogError("INVALID_ARGUMENT", message);
 }
 
+/** Throws INVALID_ARGUMENT unless this is a valid name of a log or a session. */
+export function validateName(what: string, name: string): void {
+  const isText = typeof name === "string";
+  if (isText && /^[\w.:/@+=#-]{1,128}$/.test(name)) return;
+  throw new ReplogError("INVALID_ARGUMENT",
+    `${what} is ${isText ? `"${name}"` : "no string"}: use 1 to 128 letters, digits, and .-_:/@+=#`);
+}
+
 /** Returns an option, or throws INVALID_ARGUMENT. The default limit is that of Node's timers. */
 export function positive(name: string, value: number, limit = 2 ** 31 - 1): number {
   validate(value >= 1 && value <= limit, `${name} is ${value}: choose 1 to ${limit}`);
@@ -76,6 +84,19 @@ export function isRefusal(error: ReplogError): boolean {
 /** Returns true if a member has rejected a position, because a seek has moved its consumer. */
 export function isSeek(error: ReplogError): boolean {
   return error instanceof MemberError && error.status === "ABORTED";
+}
+
+/** Begins the text for a missing log. A missing key or consumer has the same status. */
+export const NO_LOG = "there is no log";
+
+/** Returns the error for a missing log. */
+export function noLog(name: string, detail = "create it with createLog()"): ReplogError {
+  return new ReplogError("NOT_FOUND", `${NO_LOG} ${name}: ${detail}`);
+}
+
+/** Returns true if a call has failed because its log does not exist. */
+export function isNoLog(error: ReplogError): boolean {
+  return error.status === "NOT_FOUND" && error.message.startsWith(NO_LOG);
 }
 
 /** Returns a caught ReplogError. Throws anything else again, because that is a bug. */

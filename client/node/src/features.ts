@@ -34,7 +34,7 @@ export class ConditionSupport {
     let failure = new ReplogError("INTERNAL", `${member.address}: closed a missing session`);
     try {
       const deadlineMs = performance.now() + cluster.timeoutMs;
-      const call = await cluster.start("CloseSession", deadlineMs, member);
+      const call = await cluster.start("Log", "CloseSession", deadlineMs, member);
       await call.exchange(encode("CloseSession", { session: NO_SESSION }));
     } catch (caught) {
       failure = expected(caught);

@@ -5,6 +5,7 @@ export { del, put } from "./batch.js";
 export { Client } from "./client.js";
 export { ConditionFailed, ReplogError, SessionTakenOver } from "./errors.js";
 export type { Outcome, Status } from "./errors.js";
+export type { Log } from "./log.js";
 export type { Reader, Scan } from "./reader.js";
 export * from "./types.js";
 

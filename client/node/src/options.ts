@@ -1,7 +1,8 @@
 /** Checks the names of options at run time: a misspelled `conditions` would remove the guard. */
 import { validate } from "./errors.js";
 import type {
-  AppendOptions, ClientOptions, ConsumerOptions, ReadOptions, ScanOptions, Tls,
+  AppendOptions, ClientOptions, ConsumerOptions, LogOptions, ReadOptions, Retention, ScanOptions,
+  Tls,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -22,6 +23,9 @@ const KNOWN = {
   }),
   createConsumer: names<ConsumerOptions>({ nextSeq: 1, hold: 1, holdLimitBytes: 1 }),
   commitPosition: ["seek"],
+  createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
+  setLog: names<Retention>({ retainMs: 1, retainBytes: 1 }),
+  deleteLog: ["force"],
 };
 
 /** Returns the options, or throws INVALID_ARGUMENT unless they are an object with known names. */

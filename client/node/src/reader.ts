@@ -1,10 +1,11 @@
+import { findLog } from "./catalog.js";
 import type { Cluster } from "./cluster.js";
 import { Committer } from "./committer.js";
-import { itemLimit, ReplogError, validate } from "./errors.js";
+import { itemLimit, noLog, ReplogError, validate } from "./errors.js";
 import { filtersOf } from "./features.js";
 import { receive } from "./receiver.js";
 import type { Bytes, LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
-import { bytes, type Replies, validateUint64 } from "./wire.js";
+import { bytes, type Fields, type Replies, validateUint64 } from "./wire.js";
 
 const CLOCKS_DIFFER_MS = 60000; // at most, between this machine and the leader
 
@@ -17,19 +18,22 @@ const copy = (name: string, data: Bytes) => Buffer.from(bytes(name, data));
  * at {@link Reader.position}. The loop throws:
  *
  * - UNAVAILABLE: no member could be read from within the timeout.
- * - OUT_OF_RANGE: the next record was truncated.
+ * - OUT_OF_RANGE: the next record was truncated, or belongs to a deleted log of the same name.
+ * - NOT_FOUND: the named log does not exist, or was deleted.
  * - FAILED_PRECONDITION: the consumer does not exist, the position is from another cluster, or no
  *   member supports the filters.
  * - DATA_LOSS: the next record is damaged on every member.
  */
 export class Reader implements AsyncIterable<LogRecord> {
   readonly #cluster: Cluster;
+  readonly #log?: string;
   readonly #options: ReadOptions & { keyPrefix: Uint8Array };
   readonly #position: Position;
   readonly #committer?: Committer;
   readonly #closing = new AbortController();
   readonly #onPlacing: (placing: Promise<void>) => void;
   #placing?: Promise<void>; // the request for the end of the log, until its result is reported
+  #knownSeq = 0n; // from a reply: above the id of its log, and below that of a successor
   #returnedSeq = 0n;
   #processedSeq = 1n; // the application has processed all records before it
   #left: number; // of the option `count`
@@ -42,7 +46,8 @@ export class Reader implements AsyncIterable<LogRecord> {
    * `onPlacing` receives a promise for the end of each request for the end of the log.
    * @internal
    */
-  constructor(cluster: Cluster, options: ReadOptions, onPlacing: (placing: Promise<void>) => void) {
+  constructor(cluster: Cluster, log: string | undefined, options: ReadOptions,
+    onPlacing: (placing: Promise<void>) => void) {
     const { fromSeq = 0n, clusterId = 0n, toSeq, sinceUs, fromEnd, consumer } = options;
     validate(typeof sinceUs !== "number",
       "sinceUs must be a bigint in microseconds, such as BigInt(Date.now()) * 1000n");
@@ -51,9 +56,10 @@ export class Reader implements AsyncIterable<LogRecord> {
       "only one of fromSeq, consumer, sinceUs and fromEnd can be set");
     validate(!toSeq || fromSeq <= toSeq, `fromSeq ${fromSeq} is greater than toSeq ${toSeq}`);
     this.#cluster = cluster;
+    this.#log = log;
     this.#options = { ...options, keyPrefix: copy("prefix", options.prefix ?? "") };
     this.#position = { clusterId, nextSeq: fromSeq };
-    if (consumer) this.#committer = new Committer(cluster, consumer);
+    if (consumer) this.#committer = new Committer(cluster, consumer, log);
     this.#left = itemLimit("count", options.count);
     this.#seeksTime = !!sinceUs;
     this.#onPlacing = onPlacing;
@@ -177,12 +183,20 @@ export class Reader implements AsyncIterable<LogRecord> {
   async *#replies(): AsyncGenerator<Replies["Read"]> {
     const { follow, toSeq, keyPrefix, sinceUs = 0n } = this.#options;
     const position = this.#position;
-    const request = () => ({
-      ...(this.#begins ? this.#options : { fromSeq: position.nextSeq, follow, toSeq, keyPrefix }),
-      clusterId: position.clusterId,
-    });
+    let mayBeOtherLog = false; // a member only notices that if the request has a seq
+    const request = () => {
+      mayBeOtherLog = this.#begins && !!this.#knownSeq;
+      return {
+        ...(this.#begins ? this.#options : { fromSeq: position.nextSeq, follow, toSeq, keyPrefix }),
+        clusterId: position.clusterId,
+        log: this.#log,
+      };
+    };
     const options = { follow, signal: this.#closing.signal, ignored: this.#ignored.bind(this) };
     for await (const reply of receive(this.#cluster, "Read", request, options)) {
+      if (this.#log && mayBeOtherLog) await this.#checkSameLog(this.#log);
+      mayBeOtherLog = false;
+      this.#knownSeq ||= reply.nextSeq;
       this.#committer?.check();
       position.clusterId ||= reply.clusterId;
       if (this.#committer && reply.consumerAsOfSeq) this.#committer.asOfSeq = reply.consumerAsOfSeq;
@@ -190,6 +204,12 @@ export class Reader implements AsyncIterable<LogRecord> {
       if (Date.now() - CLOCKS_DIFFER_MS > sinceUs / 1000n) this.#seeksTime = false;
       yield reply;
     }
+  }
+
+  /** Throws if the log of the earlier replies was deleted. */
+  async #checkSameLog(name: string): Promise<void> {
+    const log = await findLog(this.#cluster, name);
+    if (!log || log.id >= this.#knownSeq) throw noLog(name, "it was deleted during this read");
   }
 
   #warn(beginUs: bigint): void {
@@ -227,12 +247,12 @@ export class Reader implements AsyncIterable<LogRecord> {
  */
 export class Scan implements AsyncIterable<Pair> {
   readonly #cluster: Cluster;
-  readonly #request: ScanOptions;
+  readonly #request: Fields;
   readonly #limit: number; // version 0.3 ignores it
   #asOfSeq?: bigint;
 
   /** @internal */
-  constructor(cluster: Cluster, options: ScanOptions) {
+  constructor(cluster: Cluster, log: string | undefined, options: ScanOptions) {
     const { prefix = "", fromKey = "", toKey = "", stale, limit, reverse } = options;
     this.#limit = itemLimit("limit", limit);
     this.#cluster = cluster;
@@ -243,6 +263,7 @@ export class Scan implements AsyncIterable<Pair> {
       stale,
       limit,
       reverse,
+      log,
     };
   }
 

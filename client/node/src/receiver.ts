@@ -1,9 +1,9 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, ReplogError } from "./errors.js";
+import { expected, isNoLog, isRefusal, ReplogError } from "./errors.js";
 import { unsupported } from "./features.js";
 import { Backoff } from "./time.js";
-import { decode, encode, type Replies } from "./wire.js";
+import { decode, encode, type Fields, type Replies, serviceOf } from "./wire.js";
 
 const HEARTBEAT_MS = 3000; // between the empty replies of a read with `follow`
 
@@ -19,7 +19,7 @@ interface Options<Reply> {
  * on another member with a new `request()`, which throws if that is impossible.
  */
 export async function* receive<M extends "Read" | "Scan">(
-  cluster: Cluster, method: M, request: (failure?: ReplogError) => object,
+  cluster: Cluster, method: M, request: (failure?: ReplogError) => Fields,
   { follow, signal, ignored }: Options<Replies[M]> = {},
 ): AsyncGenerator<Replies[M]> {
   const silenceMs = cluster.timeoutMs + (follow ? HEARTBEAT_MS : 0);
@@ -30,13 +30,13 @@ export async function* receive<M extends "Read" | "Scan">(
   let deadlineMs: number | undefined;
   let failure: ReplogError | undefined;
   while (!signal?.aborted) {
-    const message = encode(method, request(failure));
+    const fields = request(failure), message = encode(method, fields);
     const member = cluster.untried(tried);
     let call: Call | undefined;
     const cancel = () => call?.stream.cancel();
     signal?.addEventListener("abort", cancel);
     try {
-      call = await cluster.start(method, Infinity, member);
+      call = await cluster.start(serviceOf(method, fields), method, Infinity, member);
       call.stream.end(message);
       for (let isFirst = true; !signal?.aborted; isFirst = false) {
         const data = await call.next(silenceMs);
@@ -64,7 +64,8 @@ export async function* receive<M extends "Read" | "Scan">(
     cluster.checkOpen();
     if (call && failure.status === "DATA_LOSS") damaged.add(call.address);
     // A missing consumer has the same status as in the C library.
-    const status = failure.status === "NOT_FOUND" ? "FAILED_PRECONDITION" : failure.status;
+    const lacksConsumer = failure.status === "NOT_FOUND" && !isNoLog(failure);
+    const status = lacksConsumer ? "FAILED_PRECONDITION" : failure.status;
     if (isRefusal(failure) || damaged.size === cluster.members.length)
       throw new ReplogError(status, failure.message);
     if (refusal && cluster.areAll(tried.add(member.address))) throw refusal;

@@ -171,6 +171,69 @@ export interface Consumer extends Required<ConsumerOptions> {
 
 /** A consumer in the result of `listConsumers`. */
 export interface ListedConsumer extends Consumer {
-  /** The number of seqs from `nextSeq` up to the last PUT or DELETE. Before version 0.4: 0n. */
+  /**
+   * The number of seqs from `nextSeq` up to the last PUT or DELETE. In a named log, only its own
+   * writes count. Before version 0.4: 0n.
+   */
+  lag: bigint;
+}
+
+/** A member or a consumer for which truncation waits. */
+export interface Holder {
+  /** The id of a member. 0n: a consumer. */
+  id: bigint;
+  /** The name of a consumer. Empty: a member. */
+  consumer: string;
+  /** It needs no record up to here. */
+  checkpointSeq: bigint;
+}
+
+/** The result of `truncate`. */
+export interface Truncation {
+  /** The requested end of truncation. */
+  requested: bigint;
+  /** The log has no record before this seq. */
+  firstSeq: bigint;
+  heldBy: Holder[];
+}
+
+/** When a named log drops its records. Their keys stay. 0n: no limit. */
+export interface Retention {
+  /** Drops records that are older than this. */
+  retainMs?: bigint;
+  /** Drops records that are followed by this amount of newer ones. */
+  retainBytes?: bigint;
+}
+
+/** The settings of a new log. By default, it keeps all records and keys. */
+export interface LogOptions extends Retention {
+  /** Keeps no keys: `get`, `scan` and conditions with a key fail. It cannot be changed later. */
+  noKv?: boolean;
+}
+
+/** A named log, with its settings and its size. */
+export interface LogInfo extends Required<LogOptions> {
+  name: string;
+  /** The seq at which it was created. No other log ever has this id. */
+  id: bigint;
+  /** It has no record before this seq. */
+  firstSeq: bigint;
+  /** The seq of its last PUT or DELETE, which may have been dropped. 0n: there was none. */
+  lastSeq: bigint;
+  /** The number of its PUT and DELETE records. */
+  records: bigint;
+  /** Their size with headers, before compression. */
+  bytes: bigint;
+  /** Like `records`, but including the dropped ones. */
+  appendedRecords: bigint;
+  /** Like `bytes`, but including the dropped records. */
+  appendedBytes: bigint;
+  /** The rate of records in the last 5 to 10 seconds. */
+  recordsPerS: bigint;
+  /** The rate of bytes in the same time. */
+  bytesPerS: bigint;
+  /** The number of its consumers. */
+  consumers: number;
+  /** The largest lag of its consumers that are not lost. Only `logs` reports it. */
   lag: bigint;
 }

@@ -4,6 +4,8 @@ import type { AppendResult } from "./types.js";
 
 /** An append as the program has submitted it. */
 export interface Submission {
+  /** The name of its log, which is also in `body`. Undefined: the default log. */
+  log?: string;
   /** The request without the fields of the session. */
   body: Buffer;
   hasConditions: boolean;
@@ -18,6 +20,7 @@ export interface Submission {
 
 /** An append without a reply. */
 export class Pending {
+  readonly log?: string;
   readonly body: Buffer;
   readonly hasConditions: boolean;
   readonly isNumbered: boolean;
@@ -37,8 +40,9 @@ export class Pending {
   #settle!: (result: AppendResult | ReplogError) => void;
 
   /** `extend` returns the present deadline, which may be later than the first one. */
-  constructor({ body, hasConditions, isNumbered, timeoutMs }: Submission,
+  constructor({ log, body, hasConditions, isNumbered, timeoutMs }: Submission,
     readonly extend: () => number, expire: (p: Pending) => void) {
+    this.log = log;
     this.body = body;
     this.hasConditions = hasConditions;
     this.isNumbered = isNumbered;

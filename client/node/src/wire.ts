@@ -3,14 +3,16 @@ import { isUint8Array } from "node:util/types";
 import { Root } from "protobufjs/light";
 import { validate } from "./errors.js";
 import type {
-  AppendResult, Bytes, ListedConsumer, LogRecord, Pair, Position, Session,
+  AppendResult, Bytes, ListedConsumer, LogInfo, LogRecord, Pair, Position, Session, Truncation,
 } from "./types.js";
 
 /** The fields of each reply that the module uses. */
 export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
   CloseSession: object;
-  AppendStream: AppendResult & { sequence: bigint; failedCondition: number; actualSeq: bigint };
+  AppendStream: AppendResult & {
+    sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
+  };
   Read: Position & { records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint };
   Get: Pair;
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
@@ -18,11 +20,29 @@ export interface Replies {
   CommitPosition: { consumer: ListedConsumer };
   ListConsumers: { consumers: ListedConsumer[] };
   DeleteConsumer: object;
+  Truncate: Truncation;
+  CreateLog: { info: LogInfo };
+  SetLog: { info: LogInfo };
+  DeleteLog: object;
+  ListLogs: { logs: LogInfo[]; more: boolean };
 }
 export type Method = keyof Replies;
+export type Service = "Log" | "Logs";
 
 const root = Root.fromJSON(require("./protocol.json"));
-const { methods } = root.resolveAll().lookupService("replog.v1.Log");
+root.resolveAll();
+// Methods with the same name have the same messages.
+const methods = {
+  ...root.lookupService("replog.v1.Log").methods, ...root.lookupService("replog.v1.Logs").methods,
+};
+
+/** The fields of a request. */
+export type Fields = Record<string, unknown> & { log?: string };
+
+/** Returns the service for a request. In the service Log, version 0.1 would ignore its `log`. */
+export function serviceOf(method: Method, { log }: Fields): Service {
+  return log || method === "ListLogs" ? "Logs" : "Log";
+}
 
 /** Encodes a request. The concatenation of two results is a request with the fields of both. */
 export function encode(method: Method, fields: object): Buffer {

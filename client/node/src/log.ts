@@ -1,0 +1,167 @@
+import type { Appender } from "./appender.js";
+import { encodeBatch } from "./batch.js";
+import type { Cluster } from "./cluster.js";
+import { expected, isNoLog, positive, ReplogError, validate } from "./errors.js";
+import { checked } from "./options.js";
+import { Reader, Scan } from "./reader.js";
+import type {
+  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, ListedConsumer, Pair, Position,
+  ReadOptions, ScanOptions, Truncation, Write,
+} from "./types.js";
+import { bytes, type Method, type Replies, validateUint64 } from "./wire.js";
+
+/**
+ * What all logs of a client share.
+ * @internal
+ */
+export interface Shared {
+  cluster: Cluster;
+  appender: Appender;
+  /** For the ack "all", which may wait for an absent member. */
+  allAppender: Appender;
+  /** Of readers that ask for the end of their log. */
+  placing: Set<Promise<void>>;
+}
+
+/** Removes the lag, which members only report in a list. */
+const withoutLag = ({ lag: _, ...consumer }: ListedConsumer): Consumer => consumer;
+
+/**
+ * The records, keys and consumers of one log. A client is that of the default log, and its method
+ * `log` returns a named one. If that does not exist, calls fail with NOT_FOUND and a message that
+ * begins with "there is no log".
+ */
+export class Log {
+  readonly #shared: Shared;
+  readonly #name?: string;
+
+  /** @internal */
+  constructor(shared: Shared, name?: string) {
+    this.#shared = shared;
+    this.#name = name;
+  }
+
+  /**
+   * Appends a copy of the writes, atomically and exactly once. Resolves when they are durable on a
+   * majority. Batches of one client get their seqs in the order of the calls, also without `await`
+   * between them and across logs. The option `ack` changes these guarantees.
+   * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
+   */
+  async append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
+    validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
+    checked("append", options);
+    const { cluster, appender, allAppender, placing } = this.#shared;
+    const timeoutMs = positive("timeoutMs", options.timeoutMs ?? cluster.timeoutMs);
+    const conditions = options.conditions ?? [];
+    const isPatient = (options.timeoutMs ?? cluster.options.timeoutMs) === undefined;
+    const { ack = "quorum" } = options;
+    return (ack === "all" ? allAppender : appender).append({
+      log: this.#name,
+      body: encodeBatch(writes, conditions, ack, this.#name),
+      hasConditions: conditions.length > 0,
+      isNumbered: ack !== "leader",
+      timeoutMs,
+      isPatient,
+      after: placing.size ? Promise.all(placing) : undefined,
+    });
+  }
+
+  /**
+   * Waits for space in the window of the client. This bounds the memory of a producer that does not
+   * await each append. Fails with RESOURCE_EXHAUSTED after the timeout.
+   */
+  async ready(): Promise<void> {
+    const { cluster: { timeoutMs }, appender, allAppender } = this.#shared;
+    const full = [appender, allAppender].filter(({ window }) => !window.hasSpace);
+    const waits = full.map(({ window }) => window.waiters.until(() => window.hasSpace, timeoutMs));
+    if (!full.length || (await Promise.all(waits)).every(Boolean)) return;
+    throw new ReplogError("RESOURCE_EXHAUSTED", `no space in the window within ${timeoutMs} ms`);
+  }
+
+  /** Waits for the results of all earlier appends of the client. Only they report their errors. */
+  async flush(): Promise<void> {
+    const { appender, allAppender } = this.#shared;
+    const appends = [...appender.window.all(), ...allAppender.window.all()];
+    await Promise.allSettled(appends.map((pending) => pending.result));
+    await new Promise((resolve) => setImmediate(resolve)); // lets their handlers run first
+  }
+
+  /**
+   * Returns the value of a key with its seq, or undefined if the key does not exist. The read is
+   * linearizable. With `stale`, any member replies from its own store, which may lag.
+   */
+  async get(key: Bytes, options: { stale?: boolean } = {}): Promise<Pair | undefined> {
+    const { stale } = checked("get", options);
+    try {
+      return await this.#call("Get", { key: bytes("key", key), stale });
+    } catch (caught) {
+      const error = expected(caught);
+      if (error.status === "NOT_FOUND" && !isNoLog(error)) return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns a scan of the store, for `for await`. */
+  scan(options: ScanOptions = {}): Scan {
+    return new Scan(this.#shared.cluster, this.#name, checked("scan", options));
+  }
+
+  /**
+   * Returns a reader of the log, for `for await`. With `fromEnd`, it receives all later appends of
+   * this client, because they wait until it has its position.
+   */
+  read(options: ReadOptions = {}): Reader {
+    const { cluster, placing } = this.#shared;
+    return new Reader(cluster, this.#name, checked("read", options), (request) => {
+      placing.add(request);
+      void request.then(() => placing.delete(request));
+    });
+  }
+
+  /** Creates a consumer, or returns the existing one unchanged. */
+  async createConsumer(name: string, options: ConsumerOptions = {}): Promise<Consumer> {
+    checked("createConsumer", options);
+    validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
+    const consumer = { ...options, name };
+    return withoutLag((await this.#call("CreateConsumer", { consumer })).consumer);
+  }
+
+  /** Returns the consumers in the order of their names. */
+  async listConsumers(): Promise<ListedConsumer[]> {
+    return (await this.#call("ListConsumers", {})).consumers;
+  }
+
+  /**
+   * Moves a consumer forward, or with `seek` in any direction. Costs a record in the log: call it
+   * about once a second. Fails with NOT_FOUND if the consumer does not exist.
+   */
+  async commitPosition(
+    name: string, position: Position, options: { seek?: boolean } = {},
+  ): Promise<Consumer> {
+    const { seek } = checked("commitPosition", options);
+    const { clusterId, nextSeq } = position;
+    validate(nextSeq !== undefined, "position has no nextSeq: pass reader.position");
+    validateUint64({ clusterId, nextSeq });
+    const request = { name, clusterId, nextSeq, seek };
+    return withoutLag((await this.#call("CommitPosition", request)).consumer);
+  }
+
+  /** Deletes a consumer, so that it no longer holds back truncation. */
+  async deleteConsumer(name: string): Promise<void> {
+    await this.#call("DeleteConsumer", { name });
+  }
+
+  /**
+   * Requests that records be dropped up to and including this seq. Their keys stay. The request
+   * persists: each record goes once all members have stored it, and no consumer holds it.
+   */
+  async truncate(upto: bigint): Promise<Truncation> {
+    validateUint64({ upto });
+    validate(upto, `upto is ${upto}: pass the seq of the last record to drop, from 1n`);
+    return this.#call("Truncate", { upto });
+  }
+
+  #call<M extends Method>(method: M, fields: object): Promise<Replies[M]> {
+    return this.#shared.cluster.unary(method, { ...fields, log: this.#name });
+  }
+}
