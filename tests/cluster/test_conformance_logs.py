@@ -29,10 +29,10 @@ def append(client: Driver, log: str, key: bytes, *conditions: tuple) -> tuple:
 
 
 def records(client: Driver, log: str, **options: object) -> list[tuple[int, bytes]]:
-    """Returns the seq and the key of each record."""
+    """Returns the seq and the key of each record. The harness has appended one without a key."""
     client.call("use", log)
     client.call("open", **options)
-    return [(row[0], row[2]) for row in client.rows("next", 1000)]
+    return [(row[0], row[2]) for row in client.rows("next", 1000) if row[2]]
 
 
 def listed(client: Driver, *prefix: str) -> dict[str, tuple]:
@@ -79,11 +79,11 @@ def each_log_has_its_own_records_keys_and_consumers(t: Test, connect: Connect) -
     for log in logs:
         client.call("use", log)
         equal(len(client.rows("consumers")), int(log != "red/dark"), f"consumers of {log}")
+    acked = []
     for ack in ("leader", "all"):
         submit(client, "red", b"ack", ack=ack)
-        seq = client.results()[0][0]
-        wait(lambda seq=seq: client.value("get", b"ack")[1] == seq
-             if client.status("get", b"ack") == "OK" else False, 10, f"the level {ack}")
+        acked.append((client.results()[0][0], b"ack"))
+    equal(records(client, "red", prefix=b"ack"), acked, "records with other levels")
 
     create(client, "events", no_kv=1)
     submit(client, "events", b"k")
