@@ -9,9 +9,11 @@ import re
 import signal
 import socketserver
 import threading
+import time
 
 import documents
 from certificates import Certificates
+from client_driver import Driver
 from faulty_proxy import FaultyProxy
 from harness import Test, check, checkpoint_of, equal, spawn, wait
 from node_client import MODULE, README, ROOT, WAYS, copy_of, copy_source, driver, install, program
@@ -44,7 +46,9 @@ def readme_programs(t):
 def test_types(t):
     wrong = program(t, "wrong.mts", """import { Client } from "replog";
         // @ts-expect-error: a seq is a bigint
-        new Client("a:1").read({ fromSeq: 1 });""")
+        new Client("a:1").read({ fromSeq: 1 });
+        export const logs: import("replog").Log[] = [new Client("a:1"), new Client("a:1").log("a")];
+        """)
     required = program(t, "required.cts", pathlib.Path(wrong).read_text("utf-8"))
     t.run("node_modules/.bin/tsc", "--strict", "--noEmit", "--allowJs", "--checkJs",
           "--skipLibCheck", "--module", "node16", "--target", "es2022", "--lib", "es2022", wrong,
@@ -201,6 +205,51 @@ def test_no_stop_skips_a_record(t):
 
 def test_children_and_workers_have_their_own_sessions(t):
     t.run("node", copy_of(t, CLIENTS / "module_processes.mjs"), t.cluster(1).endpoints).ok()
+
+
+def test_handles_of_named_logs(t: Test) -> None:
+    t.run("node", copy_of(t, CLIENTS / "module_logs.mjs"), t.cluster(1).endpoints).ok()
+
+
+def test_a_denied_log_after_an_unknown_outcome_spares_other_logs(t: Test) -> None:
+    proxy = FaultyProxy(t.cluster(1)[1])
+    client, wanted = Driver(t, "node", proxy.address, fixed=1, session="writer"), []
+    client.call("create-log", "red")
+    for is_applied in (0, 1):
+        proxy.plan({"method": "AppendStream", "after": is_applied, "grpc": 14},
+                   {"method": "AppendStream", "grpc": 7, "outcome": "not-applied"})
+        client = Driver(t, "node", proxy.address, fixed=1, session="writer")
+        for log, key in (("red", b"denied"), ("-", b"a"), ("red", b"b")):
+            client.call("use", log)
+            client.call("submit", ("put", key, b""))
+        denied, *others = client.results()
+        equal((denied[:2], [len(result) for result in others]),
+              (("PERMISSION_DENIED", "unknown"), [2, 2]), f"results {others}")
+        client.call("open")
+        wanted += [b"denied"] * is_applied + [b"b"]
+        equal([row[2] for row in client.rows("next", 9)], wanted, "the records")
+
+
+def test_a_read_by_time_does_not_continue_in_a_new_log(t: Test) -> None:
+    c = t.cluster(1)
+    client = Driver(t, "node", c.endpoints)
+    reader = Driver(t, "node", c.endpoints, timeout_ms=300)
+    client.call("create-log", "red")
+    reader.call("use", "red")
+    reader.call("open", since=int(time.time() * 1e6), follow=1)
+    wait(lambda: reader.status("next", 1) and reader.value("position")[1], 10, "a position")
+    reader.process.send_signal(signal.SIGSTOP)
+    try:
+        c[1].kill()
+        c.start().ready()
+        for command in ("delete-log", "create-log", "use"):
+            client.call(command, "red")
+        client.append(("put", b"k", b""))
+    finally:
+        reader.process.send_signal(signal.SIGCONT)
+    status = wait(lambda: {reader.status("next", 1)} - {"UNAVAILABLE", "DEADLINE_EXCEEDED"}, 10,
+                  "the end of the read")
+    equal(status, {"NOT_FOUND"}, "the status")
 
 
 def test_scripted_failures(t):

@@ -120,13 +120,13 @@ const commands = {
     log = name === "-" ? client : client.log(name);
   },
   async "create-log"(name, ...words) {
-    const options = settings(words);
-    return [(await client.createLog(name, { ...retention(options), noKv: !!options.no_kv })).id];
+    const options = settings(words), noKv = options.no_kv === "1";
+    return [(await client.createLog(name, { ...retention(options), noKv })).id];
   },
   async "set-log"(name, ...words) {
     await client.setLog(name, retention(settings(words)));
   },
-  "delete-log": (name, ...words) => client.deleteLog(name, { force: !!settings(words).force }),
+  "delete-log": (name, ...words) => client.deleteLog(name, { force: words.includes("force=1") }),
   async logs(prefix) {
     for (const l of await client.logs(prefix)) {
       print("log", l.name, l.id, l.retainMs, l.retainBytes, Number(l.noKv), l.firstSeq, l.lastSeq,

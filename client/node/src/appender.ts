@@ -251,9 +251,9 @@ export class Appender {
    */
   #refuseLog(error: ReplogError, service: Service): boolean {
     const { active } = this.window, [first] = active;
-    if (!concernsOneLog(error) || (service === "Log" && !active.some((p) => p.log))) return false;
     const isOld = error.status === "UNIMPLEMENTED";
-    if (isOld && service === "Log") return false;
+    const delaysNamed = error.status === "PERMISSION_DENIED" && active.some((p) => p.log);
+    if (!concernsOneLog(error) || (service === "Log" && !delaysNamed)) return false;
     // A member looks for the log after it has found that the number is unused.
     if (first.isNumbered && error.status === "NOT_FOUND") this.#noteUnused();
     const isGap = first.isNumbered && !first.isUnknown;

@@ -26,6 +26,10 @@ server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
   Read: (call) => onRead(call),
   Scan: (call) => call.write({ pairs: [{ seq: 1 }] }, () => fail(call, UNAVAILABLE)),
 });
+const asOldMember = (call) => call.emit("error",
+  { code: grpc.status.UNIMPLEMENTED, details: `no method ${call.getPath()}` });
+server.addService(loader.loadSync(process.argv[2])["replog.v1.Logs"],
+  { AppendStream: asOldMember, Read: asOldMember });
 const bind = promisify(server.bindAsync.bind(server));
 const port = await bind("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
 const client = new Client(`127.0.0.1:${port}`, { timeoutMs: 20000 });
@@ -84,5 +88,14 @@ await assert.rejects(reader[Symbol.asyncIterator]().next(), { status: "PERMISSIO
 const pairs = client.scan()[Symbol.asyncIterator]();
 await pairs.next();
 await assert.rejects(pairs.next(), { status: "UNAVAILABLE", message: /start again/ });
+
+// A member without named logs fails only their calls, and the session continues.
+const named = client.log("red"), around = [append()];
+const refusals = [named.append([put("named", "v")]), named.read()[Symbol.asyncIterator]().next()];
+around.push(append());
+await Promise.all(refusals.map((refusal) => assert.rejects(refusal,
+  { status: "UNIMPLEMENTED", outcome: "not-applied", message: /upgrade/ })));
+assert.deepEqual(await Promise.all(around), ["5/3", "5/4"]);
+assert.ok(!keys.includes("named"));
 client.close();
 server.forceShutdown();
