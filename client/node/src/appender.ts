@@ -294,8 +294,8 @@ export class Appender {
   }
 
   #dropUnrepeatable({ message }: ReplogError): void {
-    this.window.drop(this.window.active.filter((p) => !p.isNumbered && p.isUnknown),
-      new ReplogError("UNAVAILABLE", `${message}; an append with the ack "leader" is not repeated`));
+    this.window.drop(this.window.active.filter((p) => !p.isNumbered && p.isUnknown), new ReplogError(
+      "UNAVAILABLE", `${message}; an append with the ack "leader" is not repeated`));
   }
 
   /** Returns the append that the member has rejected, if the error proves that. */

@@ -54,8 +54,9 @@ export function validate(isValid: unknown, message: string): asserts isValid {
 export function validateName(what: string, name: string): void {
   const isText = typeof name === "string";
   if (isText && /^[\w.:/@+=#-]{1,128}$/.test(name)) return;
+  const given = isText ? `"${name}"` : "not a string";
   throw new ReplogError("INVALID_ARGUMENT",
-    `${what} is ${isText ? `"${name}"` : "no string"}: use 1 to 128 letters, digits, and .-_:/@+=#`);
+    `${what} is ${given}: use 1 to 128 letters, digits, and .-_:/@+=#`);
 }
 
 /** Returns an option, or throws INVALID_ARGUMENT. The default limit is that of Node's timers. */
