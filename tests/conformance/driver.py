@@ -2,9 +2,13 @@
 
 import sys
 import time
+from collections.abc import Sequence
 from concurrent.futures import Future
+from typing import Any
 
 import replog
+
+Words = Sequence[object]
 
 
 def decode(word):
@@ -71,6 +75,17 @@ def write_consumers(consumers):
         write_line("consumer", c.name, c.next_seq, int(c.hold), c.lag)
 
 
+def log_options(words: Sequence[str]) -> dict[str, Any]:
+    return {name: value == "1" if name in ("no_kv", "force") else int(value)
+            for name, value in options_of(words).items()}
+
+
+def write_logs(logs: list[replog.LogInfo]) -> None:
+    for log in logs:
+        write_line("log", log.name, log.id, log.retain_ms, log.retain_bytes, int(log.no_kv),
+                   log.first_seq, log.last_seq, log.records, log.lag)
+
+
 def open_client(kind, endpoints, *words):
     sys.stdout.reconfigure(line_buffering=True)
     o = options_of(words)
@@ -92,11 +107,12 @@ class Commands:
     def __init__(self, client, timeout_s):
         self.client, self.futures, self.reader = client, [], None
         self.error, self.timeout_s, self.follows = None, timeout_s, False
+        self.log = client
 
     def submit(self, *items):
         writes, options = append_of(items)
         try:
-            future = self.client.submit(*writes, **options)
+            future = self.log.submit(*writes, **options)
         except replog.ReplogError as error:
             future = Future()
             future.set_exception(error)
@@ -115,12 +131,12 @@ class Commands:
         return session.last_sequence, session.last_seq
 
     def get(self, key):
-        if pair := self.client.get(decode(key)):
+        if pair := self.log.get(decode(key)):
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key")
 
     def scan(self, prefix, *words):
-        with self.client.scan(decode(prefix), **scan_options(words)) as scan:
+        with self.log.scan(decode(prefix), **scan_options(words)) as scan:
             for pair in scan:
                 write_line("pair", pair.key, pair.value, pair.seq)
             return [scan.as_of_seq]
@@ -128,7 +144,7 @@ class Commands:
     def open(self, *words):
         if self.reader:
             self.reader.close()
-        self.reader = self.client.read(**read_options(words))
+        self.reader = self.log.read(**read_options(words))
         self.follows = "follow=1" in words
 
     def next(self, count):
@@ -151,13 +167,31 @@ class Commands:
         return [self.reader.truncated_before_us]
 
     def create_consumer(self, name, hold):
-        self.client.create_consumer(name, hold=hold == "1")
+        self.log.create_consumer(name, hold=hold == "1")
 
     def consumers(self):
-        write_consumers(self.client.list_consumers())
+        write_consumers(self.log.list_consumers())
 
     def delete_consumer(self, name):
-        self.client.delete_consumer(name)
+        self.log.delete_consumer(name)
+
+    def truncate(self, seq: str) -> Words:
+        return [self.log.truncate(int(seq)).first_seq]
+
+    def use(self, name: str) -> None:
+        self.log = self.client if name == "-" else self.client.log(name)
+
+    def create_log(self, name: str, *words: str) -> Words:
+        return [self.client.create_log(name, **log_options(words)).id]
+
+    def set_log(self, name: str, *words: str) -> None:
+        self.client.set_log(name, **log_options(words))
+
+    def delete_log(self, name: str, *words: str) -> None:
+        self.client.delete_log(name, **log_options(words))
+
+    def logs(self, prefix: str = "") -> None:
+        write_logs(self.client.logs(prefix))
 
 
 def main():

@@ -3,14 +3,11 @@
 import asyncio
 import sys
 import time
-from collections.abc import Sequence
 
 import driver
 import replog
 import replog.aio
-from driver import decode, write_line
-
-Words = Sequence[object]
+from driver import Words, decode, write_line
 
 
 class Commands:
@@ -21,12 +18,13 @@ class Commands:
 
     def __init__(self, client: replog.aio.Client, timeout_s: float) -> None:
         self.client, self.timeout_s, self.follows = client, timeout_s, False
+        self.log: replog.aio.Log = client
         self.futures: list[asyncio.Future[replog.Appended]] = []
 
     async def submit(self, *items: str) -> None:
         writes, options = driver.append_of(items)
         try:
-            future = await self.client.submit(*writes, **options)
+            future = await self.log.submit(*writes, **options)
         except replog.ReplogError as error:
             future = asyncio.Future()
             future.set_exception(error)
@@ -46,12 +44,12 @@ class Commands:
         return session.last_sequence, session.last_seq
 
     async def get(self, key: str) -> Words:
-        if pair := await self.client.get(decode(key)):
+        if pair := await self.log.get(decode(key)):
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key")
 
     async def scan(self, prefix: str, *words: str) -> Words:
-        async with await self.client.scan(decode(prefix), **driver.scan_options(words)) as scan:
+        async with await self.log.scan(decode(prefix), **driver.scan_options(words)) as scan:
             async for pair in scan:
                 write_line("pair", pair.key, pair.value, pair.seq)
             return [scan.as_of_seq]
@@ -59,7 +57,7 @@ class Commands:
     async def open(self, *words: str) -> None:
         if hasattr(self, "reader"):
             await self.reader.close()
-        self.reader = await self.client.read(**driver.read_options(words))
+        self.reader = await self.log.read(**driver.read_options(words))
         self.follows = "follow=1" in words
 
     async def next(self, count: str) -> None:
@@ -83,13 +81,31 @@ class Commands:
         return [self.reader.truncated_before_us]
 
     async def create_consumer(self, name: str, hold: str) -> None:
-        await self.client.create_consumer(name, hold=hold == "1")
+        await self.log.create_consumer(name, hold=hold == "1")
 
     async def consumers(self) -> None:
-        driver.write_consumers(await self.client.list_consumers())
+        driver.write_consumers(await self.log.list_consumers())
 
     async def delete_consumer(self, name: str) -> None:
-        await self.client.delete_consumer(name)
+        await self.log.delete_consumer(name)
+
+    async def truncate(self, seq: str) -> Words:
+        return [(await self.log.truncate(int(seq))).first_seq]
+
+    async def use(self, name: str) -> None:
+        self.log = self.client if name == "-" else self.client.log(name)
+
+    async def create_log(self, name: str, *words: str) -> Words:
+        return [(await self.client.create_log(name, **driver.log_options(words))).id]
+
+    async def set_log(self, name: str, *words: str) -> None:
+        await self.client.set_log(name, **driver.log_options(words))
+
+    async def delete_log(self, name: str, *words: str) -> None:
+        await self.client.delete_log(name, **driver.log_options(words))
+
+    async def logs(self, prefix: str = "") -> None:
+        driver.write_logs(await self.client.logs(prefix))
 
 
 async def main() -> None:

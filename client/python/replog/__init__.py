@@ -7,15 +7,15 @@
 """
 
 from ._batch import Ack, Condition, Write, delete, put
-from ._client import Client
+from ._client import Client, Log
 from ._errors import (ConditionFailed, Outcome, ReplogError, SessionTakenOver, Status,
                       TruncatedWarning)
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import Appended, Consumer, Pair, Position, Record, Session
+from ._types import Appended, Consumer, Holder, LogInfo, Pair, Position, Record, Session, Truncation
 
 __all__ = [
-    "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Outcome", "Pair",
-    "Position", "Reader", "Record", "ReplogError", "Scan", "Session", "SessionTakenOver", "Status",
-    "Tls", "TruncatedWarning", "Write", "delete", "put",
+    "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Holder", "Log",
+    "LogInfo", "Outcome", "Pair", "Position", "Reader", "Record", "ReplogError", "Scan", "Session",
+    "SessionTakenOver", "Status", "Tls", "TruncatedWarning", "Truncation", "Write", "delete", "put",
 ]

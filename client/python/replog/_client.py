@@ -5,44 +5,23 @@ from concurrent.futures import Future
 from typing import Self
 
 from ._batch import Ack, Condition, Write
-from ._core import Core
+from ._core import Core, checked_name
 from ._io import Threads, run
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import Appended, Consumer, Pair, Position, Session
+from ._types import Appended, Consumer, LogInfo, Pair, Position, Session, Truncation
 
 
-class Client:
-    """A connection to a cluster, which finds the leader and retries without duplicates.
+class Log:
+    """The records, keys and consumers of one log, from `Client.log`.
 
-    Threads may share a client. In a forked child, `close` does nothing, and all other calls raise
-    "FAILED_PRECONDITION". Keys and values of type str are encoded as UTF-8. All methods raise
-    ReplogError. Their `timeout` replaces that of the client. A normal exit of the interpreter waits
-    for submitted appends as `flush` does, and reports on stderr those that fail.
-
-    Args:
-        endpoints: Any members, as a list of "HOST:PORT" or separated by commas. The constructor
-            does not connect.
-        session_name: Continues the session of the last client with this name, whose appends fail
-            from then on. The first append does that, or `session`.
-        window: The limit of unanswered appends, at most 1024.
-        window_bytes: The limit of their total size. A larger append is sent alone.
-        timeout: The limit of a call in seconds, including its retries. The default is 10, and
-            starts again for an append or a flush whenever an earlier append is answered.
-        fixed_endpoints: Uses only `endpoints`, such as a load balancer, and never the address of
-            the leader.
-        tls: Encrypts the connections.
-        token: A bearer token, instead of a certificate. Needs `tls`.
-        cluster_id: Uses only this cluster. The default is the first one that replies. If all
-            endpoints belong to other clusters, calls raise "FAILED_PRECONDITION".
+    A `Client` is the `Log` of the default log. If a named log does not exist, calls raise
+    "NOT_FOUND" with a text that begins with "there is no log".
     """
 
-    def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
-                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
-                 fixed_endpoints: bool = False, tls: Tls | None = None,
-                 token: str | None = None, cluster_id: int = 0) -> None:
-        self._core = Core(Threads(), endpoints, session_name, window, window_bytes, timeout,
-                          fixed_endpoints, tls, token, cluster_id)
+    def __init__(self, core: Core, name: str) -> None:
+        self._core: Core = core
+        self._log_name = name
 
     def append(self, *writes: Write, conditions: Sequence[Condition] = (), ack: Ack = "quorum",
                timeout: float | None = None) -> Appended:
@@ -71,19 +50,17 @@ class Client:
         future has all other errors, and cannot be cancelled. Its callbacks run on a thread of the
         client and must not block. They may call `submit`, which then does not wait for space.
         """
-        future: Future[Appended] = run(self._core.submit(writes, conditions, ack, timeout))
+        future: Future[Appended] = run(self._core.submit(self._log_name, writes, conditions, ack,
+                                                         timeout))
         return future
 
     def flush(self, *, timeout: float | None = None) -> None:
-        """Waits until all earlier appends have succeeded or failed. Their futures have the errors.
+        """Waits until all earlier appends of the client, to any log, have succeeded or failed.
 
-        Raises "DEADLINE_EXCEEDED" after the timeout, and the appends continue.
+        Their futures have the errors. Raises "DEADLINE_EXCEEDED" after the timeout, and the appends
+        continue.
         """
         run(self._core.flush(timeout))
-
-    def session(self, *, timeout: float | None = None) -> Session:
-        """Takes over `session_name` once, and returns the state in which its last owner left it."""
-        return run(self._core.session(timeout))
 
     def get(self, key: bytes | str, *, stale: bool = False,
             timeout: float | None = None) -> Pair | None:
@@ -91,7 +68,7 @@ class Client:
 
         The read is linearizable. With `stale`, any member replies from its store, which may lag.
         """
-        return run(self._core.get(key, stale, timeout))
+        return run(self._core.get(self._log_name, key, stale, timeout))
 
     def scan(self, prefix: bytes | str = b"", *, from_key: bytes | str = b"",
              to_key: bytes | str = b"", limit: int | None = None, reverse: bool = False,
@@ -102,7 +79,8 @@ class Client:
         last to the first, and `limit` ends the scan after that number of pairs. `stale` is as in
         `get`. Waits for the first reply; the timeout applies to each one.
         """
-        return run(self._core.scan(Scan, prefix, from_key, to_key, limit, reverse, stale, timeout))
+        return run(self._core.scan(Scan, self._log_name, prefix, from_key, to_key, limit, reverse,
+                                   stale, timeout))
 
     def read(self, start: int | Position = 0, *, consumer: str | None = None, since_us: int = 0,
              from_end: bool = False, to_seq: int = 0, prefix: bytes | str = b"",
@@ -123,8 +101,8 @@ class Client:
             follow: Waits for new records, as long as a member is reachable.
             timeout: The limit for each reply of a member; 3 seconds more with `follow`.
         """
-        return run(self._core.read(Reader, start, consumer, since_us, from_end, to_seq, prefix,
-                                   count, follow, timeout))
+        return run(self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
+                                   to_seq, prefix, count, follow, timeout))
 
     def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                         hold_limit_bytes: int = 0, timeout: float | None = None) -> Consumer:
@@ -132,7 +110,8 @@ class Client:
 
         `next_seq` 0 is the beginning of the log. Raises "OUT_OF_RANGE" if it is not in the log.
         """
-        return run(self._core.create_consumer(name, next_seq, hold, hold_limit_bytes, timeout))
+        return run(self._core.create_consumer(self._log_name, name, next_seq, hold,
+                                              hold_limit_bytes, timeout))
 
     def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                         timeout: float | None = None) -> Consumer:
@@ -140,15 +119,111 @@ class Client:
 
         Costs a record in the log. Raises "NOT_FOUND" if the consumer does not exist.
         """
-        return run(self._core.commit_position(name, position, seek, timeout))
+        return run(self._core.commit_position(self._log_name, name, position, seek, timeout))
 
     def list_consumers(self, *, timeout: float | None = None) -> list[Consumer]:
         """Returns all consumers in the order of their names."""
-        return run(self._core.list_consumers(timeout))
+        return run(self._core.list_consumers(self._log_name, timeout))
 
     def delete_consumer(self, name: str, *, timeout: float | None = None) -> None:
         """Deletes a consumer, so that it no longer holds back truncation."""
-        run(self._core.delete_consumer(name, timeout))
+        run(self._core.delete_consumer(self._log_name, name, timeout))
+
+    def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
+        """Requests that the records up to and including the seq `upto` be dropped.
+
+        Keys stay in the store. Each record is dropped once no member and no consumer with `hold`
+        needs it, even after this call. Raises "OUT_OF_RANGE" if `upto` is not committed.
+        """
+        return run(self._core.truncate(self._log_name, upto, timeout))
+
+    def close(self) -> None:
+        """Does nothing: a handle has no resources, and its client stays open.
+
+        A `with` block that ends without an exception calls `flush`.
+        """
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        run(self._core.leave_log(exception_type))
+
+
+class Client(Log):
+    """A connection to a cluster, which finds the leader and retries without duplicates.
+
+    The methods of `Log` use the default log, and `log` returns a handle of a named one.
+
+    Threads may share a client. In a forked child, `close` does nothing, and all other calls raise
+    "FAILED_PRECONDITION". Keys and values of type str are encoded as UTF-8. All methods raise
+    ReplogError. Their `timeout` replaces that of the client. A normal exit of the interpreter waits
+    for submitted appends as `flush` does, and reports on stderr those that fail.
+
+    Args:
+        endpoints: Any members, as a list of "HOST:PORT" or separated by commas. The constructor
+            does not connect.
+        session_name: Continues the session of the last client with this name, whose appends fail
+            from then on. The first append does that, or `session`.
+        window: The limit of unanswered appends, at most 1024.
+        window_bytes: The limit of their total size. A larger append is sent alone.
+        timeout: The limit of a call in seconds, including its retries. The default is 10, and
+            starts again for an append or a flush whenever an earlier append is answered.
+        fixed_endpoints: Uses only `endpoints`, such as a load balancer, and never the address of
+            the leader.
+        tls: Encrypts the connections.
+        token: A bearer token, instead of a certificate. Needs `tls`.
+        cluster_id: Uses only this cluster. The default is the first one that replies. If all
+            endpoints belong to other clusters, calls raise "FAILED_PRECONDITION".
+    """
+
+    def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
+                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
+                 fixed_endpoints: bool = False, tls: Tls | None = None,
+                 token: str | None = None, cluster_id: int = 0) -> None:
+        super().__init__(Core(Threads(), endpoints, session_name, window, window_bytes, timeout,
+                              fixed_endpoints, tls, token, cluster_id), "")
+
+    def session(self, *, timeout: float | None = None) -> Session:
+        """Takes over `session_name` once, and returns the state in which its last owner left it."""
+        return run(self._core.session(timeout))
+
+    def log(self, name: str) -> Log:
+        """Returns a handle of a named log, without a call to the cluster.
+
+        All handles share the connections, the window and the session of the client, so appends
+        keep their order across logs. A name has 1 to 128 letters, digits, and .-_:/@+=#
+        """
+        return Log(self._core, checked_name(name))
+
+    def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
+                   no_kv: bool = False, timeout: float | None = None) -> LogInfo:
+        """Creates a named log, or returns the existing one if it has the same settings.
+
+        `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ. The first log of
+        a cluster needs all members, or raises "FAILED_PRECONDITION".
+        """
+        return run(self._core.create_log(name, retain_ms, retain_bytes, no_kv, timeout))
+
+    def set_log(self, name: str, *, retain_ms: int | None = None,
+                retain_bytes: int | None = None, timeout: float | None = None) -> LogInfo:
+        """Changes the retention of a named log. None keeps a limit, and 0 removes it."""
+        return run(self._core.set_log(name, retain_ms, retain_bytes, timeout))
+
+    def delete_log(self, name: str, *, force: bool = False, timeout: float | None = None) -> None:
+        """Deletes a named log with its records, keys and consumers.
+
+        Raises "NOT_FOUND" if it does not exist. Without `force`, a consumer with `hold` causes
+        "FAILED_PRECONDITION". The timeout applies to finding the log, and again to deleting it.
+        """
+        run(self._core.delete_log(name, force, timeout))
+
+    def logs(self, prefix: str = "", *, timeout: float | None = None) -> list[LogInfo]:
+        """Returns the named logs whose names begin with `prefix`, in the order of the names.
+
+        The timeout applies to each page of 1,000 logs.
+        """
+        return run(self._core.logs(prefix, timeout))
 
     def close(self) -> None:
         """Ends incomplete appends, reads and calls of other threads with "CANCELLED".
@@ -156,9 +231,6 @@ class Client:
         A `with` block that ends without an exception calls `flush` first.
         """
         run(self._core.close())
-
-    def __enter__(self) -> Self:
-        return self
 
     def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         run(self._core.leave(exception_type))

@@ -1,7 +1,8 @@
-"""The methods of both clients. `Client` documents them."""
+"""The methods of both clients. `Log` and `Client` document them. `log` "" is the default log."""
 
 import atexit
 import contextlib
+import dataclasses
 import re
 import sys
 import threading
@@ -12,13 +13,13 @@ from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
 from ._batch import Ack, Condition, Write, encode, to_bytes
-from ._errors import ConditionFailed, ReplogError, closed_error
+from ._errors import ConditionFailed, ReplogError, closed_error, is_no_log, no_log_error
 from ._io import Io, Threads, run
 from ._members import Members
 from ._reader import BaseReader, BaseScan
 from ._sender import Sender
 from ._tls import Tls
-from ._types import Appended, Consumer, Pair, Position, Session
+from ._types import Appended, Consumer, Holder, LogInfo, Pair, Position, Session, Truncation
 from ._window import Append, Window
 
 AnyReader = TypeVar("AnyReader", bound=BaseReader)
@@ -40,9 +41,8 @@ class Core:
                  tls: Tls | None, token: str | None, cluster_id: int) -> None:
         if not 1 <= window <= 1024:
             raise ReplogError("INVALID_ARGUMENT", f"window is {window}: use 1 to 1024")
-        if session_name is not None and not re.fullmatch(r"(?a)[\w.:/@+=#-]{1,128}", session_name):
-            raise ReplogError("INVALID_ARGUMENT", f"session_name is {session_name!r}: use 1 to 128 "
-                                                  "letters, digits, and .-_:/@+=#")
+        if session_name is not None:
+            checked_name(session_name, "session_name")
         self._timeout_s = 10.0 if timeout is None else _checked_s(timeout)
         self._is_patient = timeout is None
         self._members = Members(io, endpoints, fixed_endpoints, tls, token, cluster_id)
@@ -58,10 +58,12 @@ class Core:
         self._is_late = (self.is_blocking() and threading.current_thread() is main
                          and not main.is_alive())
 
-    async def submit(self, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
-                     timeout: float | None) -> Any:
+    async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
+                     ack: Ack, timeout: float | None) -> Any:
         """Returns the future of the append."""
         request, timeout_s = encode(writes, conditions, ack), self._limit_s(timeout)
+        if log:
+            request.log = log
         window = self._lane(ack == "all" and not self._name).window
         future = await window.add(request, timeout_s, self._is_patient and timeout is None,
                                   not self._in_callback())
@@ -77,63 +79,118 @@ class Core:
         timeout_s = self._limit_s(timeout)
         return await self._lane(False).sender.session(timeout_s)
 
-    async def get(self, key: bytes | str, stale: bool, timeout: float | None) -> Pair | None:
-        request = pb.GetRequest(key=to_bytes(key), stale=stale)
+    async def get(self, log: str, key: bytes | str, stale: bool,
+                  timeout: float | None) -> Pair | None:
+        request = pb.GetRequest(key=to_bytes(key), stale=stale, log=log)
         try:
             reply = await self._members.call("Get", request, pb.GetReply, self._limit_s(timeout))
         except ReplogError as error:
-            if error.status == "NOT_FOUND":
+            if error.status == "NOT_FOUND" and not is_no_log(error):
                 return None
             raise
         return Pair(request.key, reply.value, reply.seq)
 
-    async def scan(self, kind: type[AnyScan], prefix: bytes | str, from_key: bytes | str,
+    async def scan(self, kind: type[AnyScan], log: str, prefix: bytes | str, from_key: bytes | str,
                    to_key: bytes | str, limit: int | None, reverse: bool, stale: bool,
                    timeout: float | None) -> AnyScan:
         n_pairs = _checked_count("limit", limit)
         request = pb.ScanRequest(prefix=to_bytes(prefix), from_key=to_bytes(from_key),
                                  to_key=to_bytes(to_key), stale=stale, reverse=reverse,
-                                 limit=0 if limit is None else max(limit, 1))
+                                 limit=0 if limit is None else max(limit, 1), log=log)
         return await kind(self._members, request, n_pairs, self._limit_s(timeout))._open()
 
-    async def read(self, kind: type[AnyReader], start: int | Position, consumer: str | None,
-                   since_us: int, from_end: bool, to_seq: int, prefix: bytes | str,
-                   count: int | None, follow: bool, timeout: float | None) -> AnyReader:
+    async def read(self, kind: type[AnyReader], log: str, start: int | Position,
+                   consumer: str | None, since_us: int, from_end: bool, to_seq: int,
+                   prefix: bytes | str, count: int | None, follow: bool,
+                   timeout: float | None) -> AnyReader:
         at = _position(start)
         if sum(map(bool, (at.next_seq, consumer, since_us, from_end))) > 1:
             raise ReplogError("INVALID_ARGUMENT",
                               "only one of start, consumer, since_us and from_end can be set")
         request = pb.ReadRequest(
             from_seq=at.next_seq, cluster_id=at.cluster_id, consumer=consumer, since_us=since_us,
-            from_end=from_end, to_seq=to_seq, key_prefix=to_bytes(prefix), follow=follow)
+            from_end=from_end, to_seq=to_seq, key_prefix=to_bytes(prefix), follow=follow, log=log)
         return await kind(self._members, request, _checked_count("count", count),
                           self._limit_s(timeout), self._timeout_s)._open()
 
-    async def create_consumer(self, name: str, next_seq: int, hold: bool, hold_limit_bytes: int,
-                              timeout: float | None) -> Consumer:
-        request = pb.CreateConsumerRequest(consumer=pb.Consumer(
+    async def create_consumer(self, log: str, name: str, next_seq: int, hold: bool,
+                              hold_limit_bytes: int, timeout: float | None) -> Consumer:
+        request = pb.CreateConsumerRequest(log=log, consumer=pb.Consumer(
             name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes))
         reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
                                          self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
 
-    async def commit_position(self, name: str, position: int | Position, seek: bool,
+    async def commit_position(self, log: str, name: str, position: int | Position, seek: bool,
                               timeout: float | None) -> Consumer:
         at = _position(position)
         request = pb.CommitPositionRequest(name=name, next_seq=at.next_seq,
-                                           cluster_id=at.cluster_id, seek=seek)
+                                           cluster_id=at.cluster_id, seek=seek, log=log)
         reply = await self._members.call("CommitPosition", request, pb.CommitPositionReply,
                                          self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
 
-    async def list_consumers(self, timeout: float | None) -> list[Consumer]:
-        reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(),
+    async def list_consumers(self, log: str, timeout: float | None) -> list[Consumer]:
+        reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(log=log),
                                          pb.ListConsumersReply, self._limit_s(timeout))
         return [_consumer(consumer, consumer.lag) for consumer in reply.consumers]
 
-    async def delete_consumer(self, name: str, timeout: float | None) -> None:
-        await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name),
+    async def delete_consumer(self, log: str, name: str, timeout: float | None) -> None:
+        await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name, log=log),
                                  pb.DeleteConsumerReply, self._limit_s(timeout), writes=True)
+
+    async def truncate(self, log: str, upto: int, timeout: float | None) -> Truncation:
+        request = pb.TruncateRequest(upto=_checked_number("upto", upto, 1), log=log)
+        reply = await self._members.call("Truncate", request, pb.TruncateReply,
+                                         self._limit_s(timeout), writes=True)
+        holders = tuple(Holder(h.id, h.consumer, h.checkpoint_seq) for h in reply.held_by)
+        return Truncation(reply.requested, reply.first_seq, holders)
+
+    async def create_log(self, name: str, retain_ms: int, retain_bytes: int, no_kv: bool,
+                         timeout: float | None) -> LogInfo:
+        request = pb.CreateLogRequest(
+            log=checked_name(name), retain_ms=_checked_number("retain_ms", retain_ms),
+            retain_bytes=_checked_number("retain_bytes", retain_bytes), no_kv=no_kv)
+        reply = await self._members.call("CreateLog", request, pb.CreateLogReply,
+                                         self._limit_s(timeout), writes=True)
+        return _log_info(reply.info)
+
+    async def set_log(self, name: str, retain_ms: int | None, retain_bytes: int | None,
+                      timeout: float | None) -> LogInfo:
+        request = pb.SetLogRequest(log=checked_name(name))
+        if retain_ms is not None:
+            request.retain_ms = _checked_number("retain_ms", retain_ms)
+        if retain_bytes is not None:
+            request.retain_bytes = _checked_number("retain_bytes", retain_bytes)
+        reply = await self._members.call("SetLog", request, pb.SetLogReply, self._limit_s(timeout),
+                                         writes=True)
+        return _log_info(reply.info)
+
+    async def delete_log(self, name: str, force: bool, timeout: float | None) -> None:
+        """Sends the id of the log, so that a retry cannot delete a new log with the same name."""
+        query = pb.ListLogsRequest(prefix=checked_name(name), limit=1)
+        timeout_s = self._limit_s(timeout)
+        found = (await self._members.call("ListLogs", query, pb.ListLogsReply, timeout_s)).logs
+        if not found or found[0].name != name:
+            raise no_log_error(name)
+        request = pb.DeleteLogRequest(log=name, id=found[0].id, force=force)
+        try:
+            await self._members.call("DeleteLog", request, pb.DeleteLogReply, timeout_s,
+                                     writes=True)
+        except ReplogError as error:
+            if not (is_no_log(error) and error.outcome == "unknown"):
+                raise
+
+    async def logs(self, prefix: str, timeout: float | None) -> list[LogInfo]:
+        request = pb.ListLogsRequest(prefix="" if prefix == "" else checked_name(prefix, "prefix"))
+        found: list[LogInfo] = []
+        while True:
+            reply = await self._members.call("ListLogs", request, pb.ListLogsReply,
+                                             self._limit_s(timeout))
+            found += map(_log_info, reply.logs)
+            if not (reply.more and reply.logs):
+                return found
+            request.after = found[-1].name
 
     async def close(self) -> None:
         if self._members.owner.is_other():
@@ -157,6 +214,11 @@ class Core:
                 await self.deliver(may_wait=True)
         finally:
             await self.close()
+
+    async def leave_log(self, exception_type: type[BaseException] | None) -> None:
+        """Ends the `with` block of a handle."""
+        if exception_type is None and not self._members.owner.is_other():
+            await self.flush(None)
 
     async def deliver(self, may_wait: bool) -> None:
         """Completes the appends of a program that ends, or reports their loss on stderr."""
@@ -258,6 +320,21 @@ def _describe_loss(window: Window, lost: list[Append]) -> str:
             f"({cause}): call flush before the end, and check the futures")
 
 
+def checked_name(name: str, what: str = "the name of the log") -> str:
+    """Returns a valid name, or raises "INVALID_ARGUMENT"."""
+    if not (isinstance(name, str) and re.fullmatch(r"(?a)[\w.:/@+=#-]{1,128}", name)):
+        raise ReplogError("INVALID_ARGUMENT", f"{what} is {name!r:.200}: use 1 to 128 "
+                                              "letters, digits, and .-_:/@+=#")
+    return name
+
+
+def _checked_number(name: str, number: int, lowest: int = 0) -> int:
+    if isinstance(number, bool) or not (isinstance(number, int) and lowest <= number < 1 << 64):
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"{name} is {number!r}: use an integer from {lowest} to 2**64 - 1")
+    return number
+
+
 def _checked_s(timeout: float) -> float:
     if not 0 < timeout <= 1e6:
         raise ReplogError("INVALID_ARGUMENT",
@@ -280,6 +357,10 @@ def _position(at: int | Position) -> Position:
 
 def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
     return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag)
+
+
+def _log_info(info: pb.LogInfo) -> LogInfo:
+    return LogInfo(*(getattr(info, field.name) for field in dataclasses.fields(LogInfo)))
 
 
 _open_clients: dict[Core, None] = {}

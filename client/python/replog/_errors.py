@@ -14,6 +14,7 @@ REFUSALS: frozenset[Status] = frozenset({
     "INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED", "FAILED_PRECONDITION",
     "OUT_OF_RANGE", "UNIMPLEMENTED", "UNAUTHENTICATED",
 })
+NO_LOG = "there is no log"  # begins the text for a missing log, unlike that for a key or a consumer
 
 
 class ReplogError(Exception):
@@ -63,6 +64,16 @@ class SessionTakenOver(ReplogError):
 
 class TruncatedWarning(UserWarning):
     """A read with `since_us` may miss records, because the log begins at a later time."""
+
+
+def no_log_error(name: str) -> ReplogError:
+    """Returns the error for a named log that does not exist."""
+    return ReplogError("NOT_FOUND", f"{NO_LOG} {name}: create it with create_log")
+
+
+def is_no_log(error: ReplogError) -> bool:
+    """Returns true if a call has failed because its log does not exist."""
+    return error.status == "NOT_FOUND" and error.text.startswith(NO_LOG)
 
 
 def closed_error(outcome: Outcome = "not-applied") -> ReplogError:

@@ -17,7 +17,8 @@ import grpc  # type: ignore
 from google.protobuf.message import Message  # type: ignore
 
 from . import _endpoints, _tls
-from ._errors import REFUSALS, Outcome, ReplogError, closed_error
+from . import replog_pb2 as pb
+from ._errors import NO_LOG, REFUSALS, Outcome, ReplogError, closed_error
 from ._fork import Owner, never_free_in_child
 from ._io import Io, Requests, Rpc, RpcFailed
 from ._tls import Tls
@@ -31,6 +32,7 @@ NEAR_S = 0.025  # the next endpoint is tried after this time
 CHOICE_S = 1.0  # limit of the search for a near member
 SERVING = b"\x08\x01"  # a HealthCheckResponse
 FOREIGN = "the call is for cluster "  # begins the refusal of another cluster
+NO_LOGS = "no method /replog.v1.Logs/"  # begins the refusal of a member up to version 0.3
 CHANNEL_OPTIONS = (
     # A silent member is detected after two seconds.
     ("grpc.keepalive_time_ms", 1000),
@@ -70,6 +72,7 @@ class Call:
     member: _Member
     channel: Any  # gRPC closes a channel that has no references
     rpc: Rpc
+    is_named: bool  # it uses the service Logs
     outcome: str | None = None  # from the trailer of a member; a proxy sends none
     is_checked: bool = False  # its replies come from the client's cluster
 
@@ -150,10 +153,12 @@ class Members:
         return all(address in addresses for address in list(self._known))
 
     async def start(self, method: str, requests: bytes | Requests, forward: bool,
-                    timeout_s: float | None = None, avoid: Collection[str] = ()) -> Call:
+                    timeout_s: float | None = None, avoid: Collection[str] = (), *,
+                    is_named: bool) -> Call:
         """Starts a call, if possible at an address that is not in `avoid`.
 
-        Waits only to find a near member.
+        Waits only to find a near member. A request with the name of a log needs `is_named`: in the
+        service Log, version 0.1 would apply it to the default log.
         """
         if self._may_choose:
             self._may_choose, start = False, monotonic()
@@ -169,8 +174,9 @@ class Members:
             member = next((m for m in (self._current, *self._known.values())
                            if m.address not in avoid), self._current)
             channel = member.channel = member.channel or self._new_channel(member)
-            rpc = self._invoke(channel, method, requests, timeout_s, metadata)
-            call = Call(self, member, channel, rpc)
+            path = f"/replog.v1.{'Logs' if is_named else 'Log'}/{method}"
+            rpc = self._invoke(channel, path, requests, timeout_s, metadata)
+            call = Call(self, member, channel, rpc, is_named)
             self._calls.add(call)
             if self.closed.is_set():  # by a signal handler
                 self.io.close_channel(channel)
@@ -215,9 +221,9 @@ class Members:
                 return
         self.io.close_channel(channel)
 
-    def _invoke(self, channel: Any, method: str, *arguments: Any) -> Rpc:
+    def _invoke(self, channel: Any, path: str, *arguments: Any) -> Rpc:
         try:
-            return self.io.invoke(channel, f"/replog.v1.Log/{method}", *arguments)
+            return self.io.invoke(channel, path, *arguments)
         except ValueError:
             if self.closed.is_set():  # by a signal handler
                 raise closed_error() from None
@@ -259,10 +265,15 @@ class Members:
         text, trailers = f"{member.address}: {details}", failure.trailers
         is_from_member = any(key.startswith("replog-") for key in trailers)
         call.outcome = trailers.get("replog-outcome")
+        if call.is_named and status == "UNIMPLEMENTED" and not is_from_member:
+            text += "; named logs need version 0.4: upgrade all members"
+            if details.startswith(NO_LOGS):
+                call.outcome = "not-applied"
         # A status proves nothing: a proxy may have made it after a member has processed the call.
         outcome: Outcome = "not-applied" if call.outcome == "not-applied" else "unknown"
         if status == "NOT_FOUND":
             self.check_cluster(call, trailers.items())
+            text = details if details.startswith(NO_LOG) else text
         is_foreign = status == "FAILED_PRECONDITION" and details.startswith(FOREIGN)
         if is_foreign and self._may_be_elsewhere(member, details):
             status = "UNAVAILABLE"
@@ -309,8 +320,9 @@ class Members:
     async def ask(self, method: str, request: Message, timeout_s: float,
                   avoid: Collection[str] = ()) -> Call:
         """Starts a call that has one request."""
+        is_named = isinstance(request, pb.ListLogsRequest) or bool(getattr(request, "log", ""))
         return await self.start(method, request.SerializeToString(), self.forwards(), timeout_s,
-                                avoid)
+                                avoid, is_named=is_named)
 
     async def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
                    writes: bool = False) -> Reply:

@@ -8,7 +8,7 @@ from time import monotonic, time
 from typing import NamedTuple, Self
 
 from . import replog_pb2 as pb
-from ._errors import ReplogError, TruncatedWarning
+from ._errors import ReplogError, TruncatedWarning, is_no_log
 from ._features import filters_of
 from ._io import run
 from ._members import Members
@@ -39,7 +39,8 @@ class BaseReader:
     def __init__(self, members: Members, request: pb.ReadRequest, count: float, timeout_s: float,
                  commit_timeout_s: float) -> None:
         self._members, self._request = members, request
-        self._receiver = Receiver(members, "Read", request.follow and not request.to_seq)
+        self._receiver = Receiver(members, "Read", bool(request.log),
+                                  request.follow and not request.to_seq)
         self._timeout_s = timeout_s + (HEARTBEAT_S if request.follow else 0)
         self._commit_timeout_s = commit_timeout_s
         self._waited_s = 0.0  # since the last reply
@@ -58,7 +59,7 @@ class BaseReader:
     def position(self) -> Position:
         """The position after the last record that was returned or skipped.
 
-        Save it after a record with `ends_batch`, and pass it to `Client.read` to continue there.
+        Save it after a record with `ends_batch`, and pass it to `Log.read` to continue there.
         """
         return self._progress.position
 
@@ -158,7 +159,7 @@ class BaseReader:
             return request
         return pb.ReadRequest(from_seq=next_seq, cluster_id=request.cluster_id,
                               to_seq=request.to_seq, follow=request.follow,
-                              key_prefix=request.key_prefix)
+                              key_prefix=request.key_prefix, log=request.log)
 
     def _next_request(self) -> bytes:
         cluster = pb.ReadRequest(cluster_id=self._progress.received.cluster_id)
@@ -166,7 +167,7 @@ class BaseReader:
 
     def _ignored(self, first_reply: bytes | None) -> str:
         request = self._remainder()
-        if not (filters := filters_of(request)):
+        if request.log or not (filters := filters_of(request)):
             return ""
         if first_reply is None:  # no version replies to a from_seq at the end of the log
             is_supported = request.from_seq
@@ -181,7 +182,7 @@ class BaseReader:
             has_reply = await self._receiver.receive(self._next_request, self._accept, deadline,
                                                      self._ignored)
         except ReplogError as error:
-            if error.status == "NOT_FOUND":
+            if error.status == "NOT_FOUND" and not is_no_log(error):
                 error.status = "FAILED_PRECONDITION"  # as in the other client libraries
             raise
         except CancelledError:
@@ -234,7 +235,7 @@ class BaseReader:
             return
         request = pb.CommitPositionRequest(
             name=self._request.consumer, next_seq=position.next_seq, cluster_id=position.cluster_id,
-            consumer_as_of_seq=processed.consumer_as_of_seq)
+            consumer_as_of_seq=processed.consumer_as_of_seq, log=self._request.log)
         self._members.check()
         try:
             await self._members.call("CommitPosition", request, pb.CommitPositionReply,
@@ -252,7 +253,7 @@ class BaseReader:
 
 
 class Reader(BaseReader):
-    """An iterator over committed records, from `Client.read`. For one thread at a time.
+    """An iterator over committed records, from `Log.read`. For one thread at a time.
 
     Returns each record once and in order, also if members fail, and after a KeyboardInterrupt.
     Only a seek of its consumer makes it begin again. Other threads and signal handlers may call
@@ -260,6 +261,7 @@ class Reader(BaseReader):
 
         UNAVAILABLE, DEADLINE_EXCEEDED  no member replied in time; the reader stays usable
         OUT_OF_RANGE                    the position was truncated, or the consumer is lost
+        NOT_FOUND                       the named log does not exist
         FAILED_PRECONDITION             the position is of another cluster, or the consumer does
                                         not exist, or no member supports the filters
     """
@@ -294,7 +296,7 @@ class BaseScan:
     def __init__(self, members: Members, request: pb.ScanRequest, limit: float,
                  timeout_s: float) -> None:
         self._members, self._request, self._timeout_s = members, request, timeout_s
-        self._receiver = Receiver(members, "Scan")
+        self._receiver = Receiver(members, "Scan", bool(request.log))
         self._pairs: list[pb.GetReply] = []  # of the last reply
         self._n_returned = 0  # of these
         self._n_left = limit  # for later replies; version 0.3 ignores the limit
@@ -360,7 +362,7 @@ class BaseScan:
 
 
 class Scan(BaseScan):
-    """An iterator over the store as of one seq, from `Client.scan`. For one thread at a time.
+    """An iterator over the store as of one seq, from `Log.scan`. For one thread at a time.
 
     Iterating raises "UNAVAILABLE" if the member fails during the scan: start a new one. A member
     also ends a scan that is not read for a minute.

@@ -18,10 +18,12 @@ class Receiver:
     Another thread or a signal handler may call `close` at any time.
     """
 
-    def __init__(self, members: Members, method: str, is_endless: bool = False) -> None:
+    def __init__(self, members: Members, method: str, is_named: bool,
+                 is_endless: bool = False) -> None:
         self.failure: ReplogError | None = None  # of the last attempt, until a reply arrives
         self.ended = False
         self._members, self._method, self._is_endless = members, method, is_endless
+        self._is_named = is_named
         self._call: Call | None = None
         self._results = members.io.mailbox()
         self._is_fetching = False
@@ -90,7 +92,7 @@ class Receiver:
     async def _start(self, request: bytes) -> Call:
         self._results, self._is_fetching, self._is_first = self._members.io.mailbox(), False, True
         call = self._call = await self._members.start(self._method, request, True,
-                                                      avoid=self._tried)
+                                                      avoid=self._tried, is_named=self._is_named)
         if self.ended:
             call.cancel()
         return call

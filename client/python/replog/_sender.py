@@ -6,7 +6,8 @@ from math import inf
 from time import monotonic
 
 from . import replog_pb2 as pb
-from ._errors import REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTakenOver, closed_error
+from ._errors import (REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTakenOver,
+                      closed_error, is_no_log, no_log_error)
 from ._features import NO_SESSION, unsupported
 from ._io import Work
 from ._members import Call, Members, backoff_s
@@ -15,6 +16,7 @@ from ._window import Append, Window
 
 OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
+MAX_LOGS = 16384
 # Only the text distinguishes a message that is too large from a full disk.
 TOO_LARGE = re.compile(r", limit (\d+) \(max_message_bytes\)")
 HTTP_TOO_LARGE = re.compile(r"status\D{1,8}413\b")
@@ -30,6 +32,9 @@ class Sender:
 
     With `is_timed`, each append has a call of its own with its deadline. The member then reports
     whether a batch that is not on all members is committed.
+
+    A call uses the service Logs if its first append is for a named log, and then takes all appends.
+    A member without that service therefore fails only named appends.
     """
 
     def __init__(self, members: Members, window: Window, name: str | None, is_timed: bool) -> None:
@@ -49,6 +54,8 @@ class Sender:
         self._failures = 0
         self._refused_above_bytes = inf  # a larger append goes alone, to fail alone
         self._has_reply = False  # on the current call
+        self._is_named = False  # the current call uses the service Logs
+        self._answered_logs: set[str] = set()  # for unnumbered appends, on the current call
         self.worker = members.io.worker(self._run, "replog-sender")
 
     async def session(self, timeout_s: float) -> Session:
@@ -187,16 +194,22 @@ class Sender:
         else:
             await self._stream()
 
+    def _first_log_locked(self) -> str:
+        return str(self._window.appends[0].request.log) if self._window.appends else ""
+
     async def _start_stream(self) -> Call:
         forward, timeout_s = self._members.forwards(), None
         with self._changed:
             self._has_reply = False
+            self._is_named = bool(self._first_log_locked())
+            self._answered_logs.clear()
             if self._is_timed and self._window.appends:
                 first = self._window.appends[0]
                 first.is_timed = True
                 timeout_s = first.timeout_s if first.result else first.deadline - monotonic()
         return await self._members.start(
-            "AppendStream", partial(self._next_request, self._attempt, forward), forward, timeout_s)
+            "AppendStream", partial(self._next_request, self._attempt, forward), forward, timeout_s,
+            is_named=self._is_named)
 
     async def _stream(self) -> None:
         call = await self._start_stream()
@@ -210,7 +223,10 @@ class Sender:
                 self._call_ended_locked(None, None)
         except ReplogError as error:
             with self._changed:
+                n_appends = len(self._window.appends)
                 self._call_ended_locked(error, call.outcome)
+                if call.is_named and len(self._window.appends) < n_appends:
+                    return  # a pause for each refused append would delay those for other logs
             raise
         finally:
             call.cancel()
@@ -222,6 +238,10 @@ class Sender:
             return self._in_flight < len(appends)
         first, append = appends[0], appends[self._in_flight]
         if not (first.is_numbered and append.is_numbered):
+            # The refusal of one log ends the call, and would leave appends to others in doubt.
+            previous_log = appends[self._in_flight - 1].request.log
+            if previous_log != append.request.log and previous_log not in self._answered_logs:
+                return False
             # A member that does not lead proves only of the first one that it was not appended.
             return self._has_reply and not first.is_numbered and not append.is_numbered
         if max(first.size_bytes, append.size_bytes) > self._refused_above_bytes:
@@ -241,6 +261,9 @@ class Sender:
                 return None
             append = self._window.appends[self._in_flight]
             if append.is_timed != self._is_timed:  # the call has the deadline of another one
+                return None
+            if bool(append.request.log) != self._is_named and not (
+                    self._is_named and (self._in_flight or self._has_reply)):
                 return None
             if append.is_numbered:
                 if not (session := self._session) or self._taken_over:
@@ -262,11 +285,9 @@ class Sender:
         self._has_reply = True
         self._failures, self._window.last_failure = 0, None
         self._window.answered = monotonic()
-        if reply.failed_condition:
-            key = append.request.conditions[reply.failed_condition - 1].key
-            self._window.finish_locked(append, ConditionFailed(key, reply.actual_seq))
-        else:
-            self._window.finish_locked(append, Appended(reply.first_seq, reply.last_seq))
+        if not append.is_numbered and len(self._answered_logs) <= MAX_LOGS:
+            self._answered_logs.add(append.request.log)
+        self._window.finish_locked(append, _result_of(append.request, reply))
 
     def _find_rejected_locked(self, failure: ReplogError, trailer: str | None) -> Append | None:
         """Returns the append that a member has rejected on this call, if the failure proves it."""
@@ -280,6 +301,11 @@ class Sender:
 
     def _call_ended_locked(self, failure: ReplogError | None, trailer: str | None) -> None:
         sent = [append for append in self._window.appends if append.in_flight]
+        log = self._first_log_locked()
+        if failure and log and is_no_log(failure):
+            failure = no_log_error(log)  # the text of the member lacks the name
+        elif failure and failure.status == "UNIMPLEMENTED" and self._is_named and not (sent or log):
+            failure = None  # the named append of this call has expired
         if failure and sent and not sent[0].is_numbered:
             self._unnumbered_failed_locked(sent, failure, trailer)
         elif failure and sent and self._is_timed and failure.status == "DEADLINE_EXCEEDED":
@@ -313,6 +339,10 @@ class Sender:
                 self._window.fail_locked([append], failure)
 
     def _numbered_failed_locked(self, failure: ReplogError, trailer: str | None) -> None:
+        first = next(iter(self._window.appends), None)
+        if (self._is_named and failure.status == "UNAVAILABLE" and trailer == "not-applied"
+                and first and not first.in_doubt):
+            return  # with a doubt, the leader's refusal of one log would end the session
         rejected = self._find_rejected_locked(failure, trailer)
         is_lost = _is_lost(failure, trailer)
         is_taken = bool(rejected and failure.status == "ALREADY_EXISTS")
@@ -324,12 +354,13 @@ class Sender:
             append.in_doubt |= append.in_flight and append is not rejected and (
                 is_before or not is_gap)
             append.in_flight = False
-        first = next(iter(self._window.appends), None)
         if is_lost or is_taken:
             self._window.fail_locked([rejected] if rejected and is_taken else [], failure)
             self._give_up_session_locked(failure)
         elif rejected and (failure.status in REFUSALS or TOO_LARGE.search(failure.text)):
-            may_pass = self._name and failure.status in ("PERMISSION_DENIED", "UNAUTHENTICATED")
+            # Waiting for the right to one named log would block the others.
+            may_pass = self._name and (failure.status == "UNAUTHENTICATED" or (
+                failure.status == "PERMISSION_DENIED" and not rejected.request.log))
             self._refused_locked(failure, rejected, is_final=not may_pass)
         elif first and (failure.status in REFUSALS or failure.status == "UNKNOWN" and first.result):
             # A proxy may pass the next attempt, or never this append (HTTP 413).
@@ -360,6 +391,17 @@ class Sender:
         """Ends a named session. Opening it again would take the name back from the successor."""
         self._taken_over = self._open_refusal = SessionTakenOver(
             "FAILED_PRECONDITION", f"session {self._name} {why} ({cause.text})")
+
+
+def _result_of(request: pb.AppendRequest, reply: pb.AppendReply) -> Appended | ReplogError:
+    if reply.no_log:
+        return no_log_error(request.log)
+    if reply.no_kv:
+        return ReplogError("FAILED_PRECONDITION", f"log {request.log} was created with no_kv, and "
+                                                  "keeps no keys: use a condition without a key")
+    if reply.failed_condition:
+        return ConditionFailed(request.conditions[reply.failed_condition - 1].key, reply.actual_seq)
+    return Appended(reply.first_seq, reply.last_seq)
 
 
 def _is_lost(failure: ReplogError | None, trailer: str | None) -> bool:

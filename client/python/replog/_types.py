@@ -75,8 +75,8 @@ class Consumer:
         hold: True if truncation waits for it.
         hold_limit_bytes: The size of the log that it may hold back; 0: no limit.
         lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
-        lag: The number of seqs from `next_seq` up to the last put or delete. None except from
-            `list_consumers`; 0 from members before version 0.4.
+        lag: The number of seqs from `next_seq` up to the last put or delete; in a named log, the
+            number of its records. None except from `list_consumers`; 0 from members before 0.4.
     """
 
     name: str
@@ -85,3 +85,69 @@ class Consumer:
     hold_limit_bytes: int
     lost: bool
     lag: int | None = field(default=None, compare=False)
+
+
+@dataclass(frozen=True)
+class Holder:
+    """A member or a consumer for which truncation waits.
+
+    Attributes:
+        member: The id of the member; 0 for a consumer.
+        consumer: The name of the consumer; empty for a member.
+        checkpoint_seq: It needs no record up to this seq.
+    """
+
+    member: int
+    consumer: str
+    checkpoint_seq: int
+
+
+@dataclass(frozen=True)
+class Truncation:
+    """The progress of a truncation.
+
+    Attributes:
+        requested: The seq up to which records will be dropped.
+        first_seq: The log now has no record before this seq.
+        held_by: The members and consumers that still need some of these records.
+    """
+
+    requested: int
+    first_seq: int
+    held_by: tuple[Holder, ...]
+
+
+@dataclass(frozen=True)
+class LogInfo:
+    """The settings and the size of a named log.
+
+    Attributes:
+        id: The seq at which it was created. A later log with the same name has another id.
+        retain_ms: The age at which records are dropped; 0: no limit.
+        retain_bytes: Records are dropped when newer ones have this size; 0: no limit.
+        no_kv: True if it keeps no keys, so that `get`, `scan` and conditions with a key fail.
+        first_seq: It has no record before this seq.
+        last_seq: Of its last put or delete, which may have been dropped; 0: there was none.
+        records: The number of puts and deletes that it has.
+        bytes: Their size with headers, before compression.
+        appended_records: Since its creation, like `appended_bytes`.
+        records_per_s: In the last 5 to 10 seconds, like `bytes_per_s`.
+        consumers: The number of its consumers.
+        lag: The largest lag of its consumers that are not lost; 0 except from `Client.logs`.
+    """
+
+    name: str
+    id: int
+    retain_ms: int
+    retain_bytes: int
+    no_kv: bool
+    first_seq: int
+    last_seq: int
+    records: int
+    bytes: int
+    appended_records: int
+    appended_bytes: int
+    records_per_s: int
+    bytes_per_s: int
+    consumers: int
+    lag: int

@@ -11,13 +11,13 @@ from time import monotonic
 from typing import Self
 
 from ._batch import Ack, Condition, Write
-from ._core import Core
+from ._core import Core, checked_name
 from ._loop import Loop
 from ._reader import BaseReader, BaseScan
 from ._tls import Tls
-from ._types import Appended, Consumer, Pair, Position, Record, Session
+from ._types import Appended, Consumer, LogInfo, Pair, Position, Record, Session, Truncation
 
-__all__ = ["Client", "Reader", "Scan"]
+__all__ = ["Client", "Log", "Reader", "Scan"]
 
 
 class Reader(BaseReader):
@@ -72,18 +72,12 @@ class Scan(BaseScan):
         await self.close()
 
 
-class Client:
-    """Is like `replog.Client`. It belongs to the event loop that first uses it.
+class Log:
+    """Is like `replog.Log`."""
 
-    If that loop ends before the client is closed, incomplete appends are reported on stderr.
-    """
-
-    def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
-                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
-                 fixed_endpoints: bool = False, tls: Tls | None = None,
-                 token: str | None = None, cluster_id: int = 0) -> None:
-        self._core: Core = Core(Loop(lambda: self._core.abort()), endpoints, session_name, window,
-                                window_bytes, timeout, fixed_endpoints, tls, token, cluster_id)
+    def __init__(self, core: Core, name: str) -> None:
+        self._core: Core = core
+        self._log_name = name
 
     async def append(self, *writes: Write, conditions: Sequence[Condition] = (),
                      ack: Ack = "quorum", timeout: float | None = None) -> Appended:
@@ -99,53 +93,109 @@ class Client:
 
         Batches enter the log in the order of the calls. Cancelling the future does not stop one.
         """
-        future: asyncio.Future[Appended] = await self._core.submit(writes, conditions, ack, timeout)
+        future: asyncio.Future[Appended] = await self._core.submit(self._log_name, writes,
+                                                                   conditions, ack, timeout)
         return future
 
     async def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends have succeeded or failed."""
         await self._core.flush(timeout)
 
-    async def session(self, *, timeout: float | None = None) -> Session:
-        """Takes over `session_name` once, and returns the state in which its last owner left it."""
-        return await self._core.session(timeout)
-
     async def get(self, key: bytes | str, *, stale: bool = False,
                   timeout: float | None = None) -> Pair | None:
         """Returns the value of a key with its seq, or None if the key does not exist."""
-        return await self._core.get(key, stale, timeout)
+        return await self._core.get(self._log_name, key, stale, timeout)
 
     async def scan(self, prefix: bytes | str = b"", *, from_key: bytes | str = b"",
                    to_key: bytes | str = b"", limit: int | None = None, reverse: bool = False,
                    stale: bool = False, timeout: float | None = None) -> Scan:
         """Returns the pairs whose keys begin with `prefix`, in the order of the keys."""
-        return await self._core.scan(Scan, prefix, from_key, to_key, limit, reverse, stale, timeout)
+        return await self._core.scan(Scan, self._log_name, prefix, from_key, to_key, limit,
+                                     reverse, stale, timeout)
 
     async def read(self, start: int | Position = 0, *, consumer: str | None = None,
                    since_us: int = 0, from_end: bool = False, to_seq: int = 0,
                    prefix: bytes | str = b"", count: int | None = None, follow: bool = False,
                    timeout: float | None = None) -> Reader:
         """Returns a reader of the log. With `from_end`, it gets all records after this call."""
-        return await self._core.read(Reader, start, consumer, since_us, from_end, to_seq, prefix,
-                                     count, follow, timeout)
+        return await self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
+                                     to_seq, prefix, count, follow, timeout)
 
     async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                               hold_limit_bytes: int = 0, timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged."""
-        return await self._core.create_consumer(name, next_seq, hold, hold_limit_bytes, timeout)
+        return await self._core.create_consumer(self._log_name, name, next_seq, hold,
+                                                hold_limit_bytes, timeout)
 
     async def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                               timeout: float | None = None) -> Consumer:
         """Moves a consumer to its first unprocessed seq; backwards only with `seek`."""
-        return await self._core.commit_position(name, position, seek, timeout)
+        return await self._core.commit_position(self._log_name, name, position, seek, timeout)
 
     async def list_consumers(self, *, timeout: float | None = None) -> list[Consumer]:
         """Returns all consumers in the order of their names."""
-        return await self._core.list_consumers(timeout)
+        return await self._core.list_consumers(self._log_name, timeout)
 
     async def delete_consumer(self, name: str, *, timeout: float | None = None) -> None:
         """Deletes a consumer, so that it no longer holds back truncation."""
-        await self._core.delete_consumer(name, timeout)
+        await self._core.delete_consumer(self._log_name, name, timeout)
+
+    async def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
+        """Requests that the records up to and including the seq `upto` be dropped."""
+        return await self._core.truncate(self._log_name, upto, timeout)
+
+    async def close(self) -> None:
+        """Does nothing: a handle has no resources, and its client stays open.
+
+        An `async with` block that ends without an exception calls `flush`.
+        """
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        await self._core.leave_log(exception_type)
+
+
+class Client(Log):
+    """Is like `replog.Client`. It belongs to the event loop that first uses it.
+
+    If that loop ends before the client is closed, incomplete appends are reported on stderr.
+    """
+
+    def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
+                 window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
+                 fixed_endpoints: bool = False, tls: Tls | None = None,
+                 token: str | None = None, cluster_id: int = 0) -> None:
+        super().__init__(Core(Loop(lambda: self._core.abort()), endpoints, session_name, window,
+                              window_bytes, timeout, fixed_endpoints, tls, token, cluster_id), "")
+
+    async def session(self, *, timeout: float | None = None) -> Session:
+        """Takes over `session_name` once, and returns the state in which its last owner left it."""
+        return await self._core.session(timeout)
+
+    def log(self, name: str) -> Log:
+        """Returns a handle of a named log, without a call to the cluster."""
+        return Log(self._core, checked_name(name))
+
+    async def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
+                         no_kv: bool = False, timeout: float | None = None) -> LogInfo:
+        """Creates a named log, or returns the existing one if it has the same settings."""
+        return await self._core.create_log(name, retain_ms, retain_bytes, no_kv, timeout)
+
+    async def set_log(self, name: str, *, retain_ms: int | None = None,
+                      retain_bytes: int | None = None, timeout: float | None = None) -> LogInfo:
+        """Changes the retention of a named log. None keeps a limit, and 0 removes it."""
+        return await self._core.set_log(name, retain_ms, retain_bytes, timeout)
+
+    async def delete_log(self, name: str, *, force: bool = False,
+                         timeout: float | None = None) -> None:
+        """Deletes a named log with its records, keys and consumers."""
+        await self._core.delete_log(name, force, timeout)
+
+    async def logs(self, prefix: str = "", *, timeout: float | None = None) -> list[LogInfo]:
+        """Returns the named logs whose names begin with `prefix`, in the order of the names."""
+        return await self._core.logs(prefix, timeout)
 
     async def close(self) -> None:
         """Ends incomplete appends, reads and calls of other tasks with "CANCELLED".
@@ -153,9 +203,6 @@ class Client:
         An `async with` block that ends without an exception calls `flush` first.
         """
         await self._core.close()
-
-    async def __aenter__(self) -> Self:
-        return self
 
     async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         await self._core.leave(exception_type)
