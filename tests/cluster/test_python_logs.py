@@ -29,22 +29,13 @@ def test_a_refused_log_does_not_block_others(t: Test) -> None:
     denied = ("PERMISSION_DENIED", "not-applied")
     proxy.plan({**DENIED, "grpc": 14}, DENIED)
     equal(outcomes("foreign", "own", "-"), [denied, "ok", "ok"], "after a member that is no leader")
-    client.call("use", "own")
+    proxy.plan({**DENIED, "passes": 1, "after": 1})
+    equal(outcomes("own", "foreign", "own", ack="leader"), ["ok", denied, "ok"], "without numbers")
+    client.append(("put", b"end", b""))  # commits the appends before it
     client.call("open")
-    equal(len(client.rows("next", 10)), 1, "records")
+    equal([row[2] for row in client.rows("next", 10)], [b"quorum", b"leader", b"leader", b"end"],
+          "the records of the log")
 
     proxy.plan({"method": "AppendStream", "grpc": 14}, {**DENIED, "always": True})
     equal(outcomes("foreign"), [("PERMISSION_DENIED", "unknown")], "after an unknown outcome")
     equal(outcomes("own"), [("FAILED_PRECONDITION", "not-applied")], "in the ended session")
-
-
-def test_a_refused_log_leaves_no_append_with_ack_leader_in_doubt(t: Test) -> None:
-    c = t.cluster(1)
-    client = Driver(t, "python", c.endpoints)
-    logs = ("absent", "-", "-", "absent", "-", "-")  # a cluster without logs ends the stream
-    with paused(c.nodes):
-        for log in logs:
-            client.call("use", log)
-            client.call("submit", ("put", b"n", b""), ack="leader")
-    equal([result[:2] if len(result) > 2 else "ok" for result in client.results()],
-          ["ok" if log == "-" else ("NOT_FOUND", "not-applied") for log in logs], "results")
