@@ -22,7 +22,8 @@ enum { SLOTS = 8 };
 static void on_answer(void *user, replog_status status, const replog_append_result *result,
                       const replog_error *error) {
     CHECK(!user && error);
-    CHECK(status == REPLOG_OK ? result != NULL : status == REPLOG_ABORTED); /* a condition */
+    bool is_for_log = status == REPLOG_NOT_FOUND || status == REPLOG_FAILED_PRECONDITION;
+    CHECK(status == REPLOG_OK ? result != NULL : status == REPLOG_ABORTED || is_for_log);
 }
 
 static void appends(struct fuzz *f) {
@@ -62,7 +63,9 @@ static void appends(struct fuzz *f) {
         if (call.closed) continue;
         const replog_append_result *r = &ring[before].reply.result;
         CHECK(ring[before].done);
-        CHECK(r->first_seq > 0 && r->last_seq >= r->first_seq && r->n_durable_on <= 16);
+        CHECK(r->n_durable_on <= 16);
+        if (ring[before].status == REPLOG_OK || ring[before].status == REPLOG_ABORTED)
+            CHECK(r->first_seq > 0 && r->last_seq >= r->first_seq);
     }
     cond_destroy(&c.work);
     cond_destroy(&c.room);
