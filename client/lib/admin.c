@@ -15,20 +15,10 @@
 
 static const struct buffer no_fields;
 
-/* Releases a reply. Returns INTERNAL if `valid` is false, which means that the reply was
- * malformed. */
-static replog_status finish(const struct client_reply *reply, const char *method, bool valid,
-                            replog_error *err) {
-    blob_unref(reply->message);
-    if (valid) return REPLOG_OK;
-    return error_set(err, REPLOG_INTERNAL, "%s sent a malformed reply to %s", reply->address,
-                     method);
-}
-
-/* The same after a decoder that may need the heap, and sets errno if it fails. */
+/* Calls client_finish_reply after a decoder that may need the heap, and sets errno if it fails. */
 static replog_status finish_large(const struct client_reply *reply, const char *method, bool valid,
                                   replog_error *err) {
-    if (valid || errno != ENOMEM) return finish(reply, method, valid, err);
+    if (valid || errno != ENOMEM) return client_finish_reply(reply, method, valid, err);
     blob_unref(reply->message);
     return error_no_memory(err, "the reply");
 }
@@ -44,11 +34,17 @@ replog_status replog_get(replog_client *client, const void *key, size_t key_byte
     struct client_reply reply;
     struct get_reply got;
     get_encode_request(&request, &(struct get_request){{key, key_bytes}, stale});
-    replog_status status = client_unary(client, "Get", &request, timeout_ms, true, &reply, err);
+    replog_error why;
+    replog_status status = client_unary_in(client, client_log_of(client), "Get", &request,
+                                           timeout_ms, true, &reply, &why);
     buffer_free(&request);
+    /* For the caller, NOT_FOUND means that the key is missing. */
+    if (status && client_is_no_log(status, why.text))
+        status = why.status = REPLOG_FAILED_PRECONDITION;
+    if (status && err) *err = why;
     if (status) return status;
     if (!get_decode_reply(reply.message->data, reply.message->size_bytes, &got)) {
-        return finish(&reply, "Get", false, err);
+        return client_finish_reply(&reply, "Get", false, err);
     }
     void *copy = malloc(got.value.size_bytes + 1);
     if (copy) {
@@ -73,7 +69,7 @@ replog_status replog_checkpoint(replog_client *client, uint32_t timeout_ms, uint
     bool valid = checkpoint_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && seq) *seq = got.seq;
     if (valid && safe_seq) *safe_seq = got.safe_seq;
-    return finish(&reply, "Checkpoint", valid, err);
+    return client_finish_reply(&reply, "Checkpoint", valid, err);
 }
 
 replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t timeout_ms,
@@ -82,8 +78,8 @@ replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t tim
     struct client_reply reply;
     replog_truncate_result got;
     truncate_encode_request(&request, upto);
-    replog_status status =
-        client_unary(client, "Truncate", &request, timeout_ms, false, &reply, err);
+    replog_status status = client_unary_in(client, client_log_of(client), "Truncate", &request,
+                                           timeout_ms, false, &reply, err);
     buffer_free(&request);
     if (status) return status;
     bool valid = truncate_decode_reply(reply.message->data, reply.message->size_bytes, &got);
@@ -100,7 +96,7 @@ replog_status replog_init_cluster(replog_client *client, uint32_t timeout_ms, ui
     if (status) return status;
     bool valid = init_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && cluster_id) *cluster_id = got;
-    return finish(&reply, "InitCluster", valid, err);
+    return client_finish_reply(&reply, "InitCluster", valid, err);
 }
 
 replog_status replog_change_member(replog_client *client, const replog_change *change,
@@ -115,7 +111,7 @@ replog_status replog_change_member(replog_client *client, const replog_change *c
     if (status) return status;
     bool valid = change_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && config_seq) *config_seq = got;
-    return finish(&reply, "ChangeMember", valid, err);
+    return client_finish_reply(&reply, "ChangeMember", valid, err);
 }
 
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
@@ -155,30 +151,32 @@ replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint6
     struct client_reply reply;
     struct read_record record;
     read_encode_request(&request, &(struct read_request){.from_end = true});
-    replog_status status = client_unary(client, "Read", &request, timeout_ms, true, &reply, err);
+    replog_status status = client_unary_in(client, client_log_of(client), "Read", &request,
+                                           timeout_ms, true, &reply, err);
     buffer_free(&request);
     if (status) return status;
     struct read_reply got = {.at = pb_read(reply.message->data, reply.message->size_bytes)};
     while (read_decode_record(&got, &record)) continue;
     bool valid = !got.at.failed && got.next_seq > 0;
     if (valid) *seq = got.next_seq - 1;
-    return finish(&reply, "Read", valid, err);
+    return client_finish_reply(&reply, "Read", valid, err);
 }
 
 /* ---- Consumers */
 
 /* Sends a request whose reply is a consumer. */
-static replog_status change_consumer(replog_client *client, const char *method,
+static replog_status change_consumer(replog_client *client, const char *log, const char *method,
                                      struct buffer *request, uint32_t timeout_ms,
                                      replog_consumer *result, replog_error *err) {
     struct client_reply reply;
     replog_consumer got;
-    replog_status status = client_unary(client, method, request, timeout_ms, false, &reply, err);
+    replog_status status =
+        client_unary_in(client, log, method, request, timeout_ms, false, &reply, err);
     buffer_free(request);
     if (status) return status;
     bool valid = consumer_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && result) *result = got;
-    return finish(&reply, method, valid, err);
+    return client_finish_reply(&reply, method, valid, err);
 }
 
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,
@@ -186,13 +184,14 @@ replog_status replog_create_consumer(replog_client *client, const replog_consume
                                      replog_error *err) {
     struct buffer request = {0};
     create_consumer_encode_request(&request, wanted);
-    return change_consumer(client, "CreateConsumer", &request, timeout_ms, result, err);
+    return change_consumer(client, client_log_of(client), "CreateConsumer", &request, timeout_ms,
+                           result, err);
 }
 
 replog_status client_commit_position(replog_client *client, const struct client_position *p) {
     struct buffer request = {0};
     commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
-    return change_consumer(client, "CommitPosition", &request, 0, NULL, NULL);
+    return change_consumer(client, p->log, "CommitPosition", &request, 0, NULL, NULL);
 }
 
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
@@ -200,15 +199,17 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
                                      replog_error *err) {
     struct buffer request = {0};
     commit_position_encode_request(&request, name, next_seq, seek, (struct position_origin){0});
-    return change_consumer(client, "CommitPosition", &request, timeout_ms, result, err);
+    return change_consumer(client, client_log_of(client), "CommitPosition", &request, timeout_ms,
+                           result, err);
 }
 
 /* Makes a call whose reply has no fields. */
-static replog_status call_for_nothing(replog_client *client, const char *method,
+static replog_status call_for_nothing(replog_client *client, const char *log, const char *method,
                                       struct buffer *request, uint32_t timeout_ms,
                                       replog_error *err) {
     struct client_reply reply;
-    replog_status status = client_unary(client, method, request, timeout_ms, false, &reply, err);
+    replog_status status =
+        client_unary_in(client, log, method, request, timeout_ms, false, &reply, err);
     buffer_free(request);
     if (!status) blob_unref(reply.message);
     return status;
@@ -218,25 +219,29 @@ replog_status replog_move_leader(replog_client *client, uint64_t id, uint32_t ti
                                  replog_error *err) {
     struct buffer request = {0};
     move_leader_encode_request(&request, id);
-    return call_for_nothing(client, "Admin/MoveLeader", &request, timeout_ms, err);
+    return call_for_nothing(client, "", "Admin/MoveLeader", &request, timeout_ms, err);
 }
 
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err) {
     struct buffer request = {0};
     delete_consumer_encode_request(&request, name);
-    return call_for_nothing(client, "DeleteConsumer", &request, timeout_ms, err);
+    return call_for_nothing(client, client_log_of(client), "DeleteConsumer", &request, timeout_ms,
+                            err);
 }
 
 typedef bool next_item(struct pb_reader *at, void *item);
 
 /* Makes a call that lists consumers or sessions. The caller frees *items with free(). */
-static replog_status list_all(replog_client *client, const char *method, next_item *next,
-                              size_t item_bytes, uint32_t timeout_ms, void **items, size_t *n,
-                              replog_error *err) {
+static replog_status list_all(replog_client *client, const char *log, const char *method,
+                              next_item *next, size_t item_bytes, uint32_t timeout_ms, void **items,
+                              size_t *n, replog_error *err) {
     struct client_reply reply;
     size_t n_items = 0, capacity = 16;
-    replog_status status = client_unary(client, method, &no_fields, timeout_ms, true, &reply, err);
+    struct buffer request = {0};
+    replog_status status =
+        client_unary_in(client, log, method, &request, timeout_ms, true, &reply, err);
+    buffer_free(&request);
     if (status) return status;
     struct pb_reader at = pb_read(reply.message->data, reply.message->size_bytes);
     uint8_t *list = malloc(capacity * item_bytes); /* always has room for one more */
@@ -247,7 +252,7 @@ static replog_status list_all(replog_client *client, const char *method, next_it
         if (!larger) free(list);
         list = larger;
     }
-    status = finish(&reply, method, !at.failed, err);
+    status = client_finish_reply(&reply, method, !at.failed, err);
     if (!status && !list) status = error_no_memory(err, "the list");
     if (status) {
         free(list);
@@ -266,8 +271,9 @@ replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_m
                                        replog_consumer_v2 **consumers, size_t *n,
                                        replog_error *err) {
     void *items;
-    replog_status status = list_all(client, "ListConsumers", next_consumer_v2,
-                                    sizeof(replog_consumer_v2), timeout_ms, &items, n, err);
+    replog_status status =
+        list_all(client, client_log_of(client), "ListConsumers", next_consumer_v2,
+                 sizeof(replog_consumer_v2), timeout_ms, &items, n, err);
     if (!status) *consumers = items;
     return status;
 }
@@ -282,8 +288,8 @@ static bool next_consumer(struct pb_reader *at, void *item) {
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err) {
     void *items;
-    replog_status status = list_all(client, "ListConsumers", next_consumer, sizeof(replog_consumer),
-                                    timeout_ms, &items, n, err);
+    replog_status status = list_all(client, client_log_of(client), "ListConsumers", next_consumer,
+                                    sizeof(replog_consumer), timeout_ms, &items, n, err);
     if (!status) *consumers = items;
     return status;
 }
@@ -297,8 +303,8 @@ static bool next_session(struct pb_reader *at, void *item) {
 replog_status replog_list_sessions(replog_client *client, uint32_t timeout_ms,
                                    replog_session **sessions, size_t *n, replog_error *err) {
     void *items;
-    replog_status status = list_all(client, "ListSessions", next_session, sizeof(replog_session),
-                                    timeout_ms, &items, n, err);
+    replog_status status = list_all(client, "", "ListSessions", next_session,
+                                    sizeof(replog_session), timeout_ms, &items, n, err);
     if (!status) *sessions = items;
     return status;
 }
@@ -308,5 +314,5 @@ replog_status replog_delete_session(replog_client *client, const char *name, uin
     struct buffer request = {0};
     struct slice bytes = {(const uint8_t *)name, strlen(name)};
     close_session_encode_request(&request, &(struct close_session_request){.name = bytes});
-    return call_for_nothing(client, "CloseSession", &request, timeout_ms, err);
+    return call_for_nothing(client, "", "CloseSession", &request, timeout_ms, err);
 }

@@ -1,9 +1,11 @@
 /* A batch holds its records as the `records` fields of an AppendRequest, so that they are encoded
  * only once. To send them, the client writes a short header before them. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "wire/request.h"
 
 struct replog_batch {
     struct buffer bytes;
@@ -91,15 +93,20 @@ replog_status replog_batch_delete(replog_batch *batch, const void *key, size_t k
     return add(batch, REPLOG_OP_DELETE, key, key_bytes, NULL, 0, err);
 }
 
-struct blob *client_batch_encode(const replog_batch *batch, const replog_append_options *o) {
-    if (!o || o->n_conditions == 0) return blob_copy(batch->bytes.data, batch->bytes.size_bytes);
-    struct buffer all = {0};
-    buffer_append(&all, batch->bytes.data, batch->bytes.size_bytes);
-    for (uint32_t i = 0; i < o->n_conditions; i++)
-        append_encode_condition(&all,
+struct blob *client_batch_encode(const replog_batch *batch, const char *log,
+                                 const replog_append_options *o) {
+    const struct buffer *records = &batch->bytes;
+    uint32_t n_conditions = o ? o->n_conditions : 0;
+    if (!*log && n_conditions == 0) return blob_copy(records->data, records->size_bytes);
+    struct buffer rest = {0};
+    request_encode_log(&rest, slice_of_text(log));
+    for (uint32_t i = 0; i < n_conditions; i++)
+        append_encode_condition(&rest,
                                 (struct slice){o->conditions[i].key, o->conditions[i].key_bytes},
                                 o->conditions[i].seq);
-    struct blob *blob = all.failed ? NULL : blob_copy(all.data, all.size_bytes);
-    buffer_free(&all);
+    struct blob *blob = rest.failed ? NULL : blob_new(records->size_bytes + rest.size_bytes);
+    if (blob && records->size_bytes) memcpy(blob->data, records->data, records->size_bytes);
+    if (blob) memcpy(blob->data + records->size_bytes, rest.data, rest.size_bytes);
+    buffer_free(&rest);
     return blob;
 }

@@ -6,6 +6,7 @@
 #include "client/lib/client_impl.h"
 #include "client/lib/probe.h"
 #include "rpc/tls.h"
+#include "wire/request.h"
 
 static void unref_locked(struct client_call *call) {
     if (--call->refs) return;
@@ -217,9 +218,10 @@ static replog_status explain_locked(const replog_client *c, const struct client_
                      has_failed ? c->last_failure : asked);
 }
 
-replog_status client_unary(replog_client *c, const char *method, const struct buffer *request,
+replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
                            uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
                            replog_error *err) {
+    replog_client *c = client_of(client);
     if (client_is_inherited(c)) return client_inherited_error(c, err);
     if (request->failed) {
         return error_no_memory(err, "a call");
@@ -253,6 +255,7 @@ replog_status client_unary(replog_client *c, const char *method, const struct bu
         bool again = retry_at_locked(c, call, anywhere, &backoff, &redirects, &at);
         if (!again && call->status) {
             status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, is_in_doubt, err);
+            reply->is_in_doubt = is_in_doubt;
         } else if (!again) {
             c->endpoints[call->endpoint].down_since_ms = 0;
             status = take_reply(call, reply, err);
@@ -264,4 +267,23 @@ replog_status client_unary(replog_client *c, const char *method, const struct bu
     client_leave_locked(c);
     mutex_unlock(&c->mu);
     return status;
+}
+
+replog_status client_unary_in(replog_client *client, const char *log, const char *method,
+                              struct buffer *request, uint32_t timeout_ms, bool anywhere,
+                              struct client_reply *reply, replog_error *err) {
+    if (!*log) return client_unary(client, method, request, timeout_ms, anywhere, reply, err);
+    char path[48];
+    snprintf(path, sizeof path, "Logs/%s", method);
+    request_encode_log(request, slice_of_text(log));
+    replog_status status = client_unary(client, path, request, timeout_ms, anywhere, reply, err);
+    return status && err ? client_explain_log(err, slice_of_text(log), status, err->text) : status;
+}
+
+replog_status client_finish_reply(const struct client_reply *reply, const char *method, bool valid,
+                                  replog_error *err) {
+    blob_unref(reply->message);
+    if (valid) return REPLOG_OK;
+    return error_set(err, REPLOG_INTERNAL, "%s sent a malformed reply to %s", reply->address,
+                     method);
 }

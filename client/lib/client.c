@@ -99,17 +99,23 @@ static replog_status set_credentials(replog_client *c, const replog_client_optio
     return rpc_tls_open(&options, &c->tls, err);
 }
 
+static void unref(replog_client *c) {
+    if (atomic_fetch_sub(&c->refs, 1) > 1) return;
+    cond_destroy(&c->work);
+    cond_destroy(&c->room);
+    cond_destroy(&c->changed);
+    mutex_destroy(&c->mu);
+    free(c);
+}
+
+/* Frees all but the lock and the flags, which remaining handles need to return CANCELLED. */
 static void destroy(replog_client *c) {
     for (int i = 0; i < c->n_endpoints; i++) rpc_channel_close(c->endpoints[i].channel);
     rpc_tls_close(c->tls);
     free(c->token);
     for (int i = 0; i < 2; i++) free(c->lanes[i].ring);
     buffer_free(&c->header);
-    cond_destroy(&c->work);
-    cond_destroy(&c->room);
-    cond_destroy(&c->changed);
-    mutex_destroy(&c->mu);
-    free(c);
+    unref(c);
 }
 
 replog_status replog_client_open(const char *endpoints, const replog_client_options *options,
@@ -134,6 +140,7 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
                          "session_name and no_session exclude each other");
     replog_client *c = calloc(1, sizeof *c);
     if (!c) return error_no_memory(err, "a client");
+    c->refs = 1;
     c->pid = getpid();
     c->generation = thread_generation();
     mutex_init(&c->mu);
@@ -167,8 +174,14 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
     return REPLOG_OK;
 }
 
-void replog_client_close(replog_client *c) {
-    if (!c || client_keep_inherited(c, c)) return;
+void replog_client_close(replog_client *client) {
+    replog_client *c = client ? client_of(client) : NULL;
+    if (!c || client_keep_inherited(c, client)) return;
+    if (client != c) {
+        free(client);
+        unref(c);
+        return;
+    }
     mutex_lock(&c->mu);
     c->stopping = true;
     cond_broadcast(&c->work);
@@ -273,9 +286,11 @@ static replog_status push_locked(replog_client *c, const struct client_append *m
 
 /* Queues an append. Must be called without the lock. Returns with the lock held if it returns OK
  * and model->wait is set. */
-static replog_status submit(replog_client *c, const replog_batch *batch,
+static replog_status submit(replog_client *client, const replog_batch *batch,
                             const replog_append_options *o, struct client_append *model,
                             replog_error *err) {
+    replog_client *c = client_of(client);
+    const char *log = client_log_of(client);
     if (client_is_inherited(c)) return client_inherited_error(c, err);
     replog_status status = check_append(batch, o, err);
     if (status) return status;
@@ -284,8 +299,9 @@ static replog_status submit(replog_client *c, const replog_batch *batch,
     model->is_patient = !c->has_timeout && !(o && o->timeout_ms);
     model->ack = o ? o->ack : REPLOG_ACK_QUORUM;
     model->batch = !(o && o->single);
-    model->has_conditions = o && o->n_conditions > 0;
-    model->records = client_batch_encode(batch, o);
+    model->has_log = *log;
+    model->has_conditions = o && o->n_conditions > 0 && !*log;
+    model->records = client_batch_encode(batch, log, o);
     if (!model->records) {
         return error_no_memory(err, "an append");
     }
@@ -320,15 +336,16 @@ replog_status replog_append_async(replog_client *client, const replog_batch *bat
 replog_status replog_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, replog_append_result *result,
                             replog_error *err) {
+    replog_client *c = client_of(client);
     struct client_wait wait = {.done = false};
     struct client_append model = {.wait = &wait};
     cond_init(&wait.cond);
     replog_status status = not_queued(submit(client, batch, options, &model, err), err);
     if (!status) {
         /* The wait ends at the deadline or earlier, because the worker fails expired appends. */
-        while (!wait.done) cond_wait(&wait.cond, &client->mu);
-        client_leave_locked(client);
-        mutex_unlock(&client->mu);
+        while (!wait.done) cond_wait(&wait.cond, &c->mu);
+        client_leave_locked(c);
+        mutex_unlock(&c->mu);
         status = wait.status;
         if (status && err) *err = wait.error;
         if (!status && result) *result = wait.result;
@@ -349,8 +366,9 @@ replog_status client_fenced_locked(const replog_client *c, replog_error *err) {
         c->session_name);
 }
 
-replog_status replog_get_session(replog_client *c, uint32_t timeout_ms, replog_session *session,
-                                 replog_error *err) {
+replog_status replog_get_session(replog_client *client, uint32_t timeout_ms,
+                                 replog_session *session, replog_error *err) {
+    replog_client *c = client_of(client);
     const struct client_lane *lane = &c->lanes[0];
     uint64_t deadline_ms = clock_mono_ms() + (timeout_ms ? timeout_ms : c->timeout_ms);
     bool in_time = true;
@@ -385,7 +403,8 @@ replog_status replog_get_session(replog_client *c, uint32_t timeout_ms, replog_s
     return status;
 }
 
-replog_status replog_flush(replog_client *c, uint32_t timeout_ms, replog_error *err) {
+replog_status replog_flush(replog_client *client, uint32_t timeout_ms, replog_error *err) {
+    replog_client *c = client_of(client);
     if (client_is_inherited(c)) return client_inherited_error(c, err);
     uint32_t limit_ms = timeout_ms ? timeout_ms : c->timeout_ms;
     uint64_t deadline = clock_mono_ms() + limit_ms;

@@ -21,10 +21,14 @@
  * Numbers: an append of a session gets its number when it is sent. If the call ends without a
  * definite result, the append may be in the log (outcome_unknown). It then keeps its position and
  * number until the outcome is known, even if its caller has already received DEADLINE_EXCEEDED. In
- * a lane, such appends always come before all other numbered ones. */
+ * a lane, such appends always come before all other numbered ones.
+ *
+ * Handles: the `replog_client *` of a public function may point to a mere client_scope. Use
+ * client_of and client_log_of, or pass it to a function that accepts a handle. */
 #ifndef CLIENT_LIB_CLIENT_IMPL_H
 #define CLIENT_LIB_CLIENT_IMPL_H
 
+#include <stdatomic.h>
 #include <sys/types.h>
 
 #include "base/address.h"
@@ -120,6 +124,8 @@ struct client_call {
     bool forwards;                /* members may forward it to the leader */
     bool is_checked;              /* its replies come from the client's cluster */
     bool is_used;                 /* an append was sent */
+    bool is_of_logs;              /* it appends through the service Logs */
+    bool is_answered;             /* an append of the stream has its reply */
     bool closed;
     struct blob *reply; /* the last message, except for CALL_STREAM */
     bool no_memory;     /* a reply was dropped for lack of memory */
@@ -175,7 +181,9 @@ struct client_append {
     replog_status status;
     replog_outcome outcome; /* if it failed */
     uint64_t actual_seq;    /* if a condition did not hold */
-    bool batch, has_conditions;
+    bool batch;
+    bool has_conditions;  /* for the default log, so that it needs the feature level */
+    bool has_log;         /* `records` includes the name of a log */
     bool is_patient;      /* no timeout was set: it starts again with each reply of the lane */
     bool numbered;        /* belongs to the session: may be repeated */
     bool done;            /* `status`, and `reply` or `text`, are set */
@@ -213,6 +221,7 @@ struct client_lane {
 struct client_position {
     struct client_position *next;
     char name[REPLOG_MAX_NAME_BYTES + 1];
+    const char *log; /* owned by the reader; empty: the default log */
     uint64_t next_seq, sent_seq, confirmed_seq;
     struct position_origin origin; /* of next_seq */
     uint64_t due_ms;               /* not sent before this time */
@@ -221,9 +230,17 @@ struct client_position {
     char text[200];
 };
 
+/* The beginning of a client, and all of a handle. Constant. */
+struct client_scope {
+    replog_client *owner;                /* NULL: this is the client itself */
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
+};
+
 struct replog_client {
-    pid_t pid;           /* of the process that opened it; constant */
-    unsigned generation; /* thread_generation() of that process; constant */
+    struct client_scope scope; /* must be the first field */
+    atomic_uint refs;          /* one until it is closed, and one for each handle */
+    pid_t pid;                 /* of the process that opened it; constant */
+    unsigned generation;       /* thread_generation() of that process; constant */
     struct mutex mu;
     struct cond work;    /* wakes the worker */
     struct cond room;    /* there is space in the window */
@@ -269,7 +286,8 @@ struct replog_client {
     bool has_given_up;                            /* the cause is a refused append, no takeover */
     bool wants_session;                           /* open a session even if there is no append */
     bool halts_at_failure, is_halted;             /* see halt.h */
-    bool has_level;           /* all members support conditions and names; see features.h */
+    bool has_level; /* all members support conditions and names; see features.h */
+    bool has_logs;  /* a stream has answered a named append, so all members have the service Logs */
     replog_error unsupported; /* why that was not proved, after a reply of an older cluster */
     struct client_position *positions;
     const struct client_position
@@ -284,6 +302,28 @@ struct replog_client {
     struct buffer header;         /* of the AppendRequest that is being sent */
 };
 
+/* ---- handle.c */
+
+/* Returns the client of a handle, or the client itself. */
+static inline replog_client *client_of(replog_client *handle) {
+    const struct client_scope *scope = (const void *)handle;
+    return scope->owner ? scope->owner : handle;
+}
+/* Returns the name of the log of a handle or a client; "" for the default log. */
+static inline const char *client_log_of(const replog_client *handle) {
+    return ((const struct client_scope *)(const void *)handle)->log;
+}
+/* Returns INVALID_ARGUMENT unless a log may have that name. */
+replog_status client_check_log_name(const char *name, replog_error *err);
+/* Returns an error if the client was inherited or closed. Must be called without the lock. */
+replog_status client_check_open(replog_client *c, replog_error *err);
+/* Returns true if a call has failed because its log does not exist, and not a key or a consumer. */
+bool client_is_no_log(replog_status status, const char *text);
+/* Returns the status of a failed call of the service Logs. Adds the name of a missing log, or the
+ * advice for an older member, to its text. */
+replog_status client_explain_log(replog_error *err, struct slice log, replog_status status,
+                                 const char *text);
+
 /* ---- inherited.c: each public function checks for a fork() before it takes the lock */
 
 static inline bool client_is_inherited(const replog_client *c) {
@@ -291,7 +331,7 @@ static inline bool client_is_inherited(const replog_client *c) {
 }
 /* Returns FAILED_PRECONDITION, with a text for a client that was inherited. */
 replog_status client_inherited_error(const replog_client *c, replog_error *err);
-/* Returns true if the client was inherited. `handle`, which is the client, a reader or a scan, must
+/* Returns true if the client was inherited. `handle`, which is the client or belongs to it, must
  * then not be freed. It is kept in a list, so that leak checkers find it. */
 bool client_keep_inherited(const replog_client *c, void *handle);
 
@@ -373,19 +413,30 @@ struct client_reply {
     struct blob *message; /* one reference, which the caller must release */
     const char *address;  /* address of the member that sent the reply; valid as long as the
                              client */
+    bool is_in_doubt;     /* set after an error: an earlier attempt may have taken effect */
 };
 /* Makes a unary call on a thread of the application, and retries it until the deadline. `anywhere`:
- * any member can process the call, not only the leader. */
-replog_status client_unary(replog_client *c, const char *method, const struct buffer *request,
+ * any member can process the call, not only the leader. Accepts a handle, and ignores its log. */
+replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
                            uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
                            replog_error *err);
+/* Does the same for a method that concerns `log`; "" is the default log. Adds the name to the
+ * request, and chooses the service. */
+replog_status client_unary_in(replog_client *client, const char *log, const char *method,
+                              struct buffer *request, uint32_t timeout_ms, bool anywhere,
+                              struct client_reply *reply, replog_error *err);
+/* Releases a reply. Returns INTERNAL if `valid` is false, which means that the reply was
+ * malformed. */
+replog_status client_finish_reply(const struct client_reply *reply, const char *method, bool valid,
+                                  replog_error *err);
 /* Decrements `callers`. Called when a thread of the application leaves the library. */
 void client_leave_locked(replog_client *c);
 
 /* ---- position.c */
 
 /* Adds the position of a reader to those that the worker sends. */
-void client_position_begin(replog_client *c, struct client_position *p, const char *name);
+void client_position_begin(replog_client *c, struct client_position *p, const char *log,
+                           const char *name);
 /* Notes a new position. */
 void client_position_commit(replog_client *c, struct client_position *p, uint64_t next_seq,
                             struct position_origin origin);
@@ -407,9 +458,10 @@ void client_positions_stop_locked(replog_client *c);
 
 /* ---- batch.c */
 
-/* Returns the encoded records, with the conditions of the options (may be NULL). Returns NULL if
- * out of memory. */
-struct blob *client_batch_encode(const replog_batch *batch, const replog_append_options *options);
+/* Returns the encoded records, with the name of the log ("": none) and the conditions of the
+ * options (may be NULL). Returns NULL if out of memory. */
+struct blob *client_batch_encode(const replog_batch *batch, const char *log,
+                                 const replog_append_options *options);
 
 /* ---- lane.c: the queue of appends, independent of how they are sent */
 

@@ -41,7 +41,8 @@ bool client_is_foreign(replog_status status, const char *text) {
            strncmp(text, start, sizeof start - 1) == 0;
 }
 
-uint64_t replog_client_cluster_id(replog_client *c) {
+uint64_t replog_client_cluster_id(replog_client *client) {
+    replog_client *c = client_of(client);
     if (client_is_inherited(c)) return 0;
     mutex_lock(&c->mu);
     uint64_t cluster_id = c->cluster_id;

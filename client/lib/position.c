@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 #include "wire/consumer.h"
+#include "wire/request.h"
 
 enum {
     COMMIT_EVERY_MS = 1000,
@@ -41,14 +42,16 @@ static void start_locked(replog_client *c, struct client_position *p, uint64_t n
     struct buffer request = {0};
     int endpoint = client_endpoint_pick_locked(c);
     commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
+    request_encode_log(&request, slice_of_text(p->log));
+    const char *method = *p->log ? "Logs/CommitPosition" : "CommitPosition";
     p->sent_seq = p->next_seq;
     p->due_ms = now_ms + COMMIT_EVERY_MS;
     c->busy_position = p;
     mutex_unlock(&c->mu);
-    struct client_call *call =
-        request.failed ? NULL
-                       : client_call_start(c, NULL, CALL_COMMIT, endpoint, "CommitPosition",
-                                           COMMIT_TIMEOUT_MS, &request);
+    struct client_call *call = request.failed
+                                   ? NULL
+                                   : client_call_start(c, NULL, CALL_COMMIT, endpoint, method,
+                                                       COMMIT_TIMEOUT_MS, &request);
     buffer_free(&request);
     mutex_lock(&c->mu);
     p->call = call;
@@ -91,9 +94,11 @@ void client_positions_stop_locked(replog_client *c) {
     }
 }
 
-void client_position_begin(replog_client *c, struct client_position *p, const char *name) {
+void client_position_begin(replog_client *c, struct client_position *p, const char *log,
+                           const char *name) {
     mutex_lock(&c->mu);
     snprintf(p->name, sizeof p->name, "%s", name);
+    p->log = log;
     p->next = c->positions;
     c->positions = p;
     mutex_unlock(&c->mu);

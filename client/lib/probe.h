@@ -1,4 +1,4 @@
-/* probe.h: for commands that ask each member on its own. Not a public interface. */
+/* probe.h: further functions for the command line. Not a public interface. */
 #ifndef CLIENT_LIB_PROBE_H
 #define CLIENT_LIB_PROBE_H
 
@@ -8,6 +8,9 @@ enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
 
 /* Makes unary calls fail at once if they reach no member. Call it before the first call. */
 void client_skip_refusing(replog_client *c);
+/* Makes the client itself work like a handle of that log. The name must be valid. Call it before
+ * the first call. */
+void client_use_log(replog_client *c, const char *name);
 /* Does the same as replog_get_status, but returns all fields of the reply. */
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
                                 struct status_reply *status, replog_error *err);

@@ -119,13 +119,14 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
     static const replog_read_options_v2 none;
     if (!options) options = &none;
     const replog_read_options *o = &options->base;
-    if (client_is_inherited(client)) return client_inherited_error(client, err);
-    replog_status status = check_options(o, err);
+    replog_client *c = client_of(client);
+    replog_status status = client_check_open(c, err);
+    if (!status) status = check_options(o, err);
     if (status) return status;
     replog_reader *r = calloc(1, sizeof *r);
     if (!r) return error_no_memory(err, "a reader");
     client_receiver_init(&r->receiver, client,
-                         &(struct receiver_options){.path = "/replog.v1.Log/Read",
+                         &(struct receiver_options){.method = "Read",
                                                     .function = "replog_reader_next",
                                                     .item = "record",
                                                     .put_request = put_request,
@@ -138,7 +139,7 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
     r->seeks_time = o->since_us;
     r->records.next_seq = o->from_seq;
     r->records.to_seq = o->to_seq;
-    r->records.has_all = o->markers && !o->key_prefix_bytes && !o->since_us;
+    r->records.has_all = o->markers && !o->key_prefix_bytes && !o->since_us && !r->receiver.log[0];
     if (o->key_prefix_bytes) buffer_append(&r->key_prefix, o->key_prefix, o->key_prefix_bytes);
     r->options.key_prefix = NULL;
     if (r->key_prefix.failed) {
@@ -146,9 +147,9 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
         return error_no_memory(err, "a reader");
     }
     if (o->only_endpoint) {
-        mutex_lock(&client->mu);
-        r->receiver.only = client_endpoint_find_locked(client, o->only_endpoint);
-        mutex_unlock(&client->mu);
+        mutex_lock(&c->mu);
+        r->receiver.only = client_endpoint_find_locked(c, o->only_endpoint);
+        mutex_unlock(&c->mu);
         r->options.only_endpoint = NULL;
         if (r->receiver.only < 0) {
             replog_reader_close(r);
@@ -157,7 +158,7 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
                              CLIENT_MAX_KNOWN);
         }
     }
-    if (o->consumer) client_position_begin(client, &r->position, o->consumer);
+    if (o->consumer) client_position_begin(c, &r->position, r->receiver.log, o->consumer);
     r->processed_seq = 1; /* there is nothing to process yet */
     r->options.consumer = NULL;
     if (o->from_end) find_end(r);

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "client/lib/features.h"
 #include "rpc/tls.h"
+#include "wire/request.h"
 
 enum {
     QUEUE_HIGH_BYTES = 2 * 1024 * 1024, /* the call is paused above this size */
@@ -114,6 +115,9 @@ static void start_locked(struct client_receiver *r) {
     struct receiver_call *call = calloc(1, sizeof *call);
     struct buffer message = {0};
     r->options.put_request(r->options.user, &message);
+    request_encode_log(&message, slice_of_text(r->log));
+    char path[48];
+    snprintf(path, sizeof path, "/replog.v1.%s/%s", r->log[0] ? "Logs" : "Log", r->options.method);
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
@@ -121,7 +125,7 @@ static void start_locked(struct client_receiver *r) {
         struct rpc_header headers[2] = {{"replog-forward", forwards ? "brief" : "no"}};
         size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
         mutex_unlock(&c->mu);
-        rpc = rpc_start_with(channel, r->options.path, 0, &handlers, call, headers, n_headers);
+        rpc = rpc_start_with(channel, path, 0, &handlers, call, headers, n_headers);
         if (rpc) {
             rpc_send(rpc, &(struct rpc_piece){message.data, message.size_bytes, NULL}, 1);
             rpc_end(rpc);
@@ -186,7 +190,9 @@ static bool is_final(struct client_receiver *r, const struct receiver_call *call
     /* For the caller, NOT_FOUND is the normal end of a read. */
     replog_status status = call->status;
     if (status == REPLOG_NOT_FOUND) status = REPLOG_FAILED_PRECONDITION;
-    client_receiver_finish(r, status, call->text);
+    replog_error why;
+    if (r->log[0]) (void)client_explain_log(&why, slice_of_text(r->log), call->status, call->text);
+    client_receiver_finish(r, status, r->log[0] ? why.text : call->text);
     return true;
 }
 
@@ -330,7 +336,8 @@ replog_status client_receiver_fetch(struct client_receiver *r, uint32_t limit_ms
 void client_receiver_init(struct client_receiver *r, replog_client *client,
                           const struct receiver_options *options) {
     *r = (struct client_receiver){
-        .client = client, .options = *options, .only = -1, .last_endpoint = -1};
+        .client = client_of(client), .options = *options, .only = -1, .last_endpoint = -1};
+    snprintf(r->log, sizeof r->log, "%s", client_log_of(client));
     cond_init(&r->cond);
 }
 

@@ -18,7 +18,7 @@ struct receiver_chunk {
 
 /* The call of a receiver. The texts appear in errors. */
 struct receiver_options {
-    const char *path;     /* of the method, "/package.Service/Method" */
+    const char *method;   /* of the services Log and Logs */
     const char *function; /* of the library, which waits */
     const char *item;     /* "record" */
     /* Appends the request for the next call. Called with the lock of the client. */
@@ -33,6 +33,7 @@ struct receiver_options {
 
 struct client_receiver {
     replog_client *client;
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* is added to each request; empty: the default log */
     struct receiver_options options;
     int only; /* index of the only endpoint; -1: any */
 
@@ -55,7 +56,7 @@ struct client_receiver {
     replog_error end;
 };
 
-/* Initialises a receiver. Does not start a call yet. */
+/* Initialises a receiver for a client, or for the client and the log of a handle. Does not start a call yet. */
 void client_receiver_init(struct client_receiver *r, replog_client *client,
                           const struct receiver_options *options);
 /* Waits until deadline_ms for the next message. If it returns OK, either r->current is set, until

@@ -38,23 +38,23 @@ replog_status replog_scan_open_v2(replog_client *client, const replog_scan_optio
     static const replog_scan_options_v2 none;
     if (!options) options = &none;
     const replog_scan_options *o = &options->base;
-    if (client_is_inherited(client)) return client_inherited_error(client, err);
     const struct scan_request request = {.prefix = {o->prefix, o->prefix_bytes},
                                          .from_key = {o->from_key, o->from_key_bytes},
                                          .to_key = {o->to_key, o->to_key_bytes},
                                          .stale = o->stale,
                                          .limit = options->limit,
                                          .reverse = options->reverse};
-    replog_status status = scan_check_request(&request, err);
+    replog_status status = client_check_open(client_of(client), err);
+    if (!status) status = scan_check_request(&request, err);
     if (status) return status;
     replog_scan *made = calloc(1, sizeof *made);
     if (!made) return error_no_memory(err, "a scan");
     scan_encode_request(&made->request, &request);
     made->n_left = request.limit ? request.limit : UINT64_MAX;
-    made->timeout_ms = o->timeout_ms ? o->timeout_ms : client->timeout_ms;
+    made->timeout_ms = o->timeout_ms ? o->timeout_ms : client_of(client)->timeout_ms;
     client_receiver_init(
         &made->receiver, client,
-        &(struct receiver_options){.path = "/replog.v1.Log/Scan",
+        &(struct receiver_options){.method = "Scan",
                                    .function = "replog_scan_next",
                                    .item = "key",
                                    .put_request = put_request,

@@ -10,14 +10,20 @@
  * not-applied", and the append is not in the log. If it has a number, the numbered appends after it
  * are not in the log either. If a call ends in any other way, the outcome of all its incomplete
  * appends is unknown. Numbered ones are repeated with the same numbers, or fail together with their
- * session. All others fail. A number that may be in the log is never given to other records. */
+ * session. All others fail. A number that may be in the log is never given to other records.
+ *
+ * Until a stream has answered an append to a named log, each such append goes alone, on a stream of
+ * the service Logs. An older member, or a cluster without logs, then refuses no other append with
+ * it. Afterwards all streams use that service. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/features.h"
 #include "wire/consumer.h"
+#include "wire/request.h"
 #include "wire/status.h"
 #include "wire/unary.h"
 
@@ -33,10 +39,24 @@ static struct client_append *first_unanswered_locked(struct client_lane *lane) {
     return NULL;
 }
 
+/* Fails an append that is not in the log. Adds the name of its log to a text that lacks it. */
+static void refuse(struct client_append *a, replog_status status, const char *text) {
+    replog_error why;
+    if (a->has_log) {
+        struct slice log = request_log(a->records->data, a->records->size_bytes);
+        if (status == REPLOG_FAILED_PRECONDITION)
+            (void)error_set(&why, status, "log %.*s: %s", (int)log.size_bytes,
+                            (const char *)log.data, text);
+        else
+            (void)client_explain_log(&why, log, status, text);
+        text = why.text;
+    }
+    client_append_fail(a, status, REPLOG_OUTCOME_NOT_APPLIED, "%s", text);
+}
+
 static void reject(struct client_append *a, uint32_t condition, uint64_t actual_seq) {
     char text[APPEND_REJECTION_BYTES];
-    append_describe_rejection(condition, actual_seq, text);
-    client_append_fail(a, REPLOG_ABORTED, REPLOG_OUTCOME_NOT_APPLIED, "%s", text);
+    refuse(a, append_describe_rejection(condition, actual_seq, text), text);
     a->actual_seq = actual_seq;
 }
 
@@ -56,20 +76,28 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
     if (a->reply.sequence != (a->numbered ? a->number : 0)) return false;
     a->done = true;
     a->status = REPLOG_OK;
-    if (a->reply.failed_condition) reject(a, a->reply.failed_condition, a->reply.actual_seq);
     note_answered_locked(lane, a);
+    if (!a->reply.failed_condition) return true;
+    reject(a, a->reply.failed_condition, a->reply.actual_seq);
+    if (lane->client->halts_at_failure) client_halt_lane_locked(lane);
     return true;
 }
 
-/* Handles the refusal of an Append call whose condition did not hold. It has used its number. */
+/* Handles the refusal of an Append call whose condition did not hold, or whose log is missing or
+ * keeps no keys. It has used its number, unless the cluster has never had a named log. The next
+ * append then finds a gap, and gets a new session. */
 static bool rejected_locked(struct client_lane *lane, const struct client_call *call) {
     struct client_append *a = first_unanswered_locked(lane);
-    if (!a || call->status != REPLOG_ABORTED || !call->is_not_applied) return false;
-    client_append_fail(a, REPLOG_ABORTED, REPLOG_OUTCOME_NOT_APPLIED, "%s", call->text);
+    if (!a || !call->is_not_applied) return false;
+    bool lacks_keys = call->status == REPLOG_FAILED_PRECONDITION && strstr(call->text, "no_kv");
+    bool is_for_log = a->has_log && (lacks_keys || client_is_no_log(call->status, call->text));
+    if (call->status != REPLOG_ABORTED && !is_for_log) return false;
+    refuse(a, call->status, call->text);
     a->actual_seq = call->actual_seq;
     note_answered_locked(lane, a);
     return true;
 }
+
 void client_stream_message_locked(struct client_call *call, const uint8_t *bytes,
                                   size_t size_bytes) {
     struct client_lane *lane = call->lane;
@@ -83,6 +111,8 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
         client_wake_locked(c);
         return;
     }
+    call->is_answered = true;
+    c->has_logs |= call->is_of_logs;
     if (lane->reply == lane->tail) rpc_allow_silence(call->rpc, RPC_IDLE_SILENCE_MS);
     bool sure = c->leader_confirmed && c->leader == call->endpoint;
     if (!sure) client_leader_found_locked(c, call->endpoint);
@@ -112,22 +142,23 @@ static struct rpc_piece encode_header_locked(struct client_lane *lane,
     return (struct rpc_piece){.data = b->data, .size_bytes = b->size_bytes};
 }
 
-/* Returns true if a member will probably refuse the append for its size. If its call broke, other
- * appends of that call would fail with it. */
+/* Returns true if a member may well refuse the append, for its size or its log. If its call broke,
+ * other appends of that call would fail with it. */
 static bool goes_alone(const replog_client *c, const struct client_append *a) {
     return !client_settled(a) &&
-           (a->is_too_large ||
+           (a->is_too_large || (a->has_log && !c->has_logs) ||
             (c->refused_above_bytes && a->records->size_bytes > c->refused_above_bytes));
 }
 
 /* Returns true if the append must wait: for a session, for the feature level, for a confirmed
- * leader, for the end of a call that members no longer have to forward, or for earlier replies. */
+ * leader, for the end of a call that members no longer have to forward or that has the wrong service, or for earlier replies. */
 static bool held_back_locked(const struct client_lane *lane, const struct client_append *a,
                              const struct client_call *call) {
     const replog_client *c = lane->client;
     bool forwards = call ? call->forwards : client_forwards_locked(c);
     if (call && forwards && !client_forwards_locked(c)) return true;
     if (a->has_conditions && !c->has_level) return true;
+    if (call && (call->is_of_logs ? !a->has_log && !c->has_logs : a->has_log)) return true;
     if (call && lane->reply < lane->cursor &&
         (goes_alone(c, a) || goes_alone(c, client_slot(lane, lane->cursor - 1))))
         return true;
@@ -316,6 +347,11 @@ static bool is_final(const struct client_call *call) {
 static enum verdict refused(const struct client_lane *lane, const struct client_append *first,
                             const struct client_call *call) {
     if (!first->numbered || (call->is_not_applied && !first->outcome_unknown)) return REFUSED;
+    /* The cluster has never had a named log, so no attempt can have succeeded. */
+    if (first->has_log && call->is_not_applied && client_is_no_log(call->status, call->text))
+        return REFUSED;
+    /* Other logs must not wait for ever. */
+    if (call->is_of_logs && first->reported) return REFUSED_IN_DOUBT;
     return lane->client->session_name[0] && !is_final(call) ? UNKNOWN : REFUSED_IN_DOUBT;
 }
 
@@ -382,22 +418,43 @@ static bool too_large_locked(struct client_lane *lane, const struct client_call 
     return false;
 }
 
+/* Returns true if the member has read nothing after the first append without a reply: it lacks the
+ * service Logs, or the client lacks the right to the log. Marks the later appends as not sent. */
+static bool stops_at_first_locked(struct client_lane *lane, struct client_call *call) {
+    if (!call->is_of_logs || !first_unanswered_locked(lane)) return false;
+    if (call->status == REPLOG_UNIMPLEMENTED && !call->is_answered) {
+        call->is_not_applied = true; /* older versions do not report it */
+        lane->client->has_logs = false;
+    } else if (call->status != REPLOG_PERMISSION_DENIED || !call->is_not_applied) {
+        return false;
+    }
+    lane->cursor = lane->reply + 1;
+    return true;
+}
+
 /* Handles the end of a call with appends that have no reply. */
-static void append_call_ended_locked(struct client_lane *lane, const struct client_call *call) {
+static void append_call_ended_locked(struct client_lane *lane, struct client_call *call) {
     if (too_large_locked(lane, call)) return;
     struct client_append *first = first_unanswered_locked(lane);
+    if (stops_at_first_locked(lane, call) && call->status == REPLOG_UNIMPLEMENTED &&
+        !first->has_log) {
+        retry_locked(lane, true); /* with the service Log */
+        return;
+    }
     enum verdict verdict = first ? classify(lane, first, call) : UNKNOWN;
     bool at_once = false;
     switch (verdict) {
     case UNKNOWN:
         at_once = client_endpoint_failed_locked(lane->client, call);
-        /* A single append that a member has refused can be sent again, even without a session. */
-        if (!first || first->numbered || !call->is_not_applied || lane->cursor > lane->reply + 1)
+        /* A single append that a member has refused can be sent again, even without a session. One
+         * for a named log stays free of doubt, because the next member may refuse it for good. */
+        if (!first || (first->numbered && !first->has_log) || !call->is_not_applied ||
+            lane->cursor > lane->reply + 1)
             sent_is_unknown_locked(lane, call, lane->reply);
         break;
     case REFUSED:
         if (call->is_not_applied)
-            client_append_fail(first, call->status, REPLOG_OUTCOME_NOT_APPLIED, "%s", call->text);
+            refuse(first, call->status, call->text);
         else
             client_append_fail(first, call->status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown",
                                call->text);
@@ -581,7 +638,10 @@ static void start_locked(struct client_lane *lane, enum client_call_kind kind, u
     replog_client *c = lane->client;
     static const struct buffer no_fields;
     const struct buffer *request = NULL;
-    const char *method = "AppendStream";
+    bool is_of_logs =
+        (kind == CALL_STREAM && c->has_logs) ||
+        ((kind == CALL_STREAM || kind == CALL_APPEND) && client_slot(lane, lane->cursor)->has_log);
+    const char *method = is_of_logs ? "Logs/AppendStream" : "AppendStream";
     uint32_t timeout_ms = 0;
     int endpoint = client_endpoint_pick_locked(c);
     struct buffer open = {0};
@@ -601,7 +661,7 @@ static void start_locked(struct client_lane *lane, enum client_call_kind kind, u
         timeout_ms = CLIENT_OPEN_MS;
     } else if (kind == CALL_APPEND) {
         uint64_t deadline = client_append_deadline_ms(lane, client_slot(lane, lane->cursor));
-        method = "Append";
+        method = is_of_logs ? "Logs/Append" : "Append";
         timeout_ms = deadline > now_ms ? (uint32_t)(deadline - now_ms) : 1;
     }
     mutex_unlock(&c->mu);
@@ -615,6 +675,7 @@ static void start_locked(struct client_lane *lane, enum client_call_kind kind, u
         retry_locked(lane, false);
         return;
     }
+    call->is_of_logs = is_of_logs;
     lane->call = call;
     if (kind != CALL_APPEND) return;
     if (send_locked(lane, client_slot(lane, lane->cursor))) {

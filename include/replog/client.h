@@ -15,14 +15,17 @@
  *     replog_batch_free(b);
  *     replog_client_close(c);
  *
+ * A client uses the default log of the cluster. replog_client_log returns a handle for a named log.
+ *
  * Threads: any number of threads may use a client at the same time. A batch, a reader and a scan
  * may be used by one thread at a time. A client starts one thread. In addition, the first client
  * starts the threads of the transport, which all clients of the process share.
  *
- * Processes: a client belongs to the process that opened it, and so do its readers and scans. In a
- * child of fork(), their functions return FAILED_PRECONDITION at once, or have no effect if they
- * return no status. They never affect the parent, and closing them frees nothing. The child may
- * open new clients. If a callback calls fork(), its thread ends in the child when it returns.
+ * Processes: a client belongs to the process that opened it, and so do its handles, readers and
+ * scans. In a child of fork(), their functions return FAILED_PRECONDITION at once, or have no
+ * effect if they return no status. They never affect the parent, and closing them frees nothing.
+ * The child may open new clients. If a callback calls fork(), its thread ends in the child when it
+ * returns.
  *
  * Exit: the library does not wait for appends when the process ends. Call replog_flush first. If
  * appends are in flight after exit() or the end of main, one line on standard error reports that
@@ -69,7 +72,8 @@
  * A refused append never blocks later ones. If an earlier attempt of it may be in the log, its
  * session ends, and later appends that were already sent fail with an unknown outcome. The others
  * use a new session. If the session has a name, they fail with FAILED_PRECONDITION instead. Such a
- * session outlasts refusals that would stop any append, such as PERMISSION_DENIED.
+ * session outlasts refusals that would stop any append, such as PERMISSION_DENIED. If the client
+ * appends to named logs, it does so only until the deadline of the refused append.
  *
  * Upgrades: while a member is too old for conditions or for session_name, appends with them wait
  * until their timeout. If the endpoints have version 0.1, they fail with FAILED_PRECONDITION.
@@ -155,7 +159,8 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
 uint64_t replog_client_cluster_id(replog_client *client);
 /* Ends all appends in flight with CANCELLED, waits for callbacks and for calls of other threads,
  * and frees the client. Before that, call replog_flush to complete the appends, and close all
- * readers and scans. Must not be called in a callback. Ignores NULL. */
+ * readers and scans. Must not be called in a callback. Ignores NULL. For the handle of a log, it
+ * only frees that handle. */
 void replog_client_close(replog_client *client);
 
 /* ---- Batches: records that are appended together, all or none */
@@ -441,7 +446,7 @@ replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
 typedef struct replog_consumer_v2 {
     replog_consumer base;
     uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
-                     everything, or the member has version 0.3 */
+                     everything, or the member has version 0.3. In a named log: number of records */
 } replog_consumer_v2;
 /* Does the same as replog_list_consumers, with further results. */
 replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
@@ -451,12 +456,31 @@ replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_m
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);
 
-/* ---- Named logs */
+/* ---- Named logs: each has its own records, keys, consumers and retention
+ *
+ * Seqs are those of the cluster, so the seqs of a log have gaps. A name has 1 to
+ * REPLOG_MAX_NAME_BYTES letters, digits, and .-_:/@+=#; other ones are INVALID_ARGUMENT.
+ * UNIMPLEMENTED: a member is older than version 0.4.
+ *
+ * If a log does not exist, the text of the error begins with "there is no log". The status is
+ * NOT_FOUND, but FAILED_PRECONDITION where NOT_FOUND is a normal result: from replog_get,
+ * replog_reader_next and replog_scan_next. Such an append fails alone, and later ones go on. */
 
+/* Returns in *handle a client for one log; replog_client_close frees it. Does not ask the cluster
+ * whether the log exists. All functions accept a handle. Appends, gets, scans, readers, consumers
+ * and replog_truncate then use its log. The others, such as replog_flush, act on the whole client.
+ *
+ * Handles are small. They share the connections, thread, window and session of the client, and the
+ * appends of one thread keep their order across logs. A handle may be closed in a callback, and
+ * before its appends, readers and scans have ended. After the client was closed, calls with its
+ * handles fail with CANCELLED. `client` may itself be a handle. */
+replog_status replog_client_log(replog_client *client, const char *name, replog_client **handle,
+                                replog_error *err);
+
+/* Records are dropped when they are older than retain_ms, or when retain_bytes of newer ones follow
+ * them. Their keys stay. */
 typedef struct replog_log_settings {
-    /* Records go when they are older than retain_ms, or when retain_bytes of newer ones follow them.
-     * 0: no limit. Their keys stay. */
-    uint64_t retain_ms, retain_bytes;
+    uint64_t retain_ms, retain_bytes; /* 0: no limit */
     bool no_kv; /* the log keeps no keys: gets, scans and conditions with a key fail */
 } replog_log_settings;
 typedef struct replog_log_info {
@@ -464,15 +488,39 @@ typedef struct replog_log_info {
     uint64_t id; /* the seq at which it was created; no other log ever has it */
     replog_log_settings settings;
     uint64_t first_seq; /* it has no record before this seq */
-    uint64_t
-        last_seq; /* of its last PUT or DELETE, which may have been dropped; 0: there was none */
-    uint64_t records,
-        bytes; /* the PUT and DELETE records that it has, and their size with headers */
+    uint64_t last_seq;  /* of its last PUT or DELETE, even if that was dropped; 0: there was none */
+    uint64_t records;   /* the number of PUT and DELETE records that it has */
+    uint64_t bytes;     /* their size with headers */
     uint64_t appended_records, appended_bytes; /* since its creation */
     uint64_t records_per_s, bytes_per_s;       /* in the last 5 to 10 seconds, rounded up */
     uint32_t consumers;
     uint64_t lag; /* only in a list: the records that its slowest consumer has not processed */
 } replog_log_info;
+
+/* Creates a log, unless one with that name and the same settings exists. Returns it in *info. Sets
+ * *created to false if it existed, or if the library had to repeat the call after it took effect.
+ * `settings` (all zero), `info` and `created` may be NULL.
+ *
+ *     ALREADY_EXISTS       the log exists with other settings
+ *     RESOURCE_EXHAUSTED   there are REPLOG_MAX_LOGS logs, or the disk is full
+ *     FAILED_PRECONDITION  the first log of a cluster needs all members and free disk space; the
+ *                          text names what is missing */
+replog_status replog_create_log(replog_client *client, const char *name,
+                                const replog_log_settings *settings, uint32_t timeout_ms,
+                                replog_log_info *info, bool *created, replog_error *err);
+/* Changes the retention of a log. A limit that is NULL keeps its value, and 0 removes it. Returns
+ * the log in *info (may be NULL). */
+replog_status replog_set_log(replog_client *client, const char *name, const uint64_t *retain_ms,
+                             const uint64_t *retain_bytes, uint32_t timeout_ms,
+                             replog_log_info *info, replog_error *err);
+/* Deletes a log with its records, keys and consumers. The library's retries never delete a newer
+ * log with that name. FAILED_PRECONDITION: a consumer holds the log, and `force` is not set. */
+replog_status replog_delete_log(replog_client *client, const char *name, bool force,
+                                uint32_t timeout_ms, replog_error *err);
+/* Returns the logs whose names begin with `prefix` (NULL: all) in the order of their names, in an
+ * array that the caller frees with free(). */
+replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               replog_log_info **logs, size_t *n, replog_error *err);
 
 /* ---- Sessions with a name */
 

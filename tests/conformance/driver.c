@@ -15,7 +15,7 @@ struct append {
 };
 
 static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
-static replog_client *client;
+static replog_client *owner, *client; /* `client` is `owner`, or a handle of it */
 static replog_reader *reader;
 static replog_error err;
 static struct append appends[MAX_APPENDS];
@@ -203,6 +203,50 @@ static void consumers(void) {
     answer(status);
 }
 
+static void truncate_log(char **words) {
+    static replog_truncate_result result;
+    if (answer(replog_truncate(client, number(*words), 0, &result, &err)))
+        printf(" %" PRIu64, result.first_seq);
+}
+
+static void use(const char *name) {
+    replog_client *chosen = owner;
+    if (!answer(strcmp(name, "-") ? replog_client_log(client, name, &chosen, &err) : REPLOG_OK))
+        return;
+    if (client != owner) replog_client_close(client);
+    client = chosen;
+}
+
+static void create_log(char **words) {
+    const replog_log_settings settings = {.retain_ms = number(option(words + 1, "retain_ms")),
+                                          .retain_bytes = number(option(words + 1, "retain_bytes")),
+                                          .no_kv = number(option(words + 1, "no_kv"))};
+    replog_log_info info;
+    if (answer(replog_create_log(client, *words, &settings, 0, &info, NULL, &err)))
+        printf(" %" PRIu64, info.id);
+}
+
+static void set_log(char **words) {
+    const char *ms = option(words + 1, "retain_ms"), *bytes = option(words + 1, "retain_bytes");
+    answer(replog_set_log(client, *words, ms ? &(uint64_t){number(ms)} : NULL,
+                          bytes ? &(uint64_t){number(bytes)} : NULL, 0, NULL, &err));
+}
+
+static void logs(const char *prefix) {
+    replog_log_info *list = NULL;
+    size_t n = 0;
+    replog_status status = replog_list_logs(client, prefix, 0, &list, &n, &err);
+    for (size_t i = 0; i < n; i++) {
+        const replog_log_info *l = &list[i];
+        printf("log %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %d", l->name, l->id,
+               l->settings.retain_ms, l->settings.retain_bytes, l->settings.no_kv);
+        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", l->first_seq, l->last_seq,
+               l->records, l->lag);
+    }
+    free(list);
+    answer(status);
+}
+
 static void run(char *line) {
     char *name = strtok(line, " \n"), *words[MAX_WORDS + 1] = {0};
     for (size_t n = 0; (words[n] = strtok(NULL, " \n")); n++) CHECK(n < MAX_WORDS);
@@ -222,6 +266,13 @@ static void run(char *line) {
     if (strcmp(name, "consumers") == 0) consumers();
     if (strcmp(name, "delete-consumer") == 0)
         answer(replog_delete_consumer(client, words[0], 0, &err));
+    if (strcmp(name, "truncate") == 0) truncate_log(words);
+    if (strcmp(name, "use") == 0) use(words[0]);
+    if (strcmp(name, "create-log") == 0) create_log(words);
+    if (strcmp(name, "set-log") == 0) set_log(words);
+    if (strcmp(name, "delete-log") == 0)
+        answer(replog_delete_log(client, words[0], number(option(words + 1, "force")), 0, &err));
+    if (strcmp(name, "logs") == 0) logs(words[0]);
     printf("\n");
     fflush(stdout);
 }
@@ -238,15 +289,17 @@ int main(int argc, char **argv) {
                                            .token = option(argv, "token")};
     const replog_client_options_v2 all = {options, number(option(argv, "cluster"))};
     CHECK(argc > 1);
-    replog_status status = replog_client_open_v2(argv[1], &all, &client, &err);
+    replog_status status = replog_client_open_v2(argv[1], &all, &owner, &err);
     if (status) {
         printf("error %s %s\n", replog_status_name(status), err.text);
         return 1;
     }
+    client = owner;
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) run(line);
     free(line);
     close_reader();
-    replog_client_close(client);
+    if (client != owner) replog_client_close(client);
+    replog_client_close(owner);
     return 0;
 }

@@ -1,0 +1,58 @@
+/* Handles of named logs. A handle is only a client_scope, and keeps the memory of its client. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "client/lib/client_impl.h"
+#include "client/lib/probe.h"
+
+replog_status client_check_log_name(const char *name, replog_error *err) {
+    if (name && name_is_valid(slice_of_text(name))) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "invalid name of a log: " NAME_RULES);
+}
+
+replog_status client_check_open(replog_client *c, replog_error *err) {
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
+    mutex_lock(&c->mu);
+    bool is_closed = c->stopping;
+    mutex_unlock(&c->mu);
+    return is_closed ? error_set(err, REPLOG_CANCELLED, "client is closing") : REPLOG_OK;
+}
+
+replog_status replog_client_log(replog_client *client, const char *name, replog_client **handle,
+                                replog_error *err) {
+    replog_client *c = client_of(client);
+    replog_status status = client_check_open(c, err);
+    if (!status) status = client_check_log_name(name, err);
+    if (status) return status;
+    struct client_scope *scope = malloc(sizeof *scope);
+    if (!scope) return error_no_memory(err, "the handle of a log");
+    scope->owner = c;
+    memcpy(scope->log, name, strlen(name) + 1);
+    atomic_fetch_add(&c->refs, 1);
+    *handle = (replog_client *)(void *)scope;
+    return REPLOG_OK;
+}
+
+void client_use_log(replog_client *c, const char *name) {
+    snprintf(c->scope.log, sizeof c->scope.log, "%s", name);
+}
+
+bool client_is_no_log(replog_status status, const char *text) {
+    static const char start[] = "there is no log";
+    return status == REPLOG_NOT_FOUND && strncmp(text, start, sizeof start - 1) == 0;
+}
+
+replog_status client_explain_log(replog_error *err, struct slice log, replog_status status,
+                                 const char *text) {
+    if (status == REPLOG_UNIMPLEMENTED)
+        return error_set(err, status,
+                         "cannot use named logs while a member runs an older version: finish the "
+                         "upgrade of all members (%.200s)",
+                         text);
+    if (client_is_no_log(status, text) && strstr(text, "with this name"))
+        return error_set(err, status, "there is no log %.*s: create it with 'replog log create'",
+                         (int)log.size_bytes, (const char *)log.data);
+    return error_set(err, status, "%s", text);
+}

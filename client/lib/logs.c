@@ -1,0 +1,150 @@
+/* Creates, changes, deletes and lists named logs. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "client/lib/client_impl.h"
+#include "wire/logs.h"
+
+/* Returns the time at which a function that makes several calls must end. */
+static uint64_t deadline_of(replog_client *client, uint32_t timeout_ms) {
+    return clock_mono_ms() + (timeout_ms ? timeout_ms : client_of(client)->timeout_ms);
+}
+
+static uint32_t left_ms(uint64_t deadline_ms) {
+    uint64_t now_ms = clock_mono_ms();
+    return deadline_ms > now_ms ? (uint32_t)(deadline_ms - now_ms) : 1;
+}
+
+/* Makes a call of CreateLog or SetLog. */
+static replog_status change(replog_client *client, const char *method, const char *name,
+                            const struct log_record *record, uint32_t timeout_ms,
+                            replog_log_info *info, bool *created, replog_error *err) {
+    replog_status status = client_check_log_name(name, err);
+    if (status) return status;
+    struct buffer request = {0};
+    struct client_reply reply;
+    replog_log_info got;
+    bool is_created = false;
+    change_log_encode_request(&request, record, false);
+    status = client_unary_in(client, name, method, &request, timeout_ms, false, &reply, err);
+    buffer_free(&request);
+    if (status) return status;
+    bool valid =
+        change_log_decode_reply(reply.message->data, reply.message->size_bytes, &got, &is_created);
+    if (valid && info) *info = got;
+    if (valid && created) *created = is_created;
+    return client_finish_reply(&reply, method, valid, err);
+}
+
+replog_status replog_create_log(replog_client *client, const char *name,
+                                const replog_log_settings *settings, uint32_t timeout_ms,
+                                replog_log_info *info, bool *created, replog_error *err) {
+    struct log_record record = {.change = LOG_CREATE};
+    if (settings) {
+        record.retain_ms = settings->retain_ms;
+        record.retain_bytes = settings->retain_bytes;
+        record.flags = settings->no_kv ? LOG_NO_KV : 0;
+    }
+    return change(client, "CreateLog", name, &record, timeout_ms, info, created, err);
+}
+
+replog_status replog_set_log(replog_client *client, const char *name, const uint64_t *retain_ms,
+                             const uint64_t *retain_bytes, uint32_t timeout_ms,
+                             replog_log_info *info, replog_error *err) {
+    const struct log_record record = {.change = LOG_SET,
+                                      .flags = (retain_ms ? LOG_SETS_MS : 0u) |
+                                               (retain_bytes ? LOG_SETS_BYTES : 0u),
+                                      .retain_ms = retain_ms ? *retain_ms : 0,
+                                      .retain_bytes = retain_bytes ? *retain_bytes : 0};
+    return change(client, "SetLog", name, &record, timeout_ms, info, NULL, err);
+}
+
+/* ---- Lists */
+
+struct list {
+    struct list_logs_request request; /* for the next page */
+    replog_log_info *logs;            /* has room for one more, after the first page */
+    size_t n, capacity;
+    bool has_more;
+};
+
+/* Adds the logs of the next page. Names must ascend, so that the pages end. */
+static replog_status add_page(replog_client *client, struct list *l, uint64_t deadline_ms,
+                              replog_error *err) {
+    struct buffer request = {0};
+    struct client_reply reply;
+    list_logs_encode_request(&request, &l->request);
+    replog_status status =
+        client_unary(client, "Logs/ListLogs", &request, left_ms(deadline_ms), true, &reply, err);
+    buffer_free(&request);
+    if (status) return err ? client_explain_log(err, (struct slice){0}, status, err->text) : status;
+    struct pb_reader at = pb_read(reply.message->data, reply.message->size_bytes);
+    size_t n_before = l->n;
+    bool valid = true, has_room = true;
+    l->has_more = false;
+    while (valid && (has_room = ARRAY_GROW(l->logs, l->n, l->capacity)) &&
+           list_logs_decode(&at, &l->logs[l->n], &l->has_more)) {
+        const char *name = l->logs[l->n++].name;
+        valid = strcmp(name, l->request.after) > 0;
+        memcpy(l->request.after, name, sizeof l->request.after);
+    }
+    valid = valid && !at.failed && (l->n > n_before || !l->has_more);
+    status = client_finish_reply(&reply, "ListLogs", valid, err);
+    return status || has_room ? status : error_no_memory(err, "the list");
+}
+
+replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               replog_log_info **logs, size_t *n, replog_error *err) {
+    struct list l = {.has_more = true};
+    if (!prefix) prefix = "";
+    if (*prefix && !name_is_valid(slice_of_text(prefix)))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "invalid prefix: " NAME_RULES);
+    snprintf(l.request.prefix, sizeof l.request.prefix, "%s", prefix);
+    uint64_t deadline_ms = deadline_of(client, timeout_ms);
+    replog_status status = REPLOG_OK;
+    while (!status && l.has_more) status = add_page(client, &l, deadline_ms, err);
+    if (status) {
+        free(l.logs);
+        return status;
+    }
+    *logs = l.logs;
+    *n = l.n;
+    return REPLOG_OK;
+}
+
+/* ---- Deleting */
+
+/* No log has this id. The cluster then reports whether the log or the right to it is missing. */
+#define NO_ID UINT64_MAX
+
+static replog_status find_id(replog_client *client, const char *name, uint64_t deadline_ms,
+                             uint64_t *id, replog_error *err) {
+    struct list l = {.request.limit = 1};
+    snprintf(l.request.prefix, sizeof l.request.prefix, "%s", name);
+    replog_status status = add_page(client, &l, deadline_ms, err);
+    *id = l.n && strcmp(l.logs[0].name, name) == 0 ? l.logs[0].id : NO_ID;
+    free(l.logs);
+    return status;
+}
+
+replog_status replog_delete_log(replog_client *client, const char *name, bool force,
+                                uint32_t timeout_ms, replog_error *err) {
+    struct log_record record = {.change = LOG_DELETE};
+    uint64_t deadline_ms = deadline_of(client, timeout_ms);
+    replog_status status = client_check_log_name(name, err);
+    if (!status) status = find_id(client, name, deadline_ms, &record.id, err);
+    if (status) return status;
+    struct buffer request = {0};
+    struct client_reply reply = {0};
+    change_log_encode_request(&request, &record, force);
+    status = client_unary_in(client, name, "DeleteLog", &request, left_ms(deadline_ms), false,
+                             &reply, err);
+    buffer_free(&request);
+    if (!status) blob_unref(reply.message);
+    if (status != REPLOG_NOT_FOUND) return status;
+    if (reply.is_in_doubt && record.id != NO_ID) return REPLOG_OK;
+    return error_set(err, status, "there is no log %s", name);
+}
