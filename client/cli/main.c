@@ -12,7 +12,7 @@ enum { OUTPUT_BYTES = 256 * 1024 };
 static const char usage[] =
     "replog: the command line of replog, a replicated write-ahead log\n"
     "\n"
-    "usage: replog [-e HOST:PORT,...] [--json] [--timeout MS] COMMAND ...\n"
+    "usage: replog [-e HOST:PORT,...] [--log NAME] [--json] [--timeout MS] COMMAND ...\n"
     "\n"
     "Reads and writes the log of a cluster of replogd processes, and administers it.\n"
     "\n"
@@ -21,6 +21,7 @@ static const char usage[] =
     "  scan        prints the keys and values of the store, or a part of them\n"
     "  read        prints the records of the log; --follow waits for new ones\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
+    "  log         creates, changes, lists and deletes named logs\n"
     "  session     sessions with a name, for processes that replace each other\n"
     "  checkpoint  makes every member flush its store\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
@@ -43,6 +44,8 @@ static const char usage[] =
     "  -e, --endpoints LIST  members to connect to, at least one that runs (default:\n"
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
     "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
+    "      --log NAME        the named log for append, get, scan, read, consumer, truncate\n"
+    "                        and bench (default: REPLOG_LOG, else the default log)\n"
     "      --json            prints one JSON object in each line\n"
     "      --tls-ca FILE     authorities that have signed the members' certificates;\n"
     "                        makes the connection encrypted\n"
@@ -59,6 +62,7 @@ static const char usage[] =
     "environment:\n"
     "  REPLOG_ENDPOINTS   default of --endpoints\n"
     "  REPLOG_CLUSTER_ID  default of --cluster-id\n"
+    "  REPLOG_LOG         default of --log; other commands ignore it\n"
     "  REPLOG_TLS_CA      default of --tls-ca\n"
     "  REPLOG_TLS_CERT    default of --tls-cert\n"
     "  REPLOG_TLS_KEY     default of --tls-key\n"
@@ -73,47 +77,52 @@ struct command {
     const char *name;
     int (*run)(struct cli *cli, int argc, char **argv);
     const char *help;
+    enum { WHOLE_CLUSTER, ONE_LOG } scope;
 };
 
 static const struct command commands[] = {
-    {"append", cmd_append, help_append},
-    {"get", cmd_get, help_get},
-    {"scan", cmd_scan, help_scan},
-    {"read", cmd_read, help_read},
-    {"consumer", cmd_consumer, help_consumer},
-    {"session", cmd_session, help_session},
-    {"checkpoint", cmd_checkpoint, help_checkpoint},
-    {"truncate", cmd_truncate, help_truncate},
-    {"top", cmd_top, help_top},
-    {"status", cmd_status, help_status},
-    {"health", cmd_health, help_health},
-    {"init", cmd_init, help_init},
-    {"member", cmd_member, help_member},
-    {"bench", cmd_bench, help_bench},
-    {"moved", cmd_moved, help_moved},
-    {"backup", cmd_backup, help_backup},
-    {"restore", cmd_restore, help_restore},
-    {"recover", cmd_recover, help_recover},
-    {"verify", cmd_verify, help_verify},
-    {"log-level", cmd_log_level, help_log_level},
-    {"wal", cmd_wal, help_wal},
-    {"tls", cmd_tls, help_tls},
-    {"dev", cmd_dev, help_dev},
+    {"append", cmd_append, help_append, ONE_LOG},
+    {"get", cmd_get, help_get, ONE_LOG},
+    {"scan", cmd_scan, help_scan, ONE_LOG},
+    {"read", cmd_read, help_read, ONE_LOG},
+    {"consumer", cmd_consumer, help_consumer, ONE_LOG},
+    {"log", cmd_log, help_log, WHOLE_CLUSTER},
+    {"session", cmd_session, help_session, WHOLE_CLUSTER},
+    {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
+    {"truncate", cmd_truncate, help_truncate, ONE_LOG},
+    {"top", cmd_top, help_top, WHOLE_CLUSTER},
+    {"status", cmd_status, help_status, WHOLE_CLUSTER},
+    {"health", cmd_health, help_health, WHOLE_CLUSTER},
+    {"init", cmd_init, help_init, WHOLE_CLUSTER},
+    {"member", cmd_member, help_member, WHOLE_CLUSTER},
+    {"bench", cmd_bench, help_bench, ONE_LOG},
+    {"moved", cmd_moved, help_moved, WHOLE_CLUSTER},
+    {"backup", cmd_backup, help_backup, WHOLE_CLUSTER},
+    {"restore", cmd_restore, help_restore, WHOLE_CLUSTER},
+    {"recover", cmd_recover, help_recover, WHOLE_CLUSTER},
+    {"verify", cmd_verify, help_verify, WHOLE_CLUSTER},
+    {"log-level", cmd_log_level, help_log_level, WHOLE_CLUSTER},
+    {"wal", cmd_wal, help_wal, WHOLE_CLUSTER},
+    {"tls", cmd_tls, help_tls, WHOLE_CLUSTER},
+    {"dev", cmd_dev, help_dev, WHOLE_CLUSTER},
 };
-
-static int run(struct cli *cli, const struct command *command, int argc, char **argv) {
-    cli_set_command(command->name);
-    optind = 0; /* makes getopt start with a new argv */
-    int status = command->run(cli, argc, argv);
-    if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
-    if (status == CLI_DONE) status = cli_finish_output();
-    return status;
-}
 
 /* Returns the value of a variable; NULL if it is empty or not set. */
 static const char *from_environment(const char *name) {
     const char *value = getenv(name);
     return value && *value ? value : NULL;
+}
+
+static int run(struct cli *cli, const struct command *command, int argc, char **argv) {
+    cli_set_command(command->name);
+    cli->refuses_log = command->scope != ONE_LOG;
+    if (cli->log && !cli_set_log(cli, cli->log)) return CLI_USAGE;
+    if (!cli->log && !cli->refuses_log) cli->log = from_environment("REPLOG_LOG");
+    optind = 0; /* makes getopt start with a new argv */
+    int status = command->run(cli, argc, argv);
+    if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
+    if (status == CLI_DONE) status = cli_finish_output();
+    return status;
 }
 
 /* Occupies closed standard descriptors with ones on which every transfer fails. Otherwise a socket

@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 
@@ -26,6 +27,8 @@ const char help_truncate[] =
     "  held_by[].id              a member that holds truncation back; 0 for a consumer\n"
     "  held_by[].checkpoint_seq  the last record that it no longer needs\n"
     "  held_by[].consumer        the name, if it is a consumer\n";
+
+enum { COUNT_MS = 2000 };
 
 /* Prints each consumer that has not read all of the records from `first_seq` to `upto`, and then
  * sets *is_risky. */
@@ -59,24 +62,68 @@ static bool answers_yes(void) {
     return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }
 
+/* The records that a truncation concerns. */
+struct extent {
+    uint64_t first_seq, last_seq, n_records;
+};
+
+/* A named log that does not exist is empty here: the truncation reports it. */
+static replog_status find_extent(const struct cli *cli, struct extent *e, replog_error *err) {
+    replog_cluster_status s;
+    replog_log_info *logs;
+    size_t n;
+    if (!cli->log) {
+        if (replog_get_status(cli->client, cli->timeout_ms, &s, err)) return err->status;
+        *e = (struct extent){s.first_seq, s.last_seq, s.last_seq + 1 - s.first_seq};
+        return REPLOG_OK;
+    }
+    if (replog_list_logs(cli->client, cli->log, cli->timeout_ms, &logs, &n, err))
+        return err->status;
+    *e = (struct extent){.first_seq = UINT64_MAX};
+    if (n && strcmp(logs->name, cli->log) == 0 && logs->records)
+        *e = (struct extent){logs->first_seq, logs->last_seq, logs->records};
+    free(logs);
+    return REPLOG_OK;
+}
+
+/* Counts the records of a named log up to `upto`. Its seqs have gaps, so it has to be read. Gives up after COUNT_MS, and then sets *has_more. */
+static replog_status count_records(const struct cli *cli, uint64_t upto, uint64_t *n,
+                                   bool *has_more, replog_error *err) {
+    replog_reader *reader = NULL;
+    replog_entry entry;
+    uint64_t end_ms = clock_mono_ms() + COUNT_MS;
+    replog_status status =
+        replog_reader_open(cli->client, &(replog_read_options){.to_seq = upto}, &reader, err);
+    for (*n = 0; !status && !*has_more; *n += !status) {
+        status = replog_reader_next(reader, 0, &entry, err);
+        *has_more = !status && clock_mono_ms() >= end_ms;
+    }
+    replog_reader_close(reader);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 /* Returns CLI_DONE if the truncation is harmless or confirmed, or else the exit status after an
  * error message. */
 static int confirm(const struct cli *cli, uint64_t upto) {
-    replog_cluster_status s;
+    struct extent s = {0};
     replog_error err;
-    replog_status status = replog_get_status(cli->client, cli->timeout_ms, &s, &err);
+    replog_status status = find_extent(cli, &s, &err);
     if (status) return cli_failed(status, err.text);
     if (upto < s.first_seq) return CLI_DONE;
-    uint64_t n_records = s.last_seq + 1 - s.first_seq;
+    uint64_t n_records = s.n_records;
     uint64_t n_dropped = upto < s.last_seq ? upto + 1 - s.first_seq : n_records;
-    bool is_risky = n_dropped > n_records / 2;
-    status = warn_of_consumers(cli, s.first_seq, upto, &is_risky, &err);
+    bool has_more = false;
+    if (cli->log && upto < s.last_seq)
+        status = count_records(cli, upto, &n_dropped, &has_more, &err);
+    bool is_risky = has_more || n_dropped > n_records / 2;
+    if (!status) status = warn_of_consumers(cli, s.first_seq, upto, &is_risky, &err);
     if (status) return cli_failed(status, err.text);
     if (!is_risky) return CLI_DONE;
     fprintf(stderr,
-            "This drops %" PRIu64 " of the %" PRIu64 " records in the log, and cannot be undone.\n"
+            "This drops %s%" PRIu64 " of the %" PRIu64 " records in %s%s, and cannot be undone.\n"
             "Truncate up to seq %" PRIu64 "? [y/N] ",
-            n_dropped, n_records, upto);
+            has_more ? "at least " : "", n_dropped, n_records, cli->log ? "log " : "the log",
+            cli->log ? cli->log : "", upto);
     if (answers_yes()) return CLI_DONE;
     return cli_failed(REPLOG_CANCELLED, "nothing was truncated: answer y, or use --yes");
 }

@@ -20,6 +20,8 @@ extern const char cli_default_endpoints[];
 struct cli {
     const char *endpoints; /* -e, REPLOG_ENDPOINTS, or the default */
     uint64_t cluster_id;   /* --cluster-id, or REPLOG_CLUSTER_ID; 0: any */
+    const char *log;       /* --log, or REPLOG_LOG; NULL: the default log */
+    bool refuses_log;      /* the running command does not concern a single log */
     bool json;
     uint32_t timeout_ms; /* 0: the library's default */
     /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */
@@ -50,6 +52,7 @@ int cmd_verify(struct cli *cli, int argc, char **argv);
 int cmd_wal(struct cli *cli, int argc, char **argv);
 int cmd_dev(struct cli *cli, int argc, char **argv);
 int cmd_consumer(struct cli *cli, int argc, char **argv);
+int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
 int cmd_log_level(struct cli *cli, int argc, char **argv);
 int cmd_tls(struct cli *cli, int argc, char **argv);
@@ -59,12 +62,13 @@ int cmd_wal_bench(struct cli *cli, int argc, char **argv);
 extern const char help_append[], help_get[], help_scan[], help_read[], help_checkpoint[],
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
-    help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[];
+    help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
+    help_log[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
  * -1 after the last one, '?' after an error message. Sets cli->help if the caller must print the
- * help text. `own` has at most 16 options and a zero entry. */
+ * help text. `own` has at most 20 options and a zero entry. */
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own);
 /* Returns the `releases` of a command for long_options_next. Static storage. */
 const char *const *cli_released_options(const char *command);
@@ -77,6 +81,11 @@ bool cli_quantity(const char *name, const char *text, enum quantity_unit unit, u
 void cli_doubt(const char *name, const char *text, enum quantity_unit unit, uint64_t plausible);
 /* Sets cli->cluster_id. Returns false after an error message if the text is not an id. */
 bool cli_cluster_id(struct cli *cli, const char *name, const char *text);
+/* Returns false after an error message if no log can have that name. `what` is its source. */
+bool cli_log_name(const char *what, const char *name);
+/* Sets cli->log for --log. Returns false after an error message if the name is invalid, or the
+ * command takes none. */
+bool cli_set_log(struct cli *cli, const char *name);
 /* Parses a time (base/time_text.h), and warns of assumptions. Returns false after an error
  * message. */
 bool cli_time(const char *name, const char *text, uint64_t *time_us);
@@ -107,6 +116,9 @@ replog_client_options_v2 cli_client_options(const struct cli *cli,
                                             const replog_client_options *options);
 /* Returns false if cli->endpoints has several entries. Otherwise removes its spaces and commas. */
 bool cli_one_endpoint(struct cli *cli);
+/* Opens a client with cli_client_options, for the log that the user has selected. */
+replog_status cli_open_client(const struct cli *cli, const replog_client_options *options,
+                              replog_client **client, replog_error *err);
 /* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);
@@ -126,6 +138,8 @@ replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *bes
 bool cli_print(struct buffer *line);
 /* Like cli_print, but prints exactly the given bytes. */
 bool cli_write(const void *data, size_t size_bytes);
+/* Prints that a name was deleted, if the output is JSON. Returns CLI_DONE. */
+int cli_print_deleted(const struct cli *cli, const char *name);
 /* Flushes stdout. Returns false if any output was lost, which cli_finish_output reports later. */
 bool cli_flush(void);
 /* Flushes stdout. Returns CLI_DONE, or CLI_FAILED after an error message. */

@@ -16,6 +16,8 @@
 #include "base/time_text.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/terminal.h"
+#include "client/lib/probe.h"
+#include "wire/consumer.h"
 
 enum { MAX_OPTIONS = 32, PLAUSIBLE_TIMEOUT_MS = 100 };
 
@@ -51,6 +53,21 @@ bool cli_cluster_id(struct cli *cli, const char *name, const char *text) {
     return cli->cluster_id != 0;
 }
 
+bool cli_log_name(const char *what, const char *name) {
+    if (name_is_valid(slice_of_text(name))) return true;
+    cli_usage(NULL, "%s '%.200s' is invalid: " NAME_RULES, what, name);
+    return false;
+}
+
+bool cli_set_log(struct cli *cli, const char *name) {
+    cli->log = name;
+    if (!cli->refuses_log) return cli_log_name("--log", name);
+    cli_usage(NULL, "%s %s: omit --log", cli_command(),
+              strcmp(cli_command(), "log") == 0 ? "takes the name as an argument"
+                                                : "does not concern a single log");
+    return false;
+}
+
 /* Reports the option that getopt_long has rejected. `word` is the last word that it has passed. */
 static void reject_option(const char *word, const struct option *all) {
     int length = (int)strcspn(word, "="), n_matches = 0;
@@ -82,6 +99,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
                                            {"tls-cert", required_argument, NULL, 1006},
                                            {"tls-key", required_argument, NULL, 1007},
                                            {"cluster-id", required_argument, NULL, 1008},
+                                           {"log", required_argument, NULL, 1009},
                                            {"help", no_argument, NULL, 1004},
                                            {0}};
     struct option all[MAX_OPTIONS] = {{0}};
@@ -123,6 +141,9 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
         case 1008:
             if (!cli_cluster_id(cli, "--cluster-id", optarg)) return '?';
             cli->connection_option = "--cluster-id";
+            break;
+        case 1009:
+            if (!cli_set_log(cli, optarg)) return '?';
             break;
         case 'h':
         case 1004:
@@ -177,13 +198,33 @@ bool cli_one_endpoint(struct cli *cli) {
     return true;
 }
 
-int cli_connect(struct cli *cli, const replog_client_options *options) {
+replog_status cli_open_client(const struct cli *cli, const replog_client_options *options,
+                              replog_client **client, replog_error *err) {
     const replog_client_options_v2 o = cli_client_options(cli, options);
+    replog_status status = replog_client_open_v2(cli->endpoints, &o, client, err);
+    if (!status && cli->log) client_use_log(*client, cli->log);
+    return status;
+}
+
+int cli_connect(struct cli *cli, const replog_client_options *options) {
     replog_error err;
-    replog_status status = replog_client_open_v2(cli->endpoints, &o, &cli->client, &err);
+    /* cli_set_log has checked the other source. */
+    if (cli->log && !cli_log_name("REPLOG_LOG", cli->log)) return CLI_USAGE;
+    replog_status status = cli_open_client(cli, options, &cli->client, &err);
     if (!status) return CLI_DONE;
     cli_failed(status, err.text);
     return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;
+}
+
+int cli_print_deleted(const struct cli *cli, const char *name) {
+    if (!cli->json) return CLI_DONE;
+    struct buffer line = {0};
+    buffer_printf(&line, "{\"name\":");
+    json_quoted(&line, name, strlen(name));
+    buffer_printf(&line, ",\"deleted\":true}");
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
 }
 
 void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n) {

@@ -36,7 +36,7 @@ const char help_consumer[] =
     "  hold_limit_bytes  the limit of that hold; 0: none\n"
     "  lost              true if records were dropped before it read them\n"
     "  lag               only list: the seqs up to the last PUT or DELETE that it has to pass.\n"
-    "                    Always 0 from a member of version 0.3\n"
+    "                    In a named log, the records. Always 0 from a member of version 0.3\n"
     "\n"
     "delete prints one object.\n"
     "  name     the deleted name\n"
@@ -62,17 +62,6 @@ const char help_session[] =
     "  name     the deleted name\n"
     "  deleted  true\n";
 
-static int print_deleted(const struct cli *cli, const char *name) {
-    if (!cli->json) return CLI_DONE;
-    struct buffer line = {0};
-    buffer_printf(&line, "{\"name\":");
-    json_quoted(&line, name, strlen(name));
-    buffer_printf(&line, ",\"deleted\":true}");
-    cli_print(&line);
-    buffer_free(&line);
-    return CLI_DONE;
-}
-
 /* ---- Consumers */
 
 enum { PLAUSIBLE_HOLD_BYTES = 64 << 10 };
@@ -97,7 +86,8 @@ static void print_consumer(const struct cli *cli, const replog_consumer *c, cons
         if (c->hold_limit_bytes && !c->lost)
             buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
         if (c->lost) buffer_printf(&line, "\tlost");
-        if (lag && *lag && !c->lost) buffer_printf(&line, "\t%" PRIu64 " seqs behind", *lag);
+        if (lag && *lag && !c->lost)
+            buffer_printf(&line, "\t%" PRIu64 " %s behind", *lag, cli->log ? "records" : "seqs");
     }
     cli_print(&line);
     buffer_free(&line);
@@ -140,7 +130,7 @@ static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
     if (strcmp(verb, "list") == 0) return list_consumers(cli);
     if (strcmp(verb, "delete") == 0) {
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
-        return status ? cli_failed(status, err.text) : print_deleted(cli, c->name);
+        return status ? cli_failed(status, err.text) : cli_print_deleted(cli, c->name);
     }
     status = strcmp(verb, "create") == 0
                  ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
@@ -231,7 +221,7 @@ int cmd_session(struct cli *cli, int argc, char **argv) {
     if (deletes) {
         replog_status status =
             replog_delete_session(cli->client, argv[optind + 1], cli->timeout_ms, &err);
-        return status ? cli_failed(status, err.text) : print_deleted(cli, argv[optind + 1]);
+        return status ? cli_failed(status, err.text) : cli_print_deleted(cli, argv[optind + 1]);
     }
     replog_session *sessions;
     size_t n_sessions;

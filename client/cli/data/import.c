@@ -243,14 +243,16 @@ static const char *skip_caveat(const struct import *im, const struct append_file
 }
 
 static int report_failure(const struct import *im, const replog_error *cause, const char *caveat) {
+    const char *log = im->cli->log;
     if (im->doubtful_line)
         return cli_failedf(
             cause->status,
             "outcome unknown from line %" PRIu64 " to line %" PRIu64 ": %s; earlier lines "
             "are in the log, later ones are not. When 'replog checkpoint' succeeds, find the "
-            "last imported line with 'replog read --from %" PRIu64 "', and give its number "
+            "last imported line with 'replog read%s%s --from %" PRIu64 "', and give its number "
             "to --skip%s",
-            im->safe_line + 1, im->doubtful_line, cause->text, im->last_seq, caveat);
+            im->safe_line + 1, im->doubtful_line, cause->text, log ? " --log " : "", log ? log : "",
+            im->last_seq, caveat);
     return cli_failedf(cause->status,
                        "stopped before line %" PRIu64
                        ": %s; it is safe to continue with --skip %" PRIu64 "%s",

@@ -52,7 +52,7 @@ const char help_get[] =
     "usage: replog get KEY [--stale] [--raw]\n"
     "\n"
     "Prints the value of KEY in the store. NOT_FOUND, with exit status 1, if there is\n"
-    "none.\n"
+    "none. If the log of --log is missing, the error is FAILED_PRECONDITION.\n"
     "\n"
     "      --stale  reads from the store of the member that is asked, which may lag,\n"
     "               without asking the leader\n"

@@ -12,13 +12,14 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/load.h"
 #include "client/cli/dev/load_clients.h"
+#include "client/cli/dev/load_logs.h"
 #include "client/cli/dev/load_readers.h"
 #include "client/cli/dev/load_store.h"
 
 const char help_bench[] =
     "usage: replog bench [--size B] [--batch N] [--inflight N] [--rate R] [--seconds S]\n"
     "                    [--warmup S] [--ack LEVEL] [--keyed | --if-absent]\n"
-    "                    [--clients N] [--readers N] [--idle-readers N]\n"
+    "                    [--clients N] [--logs N] [--readers N] [--idle-readers N]\n"
     "                    [--fill [FROM:]N] [--get N] [--read] [--dir DIR]\n"
     "\n"
     "Measures how many appends the cluster takes: N appends are in flight, and each\n"
@@ -43,6 +44,9 @@ const char help_bench[] =
     "      --keyed       records with keys, which the stores take in too\n"
     "      --if-absent   the same, with the condition that the key does not exist yet\n"
     "      --clients N   clients that append, each with its own connection and session\n"
+    "      --logs N      spreads the appends over the named logs NAME/0 to NAME/N-1, where\n"
+    "                    NAME is that of --log, else bench. It creates missing ones, and\n"
+    "                    does not delete them\n"
     "      --readers N   further clients that follow the appends; each must get them all\n"
     "      --idle-readers N  further clients that follow key prefixes without traffic\n"
     "      --fill [FROM:]N  writes N scattered keys instead; FROM skips those that\n"
@@ -81,7 +85,7 @@ struct bench {
     struct bench_load load;
     uint64_t seconds, warmup_s;
     bool read;
-    uint64_t n_clients, n_readers, n_idle_readers; /* 0: the option was not given */
+    uint64_t n_clients, n_logs, n_readers, n_idle_readers; /* 0: the option was not given */
     struct bench_keys keys;
     const char *dir; /* NULL: the disk is not measured */
     struct bench_figures figures;
@@ -301,15 +305,18 @@ static replog_status run_appends(struct bench *b, const replog_client_options *o
     if (b->dir) disk_baseline(b->dir, &b->disk);
     replog_status status = REPLOG_OK;
     for (uint64_t i = 1; i < n && !status; i++)
-        status = bench_open_client(b->cli, o, &b->load.clients[i], err);
+        status = cli_open_client(b->cli, o, &b->load.clients[i], err);
+    if (!status && b->n_logs)
+        status = bench_logs_open(&b->load, b->cli->log ? b->cli->log : "bench", b->n_logs, err);
     if (!status) status = append_with_readers(b, err);
+    bench_logs_close(&b->load);
     for (uint64_t i = 1; i < n; i++) replog_client_close(b->load.clients[i]);
     return status;
 }
 
 static replog_status run_fill(struct bench *b, replog_error *err) {
     replog_client *getter = NULL; /* its gets must not queue after the appends */
-    if (b->keys.get_to && bench_open_client(b->cli, NULL, &getter, err)) return err->status;
+    if (b->keys.get_to && cli_open_client(b->cli, NULL, &getter, err)) return err->status;
     replog_status status = bench_fill(&b->load, &b->keys, getter, &b->figures, &b->gets, err);
     replog_client_close(getter);
     return status;
@@ -342,23 +349,16 @@ static int run_reads(struct bench *b) {
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
-static const struct option own[] = {{"size", required_argument, NULL, 's'},
-                                    {"batch", required_argument, NULL, 'b'},
-                                    {"inflight", required_argument, NULL, 'i'},
-                                    {"rate", required_argument, NULL, 'R'},
-                                    {"seconds", required_argument, NULL, 'S'},
-                                    {"warmup", required_argument, NULL, 'w'},
-                                    {"ack", required_argument, NULL, 'a'},
-                                    {"keyed", no_argument, NULL, 'k'},
-                                    {"if-absent", no_argument, NULL, 'A'},
-                                    {"read", no_argument, NULL, 'r'},
-                                    {"dir", required_argument, NULL, 'd'},
-                                    {"clients", required_argument, NULL, 'c'},
-                                    {"readers", required_argument, NULL, 'F'},
-                                    {"idle-readers", required_argument, NULL, 'I'},
-                                    {"fill", required_argument, NULL, 'f'},
-                                    {"get", required_argument, NULL, 'g'},
-                                    {0}};
+static const struct option own[] = {
+    {"size", required_argument, NULL, 's'},         {"batch", required_argument, NULL, 'b'},
+    {"inflight", required_argument, NULL, 'i'},     {"rate", required_argument, NULL, 'R'},
+    {"seconds", required_argument, NULL, 'S'},      {"warmup", required_argument, NULL, 'w'},
+    {"ack", required_argument, NULL, 'a'},          {"keyed", no_argument, NULL, 'k'},
+    {"if-absent", no_argument, NULL, 'A'},          {"read", no_argument, NULL, 'r'},
+    {"dir", required_argument, NULL, 'd'},          {"clients", required_argument, NULL, 'c'},
+    {"logs", required_argument, NULL, 'L'},         {"readers", required_argument, NULL, 'F'},
+    {"idle-readers", required_argument, NULL, 'I'}, {"fill", required_argument, NULL, 'f'},
+    {"get", required_argument, NULL, 'g'},          {0}};
 
 static bool take_fill(struct bench_keys *keys, const char *text) {
     const char *colon = strchr(text, ':');
@@ -398,6 +398,8 @@ static bool take_option(struct bench *b, int option) {
         return true;
     case 'c':
         return cli_number("--clients", optarg, 1, MAX_CLIENTS, &b->n_clients);
+    case 'L':
+        return cli_number("--logs", optarg, 1, REPLOG_MAX_LOGS, &b->n_logs);
     case 'F':
         return cli_number("--readers", optarg, 1, MAX_CLIENTS, &b->n_readers);
     case 'I':
@@ -431,6 +433,8 @@ static int check_options(const struct bench *b, const bool *given) {
         return cli_usage("bench", "--fill ends with its last key: omit --seconds, or add --get");
     if (b->keys.fill_to && b->keys.get_to > b->keys.fill_to)
         return cli_usage("bench", "--get names more keys than --fill writes");
+    if (b->n_logs && has_readers(b))
+        return cli_usage("bench", "readers follow one log: omit them, or --logs");
     if (b->n_clients > 1 && b->load.rate)
         return cli_usage("bench", "--rate is for one client: omit it, or --clients");
     if (b->n_readers && b->load.size_bytes < sizeof(struct bench_stamp))

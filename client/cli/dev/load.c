@@ -95,6 +95,13 @@ static void give_back(struct run *r, struct slot *slot) {
     mutex_unlock(&r->mu);
 }
 
+/* Returns the client or handle for an append. The numbers of a client are n_clients apart. */
+static replog_client *target_of(const struct bench_load *load, uint64_t client, uint64_t number) {
+    uint64_t each = load->logs_per_client;
+    return load->logs ? load->logs[client * each + number / load->n_clients % each]
+                      : load->clients[client];
+}
+
 static void start(struct slot *slot, uint64_t due_ns);
 
 /* Returns true if the append belongs to the measured period. With a closed load, it must be
@@ -148,7 +155,8 @@ static void start(struct slot *slot, uint64_t due_ns) {
         options.conditions = &is_absent;
         options.n_conditions = 1;
     }
-    replog_client *client = r->load->clients[slot->client];
+    replog_client *client =
+        target_of(r->load, slot->client, r->load->rate ? r->n_sent : slot->number);
     if (ok && !replog_append_async(client, slot->batch, &options, on_answer, slot, &err)) return;
     note_error(r, &err);
     if (r->load->rate) give_back(r, slot);
@@ -367,8 +375,8 @@ static void on_first_answer(void *user, replog_status status, const replog_appen
 static void connect_clients(struct run *r) {
     for (uint64_t i = 0; i < r->load->n_clients; i++) {
         replog_error err;
-        if (replog_append_async(r->load->clients[i], r->plain, &r->load->append, on_first_answer, r,
-                                &err))
+        if (replog_append_async(target_of(r->load, i, 0), r->plain, &r->load->append,
+                                on_first_answer, r, &err))
             note_error(r, &err);
     }
     bench_drain(r->load);

@@ -18,6 +18,10 @@
 struct bench_load {
     replog_client **clients;
     uint64_t n_clients; /* 1 with an open load */
+    /* Handles of named logs, which each client uses in turn: those of the first client, then those
+     * of the second one. NULL: the clients append themselves. */
+    replog_client **logs;
+    uint64_t logs_per_client;
     replog_append_options append;
     uint64_t size_bytes; /* of a value */
     uint64_t batch;      /* records in one append */

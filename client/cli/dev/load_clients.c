@@ -39,9 +39,3 @@ replog_status bench_make_room(const struct cli *cli, uint64_t n, replog_error *e
     grow_futex_hash(n);
     return REPLOG_OK;
 }
-
-replog_status bench_open_client(const struct cli *cli, const replog_client_options *options,
-                                replog_client **client, replog_error *err) {
-    const replog_client_options_v2 all = cli_client_options(cli, options);
-    return replog_client_open_v2(cli->endpoints, &all, client, err);
-}

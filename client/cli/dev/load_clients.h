@@ -1,5 +1,4 @@
-/* load_clients.h: prepares the process of `replog bench` for thousands of clients, and opens
- * them. */
+/* load_clients.h: prepares the process of `replog bench` for thousands of clients. */
 #ifndef CLIENT_CLI_DEV_LOAD_CLIENTS_H
 #define CLIENT_CLI_DEV_LOAD_CLIENTS_H
 
@@ -11,8 +10,5 @@
  * cli->client for the number of members. RESOURCE_EXHAUSTED: the hard limit of open files is too
  * low. */
 replog_status bench_make_room(const struct cli *cli, uint64_t n, replog_error *err);
-/* Opens another client with the user's settings; the caller closes it. `options` may be NULL. */
-replog_status bench_open_client(const struct cli *cli, const replog_client_options *options,
-                                replog_client **client, replog_error *err);
 
 #endif

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "client/cli/dev/load_clients.h"
+#include "client/cli/common/cli.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000, CONNECT_LOOK_MS = 500, LOOK_MS = 10 };
 
@@ -75,7 +75,7 @@ static replog_status start_reader(const struct cli *cli, struct reader *r, bool 
         r->latency = calloc(1, sizeof *r->latency);
         if (!r->latency) return error_no_memory(err, "a reader");
     }
-    replog_status status = bench_open_client(cli, NULL, &r->client, err);
+    replog_status status = cli_open_client(cli, NULL, &r->client, err);
     if (!status) status = replog_reader_open(r->client, &o, &r->reader, err);
     if (!status) status = thread_start(&r->thread, "reader", follow, r, err);
     if (status) close_reader(r);

@@ -1,0 +1,255 @@
+/* replog log: creates, changes, lists and deletes named logs. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+
+const char help_log[] =
+    "usage: replog log create NAME [--retain-ms T] [--retain-bytes SIZE] [--no-kv]\n"
+    "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE]\n"
+    "       replog log list [PREFIX]\n"
+    "       replog log delete NAME [--force]\n"
+    "\n"
+    "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
+    "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
+    "\n"
+    "  create  creates a log, unless it exists with the same settings. The first one needs\n"
+    "          all members, and older versions cannot take part afterwards\n"
+    "  set     changes the given limits of the retention\n"
+    "  list    shows the size, records, records per second, lag and retention of each log\n"
+    "          whose name begins with PREFIX. It does not show the default log\n"
+    "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
+    "\n"
+    "      --retain-ms T        drops records that are older than T, as in 90m or 7d.\n"
+    "                           Their keys stay. 0 means no limit, as in a new log\n"
+    "      --retain-bytes SIZE  drops records that are followed by SIZE of newer ones, as\n"
+    "                           in 500M or 1.5GiB. 0 means no limit, as in a new log\n"
+    "      --no-kv              keeps no keys, so that the retention limits all disk space\n"
+    "                           of the log. get, scan and conditions on keys then fail\n"
+    "      --force              deletes the log although a consumer holds it\n"
+    "\n"
+    "JSON:\n"
+    "create, set and list print one object for each log.\n"
+    "  name, id                 its name, and the seq at which it was created\n"
+    "  retain_ms, retain_bytes  its retention; 0: no limit\n"
+    "  no_kv                    true if it keeps no keys\n"
+    "  first_seq                it has no record before this seq\n"
+    "  last_seq                 its last PUT or DELETE; 0: there was none\n"
+    "  records, bytes           its PUT and DELETE records, and their size with headers\n"
+    "  appended_records         all records since its creation\n"
+    "  appended_bytes           their size\n"
+    "  records_per_s            the rate of appends in the last 5 to 10 seconds\n"
+    "  bytes_per_s              the same in bytes\n"
+    "  consumers                the number of its consumers\n"
+    "  lag                      only list: the records that its slowest consumer has not read\n"
+    "  created                  only create: false if the log existed\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name     the deleted name\n"
+    "  deleted  true\n";
+
+enum { PLAUSIBLE_RETAIN_MS = 1000, PLAUSIBLE_RETAIN_BYTES = 64 << 10 };
+
+struct log_cmd {
+    struct cli *cli;
+    const char *name; /* or the prefix */
+    replog_log_settings settings;
+    bool has_ms, has_bytes, force;
+};
+
+/* ---- Output */
+
+/* Writes a log as a JSON object, without the closing brace. */
+static void begin_json(struct buffer *b, const replog_log_info *log) {
+    const struct {
+        const char *name;
+        uint64_t value;
+    } numbers[] = {{"id", log->id},
+                   {"retain_ms", log->settings.retain_ms},
+                   {"retain_bytes", log->settings.retain_bytes},
+                   {"first_seq", log->first_seq},
+                   {"last_seq", log->last_seq},
+                   {"records", log->records},
+                   {"bytes", log->bytes},
+                   {"appended_records", log->appended_records},
+                   {"appended_bytes", log->appended_bytes},
+                   {"records_per_s", log->records_per_s},
+                   {"bytes_per_s", log->bytes_per_s},
+                   {"consumers", log->consumers}};
+    buffer_printf(b, "{\"name\":");
+    json_text(b, log->name);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        buffer_printf(b, ",\"%s\":%" PRIu64, numbers[i].name, numbers[i].value);
+    buffer_printf(b, ",\"no_kv\":%s", log->settings.no_kv ? "true" : "false");
+}
+
+/* Writes settings as in "7d, 1G, no keys". */
+static void put_settings(struct buffer *b, const replog_log_settings *s) {
+    char time[QUANTITY_BYTES], size[QUANTITY_BYTES];
+    buffer_printf(b, "%s%s%s%s%s", s->retain_ms || s->retain_bytes ? "" : "unlimited",
+                  s->retain_ms ? quantity_format(s->retain_ms, UNIT_MS, time) : "",
+                  s->retain_ms && s->retain_bytes ? ", " : "",
+                  s->retain_bytes ? quantity_format(s->retain_bytes, UNIT_BYTES, size) : "",
+                  s->no_kv ? ", no keys" : "");
+}
+
+/* Prints the result of create, or of set if `created` is NULL. */
+static int print_changed(const struct cli *cli, const replog_log_info *log, const bool *created) {
+    struct buffer line = {0};
+    if (cli->json) {
+        begin_json(&line, log);
+        if (created) buffer_printf(&line, ",\"created\":%s", *created ? "true" : "false");
+        buffer_u8(&line, '}');
+    } else {
+        const char *state = !created ? "changed" : *created ? "created" : "exists already";
+        buffer_printf(&line, "log %s %s; retention: ", log->name, state);
+        put_settings(&line, &log->settings);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
+}
+
+static void put_row(struct buffer *b, const replog_log_info *log, int name_width) {
+    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    char lag[24] = "-";
+    double size = (double)log->bytes;
+    size_t unit = 0;
+    for (; size >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) size /= 1024;
+    if (log->consumers) snprintf(lag, sizeof lag, "%" PRIu64, log->lag);
+    buffer_printf(b, "%-*s %7.*f %-3s %12" PRIu64 " %8" PRIu64 "/s %10s  ", name_width, log->name,
+                  unit > 0, size, units[unit], log->records, log->records_per_s, lag);
+    put_settings(b, &log->settings);
+}
+
+/* ---- Commands */
+
+static int list_logs(const struct log_cmd *cmd) {
+    const struct cli *cli = cmd->cli;
+    replog_log_info *logs;
+    size_t n, width = strlen("NAME");
+    replog_error err;
+    if (replog_list_logs(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
+        return cli_failed(err.status, err.text);
+    for (size_t i = 0; i < n; i++)
+        if (strlen(logs[i].name) > width) width = strlen(logs[i].name);
+    if (!cli->json && n)
+        printf("%-*s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "RECORDS",
+               "RATE", "LAG");
+    struct buffer line = {0};
+    for (size_t i = 0; i < n; i++) {
+        buffer_clear(&line);
+        if (cli->json) {
+            begin_json(&line, &logs[i]);
+            buffer_printf(&line, ",\"lag\":%" PRIu64 "}", logs[i].lag);
+        } else {
+            put_row(&line, &logs[i], (int)width);
+        }
+        if (!cli_print(&line)) break;
+    }
+    buffer_free(&line);
+    free(logs);
+    return CLI_DONE;
+}
+
+static int create_log(const struct log_cmd *cmd) {
+    const struct cli *cli = cmd->cli;
+    replog_log_info log;
+    bool created;
+    replog_error err;
+    if (replog_create_log(cli->client, cmd->name, &cmd->settings, cli->timeout_ms, &log, &created,
+                          &err))
+        return cli_failed(err.status, err.text);
+    return print_changed(cli, &log, &created);
+}
+
+static int set_log(const struct log_cmd *cmd) {
+    const struct cli *cli = cmd->cli;
+    replog_log_info log;
+    replog_error err;
+    if (replog_set_log(cli->client, cmd->name, cmd->has_ms ? &cmd->settings.retain_ms : NULL,
+                       cmd->has_bytes ? &cmd->settings.retain_bytes : NULL, cli->timeout_ms, &log,
+                       &err))
+        return cli_failed(err.status, err.text);
+    return print_changed(cli, &log, NULL);
+}
+
+static int delete_log(const struct log_cmd *cmd) {
+    const struct cli *cli = cmd->cli;
+    replog_error err;
+    if (replog_delete_log(cli->client, cmd->name, cmd->force, cli->timeout_ms, &err))
+        return cli_failed(err.status, err.text);
+    return cli_print_deleted(cli, cmd->name);
+}
+
+/* ---- The command line */
+
+static const struct option own[] = {{"retain-ms", required_argument, NULL, 'm'},
+                                    {"retain-bytes", required_argument, NULL, 'b'},
+                                    {"no-kv", no_argument, NULL, 'n'},
+                                    {"force", no_argument, NULL, 'f'},
+                                    {0}};
+
+static const struct verb {
+    const char *name, *options; /* their letters */
+    int (*run)(const struct log_cmd *cmd);
+} verbs[] = {{"create", "mbn", create_log},
+             {"set", "mb", set_log},
+             {"list", "", list_logs},
+             {"delete", "f", delete_log},
+             {0}};
+
+static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plausible,
+                       uint64_t *value) {
+    if (!cli_quantity(name, optarg, unit, 0, INT64_MAX, value)) return false;
+    cli_doubt(name, optarg, unit, plausible);
+    return true;
+}
+
+static bool take_option(struct log_cmd *cmd, int option) {
+    replog_log_settings *s = &cmd->settings;
+    switch (option) {
+    case 'm':
+        cmd->has_ms = true;
+        return take_limit("--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &s->retain_ms);
+    case 'b':
+        cmd->has_bytes = true;
+        return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &s->retain_bytes);
+    case 'n':
+        return s->no_kv = true;
+    case 'f':
+        return cmd->force = true;
+    default:
+        return false;
+    }
+}
+
+int cmd_log(struct cli *cli, int argc, char **argv) {
+    struct log_cmd cmd = {.cli = cli};
+    bool given[128] = {false};
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (!take_option(&cmd, option)) return CLI_USAGE;
+        given[option] = true;
+    }
+    if (cli->help) return CLI_DONE;
+    int n = argc - optind - 1;
+    const char *word = n >= 0 ? argv[optind] : "";
+    const struct verb *verb = verbs;
+    while (verb->name && strcmp(verb->name, word) != 0) verb++;
+    if (!verb->name) return cli_usage(NULL, "expected create, set, list or delete, got '%s'", word);
+    for (const struct option *o = own; o->name; o++)
+        if (given[o->val] && !strchr(verb->options, o->val))
+            return cli_usage(NULL, "%s has no option --%s", word, o->name);
+    bool lists = verb->run == list_logs;
+    if (n > 1) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 2]);
+    if (n == 0 && !lists) return cli_usage(NULL, "%s needs the NAME of a log", word);
+    if (verb->run == set_log && !cmd.has_ms && !cmd.has_bytes)
+        return cli_usage(NULL, "set needs --retain-ms or --retain-bytes");
+    cmd.name = n ? argv[optind + 1] : "";
+    if ((!lists || *cmd.name) && !cli_log_name(lists ? "PREFIX" : "NAME", cmd.name))
+        return CLI_USAGE;
+    int status = cli_connect(cli, NULL);
+    return status ? status : verb->run(&cmd);
+}

@@ -1,0 +1,54 @@
+#include "client/cli/dev/load_logs.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "client/cli/common/cli.h"
+
+enum { NAME_BYTES = REPLOG_MAX_NAME_BYTES + 24 };
+
+static const char *name_of(const char *prefix, uint64_t i, char name[NAME_BYTES]) {
+    snprintf(name, NAME_BYTES, "%s/%" PRIu64, prefix, i);
+    return name;
+}
+
+/* An existing log keeps its settings, so that a run can measure a retention. */
+static replog_status create_logs(replog_client *client, const char *prefix, uint64_t n_logs,
+                                 replog_error *err) {
+    struct progress progress;
+    replog_status status = REPLOG_OK;
+    progress_start(&progress);
+    for (uint64_t i = 0; i < n_logs && !status; i++) {
+        char name[NAME_BYTES];
+        status = replog_create_log(client, name_of(prefix, i, name), NULL, 0, NULL, NULL, err);
+        if (status == REPLOG_ALREADY_EXISTS) status = REPLOG_OK;
+        if (cli_interrupted()) status = error_set(err, REPLOG_CANCELLED, "interrupted");
+        if (progress_due(&progress)) progress_line("%" PRIu64 " of %" PRIu64 " logs", i, n_logs);
+    }
+    progress_end(&progress);
+    return status;
+}
+
+replog_status bench_logs_open(struct bench_load *load, const char *prefix, uint64_t n_logs,
+                              replog_error *err) {
+    uint64_t each = (n_logs + load->n_clients - 1) / load->n_clients;
+    load->logs_per_client = each;
+    load->logs = calloc(each * load->n_clients, sizeof(replog_client *));
+    if (!load->logs) return error_no_memory(err, "the logs");
+    /* The handles come first, because they check all names. */
+    for (uint64_t i = 0; i < each * load->n_clients; i++) {
+        char name[NAME_BYTES];
+        if (replog_client_log(load->clients[i / each], name_of(prefix, i % n_logs, name),
+                              &load->logs[i], err))
+            return error_set(err, err->status, "%s: %s", name, err->text);
+    }
+    return create_logs(load->clients[0], prefix, n_logs, err);
+}
+
+void bench_logs_close(struct bench_load *load) {
+    for (uint64_t i = 0; load->logs && i < load->logs_per_client * load->n_clients; i++)
+        replog_client_close(load->logs[i]);
+    free(load->logs);
+    load->logs = NULL;
+}
