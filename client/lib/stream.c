@@ -505,8 +505,10 @@ static void append_ended_locked(struct client_lane *lane, struct client_call *ca
 /* Fails all appends, because the client may not append. Returns false if it may. */
 static bool has_no_access_locked(struct client_lane *lane, const struct client_call *call) {
     bool is_foreign = call->is_foreign && call->status == REPLOG_FAILED_PRECONDITION;
+    /* The client has only rights to named logs, and the cluster has none. */
+    bool lacks_logs = client_is_no_log(call->status, call->text);
     if (call->status != REPLOG_PERMISSION_DENIED && call->status != REPLOG_UNAUTHENTICATED &&
-        !is_foreign)
+        !is_foreign && !lacks_logs)
         return false;
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
