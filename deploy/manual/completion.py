@@ -34,6 +34,10 @@ def options_of(command, usages):
 def table(program):
     common = options_of(program, program.usages)
     del common["--version"]
+    common.pop("--log", None)
+    # The description of --log lists the commands that accept it.
+    about_log = " ".join(option.text for option in program.options if "--log " in option.tag)
+    takes_log = re.findall(r"[\w-]+", about_log.partition(" for ")[2].partition("(")[0])
     rows = {}
     for command in program.walk():
         children = [child.name.split()[-1] for child in command.children]
@@ -42,6 +46,8 @@ def table(program):
             name = f"{command.name} {word}".strip()
             usages = [usage for usage in command.usages if subcommand(usage) == word]
             options = common | options_of(command, usages or command.usages)
+            if command.name.split()[-1] in takes_log:
+                options["--log"] = "<any>"
             rows[f"{name}:options"] = " ".join(sorted(options))
             rows |= {f"{name}:{option}": value for option, value in options.items()}
             for usage in usages:

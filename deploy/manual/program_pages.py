@@ -54,7 +54,7 @@ def add_last_sections(page, command, program):
                 page.text(sentence)
     inherited = [] if command is program else [
         layout.Block("text", f"See {reference(program)} for the variables that select the "
-                             "cluster and the credentials.")]
+                             "cluster, the log and the credentials.")]
     page.section("environment", command.sections.get("environment", []) + inherited)
     page.section("files", command.sections.get("files", []))
 

@@ -114,6 +114,9 @@ replog append da<>
 replog append -- --a<>
 replog member add 4 --l<earner >
 replog member remove 4 --l<>
+replog --log read tr<uncate >--l<og >
+replog log cr<eate >orders --no<-kv >
+replog log set orders --no<>
 replog backup v<erify >da<ta\ file >
 replog wal salvage old d<isk/>
 replog wal bench --sy<nc >b<atch >
