@@ -68,6 +68,8 @@ def records(c, run):
     run("status", at=c.endpoints + ",127.0.0.1:1")
     run("consumer", "delete", "c")
     run("log-level", "info")
+    for line in ("create a", "set a --retain-ms 1d", "list", "delete a"):
+        run("log", *line.split())
 
 
 def members(t, c, run):

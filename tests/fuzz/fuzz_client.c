@@ -77,7 +77,8 @@ struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, u
     for (size_t i = 0; i < n; i++)
         CHECK(!strcmp(headers[i].name, "replog-forward") ||
               !strcmp(headers[i].name, "replog-cluster"));
-    CHECK(!strncmp(path, "/replog.v1.Log/", 15) || !strcmp(path, "/grpc.health.v1.Health/Check"));
+    CHECK(!strncmp(path, "/replog.v1.Log/", 15) || !strncmp(path, "/replog.v1.Logs/Append", 22) ||
+          !strcmp(path, "/grpc.health.v1.Health/Check"));
     CHECK(channel && n_calls < MAX_CALLS);
     struct rpc_call *call = calloc(1, sizeof *call);
     CHECK(call != NULL);
@@ -151,7 +152,7 @@ void rpc_channel_close(struct rpc_channel *channel) {
 /* ---- Steps of the input */
 
 static struct fuzz input;
-static replog_client *client;
+static replog_client *client, *named; /* `named` is a handle */
 static unsigned answers[MAX_APPENDS];
 static size_t n_appends;
 
@@ -176,8 +177,8 @@ static void append(uint8_t how) {
     replog_error err;
     if (n_appends < MAX_APPENDS && batch) {
         CHECK(!replog_batch_put(batch, "k", 1, "value", how % 6, &err));
-        replog_status status =
-            replog_append_async(client, batch, &options, on_answer, &answers[n_appends], &err);
+        replog_status status = replog_append_async(how & 16 ? named : client, batch, &options,
+                                                   on_answer, &answers[n_appends], &err);
         CHECK(status == REPLOG_OK || status == REPLOG_RESOURCE_EXHAUSTED ||
               (status == REPLOG_FAILED_PRECONDITION && client->session_name[0]));
         n_appends += status == REPLOG_OK;
@@ -196,6 +197,7 @@ static void make_answer(struct buffer *out, uint8_t how) {
         append.result.last_seq = fuzz_u8(&input) + (uint64_t)200;
         if (lane->reply < lane->tail) append.sequence = client_slot(lane, lane->reply)->number;
         append.failed_condition = how & 8 && how & 16;
+        if (how >= 224) append.failed_condition = how & 8 ? REJECTED_NO_LOG : REJECTED_NO_KV;
         append_encode_reply(out, &append);
         break;
     case 1:
@@ -241,7 +243,8 @@ static void server_ends(size_t i, uint8_t how) {
     if (how & 128) call->channel->connected = !call->channel->connected;
     struct slice bytes = fuzz_bytes(&input, how & 64 ? 8 : 0);
     char *text = fuzz_text(bytes.data, bytes.size_bytes);
-    close_call(i, (replog_status)status, text);
+    close_call(i, (replog_status)status,
+               (how & 96) == 32 ? "there is no log with this name" : text);
     free(text);
 }
 
@@ -358,9 +361,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
                                      .fixed_endpoints = choices >= 192};
     replog_error err;
     CHECK(!replog_client_open("127.0.0.1:7401,127.0.0.1:7402", &options, &client, &err));
+    CHECK(!replog_client_log(client, "orders", &named, &err));
     for (unsigned i = 0; i < choices / 2 % 4; i++) append((uint8_t)(choices / 8));
     worker_main(client);
     replog_client_close(client);
+    replog_client_close(named);
     CHECK(n_calls == 0);
     for (size_t i = 0; i < n_appends; i++) CHECK(answers[i] == 1);
     return 0;

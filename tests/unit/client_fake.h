@@ -26,6 +26,7 @@ struct fake_record {
     uint64_t session, sequence;
     size_t n_records;
     char value[FAKE_TEXT]; /* of the append's first record */
+    char log[FAKE_TEXT];
 };
 
 static struct fake {
@@ -64,6 +65,7 @@ static struct fake {
     bool low_level;     /* the leader reports older members */
     uint64_t probes;    /* number of CloseSession calls */
     uint64_t committed_seq, committed_cluster; /* of the last CommitPosition */
+    char committed_log[FAKE_TEXT];             /* likewise */
     bool passes_to_seq;                        /* reads continue after the requested end */
     uint64_t streams, opened, refused, reads;
     uint64_t open_ms; /* timeout of the last OpenSession */
@@ -72,6 +74,7 @@ static struct fake {
 struct fake_call {
     int node;
     bool over;
+    bool is_of_logs;     /* it uses the service Logs */
     bool late;           /* received "too much" on a stream while fake.behind */
     uint64_t cluster_id; /* of the first append */
 };
@@ -122,6 +125,11 @@ static bool fake_is_old(struct rpc_call *call) {
     return fake.old_nodes >> fake_state(call)->node & 1;
 }
 
+/* Checks that only the service Logs gets the name of a log. */
+static void fake_check_log(struct rpc_call *call, const char *log) {
+    if (*log && !fake_state(call)->is_of_logs) abort();
+}
+
 static bool fake_leads(const struct rpc_call *call, int node) {
     const char *choice = rpc_call_metadata(call, "replog-forward");
     return fake.leader == node || (fake.forwards && (!choice || strcmp(choice, "no") != 0));
@@ -156,6 +164,11 @@ static void fake_reply(struct rpc_call *call, uint64_t seq, uint64_t sequence) {
 static uint64_t fake_admit(struct rpc_call *call, const Replog__V1__AppendRequest *m) {
     uint64_t last = 0;
     const ProtobufCBinaryData *value = &m->records[0]->value;
+    fake_check_log(call, m->log);
+    if (strcmp(m->log, "foreign") == 0) {
+        fake_reject(call, REPLOG_PERMISSION_DENIED, "no right to the log foreign");
+        return 0;
+    }
     if (fake.denied > 0 && fake.move_after == 0) {
         fake.denied--;
         rpc_finish(call, REPLOG_PERMISSION_DENIED, "HTTP 403");
@@ -194,6 +207,7 @@ static uint64_t fake_admit(struct rpc_call *call, const Replog__V1__AppendReques
         r->n_records = m->n_records;
         memcpy(r->value, value->data, n);
         r->value[n] = '\0';
+        snprintf(r->log, sizeof r->log, "%s", m->log);
         return fake.last_seq;
     }
     return 0;
@@ -335,6 +349,8 @@ static void fake_on_commit(struct rpc_call *call, const uint8_t *bytes, size_t s
     if (fake_goes_on(call, true)) {
         if (q->next_seq > fake.committed_seq) fake.committed_seq = q->next_seq;
         fake.committed_cluster = q->cluster_id;
+        fake_check_log(call, q->log);
+        snprintf(fake.committed_log, sizeof fake.committed_log, "%s", q->log);
         fake_answer(call, &r.base);
     }
     fake_unlock();
@@ -425,6 +441,8 @@ static void fake_on_read(struct rpc_call *call, const uint8_t *bytes, size_t siz
         &replog__v1__read_request__descriptor, bytes, size_bytes, 1 << 20);
     fake_lock();
     fake.reads++;
+    fake_check_log(call, q->log);
+    if (fake_state(call)->is_of_logs && !*q->log) abort();
     bool first_node = fake_state(call)->node == 0;
     uint64_t from = q->from_seq ? q->from_seq : 1, to = q->to_seq ? q->to_seq : 1000;
     if (fake.passes_to_seq) to = 1000;
@@ -472,6 +490,29 @@ static void fake_on_scan(struct rpc_call *call, const uint8_t *bytes, size_t siz
     fake_unlock();
 }
 
+/* Returns true if a message for the service Logs should be handled like one for Log. */
+static bool fake_has_logs(struct rpc_call *call) {
+    fake_lock();
+    struct fake_call *state = fake_state(call);
+    if (fake_is_old(call) && !state->over) {
+        rpc_finish(call, REPLOG_UNIMPLEMENTED, "unknown method");
+        state->over = true;
+    }
+    state->is_of_logs = true;
+    bool goes_on = !state->over;
+    fake_unlock();
+    return goes_on;
+}
+
+#define FAKE_OF_LOGS(name)                                                                         \
+    static void fake_logs_##name(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) { \
+        if (fake_has_logs(call)) fake_on_##name(call, bytes, size_bytes);                          \
+    }
+FAKE_OF_LOGS(stream)
+FAKE_OF_LOGS(append)
+FAKE_OF_LOGS(commit)
+FAKE_OF_LOGS(read)
+
 static void fake_serve(int node) {
     static const struct rpc_method methods[] = {
         {"AppendStream", true, true, {.message = fake_on_stream, .closed = fake_closed}, NULL},
@@ -485,15 +526,29 @@ static void fake_serve(int node) {
         {"Read", false, true, {.message = fake_on_read, .closed = fake_closed}, NULL},
         {"Scan", false, true, {.message = fake_on_scan, .closed = fake_closed}, NULL},
     };
-    static struct rpc_service services[FAKE_NODES];
-    services[node] = (struct rpc_service){.descriptor = &replog__v1__log__descriptor,
-                                          .methods = methods,
-                                          .n_methods = sizeof methods / sizeof methods[0],
-                                          .user = &fake.nodes[node]};
+    static const struct rpc_method of_logs[] = {
+        {"AppendStream", true, true, {.message = fake_logs_stream, .closed = fake_closed}, NULL},
+        {"Append", false, false, {.message = fake_logs_append, .closed = fake_closed}, NULL},
+        {"CommitPosition",
+         false,
+         false,
+         {.message = fake_logs_commit, .closed = fake_closed},
+         NULL},
+        {"Read", false, true, {.message = fake_logs_read, .closed = fake_closed}, NULL},
+    };
+    static struct rpc_service services[FAKE_NODES][2];
+    services[node][1] = (struct rpc_service){.descriptor = &replog__v1__logs__descriptor,
+                                             .methods = of_logs,
+                                             .n_methods = sizeof of_logs / sizeof of_logs[0],
+                                             .user = &fake.nodes[node]};
+    services[node][0] = (struct rpc_service){.descriptor = &replog__v1__log__descriptor,
+                                             .methods = methods,
+                                             .n_methods = sizeof methods / sizeof methods[0],
+                                             .user = &fake.nodes[node]};
     replog_error err;
     for (int attempt = 0; attempt < 15; attempt++) { /* the port may be in use */
         struct rpc_server_options options = {.listen = fake_address(node)};
-        if (!rpc_server_start(&options, &services[node], 1, &fake.servers[node], &err)) return;
+        if (!rpc_server_start(&options, services[node], 2, &fake.servers[node], &err)) return;
         fake.ports[node] += 20;
     }
     fprintf(stderr, "fake node %d: %s\n", node, err.text);
@@ -526,6 +581,7 @@ static void fake_reset(void) {
     fake.read_status = fake.other_read_status = REPLOG_OK;
     fake.no_outcomes = fake.low_level = fake.passes_to_seq = false;
     fake.old_nodes = 0;
+    fake.committed_log[0] = '\0';
     fake.probes = fake.committed_seq = fake.committed_cluster = 0;
     fake.streams = fake.opened = fake.refused = fake.reads = 0;
     fake_unlock();

@@ -273,7 +273,7 @@ static void keep_error(void *user, replog_status status, const replog_append_res
 static void append_after_intruder(replog_client *c, replog_error errors[3]) {
     expect_appended(c, "first", NULL);
     fake_lock(); /* the cluster replies after all three were sent */
-    fake.log[fake.last_seq++] = (struct fake_record){fake.last_session, 2, 1, "other"};
+    fake.log[fake.last_seq++] = (struct fake_record){fake.last_session, 2, 1, "other", ""};
     for (int i = 0; i < 3; i++) {
         replog_batch *b = replog_batch_new();
         (void)replog_batch_put(b, "", 0, &"abc"[i], 1, NULL);

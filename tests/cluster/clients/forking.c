@@ -73,7 +73,8 @@ static int count_sockets(void) {
     return n;
 }
 
-static void use_inherited(replog_client *c, replog_reader *reader, replog_scan *scan) {
+static void use_inherited(replog_client *c, replog_client *log, replog_reader *reader,
+                          replog_scan *scan) {
     replog_batch *b = batch_of("inherited", 1);
     replog_entry entry;
     replog_pair pair;
@@ -92,6 +93,14 @@ static void use_inherited(replog_client *c, replog_reader *reader, replog_scan *
     REFUSED(replog_scan_next(scan, &pair, &err));
     REFUSED(replog_reader_open(c, NULL, &reader, &err));
     REFUSED(replog_scan_open(c, NULL, &scan, &err));
+    REFUSED(replog_client_log(c, "a", &log, &err));
+    REFUSED(replog_append(log, b, NULL, NULL, &err));
+    REFUSED(replog_reader_open(log, NULL, &reader, &err));
+    REFUSED(replog_create_log(c, "a", NULL, 0, NULL, NULL, &err));
+    REFUSED(replog_set_log(c, "a", NULL, NULL, 0, NULL, &err));
+    REFUSED(replog_delete_log(c, "a", false, 0, &err));
+    REFUSED(replog_list_logs(log, NULL, 0, &(replog_log_info *){0}, &(size_t){0}, &err));
+    replog_client_close(log);
     replog_reader_wake(reader);
     replog_reader_commit(reader, replog_reader_position(reader).next_seq);
     replog_reader_close(reader);
@@ -101,7 +110,7 @@ static void use_inherited(replog_client *c, replog_reader *reader, replog_scan *
 
 /* The child uses and closes all that it has inherited. The parent continues undisturbed. */
 static void inherited(void) {
-    replog_client *c = open_client();
+    replog_client *c = open_client(), *log;
     replog_reader *reader;
     replog_scan *scan;
     replog_entry entry;
@@ -113,9 +122,10 @@ static void inherited(void) {
                                 &err));
     REQUIRE(!replog_reader_next(reader, 0, &entry, &err));
     REQUIRE(!replog_scan_open(c, NULL, &scan, &err) && !replog_scan_next(scan, &pair, &err));
+    REQUIRE(!replog_client_log(c, "a", &log, &err));
     if (in_child()) {
         REQUIRE(count_sockets() == 0);
-        use_inherited(c, reader, scan);
+        use_inherited(c, log, reader, scan);
         exit(0);
     }
     append(c, "parent", 1);
