@@ -33,7 +33,7 @@ class ManyLogs(kill_loop.KillLoop):
         self.acked = {name: [] for name in LOGS}  # the seq of each record
         self.checked = dict.fromkeys(LOGS, 0)  # the number of records that were compared
         self.consumed = self.cut_upto = 0
-        self.counts.update({"records": 0, "logs deleted": 0})
+        self.counts.update({"acknowledged": 0, "logs deleted": 0})
 
     def connect(self):
         return self.lib.Client(self.cluster.endpoints, timeout=PATIENCE_S)
@@ -58,7 +58,7 @@ class ManyLogs(kill_loop.KillLoop):
                 name, future = flight.popleft()
                 done = future.result()
                 self.acked[name] += range(done.first_seq, done.last_seq)
-                self.counts["records"] += done.last_seq - done.first_seq
+                self.counts["acknowledged"] += done.last_seq - done.first_seq
                 time.sleep(0.001)
 
     def consume(self, _):
@@ -81,8 +81,10 @@ class ManyLogs(kill_loop.KillLoop):
             while self.is_running:
                 name = f"churn/{rng.randrange(3)}"
                 tag, log = f"{client.create_log(name).id}".encode(), client.log(name)
-                seqs = [log.append(self.lib.put(f"k{i}", tag), conditions=[(f"k{i}", 0)]).first_seq
-                        for i in range(rng.randint(1, 6))]
+                keys = [f"k{i}" for i in range(rng.randint(1, 6))]
+                seqs = [log.append(self.lib.put(key, tag),
+                                   conditions=[self.lib.Condition(key, 0)]).first_seq
+                        for key in keys]
                 got = [(r.seq, r.value) for r in log.read(1)]
                 sound(got == [(seq, tag) for seq in seqs], f"{name} has {got}, not {seqs}")
                 log.create_consumer("c", hold=rng.random() < 0.5)
@@ -146,8 +148,8 @@ class ManyLogs(kill_loop.KillLoop):
                      for load in (self.write, self.consume, self.churn)]
             try:
                 self.faults(seconds)
-                goal = self.counts["records"] + 1500
-                wait(lambda: self.counts["records"] > goal or any(x.done() for x in loads),
+                goal = self.counts["acknowledged"] + 1500
+                wait(lambda: self.counts["acknowledged"] > goal or any(x.done() for x in loads),
                      PATIENCE_S, "the cluster recovers without help")
             finally:
                 self.is_running = False
