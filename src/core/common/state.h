@@ -184,6 +184,7 @@ struct pending_record {
     replog_op op;
     struct checkpoint_record checkpoint;
     struct consumer_record *consumer; /* owned; NULL for the others */
+    char *consumer_log;               /* likewise: the name of its log, which may not exist */
     struct log_change_record *change; /* likewise */
     uint64_t log_hash;                /* log_name_hash of the log that it concerns */
 };

@@ -33,12 +33,15 @@ enum {
 
 static void free_record(const struct pending_record *r) {
     free(r->consumer);
+    free(r->consumer_log);
     free(r->change);
 }
 
-static bool note_consumer(struct slice value, struct pending_record *r) {
+static bool note_consumer(struct slice log, struct slice value, struct pending_record *r) {
     r->consumer = malloc(sizeof *r->consumer);
-    return r->consumer && consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK;
+    r->consumer_log = strndup((const char *)log.data, log.size_bytes);
+    return r->consumer && r->consumer_log &&
+           consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK;
 }
 
 static bool note_change(struct slice log, struct slice value, struct pending_record *r) {
@@ -65,7 +68,7 @@ static bool note_control_record(struct core *c, struct slice log, const replog_r
         c->log.logged = r->checkpoint;
         return true;
     case REPLOG_OP_CONSUMER:
-        return note_consumer(value, r);
+        return note_consumer(log, value, r);
     case REPLOG_OP_LOG:
     case REPLOG_OP_CARRY:
         return note_change(log, value, r);
