@@ -211,14 +211,16 @@ static void sessions_go_round(void **state) {
     assert_int_equal(bytes.size_bytes, 0); /* as in earlier versions */
     assert_int_equal(session_record_decode((struct slice){0}, &out, NULL), REPLOG_OK);
     assert_true(out.change == SESSION_OPENS && out.name.size_bytes == 0);
-    session_record_encode(&(struct session_record){SESSION_OPENS, text("pay"), 0}, &bytes);
+    session_record_encode(&(struct session_record){.change = SESSION_OPENS, .name = text("pay")},
+                          &bytes);
     assert_int_equal(
         session_record_decode((struct slice){bytes.data, bytes.size_bytes}, &out, NULL), REPLOG_OK);
     assert_true(out.change == SESSION_OPENS && out.name.size_bytes == 3);
     assert_memory_equal(out.name.data, "pay", 3);
     assert_int_equal(least_valid_bytes(&bytes, is_session), 2);
     buffer_clear(&bytes);
-    session_record_encode(&(struct session_record){SESSION_CLOSES, {0}, UINT64_MAX}, &bytes);
+    session_record_encode(&(struct session_record){.change = SESSION_CLOSES, .session = UINT64_MAX},
+                          &bytes);
     assert_int_equal(
         session_record_decode((struct slice){bytes.data, bytes.size_bytes}, &out, NULL), REPLOG_OK);
     assert_true(out.change == SESSION_CLOSES && out.session == UINT64_MAX);

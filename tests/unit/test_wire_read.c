@@ -179,11 +179,12 @@ static struct read_record control_record(replog_op op, struct buffer *value, str
 static void sessions_with_a_name_are_read(void **state) {
     (void)state;
     struct buffer value = {0}, out = {0};
-    session_record_encode(&(struct session_record){SESSION_OPENS, text("pay"), 0}, &value);
+    session_record_encode(&(struct session_record){.change = SESSION_OPENS, .name = text("pay")},
+                          &value);
     replog_entry e = control_record(REPLOG_OP_SESSION, &value, &out).entry;
     assert_true(e.session == 9 && e.session_name_bytes == 3);
     assert_memory_equal(e.session_name, "pay", 3);
-    session_record_encode(&(struct session_record){SESSION_CLOSES, {0}, 5}, &value);
+    session_record_encode(&(struct session_record){.change = SESSION_CLOSES, .session = 5}, &value);
     e = control_record(REPLOG_OP_SESSION, &value, &out).entry;
     assert_true(e.session == 5 && e.session_name_bytes == 0);
     buffer_free(&value);
