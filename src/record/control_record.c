@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 
-enum { CHECKPOINT_BYTES = 16 };
+enum { CHECKPOINT_BYTES = 16, SESSION_OPENS_OWNED = 3 };
 
 void checkpoint_encode(const struct checkpoint_record *checkpoint, uint8_t out[16]) {
     put_u64(out, checkpoint->safe_seq);
@@ -35,6 +35,13 @@ bool name_is_valid(struct slice name) {
 }
 
 void session_record_encode(const struct session_record *record, struct buffer *out) {
+    if (record->change == SESSION_OPENS && session_owner_is_set(record->owner)) {
+        buffer_u8(out, SESSION_OPENS_OWNED);
+        buffer_u64(out, record->owner.high);
+        buffer_u64(out, record->owner.low);
+        if (record->name.size_bytes) buffer_append(out, record->name.data, record->name.size_bytes);
+        return;
+    }
     if (record->change == SESSION_OPENS && record->name.size_bytes == 0) return;
     buffer_u8(out, (uint8_t)record->change);
     if (record->change == SESSION_OPENS)
@@ -49,11 +56,18 @@ replog_status session_record_decode(struct slice value, struct session_record *r
     *record = (struct session_record){.change = SESSION_OPENS};
     if (value.size_bytes == 0) return REPLOG_OK;
     uint8_t change = cursor_u8(&c);
-    record->change = (enum session_change)change;
-    if (change == SESSION_OPENS) {
+    if (change == SESSION_OPENS_OWNED) {
+        record->owner.high = cursor_u64(&c);
+        record->owner.low = cursor_u64(&c);
+        if (c.failed) return malformed(err, REPLOG_OP_SESSION, value);
+        record->name = (struct slice){value.data + c.offset, value.size_bytes - c.offset};
+        bool has_sound_name = record->name.size_bytes == 0 || name_is_valid(record->name);
+        if (has_sound_name && session_owner_is_set(record->owner)) return REPLOG_OK;
+    } else if (change == SESSION_OPENS) {
         record->name = (struct slice){value.data + 1, value.size_bytes - 1};
         if (name_is_valid(record->name)) return REPLOG_OK;
     } else if (change == SESSION_CLOSES) {
+        record->change = SESSION_CLOSES;
         record->session = cursor_u64(&c);
         if (!c.failed && c.offset == c.size_bytes) return REPLOG_OK;
     }

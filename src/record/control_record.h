@@ -7,6 +7,8 @@
  *   SESSION       opens an anonymous session: no value
  *                 opens a session with a name: 1 (1), name
  *                 closes a session: 2 (1), its id (8)
+ *                 opens a session with an owner, from LEVEL_LOGS on: 3 (1), owner (16), name or
+ *                 nothing. The records of such a session are in internal blocks (block.h)
  *   CONSUMER      enum consumer_change (1), 1 if it holds the log, else 0 (1), next_seq (8),
  *                 hold_limit_bytes (8), name
  *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
@@ -38,11 +40,24 @@ replog_status checkpoint_decode(struct slice value, struct checkpoint_record *ch
  * digits, and characters of ".-_:/@+=#". */
 bool name_is_valid(struct slice name);
 
+/* Identifies the only caller that may use a session. All zero: the session has no owner, and
+ * all callers without one may use it. */
+struct session_owner {
+    uint64_t high, low;
+};
+static inline bool session_owner_is_set(struct session_owner owner) {
+    return owner.high || owner.low;
+}
+static inline bool session_owner_equals(struct session_owner a, struct session_owner b) {
+    return a.high == b.high && a.low == b.low;
+}
+
 enum session_change { SESSION_OPENS = 1, SESSION_CLOSES = 2 };
 struct session_record {
     enum session_change change;
-    struct slice name; /* SESSION_OPENS; empty: anonymous. Points into the decoded value */
-    uint64_t session;  /* SESSION_CLOSES */
+    struct slice name;          /* SESSION_OPENS; empty: anonymous. Points into the decoded value */
+    uint64_t session;           /* SESSION_CLOSES */
+    struct session_owner owner; /* SESSION_OPENS */
 };
 void session_record_encode(const struct session_record *record, struct buffer *out);
 /* Returns DATA_LOSS if the value is malformed, like the functions below. */

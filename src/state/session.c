@@ -175,6 +175,7 @@ struct session *session_insert(struct session_table *t, const struct session *fr
     memmove(&t->items[i + 1], &t->items[i], (t->n - i) * sizeof *t->items);
     t->items[i] = (struct session_slot){s->id, s};
     t->n++;
+    t->has_had_owners |= session_owner_is_set(s->owner);
     link_newest(t, s);
     return s;
 }
@@ -189,15 +190,32 @@ static void remove_session(struct session_table *t, struct session *s) {
 }
 
 /* Returns the session that owns the name, or NULL. */
-static struct session *find_name(const struct session_table *t, struct slice name) {
+static struct session *find_name(const struct session_table *t, struct session_owner owner,
+                                 struct slice name) {
     struct session *s = t->lists[SESSIONS_NAMED].newest;
-    while (s &&
-           (strlen(s->name) != name.size_bytes || memcmp(s->name, name.data, name.size_bytes) != 0))
+    while (s && (!session_owner_equals(s->owner, owner) || strlen(s->name) != name.size_bytes ||
+                 memcmp(s->name, name.data, name.size_bytes) != 0))
         s = s->older;
     return s;
 }
 
 /* ---- Checks of appends */
+
+/* Returns the session that has taken over the name of `session`, or NULL. */
+static const struct session *find_successor(const struct session_table *t, uint64_t session) {
+    for (int kind = SESSIONS_NAMED; kind <= SESSIONS_ENDED; kind++)
+        for (const struct session *next = t->lists[kind].oldest; next; next = next->newer)
+            if (next->previous == session) return next;
+    return NULL;
+}
+
+bool session_is_foreign(const struct session_table *t, uint64_t session,
+                        struct session_owner owner) {
+    if (!t->has_had_owners && !session_owner_is_set(owner)) return false;
+    const struct session *s = session_by_id(t, session);
+    if (!s) s = find_successor(t, session);
+    return s && !session_owner_equals(s->owner, owner);
+}
 
 /* Returns why a session cannot append. */
 static enum session_verdict check_ended(const struct session_table *t, uint64_t session,
@@ -206,15 +224,9 @@ static enum session_verdict check_ended(const struct session_table *t, uint64_t 
         *expected = s->ended_seq;
         return s->is_evicted ? SESSION_UNKNOWN : SESSION_FENCED;
     }
-    for (int kind = SESSIONS_NAMED; kind <= SESSIONS_ENDED; kind++) {
-        for (const struct session *next = t->lists[kind].oldest; next; next = next->newer) {
-            if (next->previous != session) continue;
-            *expected = next->id;
-            return SESSION_FENCED;
-        }
-    }
-    *expected = 0;
-    return SESSION_UNKNOWN;
+    const struct session *next = find_successor(t, session);
+    *expected = next ? next->id : 0;
+    return next ? SESSION_FENCED : SESSION_UNKNOWN;
 }
 
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,
@@ -416,12 +428,15 @@ static void take_over(struct session_table *t, struct session *fresh, struct ses
 }
 
 /* Returns false if out of memory. */
-static bool open_session(struct session_table *t, uint64_t seq, struct slice name) {
-    struct session fresh = {.id = seq, .used_seq = seq, .first_kept = 1}, *old = NULL;
+static bool open_session(struct session_table *t, uint64_t seq,
+                         const struct session_record *record) {
+    struct session fresh = {.id = seq, .owner = record->owner, .used_seq = seq, .first_kept = 1};
+    struct session *old = NULL;
+    struct slice name = record->name;
     if (name.size_bytes > 0) {
         fresh.name = strndup((const char *)name.data, name.size_bytes);
         if (!fresh.name) return false;
-        old = find_name(t, name);
+        old = find_name(t, record->owner, name);
     }
     struct session *s = session_insert(t, &fresh);
     if (s && old) take_over(t, s, old);
@@ -434,7 +449,7 @@ replog_status session_change(struct session_table *t, uint64_t seq,
     struct session *s = session_by_id(t, record->change == SESSION_CLOSES ? record->session : seq);
     if (record->change == SESSION_CLOSES) {
         if (s && !s->ended_seq) end_session(t, s, seq);
-    } else if (!s && !open_session(t, seq, record->name)) {
+    } else if (!s && !open_session(t, seq, record)) {
         return REPLOG_RESOURCE_EXHAUSTED;
     }
     while (count_unnamed(t) > t->limits.sessions) evict(t, longest_unused(t), seq);
@@ -510,11 +525,19 @@ static void describe(const struct session *s, struct session_info *info) {
     *info = (struct session_info){.session = s->id,
                                   .last_number = s->last,
                                   .last_seq = last_append_seq(s),
-                                  .name = {(const uint8_t *)name, strlen(name)}};
+                                  .name = {(const uint8_t *)name, strlen(name)},
+                                  .owner = s->owner};
 }
 
 size_t session_count_names(const struct session_table *t) {
     return t->lists[SESSIONS_NAMED].n;
+}
+
+size_t session_count_names_of(const struct session_table *t, struct session_owner owner) {
+    size_t n = 0;
+    for (const struct session *s = t->lists[SESSIONS_NAMED].oldest; s; s = s->newer)
+        n += session_owner_equals(s->owner, owner);
+    return n;
 }
 
 bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_t *at,
@@ -537,9 +560,9 @@ bool session_find(const struct session_table *t, uint64_t session, struct sessio
     return true;
 }
 
-bool session_find_name(const struct session_table *t, struct slice name,
+bool session_find_name(const struct session_table *t, struct session_owner owner, struct slice name,
                        struct session_info *info) {
-    const struct session *s = find_name(t, name);
+    const struct session *s = find_name(t, owner, name);
     if (s) describe(s, info);
     return s != NULL;
 }

@@ -6,6 +6,9 @@
  * continues its numbers. So of two processes with one name, only the later one can append. Sessions
  * with a name are never evicted.
  *
+ * A session may have an owner (control_record.h). Each owner has names of its own, and so have the
+ * sessions without one.
+ *
  * Sessions without a name are limited, and so is the sum of their results. A record that exceeds a
  * limit evicts the session that is unused for the longest time; for a result, the first one that
  * has results. The victim follows from the log alone, and not from the commit seq.
@@ -83,6 +86,11 @@ enum session_verdict session_check(const struct session_table *t, uint64_t sessi
                                    uint64_t acked_below, struct session_answer *answer,
                                    uint64_t *expected);
 
+/* Returns true if the table knows the session, and its owner is not `owner`. The caller must then
+ * treat it as SESSION_UNKNOWN, without session_check. */
+bool session_is_foreign(const struct session_table *t, uint64_t session,
+                        struct session_owner owner);
+
 /* Returns true if the append with that number, which is a SESSION_REPEAT, was rejected because of a
  * condition. *rejected then names it. */
 bool session_was_rejected(const struct session_table *t, uint64_t session, uint64_t number,
@@ -116,17 +124,20 @@ struct session_info {
     uint64_t session, last_number,
         last_seq;      /* last_seq: end of its last append; 0: there is none */
     struct slice name; /* valid until the next change */
+    struct session_owner owner;
 };
-/* Returns the number of sessions with a name. */
+/* Returns the number of sessions with a name: of all, or of those that have this owner. */
 size_t session_count_names(const struct session_table *t);
+size_t session_count_names_of(const struct session_table *t, struct session_owner owner);
 /* Finds the next session with a name, from *at on, which is 0 at the first call. Considers only
  * SESSION records up to commit_seq. Returns false if there is none. */
 bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_t *at,
                        struct session_info *info);
-/* Finds a session by its id, also one without a name, or by its name. Returns false if there is
- * none, or if it has ended. */
+/* Finds a session by its id, also one without a name, or by its owner and name. Returns false if
+ * there is none, or if it has ended. */
 bool session_find(const struct session_table *t, uint64_t session, struct session_info *info);
-bool session_find_name(const struct session_table *t, struct slice name, struct session_info *info);
+bool session_find_name(const struct session_table *t, struct session_owner owner, struct slice name,
+                       struct session_info *info);
 
 /* Converts one session to its form in the store, or back. Returns false if there is no such
  * session. */

@@ -13,6 +13,7 @@ struct session {
     uint64_t id;
     struct session *older, *newer; /* in its list */
     char *name;                    /* NULL: none */
+    struct session_owner owner;
     uint64_t previous;   /* the session from which this one has taken over its name; 0: none */
     uint64_t before_seq; /* end of the last append of the previous sessions */
     uint64_t ended_seq;  /* the record that has ended it; 0: it has not ended */
@@ -63,6 +64,7 @@ struct session_table {
     struct session_limits limits;
     bool is_max_fixed; /* the number of sessions does not follow the feature level */
     bool keeps_proofs, spares_used;
+    bool has_had_owners; /* false: no session has an owner */
     uint64_t commit_seq;
     struct session_undo *undo; /* those before first_undo are committed */
     size_t first_undo, n_undo, undo_capacity;

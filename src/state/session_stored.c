@@ -1,9 +1,10 @@
 /* The form in the store: last, used_seq, first_kept; then for each number that is kept: first_seq,
  * last_seq, term. All have 8 bytes.
  *
- * If the session has a name, proofs or rejections, these follow: previous (8), before_seq (8),
- * flags (1), length of the name (1), name; with STORED_PROOFS, a struct session_proof for each
- * number that is kept (32); then for each rejection: number (8), actual_seq (8), condition (4). */
+ * If the session has a name, an owner, proofs or rejections, these follow: previous (8), before_seq
+ * (8), flags (1), length of the name (1), name; with STORED_OWNER, the owner (16); with
+ * STORED_PROOFS, a struct session_proof for each number that is kept (32); then for each rejection:
+ * number (8), actual_seq (8), condition (4). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@
 enum {
     STORED_DETACHED = 1,
     STORED_PROOFS = 2,
+    STORED_OWNER = 4,
     STORED_HEADER_BYTES = 24,
     STORED_ANSWER_BYTES = 24,
     STORED_PROOF_BYTES = 32,
@@ -49,11 +51,17 @@ static void decode_proofs(struct cursor *c, struct session *s) {
 
 static void encode_more(const struct session *s, struct buffer *out) {
     size_t name_bytes = s->name ? strlen(s->name) : 0;
+    bool has_owner = session_owner_is_set(s->owner);
     buffer_u64(out, s->previous);
     buffer_u64(out, s->before_seq);
-    buffer_u8(out, (s->is_detached ? STORED_DETACHED : 0) | (has_proofs(s) ? STORED_PROOFS : 0));
+    buffer_u8(out, (s->is_detached ? STORED_DETACHED : 0) | (has_proofs(s) ? STORED_PROOFS : 0) |
+                       (has_owner ? STORED_OWNER : 0));
     buffer_u8(out, (uint8_t)name_bytes);
     buffer_append(out, s->name ? s->name : "", name_bytes);
+    if (has_owner) {
+        buffer_u64(out, s->owner.high);
+        buffer_u64(out, s->owner.low);
+    }
     if (has_proofs(s)) encode_proofs(s, out);
     for (size_t i = 0; i < s->n_rejections; i++) {
         buffer_u64(out, s->rejections[i].number);
@@ -88,6 +96,10 @@ static bool decode_more(struct cursor *c, struct session *s) {
     const uint8_t *name = cursor_bytes(c, name_bytes);
     if (c->failed || (name_bytes && !name_is_valid((struct slice){name, name_bytes}))) return false;
     if (name_bytes) s->name = strndup((const char *)name, name_bytes);
+    if (flags & STORED_OWNER) {
+        s->owner.high = cursor_u64(c);
+        s->owner.low = cursor_u64(c);
+    }
     if (flags & STORED_PROOFS) decode_proofs(c, s);
     return (s->name || !name_bytes) && !c->failed && decode_rejections(c, s) &&
            c->offset == c->size_bytes;
@@ -104,7 +116,8 @@ bool session_encode(const struct session_table *t, uint64_t session, struct buff
         buffer_u64(out, s->answers[i].last_seq);
         buffer_u64(out, s->answers[i].term);
     }
-    if (s->name || s->n_rejections || has_proofs(s)) encode_more(s, out);
+    if (s->name || session_owner_is_set(s->owner) || s->n_rejections || has_proofs(s))
+        encode_more(s, out);
     return true;
 }
 

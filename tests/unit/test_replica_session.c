@@ -10,6 +10,8 @@
 #include "base/clock.h"
 #include "state/session.h"
 
+static const struct session_owner nobody, ann = {1, 2}, bob = {1, 3};
+
 static void open_session(struct session_table *t, uint64_t seq) {
     struct session_record record = {.change = SESSION_OPENS};
     assert_int_equal(session_change(t, seq, &record), REPLOG_OK);
@@ -271,7 +273,7 @@ static void close_session(struct session_table *t, uint64_t seq, uint64_t sessio
 static void assert_owner(struct session_table *t, const char *name, uint64_t session,
                          uint64_t last_number, uint64_t last_seq) {
     struct session_info info = {0};
-    assert_int_equal(session_find_name(t, text(name), &info), session != 0);
+    assert_int_equal(session_find_name(t, nobody, text(name), &info), session != 0);
     assert_int_equal(info.session, session);
     assert_int_equal(info.last_number, last_number);
     assert_int_equal(info.last_seq, last_seq);
@@ -543,8 +545,8 @@ static void assert_same(struct session_table *a, struct session_table *b, uint64
     }
     for (int i = 1; i < 3; i++) {
         struct session_info x = {0}, y = {0};
-        assert_int_equal(session_find_name(a, text(names[i]), &x),
-                         session_find_name(b, text(names[i]), &y));
+        assert_int_equal(session_find_name(a, nobody, text(names[i]), &x),
+                         session_find_name(b, nobody, text(names[i]), &y));
         assert_int_equal(x.session, y.session);
     }
 }
@@ -644,6 +646,98 @@ static void both_tables_evict_the_same_sessions(void **state) {
     }
 }
 
+/* ---- Owners */
+
+/* Opens a session with a record that was encoded and decoded. */
+static void open_owned(struct session_table *t, uint64_t seq, struct session_owner owner,
+                       const char *name) {
+    struct session_record record = {.change = SESSION_OPENS, .name = text(name), .owner = owner};
+    struct buffer value = {0};
+    session_record_encode(&record, &value);
+    assert_int_equal(
+        session_record_decode((struct slice){value.data, value.size_bytes}, &record, NULL),
+        REPLOG_OK);
+    assert_int_equal(session_change(t, seq, &record), REPLOG_OK);
+    buffer_free(&value);
+}
+
+static void a_record_with_an_owner_is_checked(void **state) {
+    (void)state;
+    struct session_record record;
+    uint8_t value[18] = {3, [17] = ' '};
+    assert_int_equal(session_record_decode((struct slice){value, 17}, &record, NULL),
+                     REPLOG_DATA_LOSS);
+    value[1] = 7;
+    for (size_t n = 1; n <= sizeof value; n++)
+        assert_int_equal(session_record_decode((struct slice){value, n}, &record, NULL),
+                         n == 17 ? REPLOG_OK : REPLOG_DATA_LOSS);
+}
+
+static void a_session_is_foreign_to_all_but_its_owner(void **state) {
+    (void)state;
+    const struct session_owner owners[] = {nobody, ann, bob};
+    struct session_table *t = session_table_new(0);
+    open_session(t, 1);
+    assert_true(session_is_foreign(t, 1, ann)); /* before the first owned session */
+    for (uint64_t i = 0; i < 3; i++) {
+        open_owned(t, 10 + 3 * i, owners[i], "");
+        open_owned(t, 11 + 3 * i, owners[i], "pay");
+        open_owned(t, 12 + 3 * i, owners[i], "pay");
+    }
+    session_remove_ended(t, 99, NULL, NULL); /* only their successors know the fenced ones */
+    for (uint64_t i = 0; i < 3; i++) {
+        for (uint64_t id = 10; id < 19; id++)
+            assert_int_equal(session_is_foreign(t, id, owners[i]), (id - 10) / 3 != i);
+        assert_false(session_is_foreign(t, 99, owners[i]));
+    }
+    session_table_free(t);
+}
+
+static void each_owner_has_its_own_names(void **state) {
+    (void)state;
+    struct session_table *t = session_table_new(0);
+    struct session_info info;
+    open_name(t, 10, "pay");
+    open_owned(t, 11, ann, "pay");
+    append(t, 11, 1, 12, 1, 1);
+    open_owned(t, 13, bob, "pay");
+    open_owned(t, 14, ann, "pay");
+    open_owned(t, 15, ann, "mail");
+    assert_owner(t, "pay", 10, 0, 0);
+    assert_owner(t, "mail", 0, 0, 0);
+    assert_true(session_find_name(t, ann, text("pay"), &info));
+    assert_true(info.session == 14 && info.last_number == 1);
+    assert_true(session_find_name(t, bob, text("pay"), &info));
+    assert_true(info.session == 13 && info.last_number == 0);
+    assert_int_equal(session_count_names_of(t, ann), 2);
+    assert_int_equal(session_count_names_of(t, nobody), 1);
+    session_table_free(t);
+}
+
+static void the_store_keeps_the_owner(void **state) {
+    (void)state;
+    struct session_table *t = session_table_new(0), *loaded = session_table_new(0);
+    struct buffer value = {0};
+    open_session(t, 10);
+    open_owned(t, 11, ann, "");
+    open_owned(t, 12, bob, "pay");
+    for (uint64_t id = 10; id <= 12; id++) {
+        buffer_clear(&value);
+        assert_true(session_encode(t, id, &value));
+        if (id == 10) assert_int_equal(value.size_bytes, 24); /* as in version 0.1 */
+        assert_int_equal(
+            session_decode(loaded, id, (struct slice){value.data, value.size_bytes}, NULL),
+            REPLOG_OK);
+    }
+    struct session_table *copy = session_table_copy(loaded);
+    assert_true(session_is_foreign(copy, 11, nobody) && session_is_foreign(copy, 12, nobody));
+    assert_false(session_is_foreign(copy, 11, ann) || session_is_foreign(copy, 12, bob));
+    buffer_free(&value);
+    session_table_free(copy);
+    session_table_free(loaded);
+    session_table_free(t);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_next_number_is_admitted),
@@ -669,6 +763,10 @@ int main(void) {
         cmocka_unit_test(level_3_keeps_many_sessions_in_the_order_of_use),
         cmocka_unit_test(a_result_beyond_the_limit_evicts_a_session_with_results),
         cmocka_unit_test(both_tables_evict_the_same_sessions),
+        cmocka_unit_test(a_record_with_an_owner_is_checked),
+        cmocka_unit_test(a_session_is_foreign_to_all_but_its_owner),
+        cmocka_unit_test(each_owner_has_its_own_names),
+        cmocka_unit_test(the_store_keeps_the_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

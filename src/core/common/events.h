@@ -213,6 +213,8 @@ struct core_event {
     /* Only for client requests, which fail with DEADLINE_EXCEEDED after deadline_ms. 0: no deadline
      * for appends and new sessions, a default one for all other requests. */
     uint64_t token, deadline_ms;
+    /* For APPEND, OPEN_SESSION and CLOSE_SESSION: other sessions do not exist for the request. */
+    struct session_owner owner;
     union {
         struct {
             bool has_followers; /* clients wait for new records of named logs */

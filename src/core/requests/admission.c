@@ -19,6 +19,10 @@
 
 enum {
     MAX_PENDING = 65536,
+    /* Limits of the sessions with a name: of one owner, and of all owners together. Those without
+     * an owner have REPLOG_MAX_NAMES to themselves. */
+    MAX_NAMES_OF_OWNER = 256,
+    MAX_OWNED_NAMES = 4096,
     UNWRITTEN_TIMES = 4 /* limit of the log that is not written yet, in pending_bytes */
 };
 
@@ -412,8 +416,10 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
     if (a->session) {
         struct session_answer before;
         struct refusal why = {.session = a->session, .number = a->number};
-        why.verdict = session_check(c->log.sessions, a->session, a->number, a->acked_below, &before,
-                                    &why.expected);
+        why.verdict = session_is_foreign(c->log.sessions, a->session, event->owner)
+                          ? SESSION_UNKNOWN
+                          : session_check(c->log.sessions, a->session, a->number, a->acked_below,
+                                          &before, &why.expected);
         if (why.verdict == SESSION_REPEAT) {
             repeat(c, event, &before, &p, fx);
             return;
@@ -452,7 +458,7 @@ void admission_resume(struct core *c, const struct core_event *event, struct cor
 
 /* ---- Sessions */
 
-/* Appends a SESSION record, and answers once it is committed. */
+/* Appends a SESSION record, and answers once it is committed. No read returns those of an owner. */
 static void change_session(struct core *c, const struct core_event *event,
                            const struct session_record *record, struct core_effects *fx) {
     struct buffer value = {0};
@@ -464,7 +470,8 @@ static void change_session(struct core *c, const struct core_event *event,
                                                                  : PENDING_OPEN};
     session_record_encode(record, &value);
     struct slice bytes = {value.data, value.size_bytes};
-    if (!value.failed) p.last_seq = local_log_append_control(c, REPLOG_OP_SESSION, bytes, fx);
+    const char *log = session_owner_is_set(event->owner) ? "" : NULL;
+    if (!value.failed) p.last_seq = local_log_append_named(c, log, REPLOG_OP_SESSION, bytes, fx);
     buffer_free(&value);
     p.first_seq = p.last_seq;
     if (p.last_seq == 0) {
@@ -474,25 +481,45 @@ static void change_session(struct core *c, const struct core_event *event,
     wait_for(c, ACK_QUORUM, &p, fx);
 }
 
+/* Refuses a new name beyond a limit. Returns true if it did. */
+static bool lacks_name_space(struct core *c, const struct core_event *event,
+                             struct core_effects *fx) {
+    const struct session_table *t = c->log.sessions;
+    struct session_info present;
+    if (session_find_name(t, event->owner, event->open_session, &present)) return false;
+    bool is_owned = session_owner_is_set(event->owner);
+    unsigned limit = is_owned ? MAX_NAMES_OF_OWNER : REPLOG_MAX_NAMES;
+    if (session_count_names_of(t, event->owner) >= limit) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "there are %u sessions with a name, which is the limit: delete some", limit);
+        return true;
+    }
+    size_t n_owned = session_count_names(t) - session_count_names_of(t, (struct session_owner){0});
+    if (!is_owned || n_owned < MAX_OWNED_NAMES) return false;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "callers with grants have %d sessions with a name together, which is the limit: "
+              "delete some",
+              MAX_OWNED_NAMES);
+    return true;
+}
+
 void admission_open_session(struct core *c, const struct core_event *event,
                             struct core_effects *fx) {
-    struct session_record record = {.change = SESSION_OPENS, .name = event->open_session};
-    struct session_info present;
+    struct session_record record = {
+        .change = SESSION_OPENS, .name = event->open_session, .owner = event->owner};
     if (!admission_leads(c, event->token, fx) ||
         !admission_has_space(c, event->token, BLOCK_HEADER_BYTES, false, fx))
         return;
+    if (session_owner_is_set(record.owner) && !core_has_logs(c)) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        return;
+    }
     if (record.name.size_bytes > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
                   "sessions with a name");
         return;
     }
-    if (record.name.size_bytes > 0 && session_count_names(c->log.sessions) >= REPLOG_MAX_NAMES &&
-        !session_find_name(c->log.sessions, record.name, &present)) {
-        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
-                  "there are %u sessions with a name, which is the limit: delete some",
-                  REPLOG_MAX_NAMES);
-        return;
-    }
+    if (record.name.size_bytes > 0 && lacks_name_space(c, event, fx)) return;
     if (record.name.size_bytes == 0 &&
         session_open_must_wait(c->log.sessions, c->log.ends.old_seq)) {
         size_t limit = session_table_limits(c->log.sessions).sessions;
@@ -517,10 +544,10 @@ void admission_close_session(struct core *c, const struct core_event *event,
                   session == UINT64_MAX ? "conditions" : "closing a session");
         return;
     }
-    bool is_there = session
-                        ? session_find(c->log.sessions, session, &present)
-                        : session_find_name(c->log.sessions, event->close_session.name, &present);
-    if (!is_there) {
+    bool is_there = session ? session_find(c->log.sessions, session, &present)
+                            : session_find_name(c->log.sessions, event->owner,
+                                                event->close_session.name, &present);
+    if (!is_there || !session_owner_equals(present.owner, event->owner)) {
         fx_refuse(c, fx, event->token, REPLOG_NOT_FOUND,
                   "there is no session with this name or id");
         return;
