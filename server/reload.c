@@ -2,6 +2,7 @@
 #include "rpc/tls.h"
 #include "server/call/access.h"
 #include "server/call/limits.h"
+#include "server/call/scope.h"
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/server.h"
@@ -15,6 +16,8 @@ static void check_call(void *user, struct rpc_call *call) {
     if (permission.status == REPLOG_PERMISSION_DENIED ||
         permission.status == REPLOG_UNAUTHENTICATED)
         rpc_abort(call, permission.status, permission.text);
+    else
+        scope_review(call);
 }
 
 void server_reload_access(struct server *s, bool always) {

@@ -1,6 +1,7 @@
 #include "server/call/access.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -12,7 +13,8 @@ struct access {
     struct mutex lock;          /* guards the next two fields, and is never held for long */
     struct access_rules *rules; /* never NULL */
     bool trusts_anonymous;
-    struct stat file; /* when it was read; only for the main thread */
+    _Atomic uint64_t version; /* from 1; rises under the lock when one of the two changes */
+    struct stat file;         /* when it was read; only for the main thread */
 };
 
 static bool is_same_file(const struct stat *a, const struct stat *b) {
@@ -38,6 +40,11 @@ static struct access_rules *read_rules(const struct server *s, struct stat *file
     return NULL;
 }
 
+static void free_rules(struct access_rules *rules) {
+    access_rules_clear(rules);
+    free(rules);
+}
+
 replog_status access_start(struct server *s, replog_error *err) {
     struct access *a = calloc(1, sizeof *a);
     if (!a) return error_no_memory(err, "the access rules");
@@ -47,6 +54,7 @@ replog_status access_start(struct server *s, replog_error *err) {
         return err->status;
     }
     a->trusts_anonymous = s->options.insecure;
+    a->version = 1;
     mutex_init(&a->lock);
     s->access = a;
     return REPLOG_OK;
@@ -55,7 +63,7 @@ replog_status access_start(struct server *s, replog_error *err) {
 void access_free(struct server *s) {
     if (!s->access) return;
     mutex_destroy(&s->access->lock);
-    free(s->access->rules);
+    free_rules(s->access->rules);
     free(s->access);
     s->access = NULL;
 }
@@ -77,8 +85,9 @@ static bool reload(struct server *s, bool always) {
     mutex_lock(&a->lock);
     struct access_rules *old = a->rules;
     a->rules = rules;
+    a->version++;
     mutex_unlock(&a->lock);
-    free(old);
+    free_rules(old);
     a->file = read_at;
     log_event(&s->log, LOG_INFO, "access_rules_read", log_text("file", s->options.access),
               log_u64("rules", rules->n));
@@ -91,6 +100,7 @@ bool access_reload(struct server *s, bool always) {
     mutex_lock(&a->lock);
     bool has_changed = a->trusts_anonymous != s->options.insecure;
     a->trusts_anonymous = s->options.insecure;
+    if (has_changed) a->version++;
     mutex_unlock(&a->lock);
     return reload(s, always) || has_changed;
 }
@@ -117,6 +127,11 @@ static struct access_request request_of(const struct access *a, const struct rpc
                                    .trusts_anonymous = a->trusts_anonymous};
 }
 
+static void log_denial(struct server *s, const struct rpc_call *call, const char *text) {
+    log_problem(&s->log, LOG_WARN, "call_denied",
+                log_object(log_client("address", rpc_call_peer(call))), log_text("error", text));
+}
+
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission) {
     struct access *a = s->access;
@@ -126,14 +141,136 @@ void access_permit(struct server *s, const struct rpc_call *call, const char *pa
     mutex_unlock(&a->lock);
     if (permission->status == REPLOG_PERMISSION_DENIED ||
         permission->status == REPLOG_UNAUTHENTICATED)
-        log_problem(&s->log, LOG_WARN, "call_denied",
-                    log_object(log_client("address", rpc_call_peer(call))),
-                    log_text("error", permission->text));
+        log_denial(s, call, permission->text);
     bool has_credentials = request.identity || request.authorization;
     if (permission->status == REPLOG_OK && !has_credentials && method && method->role != ROLE_NONE)
         log_problem(&s->log, LOG_WARN, "anonymous_call",
                     log_object(log_client("address", rpc_call_peer(call))),
                     log_text("consequence", "fails without the setting insecure"));
+}
+
+/* Identifies the other side of the call, which may be a member that forwards it. */
+static replog_status identify_locked(const struct access *a, const struct rpc_call *call,
+                                     struct access_caller *caller, replog_error *err) {
+    const struct access_request request = request_of(a, call, "", NULL);
+    return access_identify(a->rules, &request, caller, err);
+}
+
+/* Returns a header of a forwarded call, or NULL. access_decide permits those to members only. */
+static const char *forwarded_header(const struct rpc_call *call, const char *name) {
+    return rpc_call_metadata(call, "replog-forwarded") ? rpc_call_metadata(call, name) : NULL;
+}
+
+/* ---- Requests */
+
+static bool uses_sessions(const struct method *method) {
+    return method->flags & (METHOD_APPENDS | METHOD_OF_SESSIONS);
+}
+
+void access_write_owner(struct session_owner owner, char text[ACCESS_OWNER_BYTES]) {
+    (void)snprintf(text, ACCESS_OWNER_BYTES, "%016" PRIx64 "%016" PRIx64, owner.high, owner.low);
+}
+
+/* Sets *owner from the header replog-owner, if a forwarded call has it. */
+static replog_status read_owner(const struct rpc_call *call, struct session_owner *owner,
+                                replog_error *err) {
+    enum { DIGITS = ACCESS_OWNER_BYTES - 1 };
+    const char *text = forwarded_header(call, "replog-owner");
+    char high[DIGITS / 2 + 1] = "";
+    if (!text) return REPLOG_OK;
+    if (strlen(text) != DIGITS || strspn(text, "0123456789abcdef") != DIGITS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "replog-owner needs %d hexadecimal digits",
+                         DIGITS);
+    memcpy(high, text, DIGITS / 2);
+    *owner =
+        (struct session_owner){strtoull(high, NULL, 16), strtoull(text + DIGITS / 2, NULL, 16)};
+    return REPLOG_OK;
+}
+
+/* Fills a ticket from the rules in force. The owner must stay the same, because the leader gets it
+ * only at the beginning of a forwarded stream. */
+static replog_status renew_locked(const struct access *a, const struct rpc_call *call,
+                                  const struct method *method, struct access_ticket *ticket,
+                                  replog_error *err) {
+    struct access_caller caller;
+    struct session_owner owner = {0};
+    replog_status status = identify_locked(a, call, &caller, err);
+    if (status == REPLOG_OK && uses_sessions(method)) {
+        if (!access_owner_of(&caller, &owner)) return error_no_memory(err, "the hash of a name");
+        if (caller.role == ROLE_MEMBER) status = read_owner(call, &owner, err);
+    }
+    if (status != REPLOG_OK) return status;
+    if (ticket->version == 0) ticket->owner = owner;
+    if (!session_owner_equals(ticket->owner, owner))
+        return error_set(
+            err, REPLOG_PERMISSION_DENIED,
+            "the role or the name of \"%s\" has changed during the call: open a new session",
+            caller.name);
+    ticket->version = a->version;
+    ticket->role = caller.role;
+    ticket->grants = caller.grants;
+    return REPLOG_OK;
+}
+
+static replog_status check_locked(const struct access *a, const struct rpc_call *call,
+                                  const struct method *method, struct slice log,
+                                  const struct access_ticket *ticket, replog_error *err) {
+    enum role role = access_role_for(ticket->role, ticket->grants, log);
+    if (role >= method->role) return REPLOG_OK;
+    if ((method->flags & METHOD_OF_SESSIONS) && grants_highest(ticket->grants) >= method->role)
+        return REPLOG_OK;
+    struct access_caller caller;
+    const char *what = strrchr(method->path, '/') + 1, *needed = role_name(method->role);
+    (void)identify_locked(a, call, &caller, NULL);
+    if (log.size_bytes == 0)
+        return error_set(err, REPLOG_PERMISSION_DENIED,
+                         "%s needs the role %s if it names no log; \"%s\" has %s", what, needed,
+                         caller.name, role_name(role));
+    return error_set(err, REPLOG_PERMISSION_DENIED,
+                     "%s needs the grant \"%s %.*s\"; \"%s\" has %s for this log: see section "
+                     "[logs] of the access file",
+                     what, needed, (int)log.size_bytes, (const char *)log.data, caller.name,
+                     role_name(role));
+}
+
+replog_status access_check(struct server *s, const struct rpc_call *call,
+                           const struct method *method, struct slice log,
+                           struct access_ticket *ticket, replog_error *err) {
+    struct access *a = s->access;
+    if (!a) { /* but while a cluster changes to TLS, the member that forwards may have it */
+        if (ticket->version) return REPLOG_OK;
+        ticket->version = 1;
+        return read_owner(call, &ticket->owner, err);
+    }
+    if (ticket->version == a->version && access_role_for(ticket->role, "", log) >= method->role)
+        return REPLOG_OK;
+    mutex_lock(&a->lock);
+    replog_status status =
+        ticket->version == a->version ? REPLOG_OK : renew_locked(a, call, method, ticket, err);
+    if (status == REPLOG_OK) status = check_locked(a, call, method, log, ticket, err);
+    mutex_unlock(&a->lock);
+    if (status == REPLOG_PERMISSION_DENIED || status == REPLOG_UNAUTHENTICATED)
+        log_denial(s, call, err->text);
+    return status;
+}
+
+/* ---- Callers */
+
+void access_find_grants(struct server *s, const struct rpc_call *call, char grants[GRANTS_BYTES]) {
+    struct access *a = s->access;
+    struct access_caller caller;
+    if (rpc_call_metadata(call, "replog-forwarded")) {
+        const char *sent = rpc_call_metadata(call, "replog-grants");
+        (void)snprintf(grants, GRANTS_BYTES, "%s", sent ? sent : "");
+    } else if (a) {
+        mutex_lock(&a->lock);
+        (void)identify_locked(a, call, &caller, NULL);
+        (void)snprintf(grants, GRANTS_BYTES, "%s",
+                       caller.role >= ROLE_ADMIN ? GRANTS_ALL : caller.grants);
+        mutex_unlock(&a->lock);
+    } else {
+        (void)snprintf(grants, GRANTS_BYTES, GRANTS_ALL);
+    }
 }
 
 /* Replaces characters that a header cannot contain. */
@@ -144,7 +281,7 @@ static void make_printable(char *text) {
     }
 }
 
-void access_find_caller(struct server *s, const struct rpc_call *call,
+void access_find_caller(struct server *s, const struct rpc_call *call, struct slice log,
                         struct access_caller *caller) {
     struct access *a = s->access;
     const char *first = rpc_call_metadata(call, "replog-caller"),
@@ -155,16 +292,19 @@ void access_find_caller(struct server *s, const struct rpc_call *call,
         if (a && role) (void)role_parse(role, strlen(role), &caller->role);
     } else if (a) {
         mutex_lock(&a->lock);
-        const struct access_request request = request_of(a, call, "", NULL);
-        (void)access_identify(a->rules, &request, caller, NULL);
+        (void)identify_locked(a, call, caller, NULL);
+        caller->role = access_role_for(caller->role, caller->grants, log);
         mutex_unlock(&a->lock);
+        caller->similar = NULL;
+        caller->grants = NULL;
     }
     make_printable(caller->name);
 }
 
-bool access_owns(struct server *s, const struct rpc_call *call, const char *consumer) {
+bool access_owns(struct server *s, const struct rpc_call *call, struct slice log,
+                 const char *consumer) {
     struct access_caller caller;
-    access_find_caller(s, call, &caller);
+    access_find_caller(s, call, log, &caller);
     if (caller.role >= ROLE_APPEND) return true;
     static const char token[] = "token:";
     const char *name = caller.name;
@@ -176,7 +316,7 @@ bool access_owns(struct server *s, const struct rpc_call *call, const char *cons
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path,
                      const char *request) {
     struct access_caller caller;
-    access_find_caller(s, call, &caller);
+    access_find_caller(s, call, (struct slice){0}, &caller);
     log_event(&s->log, LOG_INFO, "admin_call", log_text("method", strrchr(path, '/') + 1),
               log_text("caller", caller.name), log_client("address", rpc_call_peer(call)),
               log_text("forwarded_by", rpc_call_metadata(call, "replog-forwarded")),

@@ -6,6 +6,7 @@
 #define SERVER_CALL_ACCESS_H
 
 #include "server/call/access_rules.h"
+#include "server/call/grants.h"
 #include "server/call/state.h"
 
 /* Creates s->access, with the file that the options name. Fails like access_rules_read, or with
@@ -24,15 +25,39 @@ bool access_is_member(struct server *s, const struct rpc_identity *identity);
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission);
 
+/* The rights of one call, so that its caller is not identified for each message. All zero first. */
+struct access_ticket {
+    uint64_t version; /* of the rules from which the next two fields are; 0: none */
+    enum role role;
+    const char *grants; /* points into those rules */
+    /* Of the sessions that the call may use, also if it was forwarded. The first check sets it for
+     * appends and METHOD_OF_SESSIONS, and it never changes. */
+    struct session_owner owner;
+};
+/* Checks one request of a call that access_permit has permitted. An empty `log` is the default log.
+ * Returns PERMISSION_DENIED, or fails like access_identify. Only one thread at a time may use a
+ * ticket. */
+replog_status access_check(struct server *s, const struct rpc_call *call,
+                           const struct method *method, struct slice log,
+                           struct access_ticket *ticket, replog_error *err);
+
+enum { ACCESS_OWNER_BYTES = 33 };
+/* Writes the value of the header replog-owner. */
+void access_write_owner(struct session_owner owner, char text[ACCESS_OWNER_BYTES]);
+/* Writes the grants of the caller; GRANTS_ALL from the role admin on. For a forwarded call, they
+ * are in the header replog-grants. */
+void access_find_grants(struct server *s, const struct rpc_call *call, char grants[GRANTS_BYTES]);
+
 /* Identifies the caller. Without TLS, that is "anonymous" with all roles. For a call that another
  * member has forwarded, it is the original caller. The name is in printable ASCII, as it is sent to
- * other members. */
-void access_find_caller(struct server *s, const struct rpc_call *call,
+ * other members. The role is that for `log` (access_role_for). Sets no pointers. */
+void access_find_caller(struct server *s, const struct rpc_call *call, struct slice log,
                         struct access_caller *caller);
 /* Returns true if the caller may commit the position of a consumer that holds back truncation. With
- * the role read, that is a consumer with the caller's own name, or a name that begins with it and a
- * slash. Others could otherwise have records dropped that a program still needs. */
-bool access_owns(struct server *s, const struct rpc_call *call, const char *consumer);
+ * the role or grant read, that is a consumer with the caller's own name, or a name that begins with
+ * it and a slash. Others could otherwise have records dropped that a program still needs. */
+bool access_owns(struct server *s, const struct rpc_call *call, struct slice log,
+                 const char *consumer);
 /* Logs an administrative call with its caller, when it begins. `request` describes its arguments;
  * NULL: it has none. */
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path,

@@ -1,35 +1,103 @@
 #include "server/call/access_rules.h"
 
 #include <ctype.h>
-#include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "server/call/access_name.h"
+#include "server/call/grants.h"
 #include "server/config/ini_file.h"
 
 /* Limits of requests that write nothing. A compressed message of 4 KiB can otherwise become 4 MiB,
  * which takes as much time as hundreds of calls. A scan names up to three keys. */
 enum { PUBLIC_BYTES = 4 << 10, QUESTION_BYTES = 256 << 10 };
 
-/* ---- The file */
+#define TOKEN_PREFIX "token:"
 
-static int hex_digit(char c) {
-    static const char digits[] = "0123456789abcdef";
-    const char *at = c ? strchr(digits, c | 0x20) : NULL; /* also upper case */
-    return at ? (int)(at - digits) : -1;
+/* ---- The indexes */
+
+_Static_assert(ACCESS_MAX_RULES <= UINT16_MAX, "the items of struct access_index are too small");
+
+struct query {
+    enum access_order order;
+    enum access_section section;
+    const char *text; /* a name or a key */
+};
+
+static const char *text_of(const struct access_rule *rule, enum access_order order) {
+    return order == ACCESS_BY_NAME ? rule->name : rule->key;
 }
 
-static bool parse_hash(const char *text, uint8_t hash[ACCESS_HASH_BYTES]) {
-    for (size_t i = 0; i < ACCESS_HASH_BYTES; i++, text += 2) {
-        int high = hex_digit(text[0]), low = high < 0 ? -1 : hex_digit(text[1]);
-        if (low < 0) return false;
-        hash[i] = (uint8_t)(high << 4 | low);
+static int compare_at(const struct access_rules *rules, const struct query *q, size_t at) {
+    const struct access_rule *rule = &rules->rules[rules->sorted[q->order].items[at]];
+    if (rule->section != q->section) return rule->section < q->section ? -1 : 1;
+    return strcmp(text_of(rule, q->order), q->text);
+}
+
+/* Returns the place in the index before the matching rules, or after them. */
+static size_t bound(const struct access_rules *rules, const struct query *q, bool is_after) {
+    size_t low = 0, high = rules->n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        int order = compare_at(rules, q, middle);
+        if (order < 0 || (order == 0 && is_after))
+            low = middle + 1;
+        else
+            high = middle;
     }
-    return *text == '\0';
+    return low;
+}
+
+/* Returns the rule at a place in the index if it matches, otherwise NULL. */
+static const struct access_rule *match_at(const struct access_rules *rules, const struct query *q,
+                                          size_t at) {
+    if (at >= rules->n || compare_at(rules, q, at) != 0) return NULL;
+    return &rules->rules[rules->sorted[q->order].items[at]];
+}
+
+static const struct access_rule *find_name(const struct access_rules *rules,
+                                           enum access_section section, const char *name) {
+    const struct query q = {ACCESS_BY_NAME, section, name};
+    return match_at(rules, &q, bound(rules, &q, false));
+}
+
+static bool make_room(struct access_rules *rules) {
+    for (struct access_index *x = rules->sorted; x < rules->sorted + ACCESS_ORDERS; x++)
+        if (!ARRAY_GROW(x->items, rules->n, x->capacity)) return false;
+    return ARRAY_GROW(rules->rules, rules->n, rules->capacity);
+}
+
+static void add(struct access_rules *rules, const struct access_rule *rule) {
+    for (enum access_order order = 0; order < ACCESS_ORDERS; order++) {
+        uint16_t *items = rules->sorted[order].items;
+        size_t at = bound(rules, &(struct query){order, rule->section, text_of(rule, order)}, true);
+        memmove(items + at + 1, items + at, (rules->n - at) * sizeof *items);
+        items[at] = (uint16_t)rules->n;
+    }
+    rules->rules[rules->n++] = *rule;
+}
+
+void access_rules_clear(struct access_rules *rules) {
+    for (size_t i = 0; i < rules->n; i++) free(rules->rules[i].grants);
+    for (size_t i = 0; i < ACCESS_ORDERS; i++) free(rules->sorted[i].items);
+    free(rules->rules);
+    *rules = (struct access_rules){0};
+}
+
+/* ---- The file */
+
+/* Copies the hash of a token in small letters. Returns false if it is malformed. */
+static bool parse_hash(const char *text, char key[RPC_NAME_BYTES]) {
+    size_t n = strlen(text);
+    if (n != (size_t)2 * ACCESS_HASH_BYTES || strspn(text, "0123456789abcdefABCDEF") != n)
+        return false;
+    for (size_t i = 0; i <= n; i++) key[i] = (char)tolower((unsigned char)text[i]);
+    return true;
 }
 
 static replog_status parse_role(struct access_rule *rule, const struct ini_entry *entry,
@@ -37,18 +105,18 @@ static replog_status parse_role(struct access_rule *rule, const struct ini_entry
     const char *value = entry->value;
     size_t role_bytes = strcspn(value, " \t");
     const char *rest = value + role_bytes + strspn(value + role_bytes, " \t");
+    bool is_token = rule->section == ACCESS_TOKENS;
     char role[16] = "";
     for (size_t i = 0; i < role_bytes && i + 1 < sizeof role; i++)
         role[i] = (char)tolower((unsigned char)value[i]);
-    if (!role_parse(role, strlen(role), &rule->role) ||
-        (rule->is_token && rule->role == ROLE_MEMBER))
+    if (!role_parse(role, strlen(role), &rule->role) || (is_token && rule->role == ROLE_MEMBER))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%.*s\" must be one of none, read, append and admin%s", (int)role_bytes,
-                         value, rule->is_token ? "" : ", or member");
-    if (!rule->is_token && *rest)
+                         "\"%.*s\" must be one of none, read, append and admin, or logs%s",
+                         (int)role_bytes, value, is_token ? "" : " or member");
+    if (!is_token && *rest)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" after the role of a certificate",
                          rest);
-    if (rule->is_token && !parse_hash(rest, rule->hash))
+    if (is_token && !parse_hash(rest, rule->key))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "token \"%s\" needs ROLE and the SHA-256 of the token, 64 hexadecimal "
                          "digits",
@@ -85,12 +153,12 @@ static replog_status set_name(struct access_rule *rule, const char *name, replog
         return error_set(err, REPLOG_INVALID_ARGUMENT, "a name must have 1 to %zu characters",
                          sizeof rule->name - 1);
     memcpy(rule->name, name, n);
-    if (rule->is_token) return REPLOG_OK;
-    normalize_serial(rule->name, sizeof rule->name);
-    bool is_file = access_name_plain(rule->name, rule->plain_name);
+    if (rule->section != ACCESS_TOKENS) normalize_serial(rule->name, sizeof rule->name);
+    if (rule->section != ACCESS_CERTIFICATES) return REPLOG_OK;
+    bool is_file = access_name_plain(rule->name, rule->key);
     /* The files of 'replog tls init' and of Kubernetes are not named after their certificates. */
     if (is_file && rule->role == ROLE_NONE &&
-        (!strcmp(rule->plain_name, "client") || !strcmp(rule->plain_name, "tls")))
+        (!strcmp(rule->key, "client") || !strcmp(rule->key, "tls")))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "%s is the name of a file: write that of its certificate, which 'replog "
                          "tls show' prints",
@@ -98,38 +166,60 @@ static replog_status set_name(struct access_rule *rule, const char *name, replog
     return REPLOG_OK;
 }
 
+static replog_status parse_grants(struct access_rule *rule, const char *value, replog_error *err) {
+    char grants[GRANTS_BYTES];
+    if (strncmp(rule->name, TOKEN_PREFIX, strlen(TOKEN_PREFIX)) == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%s\": write the name of the token without " TOKEN_PREFIX, rule->name);
+    replog_status status = grants_parse(value, grants, err);
+    if (status != REPLOG_OK) return status;
+    rule->grants = strdup(grants);
+    return rule->grants ? REPLOG_OK : error_no_memory(err, "the access rules");
+}
+
+static bool parse_section(const char *name, enum access_section *section) {
+    static const char *const names[] = {"certificates", "tokens", "logs"};
+    for (*section = ACCESS_CERTIFICATES; *section <= ACCESS_LOGS; ++*section)
+        if (strcasecmp(name, names[*section]) == 0) return true;
+    return false;
+}
+
 static replog_status take_entry(void *user, const struct ini_entry *entry, replog_error *err) {
     struct access_rules *rules = user;
-    struct access_rule rule = {.is_token = strcasecmp(entry->section, "tokens") == 0};
-    if (!rule.is_token && strcasecmp(entry->section, "certificates") != 0)
+    struct access_rule rule = {0};
+    if (!parse_section(entry->section, &rule.section))
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,
-            "\"%s\" is in section [%s]; only [certificates] and [tokens] are supported",
+            "\"%s\" is in section [%s]; only [certificates], [tokens] and [logs] are supported",
             entry->name, entry->section);
-    replog_status status = parse_role(&rule, entry, err);
+    bool has_grants = rule.section == ACCESS_LOGS;
+    replog_status status = has_grants ? REPLOG_OK : parse_role(&rule, entry, err);
     if (status == REPLOG_OK) status = set_name(&rule, entry->name, err);
     if (status != REPLOG_OK) return status;
     if (entry->was_skipped && rule.role != ROLE_NONE)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "a CR without LF precedes this rule, so that version 0.3 ignored it: to "
                          "give the role, end the lines with LF or CRLF");
-    for (size_t i = 0; i < rules->n; i++)
-        if (rules->rules[i].is_token == rule.is_token && !strcmp(rules->rules[i].name, rule.name))
-            return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" has two rules: remove one",
-                             rule.name);
+    if (find_name(rules, rule.section, rule.name))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" has two rules: %s", rule.name,
+                         has_grants ? "join them with a comma" : "remove one");
     if (rules->n == ACCESS_MAX_RULES)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "more than %d rules: put the roles into the certificates instead",
                          ACCESS_MAX_RULES);
-    rules->rules[rules->n++] = rule;
-    return REPLOG_OK;
+    if (!make_room(rules)) return error_no_memory(err, "the access rules");
+    if (has_grants) status = parse_grants(&rule, entry->value, err);
+    if (status == REPLOG_OK) add(rules, &rule);
+    return status;
 }
 
 replog_status access_rules_read(const char *path, struct access_rules *rules, replog_error *err) {
     static const struct ini_format format = {
         .kind = "access file", .has_free_names = true, .take = take_entry};
-    rules->n = 0;
-    return ini_file_read(path, &format, rules, err);
+    access_rules_clear(rules);
+    replog_status status = ini_file_read(path, &format, rules, err);
+    if (status != REPLOG_OK) access_rules_clear(rules);
+    return status;
 }
 
 /* ---- The caller */
@@ -148,21 +238,17 @@ static void identify_certificate(const struct access_rules *rules,
                                  const struct rpc_identity *identity,
                                  struct access_caller *caller) {
     const struct access_rule *exact = NULL, *similar = NULL; /* the one with the lowest role */
+    const struct access_rule *rule = find_name(rules, ACCESS_CERTIFICATES, identity->serial);
     char plain[RPC_NAME_BYTES];
     (void)snprintf(caller->name, sizeof caller->name, "%s", identity->name);
-    caller->role = role_of_units(identity->units);
-    if (rules->n == 0) return;
+    caller->role = rule ? rule->role : role_of_units(identity->units);
+    if (rule || rules->n == 0) return;
     (void)access_name_plain(identity->name, plain);
-    for (size_t i = 0; i < rules->n; i++) {
-        const struct access_rule *rule = &rules->rules[i];
-        if (rule->is_token) continue;
-        if (strcmp(rule->name, identity->serial) == 0) {
-            caller->role = rule->role;
-            return;
-        }
+    const struct query q = {ACCESS_BY_KEY, ACCESS_CERTIFICATES, plain};
+    for (size_t at = bound(rules, &q, false); (rule = match_at(rules, &q, at)); at++) {
         if (strcmp(rule->name, identity->name) == 0)
             exact = rule;
-        else if (!strcmp(rule->plain_name, plain) && (!similar || rule->role < similar->role))
+        else if (!similar || rule->role < similar->role)
             similar = rule;
     }
     if (exact) caller->role = exact->role;
@@ -171,36 +257,54 @@ static void identify_certificate(const struct access_rules *rules,
     caller->similar = similar;
 }
 
+/* Sets the grants of a caller whose role is known. Returns false if the name has no rule. */
+static bool find_grants(const struct access_rules *rules, const char *name,
+                        struct access_caller *caller) {
+    const struct access_rule *rule = find_name(rules, ACCESS_LOGS, name);
+    if (rule && caller->role != ROLE_NONE) caller->grants = rule->grants;
+    return rule != NULL;
+}
+
+/* The time of the search depends on the hashes only, from which no token follows. */
 static replog_status identify_token(const struct access_rules *rules, const char *authorization,
                                     struct access_caller *caller, replog_error *err) {
-    static const char scheme[] = "Bearer ";
+    static const char scheme[] = "Bearer ", digits[] = "0123456789abcdef";
     uint8_t hash[EVP_MAX_MD_SIZE];
+    char key[2 * ACCESS_HASH_BYTES + 1] = "";
     if (strncasecmp(authorization, scheme, sizeof scheme - 1) != 0)
         return error_set(err, REPLOG_UNAUTHENTICATED,
                          "the header authorization is not of the form \"Bearer TOKEN\"");
     const char *token = authorization + sizeof scheme - 1;
     if (!EVP_Digest(token, strlen(token), hash, NULL, EVP_sha256(), NULL))
         return error_no_memory(err, "the hash of a token");
-    for (size_t i = 0; i < rules->n; i++) {
-        const struct access_rule *rule = &rules->rules[i];
-        if (!rule->is_token || CRYPTO_memcmp(rule->hash, hash, sizeof rule->hash) != 0) continue;
-        if (!caller->is_anonymous && rule->role != ROLE_NONE) continue; /* a later rule may block */
-        (void)snprintf(caller->name, sizeof caller->name, "token:%s", rule->name);
-        caller->role = rule->role;
-        caller->is_anonymous = false;
+    for (size_t i = 0; i < ACCESS_HASH_BYTES; i++) {
+        key[2 * i] = digits[hash[i] >> 4];
+        key[2 * i + 1] = digits[hash[i] & 15];
     }
-    if (!caller->is_anonymous) return REPLOG_OK;
-    return error_set(err, REPLOG_UNAUTHENTICATED,
-                     "the token is unknown: add its SHA-256 to the access file of this member");
+    const struct query q = {ACCESS_BY_KEY, ACCESS_TOKENS, key};
+    const struct access_rule *rule, *found = NULL;
+    for (size_t at = bound(rules, &q, false); (rule = match_at(rules, &q, at)); at++)
+        if (!found || rule->role == ROLE_NONE) found = rule; /* a later rule may block */
+    if (!found)
+        return error_set(err, REPLOG_UNAUTHENTICATED,
+                         "the token is unknown: add its SHA-256 to the access file of this member");
+    (void)snprintf(caller->name, sizeof caller->name, TOKEN_PREFIX "%s", found->name);
+    caller->role = found->role;
+    caller->is_anonymous = false;
+    caller->is_token = true;
+    (void)find_grants(rules, found->name, caller);
+    return REPLOG_OK;
 }
 
 replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
                               struct access_caller *caller, replog_error *err) {
-    *caller = (struct access_caller){.is_anonymous = true, .name = "anonymous"};
+    *caller = (struct access_caller){.is_anonymous = true, .name = "anonymous", .grants = ""};
     if (r->authorization) return identify_token(rules, r->authorization, caller, err);
     if (r->identity) {
         caller->is_anonymous = false;
         identify_certificate(rules, r->identity, caller);
+        if (!find_grants(rules, r->identity->serial, caller))
+            (void)find_grants(rules, r->identity->name, caller);
         return REPLOG_OK;
     }
     if (!r->trusts_anonymous)
@@ -210,12 +314,38 @@ replog_status access_identify(const struct access_rules *rules, const struct acc
     return REPLOG_OK;
 }
 
+enum role access_role_for(enum role role, const char *grants, struct slice log) {
+    return role >= ROLE_ADMIN || log.size_bytes == 0 ? role : grants_level(grants, log);
+}
+
+bool access_owner_of(const struct access_caller *caller, struct session_owner *owner) {
+    char text[1 + ACCESS_CALLER_BYTES];
+    uint8_t hash[EVP_MAX_MD_SIZE];
+    *owner = (struct session_owner){0};
+    if (caller->role >= ROLE_APPEND) return true;
+    /* Owners are stored in the log: this text must never change. */
+    (void)snprintf(text, sizeof text, "%c%s", caller->is_token ? 't' : 'c', caller->name);
+    if (!EVP_Digest(text, strlen(text), hash, NULL, EVP_sha256(), NULL)) return false;
+    *owner = (struct session_owner){get_u64(hash), get_u64(hash + 8)};
+    return true;
+}
+
 /* ---- The decision */
+
+static bool takes_grants(const struct method *method) {
+    return method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS);
+}
+
+/* Returns true if the caller may use the method for at least one log. */
+static bool may_begin(const struct access_caller *caller, const struct method *method) {
+    return caller->role >= method->role ||
+           (takes_grants(method) && grants_highest(caller->grants) >= method->role);
+}
 
 static void deny(struct rpc_permission *permission, const char *what,
                  const struct access_caller *caller) {
     permission->status = REPLOG_PERMISSION_DENIED;
-    (void)snprintf(permission->text, sizeof permission->text, "%.60s; \"%.100s\" has %s", what,
+    (void)snprintf(permission->text, sizeof permission->text, "%.80s; \"%.100s\" has %s", what,
                    caller->name, caller->role == ROLE_NONE ? "no role" : role_name(caller->role));
     size_t n = strlen(permission->text);
     if (caller->similar)
@@ -231,7 +361,7 @@ void access_decide(const struct access_rules *rules, const struct access_request
     const struct method *method = r->method;
     struct access_caller caller;
     replog_error err;
-    char what[64];
+    char what[96];
     permission->is_public = method && method->role == ROLE_NONE;
     if (method && method->role <= ROLE_READ)
         permission->max_message_bytes = permission->is_public ? PUBLIC_BYTES : QUESTION_BYTES;
@@ -246,9 +376,12 @@ void access_decide(const struct access_rules *rules, const struct access_request
     if (!method) {
         permission->status = REPLOG_UNIMPLEMENTED;
         (void)snprintf(permission->text, sizeof permission->text, "no method %.180s", r->path);
-    } else if (caller.role < method->role) {
-        (void)snprintf(what, sizeof what, "%s needs the role %s", strrchr(method->path, '/') + 1,
-                       role_name(method->role));
+    } else if (!may_begin(&caller, method)) {
+        (void)snprintf(what, sizeof what, "%s needs the role %s%s", strrchr(method->path, '/') + 1,
+                       role_name(method->role),
+                       takes_grants(method) && method->role > ROLE_LOGS
+                           ? ", or such a grant for named logs"
+                           : "");
         deny(permission, what, &caller);
     } else if ((r->forwarded_by || r->forwarded_caller) && caller.role != ROLE_MEMBER) {
         deny(permission, "forwarded calls need the role member", &caller);

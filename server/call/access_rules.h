@@ -5,10 +5,12 @@
  *   NAME = ROLE            replaces the roles in the certificate; `none` blocks the name
  *   [tokens]
  *   NAME = ROLE SHA256     the hash of the token in hexadecimal
+ *   [logs]
+ *   NAME = GRANT, ...      for the certificate and the token with this name (grants.h)
  *
- * Only the exact name of a certificate gives it a role. A rule with a similar name (access_name.h)
- * can take rights away: `none` blocks the certificate, and another role is an upper limit unless
- * there is an exact rule.
+ * Only the exact name of a certificate gives it a role or grants. A rule with a similar name
+ * (access_name.h) can take rights away: `none` blocks the certificate, and another role is an upper
+ * limit unless there is an exact rule.
  *
  * A token cannot have the role `member`. deploy/access.conf.example explains the file to
  * its users.
@@ -19,26 +21,38 @@
 
 #include <stdint.h>
 
+#include "record/control_record.h"
 #include "rpc/rpc.h"
 #include "server/call/method.h"
 
-enum { ACCESS_MAX_RULES = 512, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
+enum { ACCESS_MAX_RULES = 16384, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
 
+enum access_section { ACCESS_CERTIFICATES, ACCESS_TOKENS, ACCESS_LOGS };
 struct access_rule {
+    enum access_section section;
     char name[RPC_NAME_BYTES];
-    char plain_name[RPC_NAME_BYTES]; /* see access_name_plain */
+    /* Of a certificate, see access_name_plain. Of a token, its hash in small hexadecimal digits. */
+    char key[RPC_NAME_BYTES];
     enum role role;
-    bool is_token;
-    uint8_t hash[ACCESS_HASH_BYTES]; /* of the token */
+    char *grants; /* only in ACCESS_LOGS */
 };
+enum access_order { ACCESS_BY_NAME, ACCESS_BY_KEY, ACCESS_ORDERS };
+/* All zero: no rules. */
 struct access_rules {
-    size_t n;
-    struct access_rule rules[ACCESS_MAX_RULES];
+    size_t n, capacity;
+    struct access_rule *rules; /* in the order of the file */
+    /* Indexes of `rules`, sorted by section, then by name or key, then by index. */
+    struct access_index {
+        uint16_t *items;
+        size_t capacity;
+    } sorted[ACCESS_ORDERS];
 };
 
-/* Reads a file into *rules. INVALID_ARGUMENT: a line is wrong; the text names it. NOT_FOUND or
- * another status: the file cannot be read. After an error, *rules is undefined. */
+/* Replaces *rules with those of a file. INVALID_ARGUMENT: a line is wrong; the text names it.
+ * NOT_FOUND or another status: the file cannot be read. After an error, *rules is empty. */
 replog_status access_rules_read(const char *path, struct access_rules *rules, replog_error *err);
+/* Frees the memory of the rules, and leaves them empty. */
+void access_rules_clear(struct access_rules *rules);
 
 /* The method, credentials and headers of a call. A string is NULL if there is no such header. */
 struct access_request {
@@ -52,17 +66,24 @@ struct access_request {
 
 struct access_caller {
     enum role role;
-    bool is_anonymous;
+    bool is_anonymous, is_token;
     char name[ACCESS_CALLER_BYTES]; /* "billing", "token:NAME" or "anonymous" */
     /* A rule with a similar name that explains the role, or NULL. Points into the rules. */
     const struct access_rule *similar;
+    const char *grants; /* see grants.h. Empty for ROLE_NONE. Points into the rules, too */
 };
 /* Identifies the caller. If the call has a token, its certificate does not count. UNAUTHENTICATED:
  * the credentials are missing or unknown. RESOURCE_EXHAUSTED: out of memory. After an error,
  * *caller is "anonymous" without a role. */
 replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
                               struct access_caller *caller, replog_error *err);
-/* Decides about a call. *permission is all zero first (rpc.h). */
+/* Returns the role of a caller with regard to one log; empty: the default log. */
+enum role access_role_for(enum role role, const char *grants, struct slice log);
+/* Computes the owner of a caller's sessions: none from ROLE_APPEND on, otherwise a part of the
+ * SHA-256 of its exact name and the kind of its credentials. Returns false if out of memory. */
+bool access_owner_of(const struct access_caller *caller, struct session_owner *owner);
+/* Decides whether a call may begin. The logs that its requests name are checked later (scope.h).
+ * *permission is all zero first (rpc.h). */
 void access_decide(const struct access_rules *rules, const struct access_request *r,
                    struct rpc_permission *permission);
 

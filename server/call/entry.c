@@ -62,17 +62,11 @@ static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
     return false;
 }
 
-/* Returns false, after ending the call, if scope_check refuses its first request. */
-static bool is_in_scope(const struct entry *e, struct rpc_call *call, struct slice request) {
-    struct slice log;
-    replog_error err;
-    replog_status status = scope_check(e, call, request, &log, &err);
-    if (status != REPLOG_OK)
-        server_fail(call,
-                    &(struct failure){
-                        .status = status, .text = err.text, .outcome = REPLOG_OUTCOME_NOT_APPLIED},
-                    true);
-    return status == REPLOG_OK;
+/* Ends a call whose first request is refused (scope.h). */
+static void refuse(struct rpc_call *call, const replog_error *err) {
+    const struct failure why = {
+        .status = err->status, .text = err->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    server_fail(call, &why, true);
 }
 
 static bool may_forward(const struct entry *e, const struct rpc_call *call, const char *choice) {
@@ -130,9 +124,13 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     rpc_call_set_user(call, e->s);
     if (!is_for_this_cluster(e, call)) return;
     /* The handlers of appends do that themselves, which saves the leader a second pass. */
-    if (!(e->is_append && is_here) && !is_in_scope(e, call, (struct slice){bytes, size_bytes}))
+    bool checks_scope = !(e->is_append && is_here);
+    struct slice request = {bytes, size_bytes}, log = {0};
+    replog_error err;
+    if (checks_scope && scope_find_log(e, request, &log, &err) != REPLOG_OK) {
+        refuse(call, &err);
         return;
-    if (e->is_administrative) log_call(e, call, (struct slice){bytes, size_bytes});
+    }
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
         const struct failure why = {REPLOG_RESOURCE_EXHAUSTED, "out of memory",
@@ -140,7 +138,15 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         server_fail(call, &why, e->needs_leader);
         return;
     }
-    rpc_call_attach(call, p);
+    if (log.size_bytes > 0) memcpy(p->log, log.data, log.size_bytes);
+    p->log[log.size_bytes] = '\0';
+    rpc_call_attach(call, p); /* before the check, so that scope_review cannot miss the call */
+    p->is_refused = checks_scope && scope_permit(call, log, &err) != REPLOG_OK;
+    if (p->is_refused) {
+        refuse(call, &err);
+        return;
+    }
+    if (e->is_administrative) log_call(e, call, request);
     p->is_refused = !(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP);
     if (p->is_refused) return;
     if (is_here || !p->may_forward || e->is_read)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "record/levels.h"
 #include "server/call/access.h"
@@ -116,7 +117,7 @@ static uint64_t give_up_ms(const struct rpc_call *call, uint64_t now_ms) {
 }
 
 static void give_up_locked(struct passage *p) {
-    char text[300];
+    char text[sizeof p->text + 64];
     (void)snprintf(text, sizeof text, "no leader has accepted the call in time: %s",
                    p->text[0] ? p->text : "none is known");
     forward_fail_locked(p, &(struct failure){.status = REPLOG_UNAVAILABLE,
@@ -246,21 +247,48 @@ static bool may_send_locked(struct passage *p, uint64_t now_ms) {
     return false;
 }
 
+/* The metadata of a forwarded call, and the memory of its values. */
+struct headers {
+    struct rpc_header items[RPC_MAX_HEADERS];
+    size_t n;
+    struct access_caller caller;
+    char self[24], owner[ACCESS_OWNER_BYTES], grants[GRANTS_BYTES];
+};
+
+static void add_header(struct headers *h, const char *name, const char *value) {
+    CHECK(h->n < RPC_MAX_HEADERS);
+    h->items[h->n++] = (struct rpc_header){name, value};
+}
+
+/* Describes the caller as far as the leader's handler needs it. The leader only sees a member. */
+static void fill_headers(const struct passage *p, struct headers *h) {
+    struct server *s = p->entry->s;
+    unsigned flags = p->entry->method->flags;
+    h->n = 0;
+    (void)snprintf(h->self, sizeof h->self, "%" PRIu64, s->options.id);
+    add_header(h, "replog-forwarded", h->self);
+    if (p->entry->is_administrative || (flags & METHOD_NAMES_CALLER)) {
+        access_find_caller(s, p->call, slice_of_text(p->log), &h->caller);
+        add_header(h, "replog-caller", h->caller.name);
+        add_header(h, "replog-role", role_name(h->caller.role));
+    }
+    if (session_owner_is_set(p->ticket.owner)) {
+        access_write_owner(p->ticket.owner, h->owner);
+        add_header(h, "replog-owner", h->owner);
+    }
+    if (flags & METHOD_LISTS_LOGS) {
+        access_find_grants(s, p->call, h->grants);
+        if (h->grants[0]) add_header(h, "replog-grants", h->grants);
+    }
+}
+
 static void send_locked(struct passage *p, uint64_t now_ms) {
     static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_answer};
     struct server *s = p->entry->s;
     const struct target *to = &s->forwards->target;
     if (!may_send_locked(p, now_ms)) return;
-    struct access_caller caller;
-    char self[24];
-    (void)snprintf(self, sizeof self, "%" PRIu64, s->options.id);
-    struct rpc_header headers[3] = {{"replog-forwarded", self}};
-    size_t n_headers = 1;
-    if (p->entry->is_administrative || (p->entry->method->flags & METHOD_NAMES_CALLER)) {
-        access_find_caller(s, p->call, &caller);
-        headers[n_headers++] = (struct rpc_header){"replog-caller", caller.name};
-        headers[n_headers++] = (struct rpc_header){"replog-role", role_name(caller.role)};
-    }
+    struct headers headers;
+    fill_headers(p, &headers);
     uint64_t deadline_ms = rpc_call_deadline_ms(p->call), left_ms = 0;
     if (deadline_ms != UINT64_MAX) left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
     if (left_ms > UINT32_MAX) left_ms = UINT32_MAX;
@@ -268,9 +296,10 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     struct buffer continued = {0};
     struct slice request = detour_request(p, &continued);
     enum forward_kind kind = p->entry->is_read && lasts(p) ? FORWARD_READS : FORWARD_CALLS;
-    p->out = continued.failed ? NULL
-                              : rpc_start_with(to->channels[kind], p->entry->method->path,
-                                               (uint32_t)left_ms, &handlers, p, headers, n_headers);
+    p->out = continued.failed
+                 ? NULL
+                 : rpc_start_with(to->channels[kind], p->entry->method->path, (uint32_t)left_ms,
+                                  &handlers, p, headers.items, headers.n);
     if (!p->out) {
         buffer_free(&continued);
         p->retry_ms = now_ms + RETRY_MS;

@@ -37,7 +37,14 @@ static bool is_for_another_cluster(struct passage *p, struct slice request, stru
     return true;
 }
 
+/* Returns true if a leader before LEVEL_LOGS would process the call, and ignore its owner. Such a
+ * leader does not have the service Logs. */
+static bool needs_owners(const struct passage *p) {
+    return session_owner_is_set(p->ticket.owner) && !p->entry->named_type;
+}
+
 uint32_t forward_level_of_read(const struct passage *p) {
+    if (needs_owners(p)) return LEVEL_LOGS;
     struct slice request = {p->message, p->size_bytes};
     struct pb_field f;
     bool is_new = (p->entry->method->flags & METHOD_SCANS) &&
@@ -47,6 +54,14 @@ uint32_t forward_level_of_read(const struct passage *p) {
 }
 
 bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why) {
+    if (p->level < LEVEL_LOGS && needs_owners(p)) {
+        (void)snprintf(
+            p->text, sizeof p->text,
+            "there is no log with a name in this cluster: create one with 'replog log create'");
+        *why = (struct failure){
+            .status = REPLOG_NOT_FOUND, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        return true;
+    }
     if (p->entry->is_read && p->level < forward_level_of_read(p)) {
         (void)snprintf(p->text, sizeof p->text,
                        "the leader is too old for this read: " FORWARD_UPGRADE);

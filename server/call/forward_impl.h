@@ -7,6 +7,7 @@
 #ifndef SERVER_CALL_FORWARD_IMPL_H
 #define SERVER_CALL_FORWARD_IMPL_H
 
+#include "server/call/access.h"
 #include "server/call/forward.h"
 
 enum {
@@ -87,7 +88,10 @@ struct passage {
     uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
     struct relay relay;
     struct detour detour;
-    char text[200]; /* of the last refusal */
+    struct access_ticket ticket; /* only with METHOD_OF_LOGS or METHOD_OF_SESSIONS */
+    char text[400];              /* of the last refusal */
+    char log[REPLOG_MAX_NAME_BYTES +
+             1]; /* of the request, unless that is an append; never changes */
     size_t size_bytes;
     uint8_t message[]; /* the first request */
 };

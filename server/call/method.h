@@ -29,8 +29,13 @@ enum method_flag {
     METHOD_ALWAYS = 1 << 8,
     /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
     METHOD_READS = 1 << 9,
-    METHOD_SCANS = 1 << 10,  /* its request is a ScanRequest */
-    METHOD_OF_LOGS = 1 << 11 /* it belongs to the service Logs (scope.h) */
+    METHOD_SCANS = 1 << 10, /* its request is a ScanRequest */
+    /* It belongs to the service Logs (scope.h). For a named log, a grant can replace the role. */
+    METHOD_OF_LOGS = 1 << 11,
+    /* It concerns sessions, which serve all logs. A grant for any log can replace the role. */
+    METHOD_OF_SESSIONS = 1 << 12,
+    /* Its handler needs the grants of the caller, also after forwarding. */
+    METHOD_LISTS_LOGS = 1 << 13
 };
 
 struct method {

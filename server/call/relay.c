@@ -48,7 +48,7 @@ void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct slice request = {bytes, size_bytes};
     struct slice log;
     replog_error err;
-    replog_status status = scope_check(p->entry, p->call, request, &log, &err);
+    replog_status status = scope_check(p->call, request, &log, &err);
     mutex_lock(&f->lock);
     if (p->phase != PHASE_SENT || !p->out || p->relay.ending.status) {
         /* the stream has ended, or will */

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-static const char *const names[] = {"none", "read", "append", "admin", "member"};
+static const char *const names[] = {"none", "logs", "read", "append", "admin", "member"};
 
 const char *role_name(enum role role) {
     return names[role];

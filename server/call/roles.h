@@ -5,12 +5,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Each role includes those before it. */
+/* Each role includes those before it. Below ROLE_ADMIN, a role covers no named log (grants.h). */
 enum role {
     ROLE_NONE,   /* only methods that need no credentials */
-    ROLE_READ,   /* read records, keys and the status */
-    ROLE_APPEND, /* change the contents of the log */
-    ROLE_ADMIN,  /* change the log itself, and the cluster */
+    ROLE_LOGS,   /* read the status, and use grants */
+    ROLE_READ,   /* read records and keys of the default log */
+    ROLE_APPEND, /* change the contents of the default log */
+    ROLE_ADMIN,  /* use and change all logs, and the cluster */
     ROLE_MEMBER  /* replicate the log, and forward calls of clients */
 };
 

@@ -1,5 +1,8 @@
-/* scope.h: checks the log that a request names, before the request is forwarded or processed. Every
- * message of a stream passes here. Thread-safe. */
+/* scope.h: checks the log that a request names, and the caller's right to it. That happens before
+ * the request is forwarded, and before the name is looked up. Every message of a stream passes
+ * here. The leader trusts the member that forwards a request.
+ *
+ * Thread-safe, but one thread at a time checks the requests of a call. */
 #ifndef SERVER_CALL_SCOPE_H
 #define SERVER_CALL_SCOPE_H
 
@@ -7,15 +10,23 @@
 
 struct entry;
 
-/* Returns true if the call is one of the service Logs. */
-bool scope_is_named(const struct rpc_call *call);
 /* Sets *log to the name in a request; empty: the default log. INVALID_ARGUMENT: the request has a
  * name outside of the service Logs, or request_check refuses it. */
-replog_status scope_check(const struct entry *e, const struct rpc_call *call, struct slice request,
-                          struct slice *log, replog_error *err);
-/* Does the same in a handler with METHOD_APPENDS, which checks its requests itself, so that their
- * errors keep the order of the replies. */
-replog_status scope_check_append(const struct rpc_call *call, struct slice request,
-                                 struct slice *log, replog_error *err);
+replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
+                             replog_error *err);
+/* Checks the right to the log of a request, and fails like access_check. This and the functions
+ * below need the passage of the call. */
+replog_status scope_permit(const struct rpc_call *call, struct slice log, replog_error *err);
+/* Does both. A handler with METHOD_APPENDS calls it itself for the service Logs, so that errors
+ * keep the order of the replies. */
+replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,
+                          replog_error *err);
+
+/* Returns true if the call is one of the service Logs. */
+bool scope_is_named(const struct rpc_call *call);
+/* Returns the owner of the sessions that a call may use, after the check of its first request. */
+struct session_owner scope_owner(const struct rpc_call *call);
+/* Ends an open call whose caller has lost the right to its log. Accepts calls without a passage. */
+void scope_review(struct rpc_call *call);
 
 #endif

@@ -312,9 +312,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
     struct append_block block;
     struct slice log;
     bool is_named = scope_is_named(call);
-    replog_status st = is_named
-                           ? scope_check_append(call, (struct slice){bytes, size_bytes}, &log, err)
-                           : REPLOG_OK;
+    replog_status st =
+        is_named ? scope_check(call, (struct slice){bytes, size_bytes}, &log, err) : REPLOG_OK;
     if (st != REPLOG_OK) return st;
     st = append_decode_named(bytes, size_bytes, is_named ? &log : NULL, a->block, &q, &block, err);
     a->block = block.blob;
@@ -336,6 +335,7 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .conditions = a->conditions,
                                        .n_conditions = q.n_conditions,
                                        .is_cut = a->stream ? &a->stream->is_cut : NULL}};
+    if (is_named) ev.owner = scope_owner(call);
     uint64_t cost = apply_cost_of(block.flags, block.n_records, block.blob->size_bytes);
     if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
         return park(a, &ev, call, cost, err);

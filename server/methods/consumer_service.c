@@ -7,8 +7,10 @@
 #include "server/methods/services.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
+#include "server/call/scope.h"
 #include "server/call/unary.h"
 #include "wire/consumer.h"
+#include "wire/request.h"
 
 /* ---- Consumers */
 
@@ -67,8 +69,8 @@ static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t s
                             REPLOG_OUTCOME_NOT_APPLIED);
     } else {
         if (record.change == CONSUMER_SEEK) forward_log_call(call, bytes, size_bytes);
-        change(call, bytes, size_bytes, &record, !access_owns(s, call, record.consumer.name),
-               origin.as_of_seq);
+        bool owns = access_owns(s, call, request_log(bytes, size_bytes), record.consumer.name);
+        change(call, bytes, size_bytes, &record, !owns, origin.as_of_seq);
     }
 }
 
@@ -175,6 +177,7 @@ static void close_session_message(struct rpc_call *call, const uint8_t *bytes, s
     struct unary *u = unary_new(call, request.name, session_closed);
     if (u)
         unary_ask(u, &(struct core_event){.type = CORE_EV_CLOSE_SESSION,
+                                          .owner = scope_owner(call),
                                           .close_session = {request.session, u->key}});
 }
 
@@ -185,6 +188,7 @@ static void sessions_listed(struct replica_request *request, const struct replic
     struct session_info info;
     for (size_t at = 0;
          session_next_name(reply->read_index.sessions, reply->read_index.commit_seq, &at, &info);) {
+        if (!session_owner_equals(info.owner, scope_owner(u->call))) continue;
         replog_session session = {
             .session = info.session, .last_sequence = info.last_number, .last_seq = info.last_seq};
         memcpy(session.name, info.name.data, info.name.size_bytes);

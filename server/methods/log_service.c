@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "server/methods/services.h"
+#include "server/call/scope.h"
 #include "server/call/unary.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"
@@ -32,7 +33,10 @@ static void open_session_message(struct rpc_call *call, const uint8_t *bytes, si
         return;
     }
     struct unary *u = unary_new(call, name, open_session_done);
-    if (u) unary_ask(u, &(struct core_event){.type = CORE_EV_OPEN_SESSION, .open_session = u->key});
+    if (u)
+        unary_ask(u, &(struct core_event){.type = CORE_EV_OPEN_SESSION,
+                                          .owner = scope_owner(call),
+                                          .open_session = u->key});
 }
 
 const struct rpc_handlers open_session_handlers = {.message = open_session_message};

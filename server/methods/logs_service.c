@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/call/access.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
 #include "wire/consumer.h"
@@ -109,6 +110,18 @@ static void count_lags(struct task *task) {
     unary_answer(u, &out);
 }
 
+/* Returns the first log from *at on to which a grant applies, and moves *at there. NULL: none. */
+static const struct named_log *find_granted(const struct log_table *table, const char *grants,
+                                            size_t *at) {
+    for (const struct named_log *log; (log = log_table_at(table, *at));) {
+        struct slice name = slice_of_text(log->state.name), next;
+        if (grants_level(grants, name) != ROLE_NONE) return log;
+        if (!grants_next(grants, name, &next)) break;
+        *at = log_table_lower_bound(table, next);
+    }
+    return NULL;
+}
+
 /* Finds one log beyond the limit, to know whether more follow. */
 static void listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
@@ -116,9 +129,11 @@ static void listed(struct replica_request *request, const struct replica_reply *
     const struct list_logs_request *q = request_of(u);
     const struct log_table *table = reply->read_index.logs;
     const struct named_log *log;
+    char grants[GRANTS_BYTES];
+    access_find_grants(u->s, u->call, grants);
     size_t at = log_table_lower_bound(
         table, slice_of_text(strcmp(q->after, q->prefix) > 0 ? q->after : q->prefix));
-    for (size_t n = 0; n <= q->limit && (log = log_table_at(table, at)); at++) {
+    for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
         struct listed one = {.state = log->state, .slowest_seq = log_slowest_seq(log)};

@@ -3,16 +3,39 @@
 #include "server/call/calls.h"
 #include "server/call/needs.h"
 #include "server/methods/services.h"
+#include "server/status/health.h"
 #include "server/status/status.h"
 
 enum { MAX_STATUS_CALLS = 64 };
+
+static enum role role_of(struct server *s, const struct rpc_call *call) {
+    struct access_caller caller;
+    access_find_caller(s, call, (struct slice){0}, &caller);
+    return caller.role;
+}
+
+/* Encodes a reply without the consumers of the default log, which the health may also name. */
+static void encode_without_consumers(struct buffer *out, const struct status_reply *reply,
+                                     const struct survey *survey) {
+    struct status_reply copy = *reply;
+    replog_cluster_status *c = &copy.cluster;
+    c->n_held_by = 0;
+    for (uint32_t i = 0; i < reply->cluster.n_held_by; i++)
+        if (reply->cluster.held_by[i].id) c->held_by[c->n_held_by++] = reply->cluster.held_by[i];
+    c->health = (replog_cluster_health){0};
+    health_judge(survey, &c->health);
+    if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
+    status_encode_reply(out, &copy);
+}
 
 static void answer(struct server *s, void *user, const struct status_reply *reply,
                    const struct survey *survey) {
     struct rpc_call *call = user;
     struct buffer out = {0};
-    (void)survey;
-    status_encode_reply(&out, reply);
+    if (role_of(s, call) >= ROLE_READ)
+        status_encode_reply(&out, reply);
+    else
+        encode_without_consumers(&out, reply, survey);
     server_answer(call, &out);
     rpc_call_unref(call);
     (void)atomic_fetch_sub(&s->status_calls, 1);
@@ -20,9 +43,7 @@ static void answer(struct server *s, void *user, const struct status_reply *repl
 
 /* Returns the limit of open calls for a caller. Others cannot keep out administrators. */
 static unsigned limit_for(struct server *s, const struct rpc_call *call) {
-    struct access_caller caller;
-    access_find_caller(s, call, &caller);
-    return caller.role >= ROLE_ADMIN ? 2 * MAX_STATUS_CALLS : MAX_STATUS_CALLS;
+    return role_of(s, call) >= ROLE_ADMIN ? 2 * MAX_STATUS_CALLS : MAX_STATUS_CALLS;
 }
 
 static void status_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {

@@ -41,7 +41,7 @@ static const struct method table[] = {
     BOTH("Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
          NULL),
     BOTH("Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL),
-    {LOG "Status", ROLE_READ, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
+    {LOG "Status", ROLE_LOGS, METHOD_PRIVILEGED | METHOD_ALWAYS, &status_handlers, NULL},
     BOTH("CommitPosition", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER,
          &commit_position_handlers, NULL),
     BOTH("ListConsumers", ROLE_READ, METHOD_READS, &list_consumers_handlers, NULL),
@@ -50,11 +50,12 @@ static const struct method table[] = {
          &create_consumer_handlers, NULL),
     BOTH("DeleteConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
          &delete_consumer_handlers, NULL),
-    {LOG "OpenSession", ROLE_APPEND, METHOD_LEADER | METHOD_OPENS_SESSION, &open_session_handlers,
-     has_no_name},
-    {LOG "CloseSession", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER, &close_session_handlers,
+    {LOG "OpenSession", ROLE_APPEND, METHOD_LEADER | METHOD_OPENS_SESSION | METHOD_OF_SESSIONS,
+     &open_session_handlers, has_no_name},
+    {LOG "CloseSession", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_SESSIONS,
+     &close_session_handlers, NULL},
+    {LOG "ListSessions", ROLE_APPEND, METHOD_READS | METHOD_OF_SESSIONS, &list_sessions_handlers,
      NULL},
-    {LOG "ListSessions", ROLE_APPEND, METHOD_READS, &list_sessions_handlers, NULL},
     {LOG "Checkpoint", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &checkpoint_handlers, NULL},
     BOTH("Truncate", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &truncate_handlers, NULL),
 
@@ -62,7 +63,8 @@ static const struct method table[] = {
     {LOGS "SetLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &set_log_handlers, NULL},
     {LOGS "DeleteLog", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED | METHOD_OF_LOGS,
      &delete_log_handlers, NULL},
-    {LOGS "ListLogs", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_logs_handlers, NULL},
+    {LOGS "ListLogs", ROLE_LOGS, METHOD_READS | METHOD_OF_LOGS | METHOD_LISTS_LOGS,
+     &list_logs_handlers, NULL},
 
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,
@@ -83,8 +85,8 @@ static const struct method table[] = {
     {PEER "Inspect", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
     {HEALTH "Check", ROLE_NONE, 0, NULL, NULL}, /* shows as little as the page /health */
     {HEALTH "Watch", ROLE_NONE, 0, NULL, NULL},
-    {"/grpc.reflection.v1." REFLECTION, ROLE_READ, 0, NULL, NULL},
-    {"/grpc.reflection.v1alpha." REFLECTION, ROLE_READ, 0, NULL, NULL},
+    {"/grpc.reflection.v1." REFLECTION, ROLE_LOGS, 0, NULL, NULL},
+    {"/grpc.reflection.v1alpha." REFLECTION, ROLE_LOGS, 0, NULL, NULL},
 };
 enum { N_METHODS = sizeof table / sizeof table[0] };
 _Static_assert(sizeof table <= METHODS_MAX * sizeof table[0], "raise METHODS_MAX");

@@ -8,9 +8,10 @@ from certificates import Certificates
 from harness import check, equal, needs, wait
 from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 
-ROLES = ["none", "read", "append", "admin", "member"]
-# The methods that need less than admin. All others of the services Log and Admin need that.
-READ = ["Get", "Read", "Scan", "Status", "CommitPosition", "ListConsumers"]
+ROLES = ["none", "logs", "read", "append", "admin", "member"]
+# The methods that need less than admin. All others of the services Log, Logs and Admin need that.
+LOGS = ["Status", "ListLogs"]
+READ = ["Get", "Read", "Scan", "CommitPosition", "ListConsumers"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
           "CreateConsumer", "DeleteConsumer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")
@@ -20,6 +21,8 @@ TOKEN = "correct horse battery staple"
 def role_of(service, method):
     if service == "Peer":
         return "member"
+    if method in LOGS:
+        return "logs"
     return "read" if method in READ else "append" if method in APPEND else "admin"
 
 
@@ -27,7 +30,7 @@ def keys_of(t):
     """Returns the certificates of a cluster, and of a client for each role."""
     needs(grpc, "no python3-grpcio")
     keys = Certificates(t).for_cluster()
-    for role in ("read", "append", "admin"):
+    for role in ("logs", "read", "append", "admin"):
         keys.tls("client", f"{role}er", "--role", role).ok()
     return keys
 
@@ -44,8 +47,8 @@ def test_each_method_needs_its_role(t):
     c = t.cluster(3, calm=True, tls=keys)
     leader = c.leader()
     for node in (leader, c.others(leader)[0]):
-        for role, name in (("none", None), ("read", "reader"), ("append", "appender"),
-                           ("admin", "adminer")):
+        for role, name in (("none", None), ("logs", "logser"), ("read", "reader"),
+                           ("append", "appender"), ("admin", "adminer")):
             channel = tls_channel(keys, node, name)
             for service, method, path in methods(t):
                 needed = role_of(service, method)

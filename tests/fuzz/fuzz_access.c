@@ -4,6 +4,7 @@
  * file. */
 #include "fuzz.h"
 #include "server/call/access_rules.h"
+#include "server/call/grants.h"
 #include "server/methods/table.h"
 
 enum { FORWARDED = 0x40, TRUSTS_ANONYMOUS = 0x80 };
@@ -20,7 +21,13 @@ static void check_rules(const struct access_rules *rules) {
     for (size_t i = 0; i < rules->n; i++) {
         const struct access_rule *rule = &rules->rules[i];
         CHECK(rule->name[0] && memchr(rule->name, 0, sizeof rule->name));
-        CHECK(rule->role < ROLE_MEMBER || !rule->is_token);
+        CHECK(rule->role < ROLE_MEMBER || rule->section == ACCESS_CERTIFICATES);
+        CHECK((rule->section == ACCESS_LOGS) == (rule->grants != NULL));
+        if (!rule->grants) continue;
+        enum role highest = grants_highest(rule->grants);
+        CHECK(highest >= ROLE_READ && highest <= ROLE_ADMIN);
+        CHECK(grants_level(rule->grants, slice_of_text("")) == ROLE_NONE);
+        CHECK(grants_level(rule->grants, slice_of_text(rule->name)) <= highest);
     }
 }
 
@@ -45,6 +52,10 @@ static void check_decision(const struct access_rules *rules, const struct access
     CHECK(memchr(permission.text, 0, sizeof permission.text));
     CHECK((permission.status == REPLOG_OK) == !permission.text[0]);
     if (permission.status != REPLOG_OK || method->role == ROLE_NONE) return;
+    struct access_caller caller;
+    CHECK(access_identify(rules, r, &caller, NULL) == REPLOG_OK && caller.role != ROLE_NONE);
+    CHECK(caller.role >= method->role || (method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS)));
+    CHECK(caller.role >= ROLE_ADMIN || !permission.is_privileged);
     bool has_credentials = r->identity || r->authorization;
     CHECK(has_credentials || r->trusts_anonymous);
     if (has_credentials && (method->role == ROLE_MEMBER || r->forwarded_by))
@@ -53,7 +64,7 @@ static void check_decision(const struct access_rules *rules, const struct access
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
-    static struct access_rules rules;
+    struct access_rules rules = {0};
     struct fuzz f = {data, size_bytes};
     struct rpc_identity identity = {0};
     char path[64];
@@ -79,6 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
                                    .forwarded_by = choice & FORWARDED ? "1" : NULL,
                                    .trusts_anonymous = (choice & TRUSTS_ANONYMOUS) != 0});
     }
+    access_rules_clear(&rules);
     close(fd);
     free(name);
     free(units);

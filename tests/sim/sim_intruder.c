@@ -111,7 +111,7 @@ static void intruder_main(void *arg) {
 }
 
 void sim_intruder_start(struct sim *sim) {
-    static const char *const units[] = {"other\n", "read\n", "append\n"};
+    static const char *const units[] = {"other\n", "logs\n", "read\n", "append\n"};
     memset(&intruder, 0, sizeof intruder);
     intruder.sim = sim;
     intruder.process.who = WHO;

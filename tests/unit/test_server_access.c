@@ -26,7 +26,7 @@ static char last_line[1024];
 
 struct rpc_call {
     const struct rpc_identity *identity;
-    const char *authorization, *forwarded, *caller, *role;
+    const char *authorization, *forwarded, *caller, *role, *owner, *grants;
 };
 const struct rpc_identity *rpc_call_identity(const struct rpc_call *call) {
     return call->identity;
@@ -35,6 +35,8 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     if (strcmp(name, "authorization") == 0) return call->authorization;
     if (strcmp(name, "replog-forwarded") == 0) return call->forwarded;
     if (strcmp(name, "replog-role") == 0) return call->role;
+    if (strcmp(name, "replog-owner") == 0) return call->owner;
+    if (strcmp(name, "replog-grants") == 0) return call->grants;
     return strcmp(name, "replog-caller") == 0 ? call->caller : NULL;
 }
 const char *rpc_call_peer(const struct rpc_call *call) {
@@ -46,6 +48,7 @@ static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n", ""},
                                  appender = {"billing", "append\n", ""},
                                  admin = {"ann", "admin\n", ""},
                                  member = {"10.0.0.1", "member\n", ""},
+                                 tenant = {"shop", "logs\n", ""},
                                  stranger = {"eve", "readers\n", ""};
 
 static void on_log(enum log_level level, const char *text) {
@@ -70,7 +73,12 @@ static void read_rules(const char *text) {
 /* The real table would link the real rpc.h. test_server_methods.c tests that table. */
 static const struct method *method_of(const char *path) {
     static const struct method methods[] = {
-        {.path = "/replog.v1.Log/Status", .role = ROLE_READ},
+        {.path = "/replog.v1.Log/Status", .role = ROLE_LOGS},
+        {.path = "/replog.v1.Log/OpenSession", .role = ROLE_APPEND, .flags = METHOD_OF_SESSIONS},
+        {.path = "/replog.v1.Logs/Append",
+         .role = ROLE_APPEND,
+         .flags = METHOD_OF_LOGS | METHOD_APPENDS},
+        {.path = "/replog.v1.Logs/Truncate", .role = ROLE_ADMIN, .flags = METHOD_OF_LOGS},
         {.path = "/replog.v1.Log/Append", .role = ROLE_APPEND},
         {.path = "/replog.v1.Log/DeleteConsumer", .role = ROLE_APPEND},
         {.path = "/replog.v1.Log/Truncate", .role = ROLE_ADMIN},
@@ -102,7 +110,7 @@ static void refusals_name_the_missing_role(void **state) {
                    REPLOG_PERMISSION_DENIED,
                    "Truncate needs the role admin; \"billing\" has append");
     assert_decided((struct access_request){LOG_CALL("Status"), .identity = &stranger},
-                   REPLOG_PERMISSION_DENIED, "Status needs the role read; \"eve\" has no role");
+                   REPLOG_PERMISSION_DENIED, "Status needs the role logs; \"eve\" has no role");
     assert_decided((struct access_request){LOG_CALL("Status")}, REPLOG_UNAUTHENTICATED,
                    "this member needs a client certificate or a token");
     assert_decided((struct access_request){LOG_CALL("Erase"), .identity = &member},
@@ -194,6 +202,16 @@ static void file_errors_name_the_line(void **state) {
         {"[tokens]\na = read " HASH "0\n", ":2: token \"a\" needs"},
         {"[tokens]\na = read 2bb80d\n", ":2: token \"a\" needs"},
         {"[tokens]\na = read x" HASH "\n", ":2: token \"a\" needs"},
+        {"[logs]\na =\n", ":2: \"\" is no grant"},
+        {"[logs]\na = read\n", ":2: \"read\" is no grant"},
+        {"[logs]\na = read x,\n", ":2: \"\" is no grant"},
+        {"[logs]\na = read x, y\n", ":2: \"y\" is no grant"},
+        {"[logs]\na = read x y\n", ":2: \"read x y\" is no grant"},
+        {"[logs]\na = member x\n", ":2: \"member x\" is no grant"},
+        {"[logs]\na = none x\n", ":2: \"none x\" is no grant"},
+        {"[logs]\na = read */x\n", ":2: \"*/x\" is neither a log nor PREFIX*"},
+        {"[logs]\ntoken:a = read x\n", ":2: \"token:a\": write the name of the token without"},
+        {"[logs]\na = read x\na = read y\n", ":3: \"a\" has two rules: join them"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         write_file(cases[i].text);
@@ -255,21 +273,28 @@ static void rules_are_read_as_people_write_them(void **state) {
     read_rules("[TOKENS]\n  new = \"Read " HASH "\" # ours\n  old = none " HASH "\n");
     assert_decided((struct access_request){LOG_CALL("Status"), .authorization = TOKEN},
                    REPLOG_PERMISSION_DENIED,
-                   "Status needs the role read; \"token:old\" has no role");
+                   "Status needs the role logs; \"token:old\" has no role");
 }
 
 static void the_number_of_rules_is_limited(void **state) {
     (void)state;
-    char text[32 * (ACCESS_MAX_RULES + 2)] = "[certificates]\n";
+    static char text[32 * (ACCESS_MAX_RULES + 2)] = "[certificates]\n";
     size_t n = strlen(text);
     for (int i = 0; i < ACCESS_MAX_RULES; i++)
         n += (size_t)snprintf(text + n, sizeof text - n, "client%d = read\n", i);
     read_rules(text);
     assert_int_equal(rules.n, ACCESS_MAX_RULES);
+    for (int i = 0; i <= ACCESS_MAX_RULES; i++) {
+        struct rpc_identity identity = {0};
+        (void)snprintf(identity.name, sizeof identity.name, "client%d", i);
+        assert_int_equal(
+            decide((struct access_request){LOG_CALL("Status"), .identity = &identity}).status,
+            i < ACCESS_MAX_RULES ? REPLOG_OK : REPLOG_PERMISSION_DENIED);
+    }
     (void)snprintf(text + n, sizeof text - n, "more = read\n");
     write_file(text);
     assert_int_equal(access_rules_read(file_path, &rules, &err), REPLOG_INVALID_ARGUMENT);
-    assert_non_null(strstr(err.text, ":514: more than 512 rules"));
+    assert_non_null(strstr(err.text, ":16386: more than 16384 rules"));
 }
 
 static void the_example_is_valid(void **state) {
@@ -289,7 +314,7 @@ static void the_example_is_valid(void **state) {
         if (is_rule && strncmp(at, "; NAME", 6) != 0) memmove(at, at + 2, strlen(at + 2) + 1);
     }
     read_rules(text);
-    assert_int_equal(rules.n, 3);
+    assert_int_equal(rules.n, 4);
 }
 
 /* ---- On a member */
@@ -352,7 +377,10 @@ static void administrative_calls_are_logged(void **state) {
     const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n", ""};
     access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=\"?J??rg B?\" "));
-    access_log_call(&s, &(struct rpc_call){&member, NULL, "3", "ann", "admin"}, truncate, "upto=7");
+    access_log_call(
+        &s,
+        &(struct rpc_call){.identity = &member, .forwarded = "3", .caller = "ann", .role = "admin"},
+        truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=ann address=10.0.0.9:555 forwarded_by=3"));
     access_free(&s);
 }
@@ -360,19 +388,165 @@ static void administrative_calls_are_logged(void **state) {
 static void readers_own_consumers_with_their_name(void **state) {
     (void)state;
     static struct server s;
-    const struct rpc_call read = {.identity = &reader}, append = {.identity = &appender},
-                          forwarded = {&member, NULL, "3", "dashboard", "read"},
-                          no_role = {&member, NULL, "3", "dashboard", NULL};
-    assert_true(access_owns(&s, &read, "mailer")); /* without TLS */
+    const struct rpc_call
+        read = {.identity = &reader},
+        append = {.identity = &appender},
+        forwarded = {.identity = &member, .forwarded = "3", .caller = "dashboard", .role = "read"},
+        no_role = {.identity = &member, .forwarded = "3", .caller = "dashboard", .role = NULL};
+    assert_true(access_owns(&s, &read, slice_of_text(""), "mailer")); /* without TLS */
     assert_int_equal(access_start(&s, &err), REPLOG_OK);
-    assert_true(access_owns(&s, &append, "mailer"));
+    assert_true(access_owns(&s, &append, slice_of_text(""), "mailer"));
     const struct rpc_call *const readers[] = {&read, &forwarded, &no_role};
     for (size_t i = 0; i < 3; i++) {
-        assert_false(access_owns(&s, readers[i], "mailer"));
-        assert_false(access_owns(&s, readers[i], "dashboards"));
-        assert_true(access_owns(&s, readers[i], "dashboard"));
-        assert_true(access_owns(&s, readers[i], "dashboard/2"));
+        assert_false(access_owns(&s, readers[i], slice_of_text(""), "mailer"));
+        assert_false(access_owns(&s, readers[i], slice_of_text(""), "dashboards"));
+        assert_true(access_owns(&s, readers[i], slice_of_text(""), "dashboard"));
+        assert_true(access_owns(&s, readers[i], slice_of_text(""), "dashboard/2"));
     }
+    access_free(&s);
+}
+
+/* ---- Grants */
+
+#define NAMED_APPEND "/replog.v1.Logs/Append"
+
+static void the_highest_grant_for_a_name_counts(void **state) {
+    (void)state;
+    const struct {
+        const char *log;
+        enum role level;
+        const char *next;
+    } cases[] = {{"", ROLE_NONE, "a/"},    {"a", ROLE_NONE, "a/"},   {"a/", ROLE_READ, "a/b"},
+                 {"a/b", ROLE_ADMIN, "x"}, {"a/bc", ROLE_READ, "x"}, {"A/b", ROLE_NONE, "a/"},
+                 {"b", ROLE_NONE, "x"},    {"x", ROLE_APPEND, NULL}, {"x/y", ROLE_NONE, NULL}};
+    char grants[GRANTS_BYTES];
+    assert_int_equal(grants_parse("append x,Admin\ta/b , read a/*, read x", grants, &err),
+                     REPLOG_OK);
+    assert_int_equal(grants_highest(grants), ROLE_ADMIN);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct slice log = slice_of_text(cases[i].log), next;
+        assert_int_equal(grants_level(grants, log), cases[i].level);
+        assert_int_equal(grants_next(grants, log, &next), cases[i].next != NULL);
+        if (!cases[i].next) continue;
+        assert_int_equal(next.size_bytes, strlen(cases[i].next));
+        assert_memory_equal(next.data, cases[i].next, next.size_bytes);
+    }
+    assert_int_equal(grants_parse("admin *", grants, &err), REPLOG_OK);
+    assert_string_equal(grants, GRANTS_ALL);
+    assert_int_equal(grants_level(grants, slice_of_text("")), ROLE_NONE); /* the default log */
+    assert_int_equal(grants_highest(" a a: x:* admin"), ROLE_NONE);
+}
+
+static void grants_open_only_the_methods_for_named_logs(void **state) {
+    (void)state;
+    read_rules("[logs]\nshop = admin s/*\ndashboard = read *\neve = admin *\nBilling = admin *\n");
+    struct access_request request = {.path = "/replog.v1.Logs/Truncate", .identity = &tenant};
+    assert_decided(request, REPLOG_OK, "");
+    assert_false(decide(request).is_privileged);
+    request.identity = &stranger; /* has no role */
+    assert_int_equal(decide(request).status, REPLOG_PERMISSION_DENIED);
+    request.identity = &appender; /* has a similar name */
+    assert_int_equal(decide(request).status, REPLOG_PERMISSION_DENIED);
+    assert_decided((struct access_request){LOG_CALL("OpenSession"), .identity = &tenant}, REPLOG_OK,
+                   "");
+    assert_decided((struct access_request){LOG_CALL("Append"), .identity = &tenant},
+                   REPLOG_PERMISSION_DENIED, "Append needs the role append; \"shop\" has logs");
+    assert_decided(
+        (struct access_request){LOG_CALL("OpenSession"), .identity = &reader},
+        REPLOG_PERMISSION_DENIED,
+        "OpenSession needs the role append, or such a grant for named logs; \"dashboard\" has read");
+}
+
+static void start_with(struct server *s, const char *text) {
+    (void)snprintf(s->options.access, sizeof s->options.access, "%s", file_path);
+    write_file(text);
+    assert_int_equal(access_start(s, &err), REPLOG_OK);
+}
+
+static replog_status append_to(struct server *s, struct rpc_call call, const char *log,
+                               struct access_ticket *ticket) {
+    return access_check(s, &call, method_of(NAMED_APPEND), slice_of_text(log), ticket, &err);
+}
+
+static void each_request_is_checked_with_the_rules_in_force(void **state) {
+    (void)state;
+    static struct server s;
+    const struct rpc_call call = {.identity = &tenant};
+    struct access_ticket ticket = {0};
+    start_with(&s, "[logs]\nshop = append a, read b\n");
+    assert_int_equal(append_to(&s, call, "a", &ticket), REPLOG_OK);
+    assert_int_equal(append_to(&s, call, "", &ticket), REPLOG_PERMISSION_DENIED);
+    assert_int_equal(append_to(&s, call, "b", &ticket), REPLOG_PERMISSION_DENIED);
+    assert_non_null(
+        strstr(err.text, "needs the grant \"append b\"; \"shop\" has read for this log"));
+    write_file("[logs]\nshop = append b\n");
+    assert_true(access_reload(&s, true));
+    assert_int_equal(append_to(&s, call, "a", &ticket), REPLOG_PERMISSION_DENIED);
+    assert_int_equal(append_to(&s, call, "b", &ticket), REPLOG_OK);
+    write_file("[logs]\nshop = append b\n[certificates]\nshop = append\n");
+    assert_true(access_reload(&s, true));
+    assert_int_equal(append_to(&s, call, "b", &ticket), REPLOG_PERMISSION_DENIED); /* its owner */
+    assert_int_equal(append_to(&s, call, "b", &(struct access_ticket){0}), REPLOG_OK);
+    assert_int_equal(append_to(&s, call, "a", &(struct access_ticket){0}),
+                     REPLOG_PERMISSION_DENIED);
+    write_file("[logs]\nshop = append b\n[certificates]\nShop = none\n");
+    assert_true(access_reload(&s, true));
+    assert_int_equal(append_to(&s, call, "b", &ticket), REPLOG_PERMISSION_DENIED);
+    access_free(&s);
+}
+
+static struct session_owner owner_of(struct server *s, struct rpc_call call) {
+    struct access_ticket ticket = {0};
+    assert_int_equal(append_to(s, call, "a", &ticket), REPLOG_OK);
+    return ticket.owner;
+}
+
+static void no_two_callers_have_the_same_owner(void **state) {
+    (void)state;
+    static struct server s;
+    /* Their names are the same in headers and in log lines. */
+    static const struct rpc_identity twins[] = {{"token:shop", "logs\n", "serial:01"},
+                                                {"J\xc3\xb6rg", "logs\n", "serial:01"},
+                                                {"J??rg", "read\n", "serial:01"}};
+    char text[ACCESS_OWNER_BYTES];
+    start_with(&s,
+               "[tokens]\nshop = logs " HASH "\n[logs]\nshop = append a\nserial:1 = append a\n");
+    const struct session_owner owners[] = {owner_of(&s, (struct rpc_call){.identity = &tenant}),
+                                           owner_of(&s, (struct rpc_call){.authorization = TOKEN}),
+                                           owner_of(&s, (struct rpc_call){.identity = &twins[0]}),
+                                           owner_of(&s, (struct rpc_call){.identity = &twins[1]}),
+                                           owner_of(&s, (struct rpc_call){.identity = &twins[2]}),
+                                           owner_of(&s, (struct rpc_call){.identity = &admin})};
+    for (size_t i = 0; i < 6; i++)
+        for (size_t k = 0; k < i; k++) assert_false(session_owner_equals(owners[i], owners[k]));
+    assert_false(session_owner_is_set(owners[5]));
+    access_write_owner(owners[0], text);
+    assert_string_equal(text,
+                        "4c543d0682ef70144c7be73f8797747c"); /* stored sessions depend on it */
+
+    struct rpc_call call = {.identity = &member, .forwarded = "3", .owner = text};
+    assert_true(session_owner_equals(owner_of(&s, call), owners[0]));
+    assert_true(session_owner_equals(
+        owner_of(&s, (struct rpc_call){.authorization = TOKEN, .owner = text}), owners[1]));
+    call.owner = "12";
+    assert_int_equal(append_to(&s, call, "a", &(struct access_ticket){0}), REPLOG_INVALID_ARGUMENT);
+    access_free(&s);
+}
+
+static void only_forwarded_calls_bring_their_grants(void **state) {
+    (void)state;
+    static struct server s;
+    char grants[GRANTS_BYTES];
+    start_with(&s, "[logs]\nshop = append a, read b*\n");
+    access_find_grants(&s, &(struct rpc_call){.identity = &tenant, .grants = GRANTS_ALL}, grants);
+    assert_string_equal(grants, "w:a r:b*");
+    access_find_grants(&s, &(struct rpc_call){.identity = &admin}, grants);
+    assert_string_equal(grants, GRANTS_ALL);
+    access_find_grants(
+        &s, &(struct rpc_call){.identity = &member, .forwarded = "3", .grants = "r:b"}, grants);
+    assert_string_equal(grants, "r:b");
+    access_find_grants(&s, &(struct rpc_call){.identity = &member, .forwarded = "3"}, grants);
+    assert_string_equal(grants, "");
     access_free(&s);
 }
 
@@ -385,11 +559,12 @@ static int make_file(void **state) {
 static int remove_file(void **state) {
     (void)state;
     log_set_hook(NULL);
+    access_rules_clear(&rules);
     return unlink(file_path);
 }
 static int no_rules(void **state) {
     (void)state;
-    rules.n = 0;
+    access_rules_clear(&rules);
     return 0;
 }
 
@@ -407,6 +582,11 @@ int main(void) {
         cmocka_unit_test_setup(a_changed_file_is_read_again, no_rules),
         cmocka_unit_test_setup(administrative_calls_are_logged, no_rules),
         cmocka_unit_test_setup(readers_own_consumers_with_their_name, no_rules),
+        cmocka_unit_test_setup(the_highest_grant_for_a_name_counts, no_rules),
+        cmocka_unit_test_setup(grants_open_only_the_methods_for_named_logs, no_rules),
+        cmocka_unit_test_setup(each_request_is_checked_with_the_rules_in_force, no_rules),
+        cmocka_unit_test_setup(no_two_callers_have_the_same_owner, no_rules),
+        cmocka_unit_test_setup(only_forwarded_calls_bring_their_grants, no_rules),
     };
     return cmocka_run_group_tests(tests, make_file, remove_file);
 }

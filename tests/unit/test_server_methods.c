@@ -33,6 +33,7 @@ static void every_method_has_a_row(void **state) {
     (void)state;
     size_t n_entries, n_methods = 0;
     n_methods += find_all(&replog__v1__log__descriptor);
+    n_methods += find_all(&replog__v1__logs__descriptor);
     n_methods += find_all(&replog__v1__admin__descriptor);
     n_methods += find_all(&replog__v1__peer__descriptor);
     n_methods += find_all(&grpc__health__v1__health__descriptor);
@@ -56,7 +57,10 @@ static void flags_fit_together(void **state) {
     for (const struct method *m = table; m < table + n; m++) {
         bool is_for_clients = strncmp(m->path, "/replog.v1.", 11) == 0 && m->role != ROLE_MEMBER;
         assert_int_equal(m->handlers != NULL, is_for_clients);
-        if (m->role >= ROLE_ADMIN) assert_true(m->flags & METHOD_PRIVILEGED);
+        bool is_of_logs = m->flags & METHOD_OF_LOGS;
+        if (m->role >= ROLE_ADMIN && !is_of_logs) assert_true(m->flags & METHOD_PRIVILEGED);
+        assert_int_equal(is_of_logs, strncmp(m->path, "/replog.v1.Logs/", 16) == 0);
+        assert_int_equal(!(m->flags & METHOD_OF_SESSIONS), !strstr(m->path, "Session"));
         if (m->flags & METHOD_LEADER) /* forwarding expects one reply to each request */
             assert_int_equal(!(m->flags & METHOD_STREAM_IN), !(m->flags & METHOD_STREAM_OUT));
         else
@@ -66,7 +70,7 @@ static void flags_fit_together(void **state) {
 
 static void changes_need_more_than_the_role_read(void **state) {
     (void)state;
-    assert_int_equal(LOG_METHOD("Status")->role, ROLE_READ);
+    assert_int_equal(LOG_METHOD("Status")->role, ROLE_LOGS);
     assert_int_equal(LOG_METHOD("Append")->role, ROLE_APPEND);
     assert_int_equal(LOG_METHOD("DeleteConsumer")->role, ROLE_APPEND);
     assert_int_equal(LOG_METHOD("Truncate")->role, ROLE_ADMIN);
@@ -76,11 +80,9 @@ static void changes_need_more_than_the_role_read(void **state) {
 static void roles_include_lower_ones(void **state) {
     (void)state;
     static const struct access_rules rules;
-    static const struct rpc_identity callers[] = {{"eve", "readers\n", ""},
-                                                  {"dashboard", "Berlin\nread\n", ""},
-                                                  {"billing", "append\n", ""},
-                                                  {"ann", "admin\n", ""},
-                                                  {"10.0.0.1", "member\n", ""}};
+    static const struct rpc_identity callers[] = {
+        {"eve", "readers\n", ""},    {"shop", "logs\n", ""}, {"dashboard", "Berlin\nread\n", ""},
+        {"billing", "append\n", ""}, {"ann", "admin\n", ""}, {"10.0.0.1", "member\n", ""}};
     size_t n;
     const struct method *table = methods_all(&n);
     for (size_t i = 0; i < n; i++) {

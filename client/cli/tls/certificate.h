@@ -26,7 +26,7 @@ enum {
 /* The owner of a certificate. */
 struct certificate_subject {
     char name[CERTIFICATE_NAME_BYTES]; /* common name: the first host, or the name of a client */
-    char role[CERTIFICATE_ROLE_BYTES]; /* organizational unit: read, append, admin or member */
+    char role[CERTIFICATE_ROLE_BYTES]; /* organizational unit, such as read or member */
     /* Host names and IP addresses at which clients may reach a member. */
     char hosts[CERTIFICATE_MAX_HOSTS][CERTIFICATE_HOST_BYTES];
     size_t n_hosts;

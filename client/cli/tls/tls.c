@@ -28,7 +28,9 @@ const char help_tls[] =
     "      --members LIST  the hosts of the members, as clients reach them. Ports are ignored.\n"
     "                      Further names of a host follow it: db1/10.0.0.1/db1.example.com.\n"
     "                      All members may also be reached as localhost.\n"
-    "      --role ROLE     read, append or admin. Each one includes those before it.\n"
+    "      --role ROLE     logs, read, append or admin. Each one includes those before it.\n"
+    "                      read and append cover only the default log. The role logs has\n"
+    "                      only the named logs that the access file grants to NAME.\n"
     "      --days N        life of the new certificates (default 365, at most 3650)\n"
     "\n"
     "Whoever has ca.key can create administrators. Keep it off the servers, with a backup.\n"
@@ -128,9 +130,10 @@ static int check_client(const char *name, const char *role) {
                          "'%s' is no name: use 1 to 64 letters, digits, '-', '_' and '.', and "
                          "begin with a letter or digit",
                          name);
-    if (!role) return cli_usage("tls", "missing option: --role read, append or admin");
-    if (strcmp(role, "read") != 0 && strcmp(role, "append") != 0 && strcmp(role, "admin") != 0)
-        return cli_usage("tls", "--role needs read, append or admin, got '%s'", role);
+    if (!role) return cli_usage("tls", "missing option: --role logs, read, append or admin");
+    if (strcmp(role, "logs") != 0 && strcmp(role, "read") != 0 && strcmp(role, "append") != 0 &&
+        strcmp(role, "admin") != 0)
+        return cli_usage("tls", "--role needs logs, read, append or admin, got '%s'", role);
     return CLI_DONE;
 }
 
