@@ -88,9 +88,9 @@ def test_every_command_prints_the_fields_of_its_help(t):
     backup, certificates = f"{t.dir}/backup", f"{t.dir}/tls"
     short = ["--seconds", "1", "--warmup", "0", "--dir", os.path.dirname(t.replog)]  # no tmpfs
 
-    def run(command, *args, described_by=None, **options):
+    def run(command, *args, **options):
         objects = c.cli(*command.split(), *args, **options).ok().json
-        comparison.add(described_by or command, args[0] if args else None, objects)
+        comparison.add(command, args[0] if args else None, objects)
 
     records(c, run)
     members(t, c, run)
@@ -101,7 +101,8 @@ def test_every_command_prints_the_fields_of_its_help(t):
     c[1].stop()
     run("wal bench", *short)
     run("wal", "verify", c[1].dir)
-    run("wal", "dump", c[1].dir, described_by="read")
+    comparison.add("read", "dump",  # a sentence describes the fields for named logs
+                   [r for r in c.cli("wal", "dump", c[1].dir).ok().json if "log" not in r])
     run("wal", "salvage", c[1].dir, f"{t.dir}/salvaged")
     run("moved", c[1].dir)
     run("recover", c[1].dir)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "record/levels.h"
 
 static void print_json(const struct backup_summary *s, uint64_t size_bytes, bool verified) {
     uint64_t first_us = 0, first = backup_first_target(s, &first_us);
@@ -29,6 +30,8 @@ void cli_print_backup(const struct cli *cli, const struct backup_summary *s, uin
     else
         printf("backed up seq %" PRIu64 " to %" PRIu64 ", up to %s, in %" PRIu64 " MiB\n",
                s->base.seq + 1, s->last.seq, time, (size_bytes >> 20) + 1);
+    if (!cli->json && s->level >= LEVEL_LOGS && s->base.seq > 0)
+        printf("its store has the earlier records of all logs\n");
 }
 
 static void print_range(const struct backup_summary *s) {

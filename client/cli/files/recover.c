@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/owner.h"
 #include "client/cli/common/cli.h"
+#include "record/levels.h"
 #include "wal/lineage.h"
 #include "wal/offline/adopt.h"
 
@@ -26,7 +27,8 @@ const char help_recover[] =
     "JSON:\n"
     "  member               the number of the member\n"
     "  cluster              the id of the new cluster, in hexadecimal\n"
-    "  first_seq, last_seq  the first and the last record\n"
+    "  first_seq, last_seq  the first and the last record in DIR/wal. With named logs,\n"
+    "                       the store has earlier ones\n"
     "  last_term            the term of the last record\n"
     "  last_time_us         the time of the last record, in microseconds since 1970\n"
     "  supersedes           true if it stops the old cluster\n";
@@ -36,12 +38,15 @@ static void print_result(const char *dir, const struct wal_adoption *a, uint64_t
     char time[CLI_TIME_BYTES];
     cli_format_time(a->last_us, time);
     printf("%s is now member %" PRIu64 ", the only one of the new cluster %016" PRIx64 ".\n"
-           "It has the records from seq %" PRIu64 " to %" PRIu64 ". The last ones are of %s.\n"
+           "It has the records from seq %" PRIu64 " to %" PRIu64 ". The last ones are of %s.\n%s"
            "Missing: records that the lost members acknowledged later, if there were any.\n"
            "Perhaps too many: the last records may never have been acknowledged.\n"
            "%s\n"
            "Next: start replogd with this directory, and add members with empty directories.\n",
            dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time,
+           a->level >= LEVEL_LOGS && a->first_seq > 1
+               ? "Earlier records of all logs are in its store, which must stay with it.\n"
+               : "",
            supersedes
                ? "Members of the old cluster stop when they find it at this member's address."
                : "It does not stop the old cluster: keep those members switched off, or apart.");

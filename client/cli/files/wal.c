@@ -9,6 +9,8 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "record/control_record.h"
+#include "record/levels.h"
+#include "record/log_record.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
 
@@ -20,12 +22,15 @@ const char help_wal[] =
     "\n"
     "verify and dump neither change nor lock the log, so other processes may use it. DIR\n"
     "is the directory of a log, or that of a member, which holds the log in DIR/wal.\n"
+    "In a cluster with named logs, these files have the recent records of all logs. Older\n"
+    "ones are in the member's store, which these commands do not read.\n"
     "\n"
     "verify reads every byte and checks all hashes. It prints the chain value: if two\n"
     "logs have the same one at the same seq, all their bytes up to there are equal.\n"
     "      --at SEQ    prints the chain value at SEQ instead of the one at the end\n"
     "dump prints every record like 'replog read --markers', also those that may not be\n"
-    "committed.\n"
+    "committed. A record of a named log ends with log=NAME. A LOG record changes a log,\n"
+    "and a CARRY record copies old blocks of the default log into the store.\n"
     "      --from SEQ  first record\n"
     "      --follow    waits for new records at the end of the log, until interrupted\n"
     "If the log is damaged, verify and dump end with DATA_LOSS and exit status 1; dump\n"
@@ -47,13 +52,19 @@ const char help_wal[] =
     "  blocks, bytes        the amount that was checked\n"
     "  chain                the hash of the log, in hexadecimal\n"
     "  torn_bytes           bytes of an incomplete write after the end\n"
+    "  named_blocks         the blocks of named logs, and those with LOG or CARRY records\n"
+    "  needs_store          true if logs may have earlier records, which only the store has\n"
     "\n"
     "salvage prints one object.\n"
     "  first_seq, last_seq  the first and the last record\n"
     "  records              the number of copied records\n"
     "  lost                 an array of ranges of seqs, each as [FROM,TO]\n"
+    "  needs_store          as for verify\n"
     "\n"
-    "dump prints one object for each record, as in 'replog read --help'.\n";
+    "dump prints one object for each record, as in 'replog read --help'. A record of a\n"
+    "named log also has its name in \"log\". A LOG record has \"change\": create, set, delete,\n"
+    "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
+    "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n";
 
 void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]) {
     snprintf(path, CLI_PATH_BYTES, "%s/wal/MANIFEST", dir);
@@ -80,6 +91,8 @@ static int failed(replog_status status, const char *text) {
 
 struct verdict {
     uint64_t first_seq, last_seq, last_term, last_us, blocks, bytes, chain, torn_bytes;
+    uint64_t named_blocks;
+    bool needs_store;
     struct progress progress;
 };
 
@@ -93,6 +106,7 @@ static replog_status read_all(struct wal *wal, struct verdict *v, replog_error *
         status = wal_reader_next(reader, v->last_seq, &header, &bytes, err);
         if (status) break;
         v->blocks++;
+        v->named_blocks += (header.flags & BLOCK_LOG) != 0;
         v->last_us = header.timestamp_us;
         v->bytes += header.length;
         if (progress_due(&v->progress)) {
@@ -110,6 +124,7 @@ static replog_status verify(struct wal *wal, uint64_t at, struct verdict *v, rep
     v->last_term = tail.term;
     v->chain = tail.chain;
     v->torn_bytes = wal_torn_bytes(wal);
+    v->needs_store = wal_level(wal) >= LEVEL_LOGS && v->first_seq > 1;
     replog_status status = read_all(wal, v, err);
     if (status || !at) return status;
     status = wal_pos_at(wal, at, &pos, err);
@@ -124,9 +139,10 @@ static void print_verdict(const struct verdict *v, bool ok, const char *error, b
                       "{\"ok\":%s,\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64
                       ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64 ",\"blocks\":%" PRIu64
                       ",\"bytes\":%" PRIu64 ",\"chain\":\"%016" PRIx64 "\",\"torn_bytes\":%" PRIu64
-                      ",\"error\":",
+                      ",\"named_blocks\":%" PRIu64 ",\"needs_store\":%s,\"error\":",
                       ok ? "true" : "false", v->first_seq, v->last_seq, v->last_term, v->last_us,
-                      v->blocks, v->bytes, v->chain, v->torn_bytes);
+                      v->blocks, v->bytes, v->chain, v->torn_bytes, v->named_blocks,
+                      v->needs_store ? "true" : "false");
         json_quoted(&b, error, json_is_utf8(error, strlen(error)) ? strlen(error) : 0);
         buffer_u8(&b, '}');
     } else if (!v->last_seq && !ok) {
@@ -138,6 +154,12 @@ static void print_verdict(const struct verdict *v, bool ok, const char *error, b
                       " torn bytes after the end",
                       ok ? "sound" : "DAMAGED", v->first_seq, v->last_seq, v->last_term, v->blocks,
                       v->bytes, v->chain, v->torn_bytes);
+        if (v->named_blocks)
+            buffer_printf(&b, "\n%" PRIu64 " blocks belong to named logs, or are CARRY records",
+                          v->named_blocks);
+        if (v->needs_store)
+            buffer_printf(&b, "\nEarlier records of all logs are in the store, which was not "
+                              "checked: 'replog verify' checks that of a running member.");
     }
     cli_print(&b);
     buffer_free(&b);
@@ -213,6 +235,73 @@ struct dump {
     bool stdout_gone;
 };
 
+static void add_text(struct dump *d, const char *name, const char *text) {
+    if (d->cli->json)
+        json_text_member(&d->line, name, text);
+    else
+        buffer_printf(&d->line, "%s=%s ", name, text);
+}
+
+static void add_number(struct dump *d, const char *name, uint64_t value) {
+    if (d->cli->json)
+        json_number_member(&d->line, name, value);
+    else
+        buffer_printf(&d->line, "%s=%" PRIu64 " ", name, value);
+}
+
+static replog_status add_change(struct dump *d, const replog_record *record, replog_error *err) {
+    static const char *const names[] = {[LOG_CREATE] = "create",
+                                        [LOG_SET] = "set",
+                                        [LOG_DELETE] = "delete",
+                                        [LOG_TRUNCATE] = "truncate",
+                                        [LOG_TRIM] = "trim"};
+    struct log_record r;
+    replog_status status =
+        log_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
+    if (status) return status;
+    bool creates = r.change == LOG_CREATE;
+    add_text(d, "change", names[r.change]);
+    if (creates || r.id) add_number(d, "log_id", creates ? record->seq : r.id);
+    if (creates || (r.flags & LOG_SETS_MS)) add_number(d, "retain_ms", r.retain_ms);
+    if (creates || (r.flags & LOG_SETS_BYTES)) add_number(d, "retain_bytes", r.retain_bytes);
+    if (creates) add_number(d, "no_kv", (r.flags & LOG_NO_KV) != 0);
+    if (r.seq) add_number(d, "upto_seq", r.change == LOG_TRIM ? r.seq - 1 : r.seq);
+    return REPLOG_OK;
+}
+
+static replog_status add_carry(struct dump *d, const replog_record *record, replog_error *err) {
+    struct carry_record r;
+    replog_status status =
+        carry_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
+    if (status) return status;
+    add_number(d, "after_seq", r.after_seq);
+    add_number(d, "upto_seq", r.upto_seq);
+    add_number(d, "records", r.part.records);
+    return REPLOG_OK;
+}
+
+/* Extends the line of a record from a block with BLOCK_LOG. As text, the name is a fifth field. */
+static replog_status add_log_fields(struct dump *d, const replog_record *record, struct slice log,
+                                    replog_error *err) {
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    struct buffer *b = &d->line;
+    replog_status status = REPLOG_OK;
+    if (b->failed) return error_no_memory(err, "a record");
+    (void)snprintf(name, sizeof name, "%.*s", (int)log.size_bytes, (const char *)log.data);
+    if (d->cli->json) b->size_bytes--; /* the closing brace */
+    size_t plain_bytes = b->size_bytes;
+    if (record->op == REPLOG_OP_LOG) status = add_change(d, record, err);
+    if (record->op == REPLOG_OP_CARRY) status = add_carry(d, record, err);
+    if (d->cli->json) {
+        if (name[0]) add_text(d, "log", name);
+        buffer_u8(b, '}');
+    } else {
+        if (b->size_bytes > plain_bytes) b->size_bytes--; /* the last space */
+        if (name[0]) buffer_printf(b, "\tlog=%s", name);
+    }
+    return status;
+}
+
 static replog_status dump_block(struct dump *d, const struct block_header *header,
                                 const uint8_t *bytes, replog_error *err) {
     struct block_walk at = {0};
@@ -226,6 +315,9 @@ static replog_status dump_block(struct dump *d, const struct block_header *heade
         e.ends_batch = record.seq == block_last_seq(header);
         buffer_clear(&d->line);
         cli_entry(&d->line, &e, d->cli->json);
+        if (header->flags & BLOCK_LOG)
+            status = add_log_fields(d, &record, block_log_name(bytes, header->length), err);
+        if (status) return status;
         d->stdout_gone = !cli_print(&d->line);
     }
     return REPLOG_OK;

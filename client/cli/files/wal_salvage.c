@@ -20,7 +20,7 @@ static void print_json(const struct wal_salvage *s) {
     for (size_t i = 0; i < s->n_lost; i++)
         buffer_printf(&b, "%s[%" PRIu64 ",%" PRIu64 "]", i ? "," : "", s->lost[i].from,
                       s->lost[i].to);
-    buffer_append(&b, "]}", 2);
+    buffer_printf(&b, "],\"needs_store\":%s}", s->needs_store ? "true" : "false");
     cli_print(&b);
     buffer_free(&b);
 }
@@ -32,6 +32,10 @@ static uint64_t count_lost(const struct wal_salvage *s) {
 }
 
 static void print_next_step(const struct wal_salvage *s) {
+    if (s->needs_store)
+        printf("The copy is only the recent part of all logs. Their records before seq %" PRIu64
+               " are in the member's store, which was not copied: keep it.\n",
+               s->first_seq);
     if (s->is_of_member) {
         printf("Next: read the records with 'replog wal dump %s'. The copy belongs to no cluster, "
                "so replogd does not start with it.\n",

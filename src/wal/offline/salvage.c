@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "record/levels.h"
 #include "wal/offline/hidden_log.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal_impl.h"
@@ -20,6 +21,7 @@ struct copy {
     struct wal_pos pos;    /* end of the last one */
     uint64_t checkpoint;   /* acked_below of the last copied block (see standalone.c) */
     uint64_t timestamp_us; /* of that block */
+    bool has_named_block;  /* one with BLOCK_LOG was copied */
 };
 
 /* ---- Blocks */
@@ -87,6 +89,7 @@ static replog_status copy_blocks(struct copy *c, replog_error *err) {
         if (status) return status;
         if (salvage_reader_is_standalone(c->source)) c->checkpoint = h.acked_below;
         c->timestamp_us = h.timestamp_us;
+        c->has_named_block |= (h.flags & BLOCK_LOG) != 0;
         status = add_block(c, &h, bytes, err);
         if (status) return status;
         c->s->n_records += h.n_records;
@@ -137,6 +140,14 @@ static replog_status lock_source(const struct wal_salvage *s, struct disk_lock *
                                                 : REPLOG_OK;
 }
 
+/* Returns true if the cluster has used named logs. The manifest may be damaged. */
+static bool has_named_logs(const struct copy *c) {
+    struct manifest manifest;
+    return c->has_named_block ||
+           (manifest_load(c->s->disk, c->s->dir, &manifest, NULL) == REPLOG_OK &&
+            manifest.level >= LEVEL_LOGS);
+}
+
 replog_status wal_salvage(struct wal_salvage *s, replog_error *err) {
     struct copy c = {.s = s};
     struct disk_lock *lock = NULL;
@@ -156,6 +167,7 @@ replog_status wal_salvage(struct wal_salvage *s, replog_error *err) {
         s->last_seq = c.pos.seq;
         s->checkpoint_seq = c.checkpoint;
         s->is_of_member = !salvage_reader_is_standalone(c.source);
+        s->needs_store = s->first_seq > 1 && has_named_logs(&c);
         s->end_is_missing = salvage_reader_end_is_missing(c.source);
     }
     salvage_reader_close(c.source);

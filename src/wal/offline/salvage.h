@@ -30,6 +30,7 @@ struct wal_salvage {
     size_t n_lost, lost_capacity;
     bool end_is_missing;     /* records after last_seq may be lost, too */
     bool is_of_member;       /* the damaged log belongs to a member of a cluster */
+    bool needs_store;        /* its logs may have records before first_seq, in its store */
     uint64_t checkpoint_seq; /* the store has all records before this one; 0: no checkpoint */
 };
 
