@@ -148,6 +148,23 @@ groups:
           summary: "Consumer {{ $labels.consumer }} has stopped, or cannot keep up."
           runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+      # The same for the slowest consumer of a named log. The difference is what it has processed.
+      - alert: ReplogNamedLogLags
+        expr: >-
+          min by (cluster, log_id) (min_over_time(replog_named_log_lag_records[30m])) > 0
+          and min by (cluster, log_id) (
+            replog_named_log_lag_records - replog_named_log_lag_records offset 30m) >= 0
+          and (min by (cluster, log_id) (replog_named_log_lag_records) > 100000
+            or max by (cluster, log_id) (
+              (replog_named_log_appended_records_total - replog_named_log_lag_records)
+              - (replog_named_log_appended_records_total offset 30m
+                - replog_named_log_lag_records offset 30m)) <= 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer of the log with id {{ $labels.log_id }} has stopped, or is too slow."
+          runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+
       - alert: ReplogDamageFound
         expr: increase(replog_scrub_errors_total[6h]) > 0
         labels: {severity: warning}

@@ -380,6 +380,43 @@ tests:
               summary: Consumer stopped has stopped, or cannot keep up.
               runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+  - name: consumers of named logs that are stopped, slow, busy, idle and recovering
+    interval: 1m
+    input_series:
+      - series: replog_named_log_lag_records{cluster="a",instance="a1",log_id="1"}
+        values: 3+2x50
+      - series: replog_named_log_appended_records_total{cluster="a",instance="a1",log_id="1"}
+        values: 7+2x50
+      - series: replog_named_log_lag_records{cluster="a",instance="a1",log_id="2"}
+        values: 0+9000x50
+      - series: replog_named_log_appended_records_total{cluster="a",instance="a1",log_id="2"}
+        values: 0+9010x50
+      - series: replog_named_log_lag_records{cluster="a",instance="a1",log_id="3"}
+        values: 500x50
+      - series: replog_named_log_appended_records_total{cluster="a",instance="a1",log_id="3"}
+        values: 500+9000x50
+      - series: replog_named_log_lag_records{cluster="a",instance="a1",log_id="4"}
+        values: 0x50
+      - series: replog_named_log_appended_records_total{cluster="a",instance="a1",log_id="4"}
+        values: 7x50
+      - series: replog_named_log_lag_records{cluster="a",instance="a1",log_id="5"}
+        values: 900000-1000x50
+      - series: replog_named_log_appended_records_total{cluster="a",instance="a1",log_id="5"}
+        values: 900000x50
+    alert_rule_test:
+      - {alertname: ReplogNamedLogLags, eval_time: 29m, exp_alerts: []}
+      - alertname: ReplogNamedLogLags
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "1", severity: warning}
+            exp_annotations:
+              summary: A consumer of the log with id 1 has stopped, or is too slow.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+          - exp_labels: {cluster: a, log_id: "2", severity: warning}
+            exp_annotations:
+              summary: A consumer of the log with id 2 has stopped, or is too slow.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+
   - name: new damage; an old count and a restart do not count
     interval: 1m
     input_series:

@@ -69,6 +69,8 @@ static const struct spec specs[] = {
      "data directory; created if it does not exist"},
     {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
+    {"http_log_names", KIND_SWITCH, AT(http_log_names), 0, 0, 0, "on|off", "off",
+     "show the names of logs on that port, which needs no login; off: only their ids"},
     {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,

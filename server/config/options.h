@@ -34,7 +34,7 @@ struct options {
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */
     replog_sync_mode sync;
-    bool insecure, scrub;
+    bool insecure, scrub, http_log_names;
     /* Names of PEM files, see rpc/tls.h; all empty: no TLS */
     char tls_cert[OPTIONS_PATH_BYTES], tls_key[OPTIONS_PATH_BYTES], tls_ca[OPTIONS_PATH_BYTES];
     char access[OPTIONS_PATH_BYTES]; /* file with roles (access_rules.h); empty: none */

@@ -1,6 +1,7 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
 
+#include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 #include "server/http/http.h"
 #include "server/methods/services.h"
@@ -41,7 +42,7 @@ static void put_identity(struct buffer *out, const struct replica_view *v) {
     buffer_printf(out, "replog_member_info{member=\"%" PRIu64 "\"} 1\n", v->self);
 }
 
-static void put_node(struct buffer *out, const struct replica *r, const struct replica_view *v) {
+static void put_node(struct buffer *out, struct replica *r, const struct replica_view *v) {
     gauge(out, "term", "Current term.", v->term);
     gauge(out, "leader", "Id of the leader; 0 if none is known.", v->leader);
     head(out, "role", "gauge", "1 for the current role of this member.");
@@ -50,7 +51,8 @@ static void put_node(struct buffer *out, const struct replica *r, const struct r
     }
     gauge(out, "serving", "1 while clients can be served.",
           replica_lacks(r, NEED_HEALTH) == AILMENT_NONE);
-    gauge(out, "first_seq", "First seq in the log.", v->first_seq);
+    gauge(out, "first_seq", "First seq in the default log.", replica_default_bounds(r).first_seq);
+    gauge(out, "wal_first_seq", "First seq in the files of the log.", v->first_seq);
     gauge(out, "last_seq", "Last seq in the log.", v->last_seq);
     gauge(out, "durable_seq", "Last seq that is durable on this member.", v->durable_seq);
     gauge(out, "commit_seq", "Last seq that this member knows to be committed.", v->commit_seq);
@@ -164,6 +166,46 @@ static void put_consumers(struct buffer *out, struct server *s) {
                       l->consumer.name, l->consumer.next_seq);
 }
 
+static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f, bool with_names) {
+    static const struct {
+        const char *name, *type, *help;
+    } families[] = {
+        {"named_log_bytes", "gauge",
+         "Size of a named log, for 32 logs: the largest, the busiest and those with most lag."},
+        {"named_log_records", "gauge", "Records in each of those logs."},
+        {"named_log_appended_bytes_total", "counter", "Bytes appended to it since its creation."},
+        {"named_log_appended_records_total", "counter", "Records appended to it likewise."},
+        {"named_log_lag_records", "gauge", "Records that its slowest consumer has to process."},
+    };
+    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
+        head(out, families[i].name, families[i].type, families[i].help);
+        for (const replog_log_info *l = f->logs; l < f->logs + f->n; l++) {
+            const uint64_t values[] = {l->bytes, l->records, l->appended_bytes, l->appended_records,
+                                       l->lag};
+            buffer_printf(out, "replog_%s{log_id=\"%" PRIu64 "\"", families[i].name, l->id);
+            if (with_names) buffer_printf(out, ",log=\"%s\"", l->name);
+            buffer_printf(out, "} %" PRIu64 "\n", values[i]);
+        }
+    }
+}
+
+/* The totals are no counters, because they fall when a log is deleted. */
+static void put_named_logs(struct buffer *out, struct server *s) {
+    struct log_figures f;
+    replica_log_figures(s->replica, &f);
+    gauge(out, "named_logs", "Named logs.", f.n_logs);
+    gauge(out, "named_logs_lagging", "Named logs with a consumer that has records to process.",
+          f.n_lagging);
+    gauge(out, "named_logs_bytes", "Size of all named logs.", f.bytes);
+    gauge(out, "named_logs_records", "Records in all named logs.", f.records);
+    gauge(out, "named_logs_bytes_per_second", "Bytes appended to them, in the last 5 to 10 s.",
+          f.bytes_per_s);
+    gauge(out, "named_logs_records_per_second", "Records appended to them, likewise.",
+          f.records_per_s);
+    gauge(out, "carried_bytes", "Size of the default log's part in the store.", f.carried_bytes);
+    put_logs_one_by_one(out, &f, s->options.http_log_names);
+}
+
 static void put_log(struct buffer *out, struct server *s) {
     const struct replica_stats *t = replica_stats(s->replica);
     const struct wal *log = replica_log(s->replica);
@@ -269,6 +311,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_round_trips(out, s->replica, &view);
     put_holders(out, s, &view);
     put_consumers(out, s);
+    put_named_logs(out, s);
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);

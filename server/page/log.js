@@ -36,9 +36,11 @@ function consumers({ consumers: all = [], consumer_count: total }) {
 
 export function showLog(status) {
   const source = status.members.find((m) => m.id === (status.leader || status.answered_by));
+  const isShared = status.named_logs?.count || status.carried_bytes;
   update(byId("log"),
     facts(
-      ["Size", bytes(source?.log_bytes)],
+      [isShared ? "Size of the WAL" : "Size", bytes(source?.log_bytes)],
+      ["Default log in the store", status.carried_bytes && bytes(status.carried_bytes)],
       ["First seq", count(status.first_seq)],
       ["Committed up to", count(status.commit_seq)],
       ["In every checkpoint up to", status.safe_seq && count(status.safe_seq)],

@@ -4,6 +4,7 @@ import { byId } from "./dom.js";
 import { showEvents } from "./events.js";
 import { showHealth, showNoAnswer } from "./health.js";
 import { showLog } from "./log.js";
+import { showLogs } from "./logs.js";
 import { showMembers } from "./members.js";
 import { measure } from "./rates.js";
 
@@ -22,6 +23,7 @@ function showCluster() {
   byId("cluster").hidden = false;
   showMembers(status, isStale);
   showCharts(Number(chosen("span")));
+  showLogs(status);
   showLog(status);
   showEvents(status, chosen("filter") === "all");
 }

@@ -210,7 +210,7 @@ static void compose(const struct status_op *op, const struct survey *survey,
     c->leader = leader ? leader->id : 0;
     if (base) {
         c->term = base->term;
-        c->first_seq = base->first_seq;
+        c->first_seq = base->default_first_seq ? base->default_first_seq : base->first_seq;
         c->commit_seq = base->commit_seq;
         c->last_seq = base->last_seq;
         c->safe_seq = base->safe_seq;

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "replica/log_figures.h"
 #include "server/status/health.h"
 #include "server/status/status.h"
 #include "wire/status_json.h"
@@ -23,7 +24,16 @@ static struct status_details details_of(const replog_member_status *m, const str
         .finding = health_finding(survey, index)};
 }
 
-static void put_event(struct buffer *b, uint64_t member, struct log_recent event) {
+/* Removes the field `log` from the text of an event. A name has no spaces. */
+static void hide_log_name(char *text) {
+    char *field = strstr(text, " log=");
+    if (!field) return;
+    const char *rest = field + 1 + strcspn(field + 1, " ");
+    memmove(field, rest, strlen(rest) + 1);
+}
+
+static void put_event(struct buffer *b, uint64_t member, struct log_recent event, bool with_names) {
+    if (!with_names) hide_log_name(event.text);
     char *fields = event.text + strcspn(event.text, " ");
     if (*fields) *fields++ = '\0';
     json_number_member(b, "time_ms", event.time_us / 1000);
@@ -34,7 +44,7 @@ static void put_event(struct buffer *b, uint64_t member, struct log_recent event
 }
 
 /* Merges the events of all members, the newest first. */
-static void put_events(struct buffer *b, const struct survey *survey) {
+static void put_events(struct buffer *b, const struct survey *survey, bool with_names) {
     uint32_t taken[CONFIG_MAX_MEMBERS] = {0};
     json_member(b, "events");
     buffer_u8(b, '[');
@@ -52,7 +62,7 @@ static void put_events(struct buffer *b, const struct survey *survey) {
         if (!newest) break;
         taken[from]++;
         buffer_printf(b, "%s{", n ? "," : "");
-        put_event(b, survey->config->members[from].id, *newest);
+        put_event(b, survey->config->members[from].id, *newest, with_names);
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');
@@ -74,6 +84,36 @@ static void put_consumers(struct buffer *b, struct replica *replica) {
     buffer_u8(b, ']');
 }
 
+static void put_amounts(struct buffer *b, uint64_t records, uint64_t bytes, uint64_t records_per_s,
+                        uint64_t bytes_per_s) {
+    json_number_member(b, "records", records);
+    json_number_member(b, "bytes", bytes);
+    json_number_member(b, "records_per_s", records_per_s);
+    json_number_member(b, "bytes_per_s", bytes_per_s);
+}
+
+static void put_named_logs(struct buffer *b, struct replica *replica, bool with_names) {
+    struct log_figures f;
+    replica_log_figures(replica, &f);
+    json_number_member(b, "carried_bytes", f.carried_bytes);
+    json_member(b, "named_logs");
+    buffer_u8(b, '{');
+    json_number_member(b, "count", f.n_logs);
+    json_number_member(b, "lagging", f.n_lagging);
+    put_amounts(b, f.records, f.bytes, f.records_per_s, f.bytes_per_s);
+    json_member(b, "logs");
+    buffer_u8(b, '[');
+    for (const replog_log_info *l = f.logs; l < f.logs + f.n; l++) {
+        buffer_printf(b, "%s{", l > f.logs ? "," : "");
+        json_number_member(b, "id", l->id);
+        if (with_names) json_text_member(b, "name", l->name);
+        put_amounts(b, l->records, l->bytes, l->records_per_s, l->bytes_per_s);
+        json_number_member(b, "lag", l->lag);
+        buffer_u8(b, '}');
+    }
+    buffer_printf(b, "]}");
+}
+
 void status_json(struct buffer *b, const struct server *s, const struct status_reply *reply,
                  const struct survey *survey) {
     const replog_cluster_status *c = &reply->cluster;
@@ -88,6 +128,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     json_number_member(b, "retain_ms", atomic_load(&s->retain_ms));
     json_text_member(b, "retain_beyond", atomic_load(&s->retains_until_both) ? "both" : "either");
     put_consumers(b, s->replica);
-    put_events(b, survey);
+    put_named_logs(b, s->replica, s->options.http_log_names);
+    put_events(b, survey, s->options.http_log_names);
     buffer_printf(b, "}\n");
 }

@@ -1,7 +1,8 @@
 /* damage.h: what a member does with a log or a store that cannot be opened any more, because it is
  * damaged. Damage in a log that could be opened is repaired in place (repair.h).
  *
- * A damaged store is set aside. It is built again from the log, or filled by the leader.
+ * A damaged store is set aside. It is built again from the log, or filled by the leader. With
+ * named logs, one that can be opened is kept while no other member has a complete one (replica.c).
  *
  * A damaged log may lack votes and records that the member has acknowledged, so the member must
  * not go on with a part of it. It sets the whole directory aside, and waits with an empty one,

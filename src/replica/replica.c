@@ -9,6 +9,7 @@
 #include "base/logger.h"
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
+#include "replica/log_figures.h"
 #include "replica/replica_impl.h"
 #include "replica/scrub_worker.h"
 #include "replica/snapshot.h"
@@ -20,6 +21,9 @@
 #include "replica/workers/seed_shelf.h"
 
 enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, PATH_BYTES = 4096 };
+/* A leader keeps a damaged store for this time, in which it notices followers that have set theirs
+ * aside at the same moment. */
+enum { LEADER_KEEPS_STORE_MS = 3000 };
 
 /* ---- Publishing */
 
@@ -66,8 +70,9 @@ static void idle(void *user) {
     mutex_lock(&r->view_lock);
     core_consumer_lags(r->core, &r->lags);
     mutex_unlock(&r->view_lock);
+    log_meter_update(r->meter, core_logs(r->core), &r->view, clock_mono_ms());
     if (wal_damaged_seq(r->wal)) atomic_store(&r->damaged, true);
-    if (atomic_load(&r->damaged) || !scrub_worker_is_clean(r->scrub)) scrub_worker_wake(r->scrub);
+    if (replica_is_damaged(r) || !scrub_worker_is_clean(r->scrub)) scrub_worker_wake(r->scrub);
     r->owner.idle(r->owner.user);
 }
 
@@ -105,12 +110,43 @@ static void replace_store(struct replica *r, const char *text) {
     fail(r, text);
 }
 
+/* Returns true if a damaged store that is open may be replaced now. With named logs it has records
+ * that the WAL lacks, so another member must have a complete store. Otherwise each member with one
+ * bad sector would set its store aside when it has to fill the others. */
+static bool may_replace_store(struct replica *r, uint64_t known_ms) {
+    struct replica_view v;
+    uint64_t base_seq = wal_base(r->wal).seq;
+    if (base_seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
+    replica_view(r, &v);
+    if (v.is_seeding) return true;
+    if (v.role == RAFT_LEADER && known_ms < LEADER_KEEPS_STORE_MS) return false;
+    uint64_t own = wal_identity(r->wal).incarnation;
+    for (unsigned i = 0; i < v.n_peers; i++) {
+        const struct replica_member *p = &v.peers[i];
+        bool can_lead = config_votes(&v.config.members[i]);
+        if (p->incarnation != own && can_lead && p->online && p->applied_seq >= base_seq)
+            return true;
+    }
+    return false;
+}
+
 void replica_report_store_damage(struct replica *r, const char *text) {
-    if (can_fill(r))
+    if (may_replace_store(r, 0)) {
         replace_store(r, text);
-    else if (!atomic_exchange(&r->has_lost_data, true))
-        log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
-                  log_text("action", "no other member has these records: restore a backup"));
+        return;
+    }
+    uint64_t none = 0;
+    if (!atomic_compare_exchange_strong(&r->store_damaged_ms, &none, clock_mono_ms() | 1)) return;
+    log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
+              log_text("action", can_fill(r)
+                                     ? "it is kept until another member has a complete store"
+                                     : "no other member has these records: restore a backup"));
+}
+
+void replica_review_store_damage(struct replica *r) {
+    uint64_t since_ms = atomic_load(&r->store_damaged_ms), now_ms = clock_mono_ms() | 1;
+    if (since_ms && wal_level(r->wal) >= LEVEL_LOGS && may_replace_store(r, now_ms - since_ms))
+        replace_store(r, "damage was found in the store earlier");
 }
 
 static void report_store_damage(void *user, const char *text) {
@@ -125,7 +161,7 @@ static void report_log_damage(void *user, const char *text) {
 static void store_damaged(void *user, const char *text) {
     struct replica *r = user;
     if (can_fill(r))
-        replace_store(r, text);
+        replica_report_store_damage(r, text);
     else
         fail(r, text);
 }
@@ -326,7 +362,8 @@ static bool make_workers(struct replica *r) {
         r->readers[kind] = read_workers_new(r->io, kind == READ_BULK ? sweep : NULL, r);
         if (!r->readers[kind]) return false;
     }
-    if (!r->writer || !r->applying) return false;
+    r->meter = log_meter_new(r);
+    if (!r->writer || !r->applying || !r->meter) return false;
     r->feeds = feed_worker_new(r->wal, r->readers[READ_FEEDS], &r->inbox, &r->stats, &r->damaged);
     if (!r->feeds) return false;
     r->keeper = (struct keeper_worker){.workers = r->readers[READ_BULK],
@@ -502,6 +539,7 @@ void replica_free(struct replica *r) {
     store_worker_free(r->applying);
     seed_target_free(r->seed);
     feed_worker_free(r->feeds);
+    log_meter_free(r->meter);
     for (int kind = 0; kind < READ_KINDS; kind++) read_workers_free(r->readers[kind]);
     core_close(r->core);
     apply_close(r->applier);

@@ -18,6 +18,7 @@
 #include "replog/wal.h"
 #include "rpc/rpc.h"
 
+struct log_figures;
 struct replica;
 
 struct replica_options {
@@ -153,8 +154,11 @@ bool replica_must_reopen(const struct replica *r);
 /* Reports damage that a reader of the log found. */
 void replica_report_damage(struct replica *r, const char *text);
 /* Reports damage that a reader of the store found. Ends the replica: the store is set aside, and
- * the process has to start again (replica_must_reopen). */
+ * the process has to start again (replica_must_reopen). If no other member could fill a new store,
+ * only marks the replica as damaged. */
 void replica_report_store_damage(struct replica *r, const char *text);
+/* Sets such a store aside if another member can fill a new one by now. Not within a turn. */
+void replica_review_store_damage(struct replica *r);
 /* Writes the address at which clients reach a member: the one that it advertises, or else the one
  * that the members use. Returns false if the member is unknown, or has not sent yet whether it
  * advertises one. A `size` of CONFIG_MAX_ADDRESS + 1 is always sufficient. */
@@ -211,6 +215,8 @@ unsigned replica_waiting(struct replica *r, struct replica_waiting out[REPLICA_M
 unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_MAX_HOLDING]);
 /* Copies the lags of the consumers, which are about a second old. */
 void replica_consumer_lags(struct replica *r, struct replica_lags *out);
+/* Copies the figures of the named logs (log_figures.h), which are about a second old. */
+void replica_log_figures(struct replica *r, struct log_figures *out);
 /* Returns the user of the handlers of Peer.Exchange. */
 struct streams *replica_streams(struct replica *r);
 /* The handlers of Peer.Introduce; their user is the replica. */

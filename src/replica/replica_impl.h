@@ -28,6 +28,7 @@ struct replica {
     struct feed_worker *feeds;
     struct lookup_worker lookups;
     struct keeper_worker keeper;
+    struct log_meter *meter;
     atomic_uint n_followers; /* see replica_follow_logs */
     struct seed_target *seed;
     struct snapshots *snapshots;
@@ -51,10 +52,11 @@ struct replica {
     _Atomic uint32_t ailments; /* see fitness.h; without AILMENT_DAMAGED */
     uint32_t view_ailments;    /* those that the last view has shown; only used within a turn */
     atomic_bool is_seeding, draining, damaged;
-    struct mutex damage_lock;  /* held while the store is set aside */
-    atomic_bool must_restart;  /* the store was set aside, or has to be opened again */
-    atomic_bool can_repair;    /* other members may have copies of damaged data */
-    atomic_bool has_lost_data; /* the store is damaged, and nobody can repair it */
+    struct mutex damage_lock; /* held while the store is set aside */
+    atomic_bool must_restart; /* the store was set aside, or has to be opened again */
+    atomic_bool can_repair;   /* other members may have copies of damaged data */
+    /* When damage was found in a store that nobody could fill again; 0: never. */
+    _Atomic uint64_t store_damaged_ms;
     struct replica_stats stats;
 };
 

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/inside.h"
+#include "replica/log_figures.h"
 #include "replica/replica_impl.h"
 
 /* ---- State */
@@ -38,7 +39,7 @@ struct store_lags replica_store_lags(const struct replica *r) {
 }
 
 bool replica_is_damaged(const struct replica *r) {
-    return atomic_load(&r->damaged) || atomic_load(&r->has_lost_data);
+    return atomic_load(&r->damaged) || atomic_load(&r->store_damaged_ms) != 0;
 }
 
 void replica_report_damage(struct replica *r, const char *text) {
@@ -186,6 +187,10 @@ void replica_consumer_lags(struct replica *r, struct replica_lags *out) {
     mutex_lock(&r->view_lock);
     *out = r->lags;
     mutex_unlock(&r->view_lock);
+}
+
+void replica_log_figures(struct replica *r, struct log_figures *out) {
+    log_meter_read(r->meter, out);
 }
 
 static void describe(struct replica *r, struct peer_hello *hello) {

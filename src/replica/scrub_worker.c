@@ -193,6 +193,7 @@ static uint64_t step(void *user) {
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
     save_successor(s);
+    replica_review_store_damage(s->options.replica);
     uint64_t now_ms = clock_mono_ms();
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
     uint64_t ages_ms = age_file_save(s->options.ages, false);

@@ -21,7 +21,7 @@
 #define REPORT(N, T) N(id) N(term) N(leader) N(first_seq) N(last_seq) N(durable_seq) \
     N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
-    N(priority) T(state) T(problem) T(client_address)
+    N(priority) N(default_first_seq) T(state) T(problem) T(client_address)
 /* clang-format on */
 
 /* PUT copies such fields from the struct `from` to the message `to`, which then points into the

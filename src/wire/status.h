@@ -53,6 +53,8 @@ struct member_view {
 struct member_report {
     uint64_t id, term, leader, first_seq, last_seq, durable_seq, commit_seq, applied_seq,
         checkpoint_seq, log_bytes, safe_seq, drop_upto, cluster_id, incarnation, config_seq;
+    /* first_seq is that of the WAL, and this that of the default log; 0: from an older version */
+    uint64_t default_first_seq;
     bool is_seeding; /* its store is being filled, and seeded_bytes of it were received */
     uint64_t seeded_bytes;
     uint64_t seeding_bytes; /* estimated final value of seeded_bytes; 0: unknown */

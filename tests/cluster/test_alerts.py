@@ -14,9 +14,11 @@ from certificates import Certificates
 from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
+from named_logs import Logs
 from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
 from small_disks import SMALL, fill, small_disk
+from stock_grpc import tls_channel
 
 RESERVE_MIB = 40
 
@@ -53,6 +55,14 @@ def lose_a_member(t, c, alerts):
     yield from alerts.fires("ReplogTruncationHeldByMember", peer=lost.id)
     yield from alerts.fires("ReplogTruncationHeldByConsumer", consumer="mailer")
     yield from alerts.fires("ReplogConsumerFallsBehind", consumer="mailer")
+
+
+def stop_a_consumer_of_a_named_log(t, c, alerts):
+    logs = Logs(t, channel=tls_channel(Certificates(t, f"keys-{alerts.cluster}"), c[1], "client"))
+    log_id = logs.create("orders").id
+    logs("CreateConsumer", log="orders", consumer=logs.pb.Consumer(name="mailer"))
+    logs.put("orders", b"k")
+    yield from alerts.fires("ReplogNamedLogLags", log_id=log_id)
 
 
 def lose_the_majority(t, c, alerts):
@@ -127,7 +137,8 @@ def shorten_a_certificate(t, c, alerts):
 
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
-             damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1}
+             damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
+             stop_a_consumer_of_a_named_log: 1}
 
 
 def new_cluster(t, keys, name, size):
@@ -135,8 +146,8 @@ def new_cluster(t, keys, name, size):
     own_keys = Certificates(t, f"keys-{name}")
     shutil.copytree(keys.dir, own_keys.dir)
     small_disk(os.path.join(t.dir, name), 200 * size)
-    return t.cluster(size, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"], http=True, start=False,
-                     name=f"{name}/{name}", tls=own_keys)
+    return t.cluster(size, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M", "--http-log-names", "on"],
+                     http=True, start=False, name=f"{name}/{name}", tls=own_keys)
 
 
 def run_scenarios(t, prometheus, clusters):

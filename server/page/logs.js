@@ -1,0 +1,36 @@
+// The named logs: a table of those that the member reports, and the totals of all.
+import { byId, el, prose, update } from "./dom.js";
+import { bytes, count } from "./format.js";
+
+const HEADINGS = ["Log", "Size", "Records", "Records/s", "Bytes/s", "Lag"];
+
+function row(key, name, figures, lag) {
+  const cells = [bytes(figures.bytes), count(figures.records), count(figures.records_per_s),
+    bytes(figures.bytes_per_s), lag];
+  return el("tr", { "data-key": key },
+    el("th", { scope: "row" }, name), cells.map((text) => el("td", {}, text)));
+}
+
+function note({ count: total, logs }) {
+  const rest = total - logs.length;
+  const parts = [
+    rest > 0 && `These are the largest, the busiest and those with most lag. ${count(rest)} more:`
+      + " see 'replog log list'.",
+    logs.some((log) => !log.name) && "Names are hidden without the setting http_log_names.",
+    "Lag counts the records that the slowest consumer has not processed.",
+  ];
+  return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
+}
+
+export function showLogs({ named_logs: all }) {
+  byId("named").hidden = !all?.count;
+  if (!all?.count) return;
+  update(byId("logs"),
+    el("table", {},
+      el("thead", {}, el("tr", {}, HEADINGS.map((text) => el("th", { scope: "col" }, text)))),
+      el("tbody", {},
+        all.logs.map((log) => row(log.id, log.name ?? `id ${log.id}`, log, count(log.lag)))),
+      el("tfoot", {},
+        row("all", `All ${count(all.count)}`, all, `in ${count(all.lagging)} of them`))),
+    note(all));
+}

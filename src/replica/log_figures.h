@@ -1,0 +1,33 @@
+/* log_figures.h: the sizes, rates and lags of the named logs, for the page and the metrics. The run
+ * loop chooses some logs, and a read worker counts their lags in the store. Every member does that
+ * with its own table, so it causes no traffic. */
+#ifndef REPLICA_LOG_FIGURES_H
+#define REPLICA_LOG_FIGURES_H
+
+#include "replica/replica.h"
+
+enum { LOG_FIGURES_MAX = 32 };
+
+struct log_figures {
+    /* Of all named logs. A log lags if one of its consumers has records to process. */
+    uint64_t n_logs, n_lagging, records, bytes, records_per_s, bytes_per_s;
+    uint64_t carried_bytes; /* of the default log's blocks in the store */
+    /* The logs with most lag, the busiest and the largest ones, in equal parts. Sorted by size, the
+     * largest first. */
+    replog_log_info logs[LOG_FIGURES_MAX];
+    unsigned n;
+};
+
+struct log_meter;
+
+/* Returns NULL if out of memory. */
+struct log_meter *log_meter_new(struct replica *r);
+/* Frees the meter, whose task must not be queued. Ignores NULL. */
+void log_meter_free(struct log_meter *m);
+/* Begins to renew the figures, unless they cannot have changed. Called within a turn. */
+void log_meter_update(struct log_meter *m, const struct log_table *table,
+                      const struct replica_view *view, uint64_t now_ms);
+/* Copies the last figures. Thread-safe. */
+void log_meter_read(struct log_meter *m, struct log_figures *out);
+
+#endif
