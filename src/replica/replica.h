@@ -60,8 +60,8 @@ struct replica_owner {
     void (*idle)(void *user);
     /* Called at least every 20 ms or so. May be NULL. */
     void (*tick)(void *user);
-    /* Called after the store has changed or deleted the named log with that id. Unlike the others, it
-     * is called by the applier's thread. May be NULL. */
+    /* Called after the store has changed or deleted the named log with that id. Unlike the others,
+     * it is called by the applier's thread. May be NULL. */
     void (*log_changed)(void *user, uint64_t id);
 };
 
@@ -191,8 +191,8 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
 replog_status replica_find_store(struct replica *r, struct store **store, replog_error *err);
 /* Returns where the default log begins. */
 struct log_bounds replica_default_bounds(struct replica *r);
-/* Adds 1 or -1 to the number of clients that wait for new records of named logs. While there are any,
- * the store applies such records at once. */
+/* Adds 1 or -1 to the number of clients that wait for new records of named logs. While there are
+ * any, the store applies such records at once. */
 void replica_follow_logs(struct replica *r, int change);
 /* Returns the store for reading; NULL after replica_stop, or while it is being filled. */
 struct store *replica_store(struct replica *r);
