@@ -286,9 +286,9 @@ struct replog_client {
     bool has_given_up;                            /* the cause is a refused append, no takeover */
     bool wants_session;                           /* open a session even if there is no append */
     bool halts_at_failure, is_halted;             /* see halt.h */
-    bool has_level; /* all members support conditions and names; see features.h */
-    bool has_logs;  /* a stream has answered a named append, so all members have the service Logs */
+    bool has_level;           /* all members support conditions and names; see features.h */
     replog_error unsupported; /* why that was not proved, after a reply of an older cluster */
+    bool has_logs; /* a stream has answered a named append, so all members have the service Logs */
     struct client_position *positions;
     const struct client_position
         *busy_position; /* the worker uses it without the lock; NULL: none */

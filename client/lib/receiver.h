@@ -56,7 +56,8 @@ struct client_receiver {
     replog_error end;
 };
 
-/* Initialises a receiver for a client, or for the client and the log of a handle. Does not start a call yet. */
+/* Initialises a receiver for a client, or for the client and the log of a handle. Does not start a
+ * call yet. */
 void client_receiver_init(struct client_receiver *r, replog_client *client,
                           const struct receiver_options *options);
 /* Waits until deadline_ms for the next message. If it returns OK, either r->current is set, until

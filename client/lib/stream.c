@@ -151,7 +151,8 @@ static bool goes_alone(const replog_client *c, const struct client_append *a) {
 }
 
 /* Returns true if the append must wait: for a session, for the feature level, for a confirmed
- * leader, for the end of a call that members no longer have to forward or that has the wrong service, or for earlier replies. */
+ * leader, for the end of a call that members no longer have to forward or that has the wrong
+ * service, or for earlier replies. */
 static bool held_back_locked(const struct client_lane *lane, const struct client_append *a,
                              const struct client_call *call) {
     const replog_client *c = lane->client;
@@ -458,6 +459,7 @@ static void append_call_ended_locked(struct client_lane *lane, struct client_cal
         else
             client_append_fail(first, call->status, REPLOG_OUTCOME_UNKNOWN, "%s; outcome unknown",
                                call->text);
+        if (call->is_of_logs) lane->redirects = 0; /* a pause would delay the other logs */
         at_once = true;
         break;
     case REFUSED_IN_DOUBT:

@@ -115,6 +115,19 @@ static void a_missing_right_fails_only_the_appends_to_its_log(void **state) {
     }
 }
 
+/* With a pause after each refusal, the last append would pass its deadline. */
+static void many_refusals_do_not_hold_back_another_log(void **state) {
+    (void)state;
+    replog_error refused, last;
+    replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
+    for (int i = 0; i < 200; i++) submit(c, "foreign", "x", NULL, &refused);
+    submit(c, "own", "x", NULL, &last);
+    assert_int_equal(replog_flush(c, 0, NULL), REPLOG_OK);
+    assert_int_equal(refused.status, REPLOG_PERMISSION_DENIED);
+    assert_int_equal(last.status, REPLOG_OK);
+    replog_client_close(c);
+}
+
 static void older_members_fail_only_the_named_calls(void **state) {
     (void)state;
     static const char *const logs[] = {"", "new", "new", "", ""};
@@ -212,6 +225,7 @@ int main(void) {
         cmocka_unit_test_setup(many_logs_share_a_session_and_keep_their_order_at_a_failover,
                                reset_fake),
         cmocka_unit_test_setup(a_missing_right_fails_only_the_appends_to_its_log, reset_fake),
+        cmocka_unit_test_setup(many_refusals_do_not_hold_back_another_log, reset_fake),
         cmocka_unit_test_setup(older_members_fail_only_the_named_calls, reset_fake),
         cmocka_unit_test_setup(a_reader_outlives_its_handle_and_stays_with_its_log, reset_fake),
         cmocka_unit_test_setup(handles_may_be_closed_before_or_after_their_client, reset_fake),

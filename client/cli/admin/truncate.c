@@ -86,7 +86,8 @@ static replog_status find_extent(const struct cli *cli, struct extent *e, replog
     return REPLOG_OK;
 }
 
-/* Counts the records of a named log up to `upto`. Its seqs have gaps, so it has to be read. Gives up after COUNT_MS, and then sets *has_more. */
+/* Counts the records of a named log up to `upto`. Its seqs have gaps, so it has to be read. Gives
+ * up after COUNT_MS, and then sets *has_more. */
 static replog_status count_records(const struct cli *cli, uint64_t upto, uint64_t *n,
                                    bool *has_more, replog_error *err) {
     replog_reader *reader = NULL;
