@@ -514,8 +514,11 @@ static bool has_no_access_locked(struct client_lane *lane, const struct client_c
         return false;
     for (uint64_t at = lane->reply; at < lane->tail; at++) {
         struct client_append *a = client_slot(lane, at);
-        if (!client_settled(a))
-            client_append_fail(a, call->status, refused_outcome(a), "%s", call->text);
+        if (client_settled(a)) continue;
+        if (a->outcome_unknown)
+            client_append_fail(a, call->status, REPLOG_OUTCOME_UNKNOWN, "%s", call->text);
+        else
+            refuse(a, call->status, call->text);
     }
     client_note_failure_locked(lane->client, call->endpoint, call->status, call->text);
     retry_locked(lane, false);
