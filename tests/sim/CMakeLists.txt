@@ -21,7 +21,8 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_client.c sim_client_work.c sim_backup.c sim_scan.c sim_intruder.c
                ${CMAKE_SOURCE_DIR}/client/cli/files/backup_stream.c
                sim_oracle.c sim_oracle_content.c sim_oracle_read.c sim_oracle_names.c
-               sim_names.c)
+               sim_oracle_logs.c sim_oracle_logs_read.c sim_names.c
+               sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c)
 target_link_libraries(replog-sim PRIVATE sim_world replog_client replog_options)
 
 # Tests of the oracle alone.

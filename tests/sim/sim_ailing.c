@@ -135,6 +135,8 @@ void sim_ailing_plan(struct sim *sim) {
     plan.has_slow_link = plan.needs_backlog = false;
     plan.rng = sim_fork_rng(sim, "last loss");
     bool is_drawn = rng_between(&plan.rng, 1, 100) <= 85 && sim->sync != SIM_SYNC_NONE;
+    /* Named logs are trimmed only while all members are there. */
+    if (sim->has_logs && rng_between(&plan.rng, 0, 1)) is_drawn = false;
     plan.n = is_drawn ? (unsigned)rng_between(&plan.rng, 1, 2) : 0;
     if (rng_between(&plan.rng, 0, 1)) sim_ailing_begin(sim);
 }

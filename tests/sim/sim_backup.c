@@ -291,6 +291,11 @@ static void check_restore(struct sim *sim, const struct backup_summary *s, uint6
     uint64_t hash = store ? replay(sim, wal, store) : 0;
     if (hash && s->base.seq == 0 && replay(sim, wal, fresh) != hash)
         sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " differs from its log", to_seq);
+    uint64_t rest = 0;
+    size_t at = watch_truth_find(sim->watch, r.last.seq);
+    if (store && at < sim->watch->n_truth &&
+        watch_logs_content(store, &rest) != sim->watch->truth[at].logs)
+        sim_fail(sim, "[restore] the named logs restored to seq %" PRIu64 " differ", to_seq);
     wal_close(wal);
     store_close(store);
     store_close(fresh);

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "sim_impl.h"
 #include "sim_intruder.h"
+#include "sim_logs.h"
 #include "sim_names.h"
 #include "sim_rpc.h"
 #include "sim_scan.h"
@@ -233,6 +234,7 @@ static struct sim_client *client_new(struct sim *sim, bool verifies) {
 
 void sim_clients_start(struct sim *sim) {
     sim_oracle_begin(sim, sim_drops_records(sim));
+    sim_oracle_retention_set(sim, sim->core_options.retain_bytes, sim->core_options.retain_ms);
     all.n = 0;
     sim_backup_begin(sim);
     sim_scan_begin(sim);
@@ -243,6 +245,10 @@ void sim_clients_start(struct sim *sim) {
     for (uint64_t i = 0; i < n; i++) {
         struct sim_client *c = client_new(sim, false);
         sim_thread_start(&c->process, client_main, c);
+    }
+    if (sim->has_logs) {
+        struct sim_client *c = client_new(sim, false);
+        sim_thread_start(&c->process, sim_logs_main, c);
     }
     sim_intruder_start(sim);
 }

@@ -13,6 +13,7 @@
 #include "sim_health.h"
 #include "sim_rpc.h"
 #include "sim_names.h"
+#include "sim_oracle_logs.h"
 #include "sim_scan.h"
 
 enum {
@@ -541,8 +542,8 @@ static void verify_follow(struct sim_client *c) {
     uint64_t asked_us = sim_now_us(c->sim);
     uint32_t timeout_ms = sim_client_timeout_ms(c);
     replog_status status = REPLOG_DEADLINE_EXCEEDED;
-    if (!gives_up(c))
-        status = follow_to(c, reader, &read, sim_oracle_floor(c->sim), timeout_ms, &err);
+    uint64_t last_seq = sim_oracle_default_seq(c->sim, sim_oracle_floor(c->sim));
+    if (!gives_up(c)) status = follow_to(c, reader, &read, last_seq, timeout_ms, &err);
     /* As in verify_log. After a loss of unsynced data, the log may end before this reader. */
     bool allowed = status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS ||
                    (status == REPLOG_DEADLINE_EXCEEDED && sim_has_lost(c->sim));

@@ -4,6 +4,7 @@
 #define SIM_IMPL_H
 
 #include "sim.h"
+#include "sim_oracle_logs.h"
 
 struct sim_net;
 struct sim_member;
@@ -38,6 +39,7 @@ struct sim {
     struct sim_faults *faults;
     struct sim_witness *witness; /* may be NULL */
 
+    bool wants_logs;   /* a client has asked for a named log */
     bool no_init;      /* nobody runs `replog init` when members start */
     bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
@@ -58,10 +60,9 @@ struct sim {
     bool fills_ahead;  /* true: a worker fills spare segments, as in replogd; false: the writer */
     uint64_t scrub_ms; /* when the log is scrubbed first; 0: never */
     bool has_versions; /* members may have an older or a newer program */
+    bool has_logs;     /* a client uses named logs */
 };
 
-/* A retention time that is much longer than any run, even for a clock that is fast. */
-enum { SIM_LONG_RETENTION_MS = 3600 * 1000 };
 /* Returns true if members drop records without a request. */
 static inline bool sim_drops_records(const struct sim *sim) {
     uint64_t retain_ms = sim->core_options.retain_ms;

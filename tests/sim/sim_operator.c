@@ -176,6 +176,7 @@ static struct core_limits draw_limits(uint64_t *rng, bool retains) {
 static void change_settings(struct sim *sim, void *arg, uint64_t rng) {
     struct core_event ev = {.type = CORE_EV_LIMITS, .limits = draw_limits(&rng, arg != NULL)};
     sim_trace(sim, 0, "the settings change");
+    sim_oracle_retention_set(sim, ev.limits.retain_bytes, ev.limits.retain_ms);
     core_set_limits(&sim->core_options, &ev.limits);
     for (uint64_t id = 1; id <= sim->n_nodes; id++) { /* the operator forgets some members */
         ev.limits.priority = sim->priorities[id];

@@ -46,6 +46,7 @@ void sim_oracle_end(struct sim *sim) {
     free(o->pending);
     free(o->expected);
     free(o->consumers);
+    oracle_logs_free(o);
     for (unsigned i = 0; i < ORACLE_MAX_KEYS; i++) free(o->keys[i].writes);
     memset(o, 0, sizeof *o);
 }
@@ -71,8 +72,9 @@ static const char *ack_name(enum replog_ack ack) {
 uint32_t sim_oracle_append(struct sim *sim, const struct sim_append *append) {
     struct oracle *o = oracle_of(sim);
     o->appends = oracle_grow(o->appends, o->n_appends, &o->appends_capacity, sizeof *o->appends);
+    uint64_t after_seq = append->log && o->end_seq > o->floor ? o->end_seq : o->floor;
     o->appends[o->n_appends] =
-        (struct oracle_append){.plan = *append, .seed = rng_next(&o->rng), .after_seq = o->floor};
+        (struct oracle_append){.plan = *append, .seed = rng_next(&o->rng), .after_seq = after_seq};
     return o->n_appends++;
 }
 
@@ -153,7 +155,7 @@ static void acked(struct oracle *o, uint32_t number, const replog_append_result 
                  "[acked] append %" PRIu32 " was acknowledged (ALL), but is durable on "
                  "%u of %u",
                  number, r->n_durable_on, sim_n_nodes(o->sim));
-    if (p->ack != REPLOG_ACK_LEADER && r->last_seq > o->floor) o->floor = r->last_seq;
+    if (p->ack != REPLOG_ACK_LEADER && !p->log && r->last_seq > o->floor) o->floor = r->last_seq;
     sim_counters(o->sim)->appends_acked++;
     sim_counters(o->sim)->records_acked += p->n_records;
     if (sim_has_lost(o->sim)) return;
@@ -279,15 +281,14 @@ static void check_session(struct oracle *o, const struct block_header *h, uint32
     *last = number + 1;
 }
 
-static void write_key(struct oracle *o, unsigned key, const struct oracle_write *write) {
-    struct oracle_key *k = &o->keys[key];
+static void write_key(struct oracle_key *k, const struct oracle_write *write) {
     k->writes = oracle_grow(k->writes, k->n, &k->capacity, sizeof *k->writes);
     k->writes[k->n++] = *write;
 }
 
 /* Checks that the block contains exactly the records of the append, and a COMMIT at the end. */
 static void check_content(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
-                          uint32_t number) {
+                          uint32_t number, struct oracle_key *keys) {
     const struct sim_append *p = &o->appends[number].plan;
     struct block_walk walk = {0};
     replog_record r;
@@ -303,7 +304,7 @@ static void check_content(struct oracle *o, const struct block_header *h, const 
                      "append %" PRIu32,
                      r.seq, index, number);
         } else if (r.key_bytes > 0) {
-            write_key(o, oracle_key_number(o, key),
+            write_key(&keys[oracle_key_number(o, key)],
                       &(struct oracle_write){.seq = r.seq,
                                              .block_last_seq = block_last_seq(h),
                                              .append = number,
@@ -339,12 +340,18 @@ static void check_expected(struct oracle *o, const struct oracle_block *b) {
 }
 
 /* Checks that the append's condition holds where it is logged. */
-static void check_condition(struct oracle *o, const struct block_header *h, uint32_t number) {
+static void check_condition(struct oracle *o, const struct block_header *h, uint32_t number,
+                            const struct oracle_log *log) {
     const struct sim_append *p = &o->appends[number].plan;
     if (!p->has_condition || sim_has_lost(o->sim)) return;
-    uint64_t actual_seq = o->last_data_seq;
+    uint64_t actual_seq = log ? log->data_seq : o->last_data_seq;
     if (p->condition_key != SIM_ANY_KEY) {
-        const struct oracle_key *k = &o->keys[p->condition_key];
+        const struct oracle_key *k = &(log ? log->keys : o->keys)[p->condition_key];
+        if (log && log->no_kv)
+            sim_fail(o->sim,
+                     "[no-kv] append %" PRIu32 " has a condition with a key, and is logged at "
+                     "%" PRIu64 " in a log without keys",
+                     number, h->first_seq);
         size_t n = k->n;
         while (n > 0 && k->writes[n - 1].seq >= h->first_seq) n--;
         actual_seq = n > 0 && !k->writes[n - 1].deleted ? k->writes[n - 1].seq : 0;
@@ -364,7 +371,8 @@ uint64_t sim_oracle_last_write(struct sim *sim, unsigned key) {
 }
 
 static void add_append(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
-                       const replog_record *first, struct oracle_block *b) {
+                       const replog_record *first, struct oracle_log *log,
+                       struct oracle_block *b) {
     b->append = oracle_append_number(o, first->value, first->value_bytes);
     if (b->append == ORACLE_NO_APPEND)
         sim_fail(o->sim, "[exactly-once] record %" PRIu64 " in the log was appended by nobody",
@@ -377,9 +385,12 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
                  "and %" PRIu64,
                  b->append, ack_name(a->plan.ack), a->plan.numbered ? "" : ", without a session",
                  a->log_first_seq, h->first_seq);
-    check_content(o, h, bytes, b->append);
+    if (a->plan.log != (log ? log->name : 0))
+        sim_fail(o->sim, "[log-name] append %" PRIu32 " to log '%s' is in another log, at %" PRIu64,
+                 b->append, sim_log_name(a->plan.log), h->first_seq);
+    check_content(o, h, bytes, b->append, log ? log->keys : o->keys);
     check_session(o, h, b->append);
-    check_condition(o, h, b->append);
+    check_condition(o, h, b->append, log);
     if (b->first_seq <= a->after_seq)
         sim_fail(o->sim,
                  "[exactly-once] append %" PRIu32 " is at %" PRIu64 ", but was submitted after "
@@ -408,10 +419,18 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
                              .term = header->term,
                              .chain = header->hash,
                              .append = ORACLE_NO_APPEND,
-                             .marker = first.op};
+                             .marker = first.op,
+                             .data_seq = block_data_seq(header),
+                             .length = header->length,
+                             .is_foreign = header->flags & BLOCK_LOG};
+    o->just_dropped_seq = 0;
     if (first.op == REPLOG_OP_PUT || first.op == REPLOG_OP_DELETE) {
-        add_append(o, header, bytes, &first, &b);
-        o->last_data_seq = block_data_seq(header);
+        struct oracle_log *log = oracle_log_of_block(o, header, bytes);
+        add_append(o, header, bytes, &first, log, &b);
+        if (log) oracle_log_add(o, log, &b, header, bytes);
+        if (!log) o->last_data_seq = b.data_seq;
+    } else if (b.is_foreign) {
+        oracle_note_foreign(o, header, bytes, &first);
     } else {
         oracle_note_control(o, header, &first);
     }
@@ -665,8 +684,7 @@ struct walk_store {
     uint64_t wrong_seq, right_seq;
 };
 
-/* Returns the last write up to the applied seq, or NULL if there is none or it is a DELETE. */
-static const struct oracle_write *value_at(const struct oracle_key *k, uint64_t applied) {
+const struct oracle_write *oracle_value_at(const struct oracle_key *k, uint64_t applied) {
     const struct oracle_write *last = NULL;
     for (size_t i = k->n; i-- > 0 && !last;)
         if (k->writes[i].seq <= applied) last = &k->writes[i];
@@ -677,7 +695,7 @@ static void check_entry(struct slice key, uint64_t seq, struct slice value, void
     struct walk_store *w = user;
     unsigned number = oracle_key_number(w->o, key);
     const struct oracle_write *last =
-        number < ORACLE_MAX_KEYS ? value_at(&w->o->keys[number], w->applied) : NULL;
+        number < ORACLE_MAX_KEYS ? oracle_value_at(&w->o->keys[number], w->applied) : NULL;
     bool right = last && last->seq == seq &&
                  oracle_matches(w->o, last->append, last->index, REPLOG_OP_PUT, key, value);
     w->n++;
@@ -701,7 +719,7 @@ static void check_store_of(struct oracle *o, uint64_t id) {
                  "another value; after %" PRIu64 " it must have seq %" PRIu64,
                  id, w.wrong_key, w.wrong_seq, w.applied, w.right_seq);
     uint64_t n = 0;
-    for (unsigned k = 0; k < o->n_keys; k++) n += value_at(&o->keys[k], w.applied) != NULL;
+    for (unsigned k = 0; k < o->n_keys; k++) n += oracle_value_at(&o->keys[k], w.applied) != NULL;
     if (n != w.n)
         sim_fail(o->sim, "[store] the store of member %" PRIu64 " has %" PRIu64 " keys of %" PRIu64,
                  id, w.n, n);

@@ -34,6 +34,8 @@ struct sim_append {
     enum replog_ack ack;
     bool numbered; /* appended exactly once: in a session, and not with ACK LEADER */
     bool single;
+    unsigned log;             /* see sim_oracle_logs.h */
+    uint64_t session, number; /* 0: the client library chooses them */
     /* Its condition: the last record that wrote this key has this seq. For SIM_ANY_KEY: the last
      * PUT or DELETE. */
     bool has_condition;
@@ -48,6 +50,9 @@ struct sim_append {
 uint32_t sim_oracle_append(struct sim *sim, const struct sim_append *append);
 /* Adds the records of the append to an empty batch. */
 void sim_oracle_fill(struct sim *sim, uint32_t append, replog_batch *batch);
+/* Returns one record of the append. Its key and value are valid until the next call. */
+replog_op sim_oracle_record(struct sim *sim, uint32_t append, uint32_t index, struct slice *key,
+                            struct slice *value);
 /* Notes that replog_append_async returned an error. */
 void sim_oracle_append_refused(struct sim *sim, uint32_t append);
 void sim_oracle_append_answered(struct sim *sim, uint32_t append, replog_status status,

@@ -84,6 +84,15 @@ bool oracle_matches(struct oracle *o, uint32_t append, uint32_t index, replog_op
            (value.size_bytes == 0 || memcmp(value.data, r.value.data, value.size_bytes) == 0);
 }
 
+replog_op sim_oracle_record(struct sim *sim, uint32_t append, uint32_t index, struct slice *key,
+                            struct slice *value) {
+    struct oracle_record r;
+    oracle_record(oracle_of(sim), append, index, &r);
+    *key = r.key;
+    *value = r.value;
+    return r.op;
+}
+
 void sim_oracle_fill(struct sim *sim, uint32_t append, replog_batch *batch) {
     struct oracle *o = oracle_of(sim);
     for (uint32_t i = 0; i < o->appends[append].plan.n_records; i++) {

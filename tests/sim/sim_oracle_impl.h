@@ -4,7 +4,8 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "sim_oracle.h"
+#include "record/control_record.h"
+#include "sim_oracle_logs.h"
 
 enum { ORACLE_MAX_KEYS = 64, ORACLE_ID_BYTES = 16 };
 #define ORACLE_NO_APPEND  UINT32_MAX           /* a control record */
@@ -26,6 +27,7 @@ struct oracle_append {
     uint64_t first_seq, last_seq, term; /* of the answer; with UNKNOWN, last_seq may come from the
                                            error's text */
     uint64_t log_first_seq, log_last_seq, log_term; /* in the committed log; 0: not there */
+    struct rejected_record rejected; /* from the log or from the answer, whichever came first */
 };
 
 /* A block of the committed log. */
@@ -33,6 +35,9 @@ struct oracle_block {
     uint64_t first_seq, last_seq, term, chain;
     uint32_t append; /* number of the append; or ORACLE_NO_APPEND, ORACLE_PROBE */
     replog_op marker;
+    uint64_t data_seq; /* of its last PUT or DELETE; 0: it has none */
+    uint32_t length;
+    bool is_foreign; /* it does not belong to the default log */
 };
 
 /* One write to a key. Arrays of these are sorted by seq. */
@@ -62,6 +67,42 @@ struct oracle_consumer {
     char name[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t next_seq;
     bool holds, is_given_up;
+};
+
+/* A block that the stores have, or had. */
+struct oracle_part {
+    struct oracle_block block;
+    uint64_t bytes, records; /* of its log, up to its end */
+    uint64_t dropped_at;     /* the seq of the record that dropped it; UINT64_MAX: none */
+};
+
+/* A consumer of a named log, after the record at `seq`. */
+struct oracle_move {
+    uint64_t seq, next_seq, limit_bytes; /* next_seq 0: it does not exist */
+    unsigned consumer;
+    bool holds, is_given_up;
+};
+
+/* A named log, from its creation to its deletion. */
+struct oracle_log {
+    struct oracle_log *earlier; /* the one that was created before it, with any name */
+    unsigned name;
+    uint64_t id, deleted_seq; /* deleted_seq UINT64_MAX: it exists */
+    bool no_kv;
+    bool may_be_deleted, may_be_forced; /* such requests were sent */
+    uint64_t retain_ms, retain_bytes, drop_upto;
+    uint64_t data_seq, bytes, records; /* of all that was appended */
+    uint64_t lost_seq;                 /* its last PUT or DELETE that was dropped, or its id */
+    struct oracle_part *parts;
+    size_t n, n_dropped, capacity;
+    struct oracle_move *moves;
+    size_t n_moves, moves_capacity;
+    struct oracle_key keys[ORACLE_MAX_KEYS];
+    uint64_t content, key_content[ORACLE_MAX_KEYS]; /* see sim_oracle_logs_content */
+};
+
+struct oracle_carry {
+    uint64_t seq, upto_seq;
 };
 
 /* A check that waits for more of the log. */
@@ -106,7 +147,16 @@ struct oracle {
     uint64_t floor; /* the highest seq reported to a client: later reads must show it, and later
                        appends follow it */
     uint64_t most_truncated; /* the highest `upto` of all requests */
-    uint64_t highest_first_seq;
+    uint64_t most_requested; /* the same, even if members truncate the log by themselves */
+    uint64_t retain_bytes;   /* the lowest setting so far; 0: there was none */
+    bool expires;            /* there was a short retain_ms */
+    uint64_t highest_first_seq, highest_base_seq; /* of the default log, and of a WAL */
+    struct oracle_log *logs;                      /* the newest named log */
+    uint64_t just_dropped_seq;                    /* see sim_oracle_just_dropped */
+    struct oracle_log carried;                    /* only its blocks */
+    uint64_t carried_seq;                         /* the end of the last CARRY */
+    struct oracle_carry *carries;
+    size_t n_carries, carries_capacity;
     struct oracle_node nodes[SIM_MAX_NODES + 1];
 };
 
@@ -132,6 +182,27 @@ bool oracle_matches(struct oracle *o, uint32_t append, uint32_t index, replog_op
 
 /* ---- sim_oracle.c */
 struct oracle_session *oracle_find_session(struct oracle *o, uint64_t id);
+/* Returns the last write up to the applied seq, or NULL if there is none or it is a DELETE. */
+const struct oracle_write *oracle_value_at(const struct oracle_key *k, uint64_t applied);
+
+/* ---- sim_oracle_logs.c */
+void oracle_logs_free(struct oracle *o);
+/* Returns the named log of a block with data, which must exist; NULL: the default log. */
+struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_header *h,
+                                       const uint8_t *bytes);
+void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
+                    const struct block_header *h, const uint8_t *bytes);
+/* Notes a block with BLOCK_LOG and a control record. */
+void oracle_note_foreign(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
+                         const replog_record *r);
+/* Checks the reason in a REJECTED record with a session. */
+void oracle_log_rejected(struct oracle *o, const struct block_header *h, const replog_record *r);
+struct oracle_move oracle_log_consumer(const struct oracle_log *log, unsigned consumer,
+                                       uint64_t as_of_seq);
+/* Checks that named logs are not the reason for the drop_upto of a CHECKPOINT. */
+void oracle_check_retention(const struct oracle *o, uint64_t drop_upto);
+/* Returns true if the stores have a carried block that ends at `upto` or before. */
+bool oracle_has_carried(const struct oracle *o, uint64_t upto);
 
 /* ---- sim_oracle_names.c */
 
@@ -141,6 +212,11 @@ void oracle_note_control(struct oracle *o, const struct block_header *h, const r
 /* ---- sim_oracle_read.c */
 /* Returns the seq of the next record of a user after `seq`, 0 if there is none. */
 uint64_t oracle_next_data(struct oracle *o, uint64_t seq);
+/* Returns NULL if some store that has applied at least `floor` may give this answer, otherwise the
+ * reason why not. Stores apply whole blocks. */
+const char *oracle_impossible(const struct oracle_key *k, bool found, uint64_t seq, uint64_t floor);
+/* Returns true if the entry equals the record of the block that has its seq. */
+bool oracle_is_entry(struct oracle *o, const struct oracle_block *b, const replog_entry *entry);
 void oracle_check_pending(struct oracle *o);
 void oracle_note_first_seqs(struct oracle *o);
 /* Returns the block that contains `seq`, or NULL after the end. *hint makes the next call

@@ -140,6 +140,7 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
 static void note_checkpoint(struct oracle *o, const replog_record *r) {
     struct checkpoint_record record;
     CHECK(checkpoint_decode((struct slice){r->value, r->value_bytes}, &record, NULL) == REPLOG_OK);
+    oracle_check_retention(o, record.drop_upto);
     o->safe_seq = record.safe_seq;
     o->drop_upto = record.drop_upto;
     drop(o);
@@ -156,6 +157,7 @@ static void note_config(struct oracle *o, const replog_record *r) {
 void oracle_note_control(struct oracle *o, const struct block_header *h, const replog_record *r) {
     if (r->op == REPLOG_OP_SESSION) note_session(o, r);
     if (r->op == REPLOG_OP_REJECTED && h->session) note_rejected(o, h);
+    if (r->op == REPLOG_OP_REJECTED && h->session) oracle_log_rejected(o, h, r);
     if (r->op == REPLOG_OP_CONSUMER) note_consumer(o, r);
     if (r->op == REPLOG_OP_CHECKPOINT) note_checkpoint(o, r);
     if (r->op == REPLOG_OP_CONFIG) note_config(o, r);
@@ -163,7 +165,7 @@ void oracle_note_control(struct oracle *o, const struct block_header *h, const r
 
 void sim_oracle_trimmed(struct sim *sim, uint64_t id, uint64_t base_seq) {
     const struct oracle *o = oracle_of(sim);
-    if (sim_has_lost(sim) || sim_is_ahead(sim)) return;
+    if (sim_has_lost(sim) || sim_is_ahead(sim) || base_seq <= o->carried_seq) return;
     for (size_t i = 0; i < o->n_consumers; i++) {
         const struct oracle_consumer *c = &o->consumers[i];
         if (c->holds && !c->is_given_up && c->next_seq <= base_seq)

@@ -42,11 +42,7 @@ static uint64_t absent_since(struct oracle *o, unsigned key, uint64_t floor) {
     return n < k->n ? k->writes[n].seq : floor;
 }
 
-/* Returns NULL if some store that has applied at least `floor` may give this answer, otherwise the
- * reason why not. Stores apply whole blocks. */
-static const char *impossible(struct oracle *o, unsigned key, bool found, uint64_t seq,
-                              uint64_t floor) {
-    const struct oracle_key *k = &o->keys[key];
+const char *oracle_impossible(const struct oracle_key *k, bool found, uint64_t seq, uint64_t floor) {
     size_t n = writes_upto(k, found ? seq : floor);
     if (!found) {
         if (n == 0 || k->writes[n - 1].deleted || next_delete(k, n) < k->n) return NULL;
@@ -73,7 +69,7 @@ static bool same_value(struct oracle *o, unsigned key, uint64_t seq, struct slic
 }
 
 static void check_get(struct oracle *o, const struct sim_get *g, uint64_t hash) {
-    const char *why = impossible(o, g->key, g->found, g->seq, g->stale ? 0 : g->floor);
+    const char *why = oracle_impossible(&o->keys[g->key], g->found, g->seq, g->stale ? 0 : g->floor);
     if (!why && g->found && !same_value(o, g->key, g->seq, g->value, hash))
         why = "the value differs";
     if (why)
@@ -193,7 +189,7 @@ void sim_oracle_get_served(struct sim *sim, const struct sim_get_served *g) {
     if ((g->found && g->seq > o->end_seq) || n->served_seq > o->end_seq) return;
     /* the key may be deleted in blocks that sim_watch could not read */
     if (!g->found && g->commit_seq > o->end_seq && any_rot(o)) return;
-    const char *why = impossible(o, key, g->found, g->seq, n->served_seq);
+    const char *why = oracle_impossible(&o->keys[key], g->found, g->seq, n->served_seq);
     if (why)
         sim_fail(sim,
                  "[get] member %" PRIu64 " returns key %u: %s, seq %" PRIu64 ", after it had "
@@ -275,6 +271,7 @@ static bool shown(struct oracle *o, const struct oracle_block *b, uint64_t seq,
                   const struct sim_read *read) {
     size_t prefix_bytes = strlen(read->prefix);
     struct oracle_record r;
+    if (b->is_foreign) return false;
     if (b->append == ORACLE_PROBE) return prefix_bytes == 0;
     if (b->append == ORACLE_NO_APPEND || seq >= b->first_seq + o->appends[b->append].plan.n_records)
         return read->markers;
@@ -290,7 +287,7 @@ static uint64_t next_shown(struct oracle *o, uint64_t seq, const struct sim_read
         const struct oracle_block *b = oracle_block_at(o, at, hint);
         if (shown(o, b, at, read)) return at;
         /* the rest of the block is not shown either */
-        if (b->append == ORACLE_NO_APPEND) at = b->last_seq;
+        if (b->append == ORACLE_NO_APPEND || b->is_foreign) at = b->last_seq;
     }
     return 0;
 }
@@ -309,7 +306,7 @@ void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actua
                  append);
     if (sim_has_lost(sim) || p->condition_key == SIM_ANY_KEY) return;
     if (actual_seq > o->end_seq || (actual_seq == 0 && any_rot(o))) return;
-    const char *why = impossible(o, p->condition_key, actual_seq != 0, actual_seq, a->after_seq);
+    const char *why = oracle_impossible(&o->keys[p->condition_key], actual_seq != 0, actual_seq, a->after_seq);
     if (why && !sim_is_ahead(sim))
         sim_fail(sim,
                  "[condition] append %" PRIu32 " was rejected because key %u was last written at "
@@ -337,15 +334,8 @@ static uint64_t position_of(struct oracle *o, const struct sim_read *read) {
     return o->highest_first_seq ? o->highest_first_seq - 1 : 0;
 }
 
-static void check_record(struct oracle *o, struct sim_read *read, uint64_t seq, uint64_t term,
-                         uint64_t hash) {
-    uint64_t after = position_of(o, read), due = next_shown(o, after, read, &read->hint);
-    if (starts_at_head(read) ? due && seq > due : due != seq)
-        sim_fail(o->sim,
-                 "[read] client %u reads after %" PRIu64 " and gets %" PRIu64 ", but %" PRIu64 " "
-                 "is next",
-                 read->who, after, seq, due);
-    const struct oracle_block *b = oracle_block_at(o, seq, &read->hint);
+/* Returns the committed record, which is valid until the next call. */
+static replog_entry entry_at(struct oracle *o, const struct oracle_block *b, uint64_t seq) {
     replog_entry e = {.op = b->marker, .key = "", .value = ""};
     uint64_t index = seq - b->first_seq;
     struct oracle_record r;
@@ -363,6 +353,24 @@ static void check_record(struct oracle *o, struct sim_read *read, uint64_t seq, 
     } else if (of_user) {
         e.op = REPLOG_OP_COMMIT;
     }
+    return e;
+}
+
+bool oracle_is_entry(struct oracle *o, const struct oracle_block *b, const replog_entry *entry) {
+    replog_entry e = entry_at(o, b, entry->seq);
+    return entry_hash(&e) == entry_hash(entry) && entry->term == b->term;
+}
+
+static void check_record(struct oracle *o, struct sim_read *read, uint64_t seq, uint64_t term,
+                         uint64_t hash) {
+    uint64_t after = position_of(o, read), due = next_shown(o, after, read, &read->hint);
+    const struct oracle_block *b = oracle_block_at(o, seq, &read->hint);
+    if (b->is_foreign || (starts_at_head(read) ? due && seq > due : due != seq))
+        sim_fail(o->sim,
+                 "[read] client %u reads after %" PRIu64 " and gets %" PRIu64 ", but %" PRIu64 " "
+                 "is next",
+                 read->who, after, seq, due);
+    replog_entry e = entry_at(o, b, seq);
     if (entry_hash(&e) != hash || term != b->term)
         sim_fail(o->sim,
                  "[read] client %u reads %" PRIu64 " as %s of term %" PRIu64 " or with another "
@@ -418,18 +426,23 @@ void oracle_check_pending(struct oracle *o) {
     }
 }
 
+/* The default log begins where a WAL does, unless the stores have the records before that. */
 void oracle_note_first_seqs(struct oracle *o) {
     for (uint64_t id = 1; id <= sim_n_nodes(o->sim); id++) {
         struct wal *wal = sim_node_running(o->sim, id) ? sim_node_wal(o->sim, id) : NULL;
         uint64_t first = wal ? wal_first_seq(wal) : 0;
-        if (first <= o->highest_first_seq) continue;
-        o->highest_first_seq = first;
-        if (first > 1 && first - 1 > o->most_truncated)
+        if (first <= o->highest_base_seq) continue;
+        o->highest_base_seq = first - 1;
+        bool may_be_carried = first - 1 <= o->carried_seq || (o->logs && sim_has_lost(o->sim));
+        if (first - 1 > o->most_truncated && !may_be_carried)
             sim_fail(o->sim,
                      "[truncation] the log of member %" PRIu64 " begins at %" PRIu64 ", but "
                      "truncation was requested only up to %" PRIu64,
                      id, first, o->most_truncated);
     }
+    uint64_t gone_seq = o->highest_base_seq;
+    if (gone_seq <= o->carried_seq && gone_seq > o->dropped_seq) gone_seq = o->dropped_seq;
+    if (gone_seq >= o->highest_first_seq) o->highest_first_seq = gone_seq + 1;
 }
 
 static void end_of_read(struct oracle *o, const struct sim_read *read) {
@@ -480,11 +493,12 @@ void sim_oracle_read_ended(struct sim *sim, const struct sim_read *read, replog_
 void sim_oracle_truncate_asked(struct sim *sim, uint64_t upto) {
     struct oracle *o = oracle_of(sim);
     if (upto > o->most_truncated) o->most_truncated = upto;
+    if (upto > o->most_requested) o->most_requested = upto;
 }
 
 bool sim_oracle_is_truncated(struct sim *sim, uint64_t upto) {
     const struct oracle_block *b = oracle_block_at(oracle_of(sim), upto, NULL);
-    if (!b) return false;
+    if (!b || oracle_has_carried(oracle_of(sim), upto)) return false;
     uint64_t first_seq = b->last_seq == upto ? upto + 1 : b->first_seq;
     for (uint64_t id = 1; id <= sim_n_nodes(sim); id++) {
         struct wal *wal = sim_node_running(sim, id) ? sim_node_wal(sim, id) : NULL;

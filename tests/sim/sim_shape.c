@@ -82,6 +82,13 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
+/* Lets some runs use named logs. With small segments, these often fill the WAL. */
+static void draw_logs(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "logs");
+    sim->has_logs = rng_between(&rng, 1, 3) == 1;
+    if (sim->has_logs && rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
+}
+
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     unsigned n_nodes = draw_n_nodes(rng);
     sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
@@ -92,4 +99,5 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_scrub(sim);
     sim_versions_draw(sim);
     draw_retention(sim);
+    draw_logs(sim);
 }

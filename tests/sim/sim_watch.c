@@ -154,6 +154,8 @@ static void check_time(const struct sim_member *m, const struct block_header *h)
                  block_last_seq(h), h->timestamp_us, before_us);
 }
 
+static void check_stores(struct sim_member *m, uint64_t upto, uint64_t stored_seq);
+
 static void truth_add(struct sim_member *m, const struct block_header *h, const uint8_t *bytes) {
     struct sim_watch *w = m->sim->watch;
     if (w->n_truth == w->capacity) {
@@ -172,6 +174,9 @@ static void truth_add(struct sim_member *m, const struct block_header *h, const 
                                             .content = w->content};
     sim_note(m->sim, (unsigned)m->id, "committed first: seq, chain", block_last_seq(h), h->hash);
     sim_oracle_committed(m->sim, h, bytes);
+    w->truth[w->n_truth - 1].logs = sim_oracle_logs_content(m->sim);
+    uint64_t dropped_seq = sim_oracle_just_dropped(m->sim);
+    if (dropped_seq) check_stores(m, dropped_seq, dropped_seq);
     sim_witness_committed(m->sim, m->id, block_last_seq(h), is_session(h, bytes));
     if (m->sim->witness) sim_reuse_committed(m->sim, &w->reuse, h, bytes);
 }
@@ -479,6 +484,7 @@ void sim_watch_effect(struct sim_member *m, const struct core_effect *fx) {
     if (m->sim->unchecked) return;
     if (fx->type == CORE_FX_TRIM_HEAD) check_hold(m, fx->trim_head.upto);
     if (fx->type == CORE_FX_WRITE) watch_sessions_written(m->sim, fx->write.last_seq);
+    if (fx->type == CORE_FX_SAVE_LEVEL) watch_check_level(m, fx->save_level);
     if (fx->type == CORE_FX_PUBLISH) watch_record(m)->changed = true;
     if (fx->type == CORE_FX_REFUSE) check_refusal(m, fx->refuse.text);
     if (fx->type == CORE_FX_WELCOME) check_welcome(m, fx->welcome.peer, fx->welcome.stream);
@@ -545,19 +551,20 @@ static bool is_not_awaited(const struct replica_view *view, const struct sim_mem
            (c && (c->is_released || c->needed_seq));
 }
 
-static void check_truncation(struct sim_member *m, const struct wal_pos *base) {
+/* Checks that all stores are durable up to stored_seq, when the WAL or a named log is trimmed. */
+static void check_stores(struct sim_member *m, uint64_t upto, uint64_t stored_seq) {
     struct sim *sim = m->sim;
     struct replica_view view;
     core_view(m->node, &view);
-    watch_check_base(m);
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *k = sim_member(sim, id);
         uint64_t durable = sim_disk_store_durable(&k->disk);
-        if (base->seq > durable && !is_not_awaited(&view, k))
+        if (stored_seq > durable && !is_not_awaited(&view, k))
             sim_fail(sim,
                      "[truncate] member %" PRIu64 " truncates up to seq %" PRIu64 ", but the "
-                     "store of member %" PRIu64 " is durable up to %" PRIu64 " only",
-                     m->id, base->seq, id, durable);
+                     "store of member %" PRIu64 " is durable up to %" PRIu64 " only, not "
+                     "%" PRIu64,
+                     m->id, upto, id, durable, stored_seq);
     }
     sim->counters.truncations++;
 }
@@ -609,7 +616,8 @@ void sim_watch_event(struct sim_member *m, const struct core_event *ev) {
                      m->id, ev->tail_truncated.keep_seq, r->claimed_seq);
         break;
     case CORE_EV_HEAD_TRIMMED:
-        check_truncation(m, &ev->head_trimmed.base);
+        watch_check_base(m);
+        check_stores(m, seq_of(ev), sim_oracle_needed_seq(sim, seq_of(ev)));
         sim_oracle_trimmed(sim, m->id, ev->head_trimmed.base.seq);
         r->base_seq = ev->head_trimmed.base.seq;
         break;

@@ -16,6 +16,7 @@ struct truth {
     uint64_t reported_us,
         reported_term; /* when the first member reported it, and that member's term */
     uint64_t content;  /* of the store after this block */
+    uint64_t logs;     /* the same for the keys and blocks of named logs */
     uint64_t meta;     /* of the store's meta entries, from the first member that was checked; 0:
                       unknown */
 };
@@ -97,6 +98,9 @@ void watch_check_base(struct sim_member *m);
 void watch_model_apply(struct sim_watch *w, const struct block_header *h, const uint8_t *bytes);
 /* Checks that the store contains what the log up to its applied seq produces. */
 void watch_check_store(struct sim_member *m);
+/* Returns what `logs` of struct truth is compared with. Adds the other entries of named logs to
+ * *rest. */
+uint64_t watch_logs_content(struct store *store, uint64_t *rest);
 /* Compares all stores that have applied the same seq. For runs in which the truth is incomplete. */
 void watch_check_same_stores(struct sim *sim);
 
@@ -114,6 +118,9 @@ void watch_sessions_committed(struct sim *sim, const struct block_header *h, con
 void watch_check_readable(const struct sim_member *m, const struct peer_msg *msg);
 /* Checks that the member's version can read the log with which it has started. */
 void watch_check_version(const struct sim_member *m);
+
+/* Checks that the level of named logs waits for their first use. */
+void watch_check_level(const struct sim_member *m, uint32_t level);
 
 /* Checks that a stream was not refused because the cluster has excluded the version of a member. A
  * member with a new disk may need a newer version. */

@@ -41,7 +41,7 @@ static void model_grow(struct sim_watch *w) {
 }
 
 void watch_model_apply(struct sim_watch *w, const struct block_header *h, const uint8_t *bytes) {
-    if (!(h->flags & BLOCK_KEYED)) return;
+    if (!(h->flags & BLOCK_KEYED) || h->flags & BLOCK_LOG) return;
     struct block_walk walk = {0};
     replog_record r;
     while (block_next(bytes, h, &walk, &r)) {
@@ -68,6 +68,25 @@ static void add_meta(struct slice key, struct slice value, void *user) {
     h->sum += content_of(key, 1, value);
 }
 
+/* An entry with a block begins with two numbers, and the block with its hash (state/history.h). */
+uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
+    const struct store_range range = {.is_of_logs = true};
+    struct store_scan *scan;
+    struct store_op e;
+    replog_error err;
+    uint64_t sum = 0, applied;
+    CHECK(store->ops->scan_open(store, &range, &scan, &applied, &err) == REPLOG_OK);
+    while (store->ops->scan_next(scan, &e, &err) == REPLOG_OK) {
+        if (e.key.data[0] == 'r') {
+            sum += sim_oracle_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
+            e.value.size_bytes = 16;
+        }
+        *(e.key.data[0] == 'k' ? &sum : rest) += sim_oracle_entry_hash(e.key, e.seq, e.value);
+    }
+    store->ops->scan_close(scan);
+    return sum;
+}
+
 void watch_check_store(struct sim_member *m) {
     struct sim *sim = m->sim;
     struct sim_watch *w = sim->watch;
@@ -91,9 +110,14 @@ void watch_check_store(struct sim_member *m) {
                  "[store] the store of member %" PRIu64 " at seq %" PRIu64 " (%zu keys) does not "
                  "match the log",
                  m->id, applied, user.n);
+    if (watch_logs_content(store, &meta.sum) != w->truth[at].logs)
+        sim_fail(sim,
+                 "[store] the named logs or the carried blocks in the store of member %" PRIu64
+                 " at seq %" PRIu64 " do not match the log",
+                 m->id, applied);
     if (w->truth[at].meta && w->truth[at].meta != (meta.sum | 1))
         sim_fail(sim,
-                 "[store] the meta entries (sessions, checkpoint) of member %" PRIu64
+                 "[store] the meta entries (sessions, checkpoint, logs) of member %" PRIu64
                  " at seq %" PRIu64 " differ from those of another member",
                  m->id, applied);
     w->truth[at].meta = meta.sum | 1;
@@ -111,6 +135,8 @@ void watch_check_same_stores(struct sim *sim) {
         applied[id] = store->ops->applied(store);
         CHECK(store->ops->each(store, add_user, &sums[id], &err) == REPLOG_OK);
         CHECK(store->ops->meta_each(store, add_meta, &sums[id], &err) == REPLOG_OK);
+        uint64_t logs = watch_logs_content(store, &sums[id].sum);
+        sums[id].sum += logs;
         for (uint64_t k = 1; k < id; k++)
             if (applied[k] && applied[k] == applied[id] && sums[k].sum != sums[id].sum)
                 sim_fail(sim,

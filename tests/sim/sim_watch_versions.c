@@ -20,7 +20,7 @@ static uint32_t level_of(const uint8_t *bytes, const struct block_header *h) {
     struct config config;
     struct block_walk walk = {0};
     replog_record r;
-    uint32_t level = LEVEL_MEMBERS;
+    uint32_t level = h->flags & BLOCK_LOG ? LEVEL_LOGS : LEVEL_MEMBERS;
     if (config_find_in_block(bytes, h, &config) && config.level > level) level = config.level;
     while (h->flags & BLOCK_CONTROL && block_next(bytes, h, &walk, &r))
         if (level_of_record(&r) > level) level = level_of_record(&r);
@@ -51,6 +51,14 @@ void watch_check_version(const struct sim_member *m) {
                  "[version] member %" PRIu64 " starts with a program of feature level %" PRIu32
                  ", but its log needs level %" PRIu32,
                  m->id, m->level, view.config.level);
+}
+
+void watch_check_level(const struct sim_member *m, uint32_t level) {
+    if (level == LEVEL_LOGS && !m->sim->wants_logs)
+        sim_fail(m->sim,
+                 "[version] member %" PRIu64 " stores the feature level of named logs, but nobody "
+                 "has asked for one",
+                 m->id);
 }
 
 void watch_check_not_excluded(const struct sim_member *m, const char *text) {

@@ -1,0 +1,212 @@
+#include "sim_logs.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "sim_impl.h"
+#include "wal/wal.h"
+#include "wire/logs.h"
+#include "wire/unary.h"
+
+enum {
+    MOST_TIMEOUT_MS = 2000,
+    LOOK_US = 100000,
+    /* From the last call until all has gone that should: scans and backups hold the log for 13 s,
+     * and the leader flushes the stores for retention every 5 s. */
+    SETTLES_US = 30000000,
+    SPARED_SEGMENTS = 4
+};
+
+/* ---- Threads */
+
+uint64_t sim_tenant_pick(struct sim_tenant *t, uint64_t low, uint64_t high) {
+    return rng_between(&t->rng, low, high);
+}
+
+bool sim_tenant_one_in(struct sim_tenant *t, uint64_t n) {
+    return sim_tenant_pick(t, 1, n) == 1;
+}
+
+void sim_tenant_begin(struct sim_tenant *t, const char *path) {
+    uint64_t member = t->caller.member;
+    if (!member || t->caller.status == REPLOG_UNAVAILABLE || sim_tenant_one_in(t, 3))
+        member = sim_tenant_pick(t, 1, sim_n_nodes(t->sim));
+    uint64_t most_ms = sim_tenant_one_in(t, 4) ? MOST_TIMEOUT_MS : 400;
+    sim_call_begin(&t->caller, member, path, (uint32_t)sim_tenant_pick(t, 20, most_ms));
+}
+
+replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buffer *request,
+                              unsigned log) {
+    sim_tenant_begin(t, path);
+    sim_call_send(&t->caller, request, sim_log_name(log));
+    sim_call_wait(&t->caller, SIZE_MAX);
+    return sim_call_finish(&t->caller);
+}
+
+static void init_tenant(struct sim_tenant *t, struct sim_client *c) {
+    *t = (struct sim_tenant){
+        .client = c, .sim = c->sim, .rng = rng_next(&c->rng), .number = c->n_tasks};
+    sim_caller_init(&t->caller, c->sim, c->process.who);
+}
+
+static void work(void *arg) {
+    struct sim_tenant *t = arg;
+    while (sim_client_goes_on(t->client)) {
+        t->step(t);
+        sim_thread_sleep(sim_tenant_pick(t, 1000, t->pause_us));
+    }
+    t->client->n_tasks--;
+    sim_caller_free(&t->caller);
+    free(t);
+}
+
+static void start(struct sim_client *c, void (*step)(struct sim_tenant *t), uint64_t pause_us) {
+    struct sim_tenant *t = malloc(sizeof *t);
+    CHECK(t);
+    c->n_tasks++;
+    init_tenant(t, c);
+    t->step = step;
+    t->scans = sim_tenant_one_in(t, 4);
+    t->pause_us = rng_between(&c->rng, pause_us / 4, pause_us);
+    sim_thread_start(&c->process, work, t);
+}
+
+/* ---- Managing logs */
+
+static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
+    struct log_record r = {.change = what};
+    struct buffer request = {0};
+    replog_log_info info;
+    bool is_created;
+    uint64_t floor = sim_oracle_log_end(t->sim);
+    if (sim_tenant_one_in(t, 2)) r.retain_bytes = sim_tenant_pick(t, 1000, 150000);
+    if (sim_tenant_one_in(t, 3))
+        r.retain_ms = sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
+    if (what == LOG_CREATE && sim_tenant_one_in(t, 3)) r.flags = LOG_NO_KV;
+    if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
+    change_log_encode_request(&request, &r, false);
+    t->sim->wants_logs |= what == LOG_CREATE;
+    const char *path = what == LOG_CREATE ? SIM_LOGS("CreateLog") : SIM_LOGS("SetLog");
+    if (sim_tenant_call(t, path, &request, log) != REPLOG_OK) {
+        (void)sim_oracle_log_error(t->sim, log, floor, t->caller.status, t->caller.text);
+        return;
+    }
+    const struct blob *reply = t->caller.replies[0];
+    CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &info, &is_created));
+    sim_oracle_log_described(t->sim, log, floor, &info);
+}
+
+/* Some requests are late retries, and name an earlier log. */
+static void delete_log(struct sim_tenant *t, unsigned log, const struct sim_log *now) {
+    bool is_late = now->earlier_id && sim_tenant_one_in(t, 3), is_forced = sim_tenant_one_in(t, 2);
+    struct log_record r = {.change = LOG_DELETE, .id = is_late ? now->earlier_id : now->id};
+    struct buffer request = {0};
+    change_log_encode_request(&request, &r, is_forced);
+    sim_oracle_delete_asked(t->sim, r.id, is_forced);
+    if (!sim_tenant_call(t, SIM_LOGS("DeleteLog"), &request, log) && sim_tenant_one_in(t, 2))
+        change(t, log, LOG_CREATE);
+}
+
+static void truncate_log(struct sim_tenant *t, unsigned log, const struct sim_log *now) {
+    struct buffer request = {0};
+    uint64_t floor = sim_oracle_log_end(t->sim);
+    truncate_encode_request(&request, sim_tenant_pick(t, now->id, floor));
+    replog_status status = sim_tenant_call(t, SIM_LOGS("Truncate"), &request, log);
+    (void)sim_oracle_log_error(t->sim, log, floor, status, t->caller.text);
+}
+
+static void list_logs(struct sim_tenant *t) {
+    struct buffer request = {0};
+    uint64_t floor = sim_oracle_log_end(t->sim);
+    if (sim_tenant_call(t, SIM_LOGS("ListLogs"), &request, 0) != REPLOG_OK) return;
+    struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
+    replog_log_info info;
+    bool has_more, has_next = list_logs_decode(&at, &info, &has_more);
+    for (unsigned log = 1; log <= SIM_N_LOGS; log++) {
+        bool is_listed = has_next && strcmp(info.name, sim_log_name(log)) == 0;
+        sim_oracle_log_described(t->sim, log, floor, is_listed ? &info : NULL);
+        if (is_listed) has_next = list_logs_decode(&at, &info, &has_more);
+    }
+    if (has_next) sim_fail(t->sim, "[log-info] ListLogs returns '%s' out of order", info.name);
+}
+
+static void manage(struct sim_tenant *t) {
+    unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
+    const struct sim_log now = sim_oracle_log(t->sim, log);
+    uint64_t kind = sim_tenant_pick(t, 0, 9);
+    if (!now.id || kind == 0)
+        change(t, log, LOG_CREATE);
+    else if (kind <= 2)
+        change(t, log, LOG_SET);
+    else if (kind <= 4)
+        truncate_log(t, log, &now);
+    else if (kind <= 6 && log > 1) /* one log grows old */
+        delete_log(t, log, &now);
+    else
+        list_logs(t);
+}
+
+/* ---- The end of a run */
+
+/* Returns true if nothing may hold back retention for good. */
+static bool must_settle(const struct sim *sim) {
+    return !sim->must_go_on && sim_n_destroyed(sim) == 0 && !sim_has_lost(sim);
+}
+
+/* Returns a member whose WAL is mostly full of named logs, or 0. */
+static uint64_t find_long_wal(struct sim *sim) {
+    for (uint64_t id = 1; id <= sim_n_nodes(sim); id++) {
+        const struct wal *wal = sim_node_running(sim, id) ? sim_node_wal(sim, id) : NULL;
+        if (wal && sim_oracle_named_bytes(sim, wal_base(wal).seq) >
+                       wal_size_bytes(wal) / 2 + SPARED_SEGMENTS * (uint64_t)sim->segment_bytes)
+            return id;
+    }
+    return 0;
+}
+
+/* Waits until the logs and the WALs are as short as they should be, and puts off the end of the run
+ * for that. */
+static void verify_retention(struct sim *sim) {
+    while (must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
+        bool is_late = sim->now_us > sim->last_call_us + SETTLES_US;
+        if (is_late && sim_oracle_untrimmed_log(sim))
+            sim_fail(sim, "[retention] the faults have ended, but log '%s' is not trimmed",
+                     sim_oracle_untrimmed_log(sim));
+        if (is_late)
+            sim_fail(sim,
+                     "[retention] the faults have ended, but named logs fill the WAL of member "
+                     "%" PRIu64,
+                     find_long_wal(sim));
+        if (sim->end_us < sim->now_us + 2 * LOOK_US) sim->end_us = sim->now_us + 2 * LOOK_US;
+        sim_thread_sleep(LOOK_US);
+    }
+}
+
+static void verify_follow(struct sim_client *c) {
+    struct sim_tenant t;
+    init_tenant(&t, c);
+    if (must_settle(c->sim) && sim_oracle_log(c->sim, 1).id) sim_logs_verify_follow(&t, 1);
+    sim_caller_free(&t.caller);
+}
+
+void sim_logs_main(void *arg) {
+    struct sim_client *c = arg;
+    struct sim *sim = c->sim;
+    c->doing = "using named logs";
+    /* The first log needs all members, which is more likely before the faults. */
+    if (rng_between(&c->rng, 1, 4) == 1)
+        sim_thread_sleep(rng_between(&c->rng, 0, sim->quiet_us - sim->now_us));
+    start(c, manage, 400000);
+    start(c, sim_logs_append, 400000);
+    start(c, sim_logs_append, 400000);
+    start(c, sim_logs_read, 200000);
+    start(c, sim_logs_consume, 400000);
+    sim_thread_sleep(sim->healed_us - sim->now_us);
+    verify_follow(c);
+    while (c->n_tasks > 0) sim_thread_sleep(LOOK_US);
+    verify_retention(sim);
+    c->finished = true;
+}

@@ -1,0 +1,50 @@
+/* sim_logs.h: the client that uses named logs, through the service Logs. Each of its threads has one
+ * task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c appends, and
+ * sim_logs_read.c reads. */
+#ifndef SIM_LOGS_H
+#define SIM_LOGS_H
+
+#include "sim_call.h"
+#include "sim_client.h"
+#include "sim_oracle_logs.h"
+
+/* The main thread of that client. `arg` is its struct sim_client. */
+void sim_logs_main(void *arg);
+
+/* ---- For sim_logs*.c */
+
+#define SIM_LOGS(method) "/replog.v1.Logs/" method
+
+/* One thread. */
+struct sim_tenant {
+    struct sim_client *client;
+    struct sim *sim;
+    struct sim_caller caller;
+    uint64_t rng;
+    unsigned number;
+    void (*step)(struct sim_tenant *t);
+    uint64_t pause_us; /* the longest time between two steps */
+    bool scans;
+    /* Appends */
+    uint64_t session, sequence, n_sessions; /* session 0: none is open */
+};
+
+uint64_t sim_tenant_pick(struct sim_tenant *t, uint64_t low, uint64_t high);
+bool sim_tenant_one_in(struct sim_tenant *t, uint64_t n);
+/* Begins a call at any member. */
+void sim_tenant_begin(struct sim_tenant *t, const char *path);
+/* Makes a whole call with one request, which it frees. */
+replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buffer *request,
+                              unsigned log);
+
+/* The steps of the threads. */
+void sim_logs_append(struct sim_tenant *t);
+void sim_logs_read(struct sim_tenant *t);
+void sim_logs_consume(struct sim_tenant *t);
+
+/* Appends one record without a session. Returns its seq, or 0 after an error. */
+uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log);
+/* Checks that a reader at the end of a log receives the next append. */
+void sim_logs_verify_follow(struct sim_tenant *t, unsigned log);
+
+#endif

@@ -1,0 +1,187 @@
+/* sim_logs_append.c: appends through the service Logs. One session serves all logs, including the
+ * default log. */
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "sim_logs.h"
+#include "wire/append.h"
+#include "wire/unary.h"
+
+enum { MOST_IN_BURST = 6, MOST_ATTEMPTS = 8, APPEND_BYTES = 16000, RETRY_US = 100000 };
+
+/* The appends of one stream. The first n_answered have a reply. */
+struct burst {
+    struct sim_append plans[MOST_IN_BURST];
+    uint32_t appends[MOST_IN_BURST];
+    struct append_reply replies[MOST_IN_BURST];
+    unsigned n, n_answered;
+};
+
+static struct sim_append draw_append(struct sim_tenant *t, unsigned log) {
+    struct sim_append a = {.lane = {t->caller.who, t->n_sessions << 8 | t->number},
+                           .ack = REPLOG_ACK_QUORUM,
+                           .log = log,
+                           .single = sim_tenant_one_in(t, 4),
+                           .percent_keyed = (unsigned)sim_tenant_pick(t, 0, 2) * 50,
+                           .percent_deletes = 20};
+    a.n_records = a.single ? 1 : (uint32_t)sim_tenant_pick(t, 1, 4);
+    a.value_max = log && sim_tenant_one_in(t, 2) ? APPEND_BYTES / a.n_records : 100;
+    a.has_condition = sim_tenant_one_in(t, 3);
+    if (!a.has_condition) return a;
+    a.condition_key = (unsigned)sim_tenant_pick(t, 0, sim_oracle_n_keys(t->sim) - 1);
+    if (sim_tenant_one_in(t, 3)) a.condition_key = SIM_ANY_KEY;
+    if (!sim_tenant_one_in(t, 4))
+        a.condition_seq = sim_oracle_log_write(t->sim, log, a.condition_key);
+    return a;
+}
+
+static void send_append(struct sim_tenant *t, const struct sim_append *a, uint32_t append,
+                        uint64_t acked_below) {
+    struct buffer request = {0};
+    append_encode_request(&request, &(struct append_request){.session = a->session,
+                                                             .sequence = a->number,
+                                                             .acked_below = acked_below,
+                                                             .ack = a->ack,
+                                                             .batch = !a->single});
+    for (uint32_t i = 0; i < a->n_records; i++) {
+        struct slice key, value;
+        replog_op op = sim_oracle_record(t->sim, append, i, &key, &value);
+        append_encode_record(&request, op, key, value);
+    }
+    if (a->has_condition)
+        append_encode_condition(&request,
+                                a->condition_key == SIM_ANY_KEY
+                                    ? (struct slice){0}
+                                    : sim_oracle_key(t->sim, a->condition_key),
+                                a->condition_seq);
+    sim_trace(t->sim, t->caller.who, "append %" PRIu32 " to log '%s', number %" PRIu64, append,
+              sim_log_name(a->log), a->number);
+    sim_call_send(&t->caller, &request, sim_log_name(a->log));
+}
+
+static struct append_reply report_reply(struct sim_tenant *t, uint32_t append,
+                                        const struct append_reply *r) {
+    sim_trace(t->sim, t->caller.who, "append %" PRIu32 ": seq %" PRIu64 ", rejected %" PRIu32,
+              append, r->result.last_seq, r->failed_condition);
+    if (r->failed_condition)
+        sim_oracle_append_declined(t->sim, append, r->failed_condition, r->actual_seq);
+    sim_oracle_append_answered(t->sim, append, r->failed_condition ? REPLOG_ABORTED : REPLOG_OK,
+                               &r->result, "", REPLOG_OUTCOME_NOT_APPLIED);
+    return *r;
+}
+
+static struct append_reply reply_at(const struct sim_tenant *t, size_t i) {
+    struct append_reply r;
+    CHECK(append_decode_reply(t->caller.replies[i]->data, t->caller.replies[i]->size_bytes, &r));
+    return r;
+}
+
+/* ---- Without a session */
+
+static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a) {
+    uint64_t floor = sim_oracle_log_end(t->sim);
+    uint32_t append = sim_oracle_append(t->sim, a);
+    sim_tenant_begin(t, SIM_LOGS("Append"));
+    send_append(t, a, append, 0);
+    sim_call_wait(&t->caller, SIZE_MAX);
+    replog_status status = sim_call_finish(&t->caller);
+    if (status == REPLOG_OK) {
+        struct append_reply r = reply_at(t, 0);
+        return report_reply(t, append, &r).result.last_seq;
+    }
+    (void)sim_oracle_log_error(t->sim, a->log, floor, status, t->caller.text);
+    if (t->caller.is_not_applied)
+        sim_oracle_append_answered(t->sim, append, status, NULL, t->caller.text,
+                                   REPLOG_OUTCOME_NOT_APPLIED);
+    else
+        sim_oracle_append_lost(t->sim, append);
+    return 0;
+}
+
+uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log) {
+    return append_alone(t, &(struct sim_append){.lane.who = t->caller.who,
+                                                .ack = REPLOG_ACK_QUORUM,
+                                                .log = log,
+                                                .single = true,
+                                                .n_records = 1});
+}
+
+/* ---- With a session */
+
+static bool open_session(struct sim_tenant *t) {
+    struct open_session_reply r;
+    if (sim_tenant_call(t, "/replog.v1.Log/OpenSession", &(struct buffer){0}, 0)) return false;
+    CHECK(open_session_decode_reply(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes,
+                                    &r));
+    t->session = r.session;
+    t->sequence = 0;
+    t->n_sessions++;
+    return true;
+}
+
+static void check_repeat(const struct sim_tenant *t, const struct burst *b, unsigned i,
+                         const struct append_reply *r) {
+    const struct append_reply *first = &b->replies[i];
+    if ((r->failed_condition != first->failed_condition || r->actual_seq != first->actual_seq ||
+         r->result.last_seq != first->result.last_seq) &&
+        !sim_has_lost(t->sim))
+        sim_fail(t->sim,
+                 "[repeat] append %" PRIu32 " got seq %" PRIu64 " and reason %" PRIu32
+                 ", and its retry gets seq %" PRIu64 " and reason %" PRIu32,
+                 b->appends[i], first->result.last_seq, first->failed_condition, r->result.last_seq,
+                 r->failed_condition);
+}
+
+/* Sends the appends from number `from` of the burst on. Returns false if a retry cannot succeed. */
+static bool attempt(struct sim_tenant *t, struct burst *b, unsigned from) {
+    sim_tenant_begin(t, SIM_LOGS("AppendStream"));
+    for (unsigned i = from; i < b->n; i++)
+        send_append(t, &b->plans[i], b->appends[i], b->plans[0].number);
+    sim_call_wait(&t->caller, SIZE_MAX);
+    replog_status status = sim_call_finish(&t->caller);
+    for (unsigned i = from; i < from + t->caller.n_replies; i++) {
+        struct append_reply r = reply_at(t, i - from);
+        CHECK(i < b->n && r.sequence == b->plans[i].number);
+        if (i < b->n_answered)
+            check_repeat(t, b, i, &r);
+        else
+            b->replies[b->n_answered++] = report_reply(t, b->appends[i], &r);
+    }
+    if (status == REPLOG_ALREADY_EXISTS && !sim_has_lost(t->sim))
+        sim_fail(t->sim, "[repeat] a retry is taken for another append: %s", t->caller.text);
+    return status != REPLOG_FAILED_PRECONDITION && status != REPLOG_NOT_FOUND;
+}
+
+/* Some bursts are sent again after their replies, as if these were lost. */
+static void append_burst(struct sim_tenant *t) {
+    struct burst b = {.n = (unsigned)sim_tenant_pick(t, 1, MOST_IN_BURST)};
+    unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
+    for (unsigned i = 0; i < b.n; i++) {
+        if (sim_tenant_one_in(t, 2)) log = (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS);
+        b.plans[i] = draw_append(t, log);
+        b.plans[i].numbered = true;
+        b.plans[i].session = t->session;
+        b.plans[i].number = ++t->sequence;
+        b.appends[i] = sim_oracle_append(t->sim, &b.plans[i]);
+    }
+    for (unsigned i = 0; attempt(t, &b, b.n_answered) && b.n_answered < b.n; i++) {
+        if (i == MOST_ATTEMPTS || !sim_client_goes_on(t->client)) break;
+        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
+    }
+    if (b.n_answered < b.n) {
+        t->session = 0;
+    } else if (sim_tenant_one_in(t, 6) && sim_client_goes_on(t->client)) {
+        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
+        (void)attempt(t, &b, 0);
+    }
+    for (unsigned i = b.n_answered; i < b.n; i++) sim_oracle_append_lost(t->sim, b.appends[i]);
+}
+
+void sim_logs_append(struct sim_tenant *t) {
+    if (sim_tenant_one_in(t, 6)) {
+        const struct sim_append a = draw_append(t, (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS));
+        (void)append_alone(t, &a);
+    } else if (t->session || open_session(t)) {
+        append_burst(t);
+    }
+}

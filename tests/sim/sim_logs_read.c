@@ -1,0 +1,227 @@
+/* sim_logs_read.c: reads, gets, scans and consumers through the service Logs. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+#include "sim_logs.h"
+#include "wire/consumer.h"
+#include "wire/read.h"
+#include "wire/scan.h"
+
+enum { MOST_REPLIES = 12, MOST_PAIRS = 64, NEAR_SEQS = 100, FOLLOW_MS = 5000, WAKES_US = 1000000 };
+
+static unsigned draw_log(struct sim_tenant *t) {
+    return (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
+}
+
+/* Returns a position that a client may have kept: mostly a recent one. */
+static uint64_t draw_position(struct sim_tenant *t, unsigned log) {
+    uint64_t end = sim_oracle_log_end(t->sim), kind = sim_tenant_pick(t, 0, 7);
+    if (kind <= 1) return kind;
+    if (kind == 2) return sim_oracle_log(t->sim, log).data_seq + 1;
+    return sim_tenant_pick(t, kind > 3 && end > NEAR_SEQS ? end - NEAR_SEQS : 1, end + 1);
+}
+
+/* ---- Reads */
+
+static void send_read(struct sim_tenant *t, struct sim_log_read *read, bool is_local) {
+    struct buffer request = {0};
+    struct slice consumer = slice_of_text(sim_log_consumer_name(read->consumer));
+    read->floor = is_local ? 0 : sim_oracle_log_end(t->sim);
+    read_encode_request(&request, &(struct read_request){.from_seq = read->from,
+                                                         .to_seq = read->to,
+                                                         .follow = read->follow,
+                                                         .markers = read->markers,
+                                                         .local = is_local,
+                                                         .consumer = consumer});
+    sim_trace(t->sim, t->caller.who, "reads log '%s' %" PRIu64 "..%" PRIu64 "%s%s%s %s",
+              sim_log_name(read->log), read->from, read->to, read->follow ? " follow" : "",
+              read->markers ? " markers" : "", is_local ? " local" : "",
+              sim_log_consumer_name(read->consumer));
+    sim_call_send(&t->caller, &request, sim_log_name(read->log));
+}
+
+/* Ends the call, and checks its replies. Sets the results in *read, except for the entries. */
+static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
+    replog_entry *entries = NULL;
+    size_t capacity = 0;
+    read->status = sim_call_finish(&t->caller);
+    for (size_t i = 0; i < t->caller.n_replies; i++) {
+        const struct blob *bytes = t->caller.replies[i];
+        struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
+        for (struct read_record r; read_decode_record(&reply, &r);) {
+            CHECK(ARRAY_GROW(entries, read->n, capacity));
+            entries[read->n++] = r.entry;
+        }
+        CHECK(!reply.at.failed && reply.next_seq);
+        read->next_seq = reply.next_seq;
+        if (reply.consumer_as_of_seq) read->as_of_seq = reply.consumer_as_of_seq;
+    }
+    read->entries = entries;
+    (void)sim_oracle_log_error(t->sim, read->log, read->floor, read->status, t->caller.text);
+    sim_oracle_log_read(t->sim, read);
+    read->entries = NULL;
+    free(entries);
+}
+
+static void read_log(struct sim_tenant *t, struct sim_log_read *read, bool is_local) {
+    sim_tenant_begin(t, SIM_LOGS("Read"));
+    send_read(t, read, is_local);
+    sim_call_wait(&t->caller, sim_tenant_pick(t, 1, MOST_REPLIES));
+    finish_read(t, read);
+}
+
+static void read_named(struct sim_tenant *t) {
+    struct sim_log_read read = {.log = draw_log(t)};
+    read.follow = sim_tenant_one_in(t, 2);
+    read.markers = sim_tenant_one_in(t, 2);
+    read.from = draw_position(t, read.log);
+    if (sim_tenant_one_in(t, 4))
+        read.to = sim_tenant_pick(t, read.from ? read.from : 1, sim_oracle_log_end(t->sim) + 3);
+    read_log(t, &read, sim_tenant_one_in(t, 4));
+}
+
+/* With markers, clients of version 0.3 take a gap in the default log for a loss, unless the position
+ * of the last reply has announced it. */
+static void read_default(struct sim_tenant *t) {
+    struct sim_log_read asked = {.markers = true, .follow = sim_tenant_one_in(t, 2)};
+    asked.from = draw_position(t, 0);
+    struct sim_read read = {.who = t->caller.who, .from = asked.from, .markers = true};
+    uint64_t due = asked.from;
+    sim_tenant_begin(t, SIM_LOGS("Read"));
+    send_read(t, &asked, false);
+    sim_call_wait(&t->caller, MOST_REPLIES);
+    (void)sim_call_finish(&t->caller);
+    for (size_t i = 0; i < t->caller.n_replies; i++) {
+        const struct blob *bytes = t->caller.replies[i];
+        struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
+        for (struct read_record r; read_decode_record(&reply, &r); due = r.entry.seq + 1) {
+            if (due && r.entry.seq != due)
+                sim_fail(t->sim,
+                         "[gap] a read with markers gets seq %" PRIu64 " at position %" PRIu64,
+                         r.entry.seq, due);
+            sim_oracle_read_record(t->sim, &read, &r.entry);
+        }
+        due = reply.next_seq;
+    }
+}
+
+/* A member that has nothing to send confirms its position every 2 s, which is too late here. */
+void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
+    struct sim_log_read read = {.log = log, .follow = true, .from = sim_oracle_log_end(t->sim) + 1};
+    struct sim_tenant writer = *t;
+    bool has_records;
+    sim_call_begin(&t->caller, sim_tenant_pick(t, 1, sim_n_nodes(t->sim)), SIM_LOGS("Read"),
+                   FOLLOW_MS);
+    send_read(t, &read, false);
+    sim_call_wait(&t->caller, 1);
+    sim_caller_init(&writer.caller, t->sim, t->caller.who);
+    uint64_t seq = t->caller.is_over ? 0 : sim_logs_append_one(&writer, log);
+    sim_caller_free(&writer.caller);
+    if (seq) sim_thread_sleep(WAKES_US);
+    const struct blob *last = t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;
+    if (last && !t->caller.is_over && sim_n_destroyed(t->sim) == 0 &&
+        read_decode_position((struct slice){last->data, last->size_bytes}, &has_records) <= seq)
+        sim_fail(t->sim,
+                 "[progress] the faults have ended, but a reader of log '%s' does not get seq "
+                 "%" PRIu64,
+                 sim_log_name(log), seq);
+    finish_read(t, &read);
+}
+
+/* ---- Keys */
+
+static void get_key(struct sim_tenant *t) {
+    unsigned log = draw_log(t);
+    struct sim_get get = {.stale = sim_tenant_one_in(t, 4)};
+    struct buffer request = {0};
+    struct get_reply reply = {0};
+    get.key = (unsigned)sim_tenant_pick(t, 0, sim_oracle_n_keys(t->sim) - 1);
+    get.floor = get.stale ? 0 : sim_oracle_log_end(t->sim);
+    get_encode_request(&request, &(struct get_request){sim_oracle_key(t->sim, get.key), get.stale});
+    replog_status status = sim_tenant_call(t, SIM_LOGS("Get"), &request, log);
+    if (sim_oracle_log_error(t->sim, log, get.floor, status, t->caller.text) ||
+        (status != REPLOG_OK && status != REPLOG_NOT_FOUND))
+        return;
+    get.found = status == REPLOG_OK;
+    if (get.found)
+        CHECK(get_decode_reply(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes, &reply));
+    get.seq = reply.seq;
+    get.value = reply.value;
+    sim_oracle_log_get(t->sim, log, &get);
+}
+
+static void scan_keys(struct sim_tenant *t) {
+    unsigned log = draw_log(t);
+    struct scan_request ask = {.stale = sim_tenant_one_in(t, 4)};
+    struct buffer request = {0};
+    struct scan_reply reply = {0};
+    replog_pair pairs[MOST_PAIRS];
+    size_t n = 0;
+    uint64_t floor = ask.stale ? 0 : sim_oracle_log_end(t->sim);
+    scan_encode_request(&request, &ask);
+    if (sim_tenant_call(t, SIM_LOGS("Scan"), &request, log) != REPLOG_OK) {
+        (void)sim_oracle_log_error(t->sim, log, floor, t->caller.status, t->caller.text);
+        return;
+    }
+    for (size_t i = 0; i < t->caller.n_replies; i++) {
+        const struct blob *bytes = t->caller.replies[i];
+        CHECK(scan_decode_reply(bytes->data, bytes->size_bytes, &reply));
+        for (struct get_reply p; scan_decode_pair(&reply, &p); n++) {
+            CHECK(n < MOST_PAIRS);
+            pairs[n] = (replog_pair){p.key.data, p.key.size_bytes, p.value.data, p.value.size_bytes,
+                                     p.seq};
+        }
+    }
+    sim_oracle_log_scan(t->sim, log, floor, reply.as_of_seq, pairs, n);
+}
+
+/* Few runs have scans, because each one holds back all retention for 10 s. */
+void sim_logs_read(struct sim_tenant *t) {
+    uint64_t kind = sim_tenant_pick(t, 0, 9);
+    if (kind == 0)
+        read_default(t);
+    else if (kind == 1 && t->scans)
+        scan_keys(t);
+    else if (kind <= 4)
+        get_key(t);
+    else
+        read_named(t);
+}
+
+/* ---- Consumers */
+
+static void create_consumer(struct sim_tenant *t, unsigned log, const char *name) {
+    replog_consumer wanted = {.hold = !sim_tenant_one_in(t, 3)};
+    struct buffer request = {0};
+    if (wanted.hold && sim_tenant_one_in(t, 2))
+        wanted.hold_limit_bytes = sim_tenant_pick(t, 1000, 50000);
+    if (sim_tenant_one_in(t, 3)) wanted.next_seq = draw_position(t, log);
+    snprintf(wanted.name, sizeof wanted.name, "%s", name);
+    create_consumer_encode_request(&request, &wanted);
+    (void)sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, log);
+}
+
+void sim_logs_consume(struct sim_tenant *t) {
+    struct sim_log_read read = {.log = draw_log(t)};
+    struct buffer request = {0};
+    read.consumer = (unsigned)sim_tenant_pick(t, 1, SIM_LOG_CONSUMERS);
+    read.follow = sim_tenant_one_in(t, 3);
+    const char *name = sim_log_consumer_name(read.consumer);
+    read_log(t, &read, false);
+    if (!sim_client_goes_on(t->client)) return;
+    if (read.status == REPLOG_NOT_FOUND) {
+        create_consumer(t, read.log, name);
+    } else if (sim_tenant_one_in(t, 10)) {
+        delete_consumer_encode_request(&request, name);
+        (void)sim_tenant_call(t, SIM_LOGS("DeleteConsumer"), &request, read.log);
+    } else if (read.next_seq || read.status == REPLOG_OUT_OF_RANGE) {
+        bool seeks = !read.next_seq || sim_tenant_one_in(t, 8);
+        uint64_t seq = seeks ? draw_position(t, read.log) : read.next_seq;
+        commit_position_encode_request(&request, name, seq ? seq : 1, seeks,
+                                       (struct position_origin){.as_of_seq = read.as_of_seq});
+        (void)sim_tenant_call(t, SIM_LOGS("CommitPosition"), &request, read.log);
+    }
+}

@@ -1,0 +1,463 @@
+/* sim_oracle_logs.c: the models of the named logs and of the carried part of the default log.
+ * Checks each committed record that changes them. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "record/log_record.h"
+#include "sim_oracle_impl.h"
+
+/* The most that the WAL adds to a block: the header of its group, and padding. */
+enum { PADDING_BYTES = 4096 + 88 };
+
+const char *sim_log_name(unsigned log) {
+    static const char *const names[SIM_N_LOGS + 1] = {"", "a", "a/b", "orders"};
+    return names[log];
+}
+
+const char *sim_log_consumer_name(unsigned consumer) {
+    static const char *const names[SIM_LOG_CONSUMERS + 1] = {"", "b", "consumer-0"};
+    return names[consumer];
+}
+
+static unsigned number_of(const struct oracle *o, struct slice name) {
+    for (unsigned log = 0; log <= SIM_N_LOGS; log++)
+        if (slice_compare(slice_of_text(sim_log_name(log)), name) == 0) return log;
+    sim_fail(o->sim, "[log-name] the block after seq %" PRIu64 " names an unknown log", o->end_seq);
+}
+
+/* Returns the log that has the name now, or NULL. */
+static struct oracle_log *find_log(const struct oracle *o, unsigned name) {
+    for (struct oracle_log *log = o->logs; log; log = log->earlier)
+        if (log->name == name) return log->deleted_seq == UINT64_MAX ? log : NULL;
+    return NULL;
+}
+
+static void free_parts(struct oracle_log *log) {
+    for (unsigned i = 0; i < ORACLE_MAX_KEYS; i++) free(log->keys[i].writes);
+    free(log->parts);
+    free(log->moves);
+}
+
+void oracle_logs_free(struct oracle *o) {
+    for (struct oracle_log *log = o->logs, *earlier; log; log = earlier) {
+        earlier = log->earlier;
+        free_parts(log);
+        free(log);
+    }
+    free_parts(&o->carried);
+    free(o->carries);
+}
+
+/* ---- The content of the stores */
+
+uint64_t sim_oracle_entry_hash(struct slice key, uint64_t seq, struct slice value) {
+    uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
+                         hash64(value.data, value.size_bytes)};
+    return hash64(parts, sizeof parts);
+}
+
+static uint64_t entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
+                           struct slice value) {
+    struct buffer key = {0};
+    buffer_u8(&key, (uint8_t)kind);
+    buffer_u64(&key, __builtin_bswap64(id));
+    buffer_append(&key, rest.data, rest.size_bytes);
+    CHECK(!key.failed);
+    uint64_t hash = sim_oracle_entry_hash((struct slice){key.data, key.size_bytes}, seq, value);
+    buffer_free(&key);
+    return hash;
+}
+
+static uint64_t block_content(const struct oracle_log *log, const struct oracle_block *b) {
+    uint8_t seq[8], chain[8];
+    put_u64(seq, __builtin_bswap64(b->last_seq));
+    put_u64(chain, b->chain);
+    return entry_hash('r', log->id, (struct slice){seq, 8}, 0, (struct slice){chain, 8});
+}
+
+uint64_t sim_oracle_logs_content(struct sim *sim) {
+    const struct oracle *o = oracle_of(sim);
+    uint64_t sum = o->carried.content;
+    for (const struct oracle_log *log = o->logs; log; log = log->earlier)
+        if (log->deleted_seq == UINT64_MAX) sum += log->content;
+    return sum;
+}
+
+static void add_part(struct oracle_log *log, const struct oracle_block *b) {
+    log->parts = oracle_grow(log->parts, log->n, &log->capacity, sizeof *log->parts);
+    log->bytes += b->length;
+    log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
+    log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX};
+    log->content += block_content(log, b);
+    if (b->data_seq) log->data_seq = b->data_seq;
+}
+
+/* Drops the blocks that end before first_seq, by the record at `seq`. */
+static void drop_parts(struct oracle_log *log, uint64_t first_seq, uint64_t seq) {
+    for (; log->n_dropped < log->n; log->n_dropped++) {
+        struct oracle_part *p = &log->parts[log->n_dropped];
+        if (p->block.last_seq >= first_seq) break;
+        p->dropped_at = seq;
+        log->content -= block_content(log, &p->block);
+        if (p->block.data_seq) log->lost_seq = p->block.data_seq;
+    }
+}
+
+/* ---- Blocks with data */
+
+struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_header *h,
+                                       const uint8_t *bytes) {
+    if (!(h->flags & BLOCK_LOG)) return NULL;
+    unsigned name = number_of(o, block_log_name(bytes, h->length));
+    struct oracle_log *log = find_log(o, name);
+    if (!log)
+        sim_fail(o->sim, "[no-log] seq %" PRIu64 " is appended to log '%s', which does not exist",
+                 h->first_seq, sim_log_name(name));
+    return log;
+}
+
+void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
+                    const struct block_header *h, const uint8_t *bytes) {
+    replog_record r;
+    add_part(log, b);
+    for (struct block_walk walk = {0}; !log->no_kv && block_next(bytes, h, &walk, &r);) {
+        struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
+        if (r.key_bytes == 0) continue;
+        uint64_t *content = &log->key_content[oracle_key_number(o, key)];
+        log->content -= *content;
+        *content = r.op == REPLOG_OP_PUT ? entry_hash('k', log->id, key, r.seq, value) : 0;
+        log->content += *content;
+    }
+}
+
+uint64_t sim_oracle_log_write(struct sim *sim, unsigned name, unsigned key) {
+    if (name == 0) return sim_oracle_last_write(sim, key);
+    const struct oracle_log *log = find_log(oracle_of(sim), name);
+    if (!log || key == SIM_ANY_KEY) return log ? log->data_seq : 0;
+    const struct oracle_key *k = &log->keys[key];
+    return k->n > 0 && !k->writes[k->n - 1].deleted ? k->writes[k->n - 1].seq : 0;
+}
+
+/* Returns NULL if the append had to be rejected for this reason, otherwise why not. */
+static const char *judge(struct oracle *o, const struct oracle_append *a,
+                         const struct rejected_record *r) {
+    const struct sim_append *p = &a->plan;
+    const struct oracle_log *log = find_log(o, p->log);
+    /* The leader finds a new log only after its commit. */
+    if (r->condition == REJECTED_NO_LOG)
+        return p->log && (!log || log->id > a->after_seq) ? NULL : "its log exists";
+    if (p->log && !log) return "its log does not exist";
+    bool lacks_kv = log && log->no_kv && p->has_condition && p->condition_key != SIM_ANY_KEY;
+    if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
+    if (lacks_kv) return NULL;
+    if (!p->has_condition || r->actual_seq == p->condition_seq) return "its condition holds";
+    return r->actual_seq == sim_oracle_log_write(o->sim, p->log, p->condition_key)
+               ? NULL
+               : "the last write has another seq";
+}
+
+void oracle_log_rejected(struct oracle *o, const struct block_header *h, const replog_record *r) {
+    struct rejected_record record;
+    uint32_t i = o->n_appends;
+    CHECK(!rejected_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
+    while (i > 0 && (o->appends[i - 1].plan.session != h->session ||
+                     o->appends[i - 1].plan.number != h->session_seq))
+        i--;
+    if (i-- == 0) return; /* the client library has chosen its number */
+    const char *why = judge(o, &o->appends[i], &record);
+    if (why)
+        sim_fail(o->sim,
+                 "[condition] append %" PRIu32 " to log '%s' is rejected at %" PRIu64
+                 " with reason %" PRIu32 " and seq %" PRIu64 ", but %s",
+                 i, sim_log_name(o->appends[i].plan.log), r->seq, record.condition,
+                 record.actual_seq, why);
+    sim_oracle_append_declined(o->sim, i, record.condition, record.actual_seq);
+}
+
+/* ---- Consumers */
+
+struct oracle_move oracle_log_consumer(const struct oracle_log *log, unsigned consumer,
+                                       uint64_t as_of_seq) {
+    for (size_t i = log->n_moves; i-- > 0;)
+        if (log->moves[i].consumer == consumer && log->moves[i].seq <= as_of_seq)
+            return log->moves[i];
+    return (struct oracle_move){.consumer = consumer};
+}
+
+/* Returns the first seq that a consumer holds; UINT64_MAX: none does. */
+static uint64_t held_seq(const struct oracle_log *log) {
+    uint64_t seq = UINT64_MAX;
+    for (unsigned i = 1; i <= SIM_LOG_CONSUMERS; i++) {
+        struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
+        if (c.next_seq && c.holds && !c.is_given_up && c.next_seq < seq) seq = c.next_seq;
+    }
+    return seq;
+}
+
+static void check_give_up(const struct oracle *o, const struct oracle_log *log,
+                          const struct oracle_move *c) {
+    uint64_t bytes = 0;
+    for (size_t i = log->n; i-- > 0 && log->parts[i].block.data_seq >= c->next_seq;)
+        bytes += log->parts[i].block.length;
+    if (c->limit_bytes == 0 || bytes <= c->limit_bytes)
+        sim_fail(o->sim,
+                 "[hold] a consumer of log '%s' is given up, but it holds %" PRIu64
+                 " bytes, and its limit is %" PRIu64,
+                 sim_log_name(log->name), bytes, c->limit_bytes);
+}
+
+/* Consumers of idle logs must not commit each other's records for ever. The leader may have decided
+ * before the previous change was committed. */
+static void check_move(const struct oracle *o, const struct oracle_log *log,
+                       const struct oracle_move *c, uint64_t next_seq) {
+    if (next_seq > c->next_seq && next_seq > c->seq && c->next_seq > log->data_seq &&
+        c->next_seq > log->lost_seq && !c->is_given_up)
+        sim_fail(o->sim,
+                 "[idle-move] the record after %" PRIu64 " moves a consumer of log '%s' from "
+                 "%" PRIu64 ", after which that log has no records",
+                 o->end_seq, sim_log_name(log->name), c->next_seq);
+}
+
+/* Returns false if the record changes nothing. */
+static bool change_consumer(const struct oracle *o, const struct oracle_log *log,
+                            const struct consumer_record *r, struct oracle_move *c) {
+    uint64_t seq = r->consumer.next_seq;
+    if (seq == 1 && log->lost_seq == log->id) seq = log->id + 1;
+    if ((c->next_seq == 0) != (r->change == CONSUMER_CREATE)) return false;
+    switch (r->change) {
+    case CONSUMER_CREATE:
+        *c = (struct oracle_move){.consumer = c->consumer,
+                                  .next_seq = seq ? seq : log->lost_seq + 1,
+                                  .limit_bytes = r->consumer.hold_limit_bytes,
+                                  .holds = r->consumer.holds};
+        return c->next_seq > log->lost_seq;
+    case CONSUMER_MOVE:
+        check_move(o, log, c, seq);
+        if (seq < c->next_seq) return false;
+        c->next_seq = seq;
+        c->is_given_up &= seq <= log->lost_seq;
+        return true;
+    case CONSUMER_SEEK:
+        c->next_seq = seq;
+        c->is_given_up = false;
+        return seq > log->lost_seq;
+    case CONSUMER_DELETE:
+        c->next_seq = 0;
+        return true;
+    default:
+        check_give_up(o, log, c);
+        c->is_given_up = true;
+        return true;
+    }
+}
+
+static void note_consumer(struct oracle *o, struct oracle_log *log, const replog_record *r) {
+    struct consumer_record record;
+    unsigned i = SIM_LOG_CONSUMERS;
+    CHECK(!consumer_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
+    while (i > 1 && strcmp(sim_log_consumer_name(i), record.consumer.name) != 0) i--;
+    struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
+    if (!change_consumer(o, log, &record, &c)) return;
+    c.seq = r->seq;
+    log->moves = oracle_grow(log->moves, log->n_moves, &log->moves_capacity, sizeof *log->moves);
+    log->moves[log->n_moves++] = c;
+}
+
+/* ---- LOG records */
+
+/* Returns true if truncation or retention permit to drop the block. */
+static bool may_go(const struct oracle_log *log, const struct oracle_part *p) {
+    return p->block.data_seq <= log->drop_upto ||
+           (log->retain_bytes && log->bytes - p->bytes >= log->retain_bytes) ||
+           (log->retain_ms && log->retain_ms < SIM_LONG_RETENTION_MS);
+}
+
+/* Has no effect if a consumer that is newer than the leader's decision holds the records. */
+static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                 const struct log_record *r) {
+    size_t n = log->n_dropped;
+    while (n < log->n && log->parts[n].block.last_seq < r->seq) n++;
+    if (n == log->n_dropped) return;
+    const struct oracle_part *last = &log->parts[n - 1];
+    bool is_exact = r->seq == (n < log->n ? log->parts[n].block.first_seq : 0) ||
+                    r->seq == last->block.last_seq + 1;
+    if (!is_exact || r->mark.data_seq != last->block.data_seq || r->mark.bytes != last->bytes ||
+        r->mark.records != last->records)
+        sim_fail(o->sim, "[trim] the TRIM at %" PRIu64 " does not end at a block of log '%s'", seq,
+                 sim_log_name(log->name));
+    if (!may_go(log, last))
+        sim_fail(o->sim,
+                 "[trim] the TRIM at %" PRIu64 " drops seq %" PRIu64 " of log '%s', which neither "
+                 "its retention nor a truncation permits",
+                 seq, last->block.data_seq, sim_log_name(log->name));
+    if (last->block.data_seq >= held_seq(log)) return;
+    drop_parts(log, r->seq, seq);
+    o->just_dropped_seq = log->lost_seq;
+}
+
+static void trim_default(struct oracle *o, uint64_t seq, const struct log_record *r) {
+    if (r->seq - 1 > o->dropped_seq)
+        sim_fail(o->sim,
+                 "[trim] the TRIM at %" PRIu64 " lets the default log begin at %" PRIu64
+                 ", but that is dropped only up to %" PRIu64,
+                 seq, r->seq, o->dropped_seq);
+    drop_parts(&o->carried, r->seq, seq);
+}
+
+static void create(struct oracle *o, unsigned name, uint64_t seq, const struct log_record *r) {
+    struct oracle_log *log = malloc(sizeof *log);
+    CHECK(log);
+    *log = (struct oracle_log){.earlier = o->logs,
+                               .name = name,
+                               .id = seq,
+                               .deleted_seq = UINT64_MAX,
+                               .no_kv = r->flags & LOG_NO_KV,
+                               .retain_ms = r->retain_ms,
+                               .retain_bytes = r->retain_bytes,
+                               .lost_seq = seq};
+    o->logs = log;
+}
+
+static void delete_log(const struct oracle *o, struct oracle_log *log, uint64_t seq) {
+    if (!log->may_be_deleted || (!log->may_be_forced && held_seq(log) != UINT64_MAX))
+        sim_fail(o->sim, "[delete] seq %" PRIu64 " deletes log '%s' with id %" PRIu64 ", but %s",
+                 seq, sim_log_name(log->name), log->id,
+                 log->may_be_deleted ? "a consumer holds it" : "no request has named that id");
+    log->deleted_seq = seq;
+}
+
+static void note_change(struct oracle *o, unsigned name, const replog_record *record) {
+    struct log_record r;
+    struct oracle_log *log = find_log(o, name);
+    CHECK(!log_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
+    if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
+    if (!log) return;
+    if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;
+    if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;
+    if (r.change == LOG_TRUNCATE && r.seq > log->drop_upto) log->drop_upto = r.seq;
+    if (r.change == LOG_TRIM && r.id == log->id) trim(o, log, record->seq, &r);
+    if (r.change == LOG_DELETE && r.id == log->id) delete_log(o, log, record->seq);
+}
+
+void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced) {
+    for (struct oracle_log *log = oracle_of(sim)->logs; log; log = log->earlier) {
+        log->may_be_deleted |= log->id == id;
+        log->may_be_forced |= log->id == id && is_forced;
+    }
+}
+
+/* ---- The default log */
+
+/* Checks that a CARRY continues the last one, and has exactly the blocks of its range. */
+static void note_carry(struct oracle *o, const replog_record *record) {
+    struct carry_record r;
+    struct block_header h;
+    size_t at = 0, hint = 0;
+    CHECK(!carry_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    if (r.after_seq < o->carried_seq) return;
+    if ((r.after_seq > o->carried_seq && r.after_seq > o->dropped_seq) || r.upto_seq > o->end_seq)
+        sim_fail(o->sim,
+                 "[carry] the CARRY at %" PRIu64 " begins after %" PRIu64 ", but the default log "
+                 "is carried up to %" PRIu64 ", and dropped up to %" PRIu64,
+                 record->seq, r.after_seq, o->carried_seq, o->dropped_seq);
+    if (r.after_seq > o->carried_seq) drop_parts(&o->carried, r.after_seq + 1, record->seq);
+    for (uint64_t seq = r.after_seq + 1; seq <= r.upto_seq;) {
+        const struct oracle_block *b = oracle_block_at(o, seq, &hint);
+        seq = b->last_seq + 1;
+        if (b->is_foreign) continue;
+        if (block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) || h.hash != b->chain)
+            sim_fail(o->sim, "[carry] the CARRY at %" PRIu64 " lacks seq %" PRIu64, record->seq,
+                     b->first_seq);
+        at += h.length;
+        add_part(&o->carried, b);
+    }
+    o->carries = oracle_grow(o->carries, o->n_carries, &o->carries_capacity, sizeof *o->carries);
+    o->carries[o->n_carries++] = (struct oracle_carry){record->seq, r.upto_seq};
+    o->carried_seq = r.upto_seq;
+}
+
+void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms) {
+    struct oracle *o = oracle_of(sim);
+    if (retain_bytes && (!o->retain_bytes || retain_bytes < o->retain_bytes))
+        o->retain_bytes = retain_bytes;
+    o->expires |= retain_ms && retain_ms < SIM_LONG_RETENTION_MS;
+}
+
+void oracle_check_retention(const struct oracle *o, uint64_t drop_upto) {
+    uint64_t bytes = 0;
+    if (!o->logs || o->expires || drop_upto <= o->drop_upto || drop_upto <= o->most_requested)
+        return;
+    for (size_t i = o->n_blocks; i-- > 0 && o->blocks[i].last_seq > drop_upto;)
+        if (!o->blocks[i].is_foreign) bytes += o->blocks[i].length + PADDING_BYTES;
+    if (!o->retain_bytes || bytes < o->retain_bytes)
+        sim_fail(o->sim,
+                 "[neighbour] the default log is dropped up to %" PRIu64 " without a request, and "
+                 "keeps at most %" PRIu64 " bytes; its retain_bytes is %" PRIu64,
+                 drop_upto, bytes, o->retain_bytes);
+}
+
+uint64_t sim_oracle_needed_seq(struct sim *sim, uint64_t base_seq) {
+    const struct oracle *o = oracle_of(sim);
+    if (base_seq <= o->dropped_seq || sim_has_lost(sim) || sim_is_ahead(sim)) return base_seq;
+    for (size_t i = 0; i < o->n_carries; i++)
+        if (o->carries[i].upto_seq >= base_seq) return o->carries[i].seq;
+    return base_seq;
+}
+
+void oracle_note_foreign(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
+                         const replog_record *r) {
+    unsigned name = number_of(o, block_log_name(bytes, h->length));
+    if (r->op == REPLOG_OP_LOG) note_change(o, name, r);
+    if (r->op == REPLOG_OP_CARRY) note_carry(o, r);
+    if (r->op == REPLOG_OP_REJECTED) oracle_note_control(o, h, r);
+    if (r->op == REPLOG_OP_CONSUMER && find_log(o, name)) note_consumer(o, find_log(o, name), r);
+}
+
+/* ---- Questions */
+
+struct sim_log sim_oracle_log(struct sim *sim, unsigned name) {
+    const struct oracle *o = oracle_of(sim);
+    const struct oracle_log *log = find_log(o, name);
+    struct sim_log found = {.id = log ? log->id : 0, .data_seq = log ? log->data_seq : 0};
+    for (log = o->logs; log && !found.earlier_id; log = log->earlier)
+        if (log->name == name && log->id != found.id) found.earlier_id = log->id;
+    return found;
+}
+
+uint64_t sim_oracle_default_seq(struct sim *sim, uint64_t seq) {
+    const struct oracle_block *b;
+    while ((b = oracle_block_at(oracle_of(sim), seq, NULL)) && b->is_foreign)
+        seq = b->first_seq - 1;
+    return seq;
+}
+
+uint64_t sim_oracle_named_bytes(struct sim *sim, uint64_t seq) {
+    const struct oracle *o = oracle_of(sim);
+    uint64_t bytes = 0;
+    for (size_t i = o->n_blocks; i-- > 0 && o->blocks[i].first_seq > seq;)
+        if (o->blocks[i].is_foreign && o->blocks[i].data_seq) bytes += o->blocks[i].length;
+    return bytes;
+}
+
+uint64_t sim_oracle_just_dropped(struct sim *sim) {
+    return oracle_of(sim)->just_dropped_seq;
+}
+
+bool oracle_has_carried(const struct oracle *o, uint64_t upto) {
+    const struct oracle_log *log = &o->carried;
+    return log->n_dropped < log->n && log->parts[log->n_dropped].block.last_seq <= upto;
+}
+
+const char *sim_oracle_untrimmed_log(struct sim *sim) {
+    const struct oracle *o = oracle_of(sim);
+    for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
+        if (log->deleted_seq != UINT64_MAX || log->n_dropped == log->n) continue;
+        const struct oracle_part *first = &log->parts[log->n_dropped];
+        if (may_go(log, first) && first->block.data_seq < held_seq(log))
+            return sim_log_name(log->name);
+    }
+    return oracle_has_carried(o, o->dropped_seq) ? sim_log_name(0) : NULL;
+}

@@ -1,0 +1,86 @@
+/* sim_oracle_logs.h: the part of the oracle that checks named logs.
+ *
+ * It has a model of every log that has ever existed, and of the part of the default log that CARRY
+ * records have moved into the stores. The models follow from the committed blocks alone. An answer
+ * is right if a log that had this name during the call explains it.
+ *
+ * `log` is the number of a name, from 1 to SIM_N_LOGS; 0 means the default log. `floor` is the seq
+ * up to which a call must see everything; 0 for one that is stale or local. */
+#ifndef SIM_ORACLE_LOGS_H
+#define SIM_ORACLE_LOGS_H
+
+#include "sim_oracle.h"
+
+enum { SIM_N_LOGS = 3, SIM_LOG_CONSUMERS = 2 };
+/* A retention time that is much longer than any run, even for a clock that is fast. */
+enum { SIM_LONG_RETENTION_MS = 3600 * 1000 };
+
+const char *sim_log_name(unsigned log);
+const char *sim_log_consumer_name(unsigned consumer); /* from 1 to SIM_LOG_CONSUMERS */
+
+/* ---- The committed state (sim_oracle_logs.c) */
+
+struct sim_log {
+    uint64_t id;         /* 0: it does not exist */
+    uint64_t earlier_id; /* of the last deleted log with this name; 0: there was none */
+    uint64_t data_seq;   /* of its last PUT or DELETE */
+};
+struct sim_log sim_oracle_log(struct sim *sim, unsigned log);
+/* Returns the seq with which a condition holds now. `key` may be SIM_ANY_KEY. */
+uint64_t sim_oracle_log_write(struct sim *sim, unsigned log, unsigned key);
+/* Returns the last seq of the default log up to `seq`; `seq` itself if that is not known yet. */
+uint64_t sim_oracle_default_seq(struct sim *sim, uint64_t seq);
+/* Returns the size of the blocks of named logs after `seq`. */
+uint64_t sim_oracle_named_bytes(struct sim *sim, uint64_t seq);
+/* Returns the last seq that a TRIM has dropped from any named log, if the last block has done so;
+ * otherwise 0. */
+uint64_t sim_oracle_just_dropped(struct sim *sim);
+/* Returns the seq up to which all stores must be durable before a WAL is trimmed to base_seq. */
+uint64_t sim_oracle_needed_seq(struct sim *sim, uint64_t base_seq);
+/* Returns the name of a log that still has records which should go, or NULL. Assumes that all
+ * records are older than a short retain_ms. */
+const char *sim_oracle_untrimmed_log(struct sim *sim);
+
+/* Returns the sum of sim_oracle_entry_hash over the keys and blocks that a store must have. */
+uint64_t sim_oracle_logs_content(struct sim *sim);
+/* `value` is that of a key, or the hash of a block as in its header. A block has seq 0. */
+uint64_t sim_oracle_entry_hash(struct slice key, uint64_t seq, struct slice value);
+
+/* ---- Requests. Call these before the request is sent. */
+
+void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced);
+/* Notes a retention of the default log that some member has, or may get. */
+void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms);
+
+/* ---- Answers (sim_oracle_logs_read.c) */
+
+/* Checks a reply of AppendStream with a failed condition, no_log or no_kv. Precedes
+ * sim_oracle_append_answered. */
+void sim_oracle_append_declined(struct sim *sim, uint32_t append, uint32_t condition,
+                                uint64_t actual_seq);
+/* Checks an error of any call that may report a missing log, or one without keys. Returns true if it
+ * is one of these. */
+bool sim_oracle_log_error(struct sim *sim, unsigned log, uint64_t floor, replog_status status,
+                          const char *text);
+/* Checks a description from CreateLog, SetLog or ListLogs. NULL: the list does not have the log. */
+void sim_oracle_log_described(struct sim *sim, unsigned log, uint64_t floor,
+                              const replog_log_info *info);
+void sim_oracle_log_get(struct sim *sim, unsigned log, const struct sim_get *get);
+/* Checks a complete scan of all keys. */
+void sim_oracle_log_scan(struct sim *sim, unsigned log, uint64_t floor, uint64_t as_of_seq,
+                         const replog_pair *pairs, size_t n);
+
+/* One call of Read. */
+struct sim_log_read {
+    unsigned log, consumer; /* consumer 0: none */
+    uint64_t floor, from, to;
+    bool follow, markers;
+    const replog_entry *entries;
+    size_t n;
+    uint64_t next_seq;  /* of the last reply; 0: there was none */
+    uint64_t as_of_seq; /* of the consumer's position */
+    replog_status status;
+};
+void sim_oracle_log_read(struct sim *sim, const struct sim_log_read *read);
+
+#endif

@@ -1,0 +1,247 @@
+/* sim_oracle_logs_read.c: checks the answers about named logs against their models. Answers that
+ * may depend on blocks which the oracle does not know yet are not checked. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim_oracle_impl.h"
+
+/* Returns the next log from `log` on that had the name at `floor` or later, or NULL. */
+static const struct oracle_log *candidate(const struct oracle_log *log, unsigned name,
+                                          uint64_t floor) {
+    while (log && (log->name != name || log->deleted_seq <= floor)) log = log->earlier;
+    return log;
+}
+
+/* Returns true if the oracle knows all that an answer with this seq can depend on. */
+static bool is_known(const struct oracle *o, uint64_t seq) {
+    sim_counters(o->sim)->client_checks++;
+    return seq <= o->end_seq && !sim_has_lost(o->sim);
+}
+
+/* Returns the first block that ends at `seq` or later, as an index; log->n: there is none. */
+static size_t find_part(const struct oracle_log *log, uint64_t seq) {
+    size_t low = 0, high = log->n;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (log->parts[middle].block.last_seq < seq)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* ---- Appends and errors */
+
+void sim_oracle_append_declined(struct sim *sim, uint32_t append, uint32_t condition,
+                                uint64_t actual_seq) {
+    struct rejected_record *known = &oracle_of(sim)->appends[append].rejected;
+    if (known->condition && (known->condition != condition || known->actual_seq != actual_seq) &&
+        !sim_has_lost(sim))
+        sim_fail(sim,
+                 "[condition] append %" PRIu32 " is rejected with reason %" PRIu32 " and seq "
+                 "%" PRIu64 ", and with reason %" PRIu32 " and seq %" PRIu64,
+                 append, known->condition, known->actual_seq, condition, actual_seq);
+    *known = (struct rejected_record){.condition = condition, .actual_seq = actual_seq};
+}
+
+static void check_absent(const struct oracle *o, unsigned name, uint64_t floor, const char *text) {
+    const struct oracle_log *log = candidate(o->logs, name, floor);
+    if (log && log->id <= floor && !log->may_be_deleted)
+        sim_fail(o->sim,
+                 "[no-log] log '%s' has existed since seq %" PRIu64 ", but a call after seq "
+                 "%" PRIu64 " does not find it: %s",
+                 sim_log_name(name), log->id, floor, text);
+}
+
+bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog_status status,
+                          const char *text) {
+    const struct oracle *o = oracle_of(sim);
+    bool is_absent = status == REPLOG_NOT_FOUND && strstr(text, "there is no log") == text;
+    bool lacks_kv = status == REPLOG_FAILED_PRECONDITION && strstr(text, "no_kv");
+    if (!is_known(o, 0)) return is_absent || lacks_kv;
+    if (is_absent) check_absent(o, name, floor, text);
+    const struct oracle_log *log = candidate(o->logs, name, floor);
+    while (log && !log->no_kv) log = candidate(log->earlier, name, floor);
+    if (lacks_kv && !log && !sim_is_ahead(sim))
+        sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name), text);
+    return is_absent || lacks_kv;
+}
+
+/* ---- Descriptions */
+
+static bool has_figures(const struct oracle_log *log, uint64_t floor, const replog_log_info *info) {
+    static const struct oracle_part none;
+    size_t n = info->last_seq ? find_part(log, info->last_seq) + 1 : 0;
+    size_t n_dropped = find_part(log, info->first_seq);
+    if (n > log->n || n < find_part(log, floor + 1) || n_dropped > n) return false;
+    const struct oracle_part *last = n ? &log->parts[n - 1] : &none;
+    const struct oracle_part *gone = n_dropped ? &log->parts[n_dropped - 1] : &none;
+    return info->settings.no_kv == log->no_kv && info->last_seq == last->block.data_seq &&
+           info->appended_records == last->records && info->appended_bytes == last->bytes &&
+           info->records == last->records - gone->records &&
+           info->bytes == last->bytes - gone->bytes;
+}
+
+void sim_oracle_log_described(struct sim *sim, unsigned name, uint64_t floor,
+                              const replog_log_info *info) {
+    const struct oracle *o = oracle_of(sim);
+    if (!is_known(o, !info ? 0 : info->last_seq > info->id ? info->last_seq : info->id)) return;
+    if (!info) {
+        check_absent(o, name, floor, "it is not listed");
+        return;
+    }
+    const struct oracle_log *log = candidate(o->logs, name, floor);
+    while (log && log->id != info->id) log = candidate(log->earlier, name, floor);
+    /* It has no figures if it was deleted before the reply. */
+    if (!log || (info->first_seq ? !has_figures(log, floor, info) : !log->may_be_deleted))
+        sim_fail(sim,
+                 "[log-info] after seq %" PRIu64 ", log '%s' never had id %" PRIu64 " and %" PRIu64
+                 " records from %" PRIu64 " to %" PRIu64,
+                 floor, sim_log_name(name), info->id, info->records, info->first_seq,
+                 info->last_seq);
+}
+
+/* ---- Keys */
+
+/* Returns true if the write has this value. */
+static bool has_value(struct oracle *o, const struct oracle_write *w, struct slice value) {
+    struct oracle_record r;
+    oracle_record(o, w->append, w->index, &r);
+    return slice_compare(r.value, value) == 0;
+}
+
+void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g) {
+    struct oracle *o = oracle_of(sim);
+    const char *why = "no log with keys had this name";
+    if (!is_known(o, g->seq) || (!g->found && sim_is_ahead(sim))) return;
+    for (const struct oracle_log *log = candidate(o->logs, name, g->floor); log;
+         log = candidate(log->earlier, name, g->floor)) {
+        const struct oracle_key *k = &log->keys[g->key];
+        if (log->no_kv) continue;
+        why = oracle_impossible(k, g->found, g->seq, g->floor);
+        if (why) continue;
+        if (!g->found || has_value(o, oracle_value_at(k, g->seq), g->value)) return;
+        why = "the value differs";
+    }
+    sim_fail(sim,
+             "[get] key %u of log '%s' is %s, seq %" PRIu64 "; the call must see everything up to "
+             "%" PRIu64 ": %s",
+             g->key, sim_log_name(name), g->found ? "found" : "not found", g->seq, g->floor, why);
+}
+
+void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_t as_of_seq,
+                         const replog_pair *pairs, size_t n) {
+    struct oracle *o = oracle_of(sim);
+    const struct oracle_log *log = candidate(o->logs, name, as_of_seq);
+    size_t at = 0;
+    if (!is_known(o, as_of_seq)) return;
+    while (log && log->id > as_of_seq) log = candidate(log->earlier, name, as_of_seq);
+    bool is_right = log && !log->no_kv && as_of_seq >= floor;
+    for (unsigned key = 0; is_right && key < o->n_keys; key++) {
+        const struct oracle_write *w = oracle_value_at(&log->keys[key], as_of_seq);
+        if (!w) continue;
+        const replog_pair *p = at < n ? &pairs[at++] : NULL;
+        is_right = p && p->seq == w->seq &&
+                   oracle_key_number(o, (struct slice){p->key, p->key_bytes}) == key &&
+                   has_value(o, w, (struct slice){p->value, p->value_bytes});
+    }
+    if (!is_right || at < n)
+        sim_fail(sim,
+                 "[scan] a scan of log '%s' after seq %" PRIu64 " returns %zu keys as of %" PRIu64
+                 ", which that log did not have",
+                 sim_log_name(name), floor, n, as_of_seq);
+}
+
+/* ---- Reads */
+
+/* Returns the first record from `seq` on that a read returns; UINT64_MAX: there is none. */
+static uint64_t next_record(const struct oracle_log *log, uint64_t seq, bool markers) {
+    for (size_t i = find_part(log, seq); i < log->n; i++) {
+        const struct oracle_block *b = &log->parts[i].block;
+        if (markers || seq <= b->data_seq) return seq > b->first_seq ? seq : b->first_seq;
+    }
+    return UINT64_MAX;
+}
+
+/* Returns true if the consumer was lost at `floor` or later. */
+static bool was_lost(const struct oracle_log *log, const struct sim_log_read *read) {
+    for (size_t i = log->n_moves; i-- > 0;) {
+        const struct oracle_move *c = &log->moves[i];
+        if (c->consumer != read->consumer) continue;
+        if (c->next_seq && (c->is_given_up || c->next_seq <= log->lost_seq)) return true;
+        if (c->seq <= read->floor) break;
+    }
+    return log->may_be_deleted; /* the position may be that of another log than the records */
+}
+
+/* Returns true if the read may end with OUT_OF_RANGE before its first reply. */
+static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *read) {
+    if (read->from > read->floor + 1 || (!read->follow && read->to > read->floor)) return true;
+    if (read->consumer) return was_lost(log, read);
+    return read->from <= 1 ? log->n_dropped > 0 : read->from <= log->lost_seq;
+}
+
+/* Returns the seq at which the read had to begin; 0: it had to fail. */
+static uint64_t begin_of(const struct oracle_log *log, const struct sim_log_read *read) {
+    uint64_t seq = read->from == 1 ? log->id + 1 : read->from;
+    uint64_t got_seq = read->n ? read->entries[0].seq : UINT64_MAX;
+    if (read->consumer) {
+        struct oracle_move c = oracle_log_consumer(log, read->consumer, read->as_of_seq);
+        seq = c.is_given_up || read->as_of_seq < read->floor ? 0 : c.next_seq;
+    } else if (seq == 0) { /* each member has its own beginning */
+        size_t i = find_part(log, got_seq);
+        if (i > log->n_dropped) i = log->n_dropped;
+        seq = (i ? log->parts[i - 1].block.last_seq : log->id) + 1;
+    }
+    /* A position at the COMMIT of a dropped block has missed nothing. */
+    size_t i = find_part(log, seq);
+    if (i < log->n_dropped && seq > log->parts[i].block.data_seq && got_seq != seq) seq++;
+    return seq > log->id ? seq : 0;
+}
+
+/* Returns NULL if the read was one of this log, otherwise why not. */
+static const char *explain(struct oracle *o, const struct oracle_log *log,
+                           const struct sim_log_read *read) {
+    if (!read->next_seq)
+        return read->status != REPLOG_OUT_OF_RANGE || may_refuse(log, read) ? NULL
+                                                                            : "it is in the range";
+    uint64_t seq = begin_of(log, read);
+    if (seq == 0) return "its position is not valid in this log";
+    for (size_t i = 0; i < read->n; i++) {
+        const replog_entry *e = &read->entries[i];
+        if (e->seq != next_record(log, seq, read->markers) || (read->to && e->seq > read->to))
+            return "it skips a record, or returns a foreign one";
+        const struct oracle_part *p = &log->parts[find_part(log, e->seq)];
+        if (p->dropped_at <= read->floor) return "it returns a record that was dropped before";
+        if (!oracle_is_entry(o, &p->block, e)) return "a record has another content";
+        seq = e->seq + 1;
+    }
+    uint64_t due = next_record(log, seq, read->markers);
+    if (read->to && due > read->to) due = UINT64_MAX;
+    if (due < read->next_seq) return "its position has passed a record";
+    if (read->status == REPLOG_OK && due <= (read->to ? read->to : read->floor))
+        return "it ends before the last record";
+    if (read->status == REPLOG_OUT_OF_RANGE && read->next_seq > log->lost_seq)
+        return "it is in the range";
+    return NULL;
+}
+
+void sim_oracle_log_read(struct sim *sim, const struct sim_log_read *read) {
+    struct oracle *o = oracle_of(sim);
+    const char *why = "no log had this name";
+    bool is_refused = read->status == REPLOG_OUT_OF_RANGE;
+    sim_counters(sim)->reads += read->n;
+    if ((!read->next_seq && !is_refused) || (is_refused && sim_is_ahead(sim)) ||
+        !is_known(o, read->next_seq > read->as_of_seq ? read->next_seq - 1 : read->as_of_seq))
+        return;
+    for (const struct oracle_log *log = candidate(o->logs, read->log, read->floor); log && why;
+         log = candidate(log->earlier, read->log, read->floor))
+        why = explain(o, log, read);
+    if (why)
+        sim_fail(sim,
+                 "[read] a read of log '%s' from %" PRIu64 " after seq %" PRIu64 " returns %zu "
+                 "records, position %" PRIu64 " and %s, but %s",
+                 sim_log_name(read->log), read->from, read->floor, read->n, read->next_seq,
+                 replog_status_name(read->status), why);
+}
