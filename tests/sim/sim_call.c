@@ -33,6 +33,7 @@ static void on_reply(struct rpc_call *call, const uint8_t *bytes, size_t size_by
     struct blob *reply = blob_new(size_bytes);
     CHECK(reply && ARRAY_GROW(c->replies, c->n_replies, c->capacity));
     if (size_bytes) memcpy(reply->data, bytes, size_bytes);
+    reply->size_bytes = size_bytes;
     c->replies[c->n_replies++] = reply;
     cond_signal(&c->changed);
 }

@@ -38,6 +38,7 @@ struct sim {
     struct sim_watch *watch;
     struct sim_faults *faults;
     struct sim_witness *witness; /* may be NULL */
+    const struct sim_logs_model *logs_model; /* likewise */
 
     bool wants_logs;   /* a client has asked for a named log */
     bool no_init;      /* nobody runs `replog init` when members start */

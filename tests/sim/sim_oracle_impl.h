@@ -98,7 +98,7 @@ struct oracle_log {
     struct oracle_move *moves;
     size_t n_moves, moves_capacity;
     struct oracle_key keys[ORACLE_MAX_KEYS];
-    uint64_t content, key_content[ORACLE_MAX_KEYS]; /* see sim_oracle_logs_content */
+    uint64_t content, key_content[ORACLE_MAX_KEYS]; /* see sim_logs_model */
 };
 
 struct oracle_carry {
@@ -152,7 +152,7 @@ struct oracle {
     bool expires;            /* there was a short retain_ms */
     uint64_t highest_first_seq, highest_base_seq; /* of the default log, and of a WAL */
     struct oracle_log *logs;                      /* the newest named log */
-    uint64_t just_dropped_seq;                    /* see sim_oracle_just_dropped */
+    uint64_t just_dropped_seq;                    /* see sim_logs_model */
     struct oracle_log carried;                    /* only its blocks */
     uint64_t carried_seq;                         /* the end of the last CARRY */
     struct oracle_carry *carries;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/hash.h"
 #include "record/log_record.h"
 #include "sim_oracle_impl.h"
 
@@ -52,12 +51,6 @@ void oracle_logs_free(struct oracle *o) {
 
 /* ---- The content of the stores */
 
-uint64_t sim_oracle_entry_hash(struct slice key, uint64_t seq, struct slice value) {
-    uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
-                         hash64(value.data, value.size_bytes)};
-    return hash64(parts, sizeof parts);
-}
-
 static uint64_t entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
                            struct slice value) {
     struct buffer key = {0};
@@ -65,7 +58,7 @@ static uint64_t entry_hash(char kind, uint64_t id, struct slice rest, uint64_t s
     buffer_u64(&key, __builtin_bswap64(id));
     buffer_append(&key, rest.data, rest.size_bytes);
     CHECK(!key.failed);
-    uint64_t hash = sim_oracle_entry_hash((struct slice){key.data, key.size_bytes}, seq, value);
+    uint64_t hash = sim_entry_hash((struct slice){key.data, key.size_bytes}, seq, value);
     buffer_free(&key);
     return hash;
 }
@@ -77,7 +70,7 @@ static uint64_t block_content(const struct oracle_log *log, const struct oracle_
     return entry_hash('r', log->id, (struct slice){seq, 8}, 0, (struct slice){chain, 8});
 }
 
-uint64_t sim_oracle_logs_content(struct sim *sim) {
+static uint64_t content(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
     uint64_t sum = o->carried.content;
     for (const struct oracle_log *log = o->logs; log; log = log->earlier)
@@ -125,10 +118,10 @@ void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracl
     for (struct block_walk walk = {0}; !log->no_kv && block_next(bytes, h, &walk, &r);) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         if (r.key_bytes == 0) continue;
-        uint64_t *content = &log->key_content[oracle_key_number(o, key)];
-        log->content -= *content;
-        *content = r.op == REPLOG_OP_PUT ? entry_hash('k', log->id, key, r.seq, value) : 0;
-        log->content += *content;
+        uint64_t *hash = &log->key_content[oracle_key_number(o, key)];
+        log->content -= *hash;
+        *hash = r.op == REPLOG_OP_PUT ? entry_hash('k', log->id, key, r.seq, value) : 0;
+        log->content += *hash;
     }
 }
 
@@ -399,7 +392,7 @@ void oracle_check_retention(const struct oracle *o, uint64_t drop_upto) {
                  drop_upto, bytes, o->retain_bytes);
 }
 
-uint64_t sim_oracle_needed_seq(struct sim *sim, uint64_t base_seq) {
+static uint64_t needed_seq(struct sim *sim, uint64_t base_seq) {
     const struct oracle *o = oracle_of(sim);
     if (base_seq <= o->dropped_seq || sim_has_lost(sim) || sim_is_ahead(sim)) return base_seq;
     for (size_t i = 0; i < o->n_carries; i++)
@@ -442,9 +435,11 @@ uint64_t sim_oracle_named_bytes(struct sim *sim, uint64_t seq) {
     return bytes;
 }
 
-uint64_t sim_oracle_just_dropped(struct sim *sim) {
+static uint64_t just_dropped(struct sim *sim) {
     return oracle_of(sim)->just_dropped_seq;
 }
+
+const struct sim_logs_model sim_oracle_logs_model = {content, just_dropped, needed_seq};
 
 bool oracle_has_carried(const struct oracle *o, uint64_t upto) {
     const struct oracle_log *log = &o->carried;

@@ -9,6 +9,7 @@
 #ifndef SIM_ORACLE_LOGS_H
 #define SIM_ORACLE_LOGS_H
 
+#include "base/hash.h"
 #include "sim_oracle.h"
 
 enum { SIM_N_LOGS = 3, SIM_LOG_CONSUMERS = 2 };
@@ -32,19 +33,27 @@ uint64_t sim_oracle_log_write(struct sim *sim, unsigned log, unsigned key);
 uint64_t sim_oracle_default_seq(struct sim *sim, uint64_t seq);
 /* Returns the size of the blocks of named logs after `seq`. */
 uint64_t sim_oracle_named_bytes(struct sim *sim, uint64_t seq);
-/* Returns the last seq that a TRIM has dropped from any named log, if the last block has done so;
- * otherwise 0. */
-uint64_t sim_oracle_just_dropped(struct sim *sim);
-/* Returns the seq up to which all stores must be durable before a WAL is trimmed to base_seq. */
-uint64_t sim_oracle_needed_seq(struct sim *sim, uint64_t base_seq);
 /* Returns the name of a log that still has records which should go, or NULL. Assumes that all
  * records are older than a short retain_ms. */
 const char *sim_oracle_untrimmed_log(struct sim *sim);
 
-/* Returns the sum of sim_oracle_entry_hash over the keys and blocks that a store must have. */
-uint64_t sim_oracle_logs_content(struct sim *sim);
-/* `value` is that of a key, or the hash of a block as in its header. A block has seq 0. */
-uint64_t sim_oracle_entry_hash(struct slice key, uint64_t seq, struct slice value);
+/* The questions of sim_watch, which also works without the oracle. */
+struct sim_logs_model {
+    /* Returns the sum of sim_entry_hash over the keys and blocks that a store must have. */
+    uint64_t (*content)(struct sim *sim);
+    /* Returns the last seq that the last block has dropped from a named log; 0: none. */
+    uint64_t (*just_dropped)(struct sim *sim);
+    /* Returns the seq up to which all stores must be durable before a WAL is trimmed. */
+    uint64_t (*needed_seq)(struct sim *sim, uint64_t base_seq);
+};
+extern const struct sim_logs_model sim_oracle_logs_model;
+
+/* Hashes an entry of a store. A block counts with seq 0, and the hash in its header as the value. */
+static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct slice value) {
+    uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
+                         hash64(value.data, value.size_bytes)};
+    return hash64(parts, sizeof parts);
+}
 
 /* ---- Requests. Call these before the request is sent. */
 

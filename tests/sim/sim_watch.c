@@ -174,8 +174,9 @@ static void truth_add(struct sim_member *m, const struct block_header *h, const 
                                             .content = w->content};
     sim_note(m->sim, (unsigned)m->id, "committed first: seq, chain", block_last_seq(h), h->hash);
     sim_oracle_committed(m->sim, h, bytes);
-    w->truth[w->n_truth - 1].logs = sim_oracle_logs_content(m->sim);
-    uint64_t dropped_seq = sim_oracle_just_dropped(m->sim);
+    const struct sim_logs_model *logs = m->sim->logs_model;
+    if (logs) w->truth[w->n_truth - 1].logs = logs->content(m->sim);
+    uint64_t dropped_seq = logs ? logs->just_dropped(m->sim) : 0;
     if (dropped_seq) check_stores(m, dropped_seq, dropped_seq);
     sim_witness_committed(m->sim, m->id, block_last_seq(h), is_session(h, bytes));
     if (m->sim->witness) sim_reuse_committed(m->sim, &w->reuse, h, bytes);
@@ -617,7 +618,7 @@ void sim_watch_event(struct sim_member *m, const struct core_event *ev) {
         break;
     case CORE_EV_HEAD_TRIMMED:
         watch_check_base(m);
-        check_stores(m, seq_of(ev), sim_oracle_needed_seq(sim, seq_of(ev)));
+        check_stores(m, seq_of(ev), sim->logs_model ? sim->logs_model->needed_seq(sim, seq_of(ev)) : seq_of(ev));
         sim_oracle_trimmed(sim, m->id, ev->head_trimmed.base.seq);
         r->base_seq = ev->head_trimmed.base.seq;
         break;

@@ -6,12 +6,6 @@
 #include "base/hash.h"
 #include "sim_watch_impl.h"
 
-static uint64_t content_of(struct slice key, uint64_t seq, struct slice value) {
-    uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
-                         hash64(value.data, value.size_bytes)};
-    return hash64(parts, sizeof parts);
-}
-
 static void model_grow(struct sim_watch *w);
 
 static struct slot *model_find(struct sim_watch *w, uint64_t key) {
@@ -48,7 +42,7 @@ void watch_model_apply(struct sim_watch *w, const struct block_header *h, const 
         if (r.key_bytes == 0 || (r.op != REPLOG_OP_PUT && r.op != REPLOG_OP_DELETE)) continue;
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         model_set(w, hash64(key.data, key.size_bytes) | 1,
-                  r.op == REPLOG_OP_PUT ? content_of(key, r.seq, value) : 0);
+                  r.op == REPLOG_OP_PUT ? sim_entry_hash(key, r.seq, value) : 0);
     }
 }
 
@@ -59,13 +53,13 @@ struct hashing {
 
 static void add_user(struct slice key, uint64_t seq, struct slice value, void *user) {
     struct hashing *h = user;
-    h->sum += content_of(key, seq, value);
+    h->sum += sim_entry_hash(key, seq, value);
     h->n++;
 }
 
 static void add_meta(struct slice key, struct slice value, void *user) {
     struct hashing *h = user;
-    h->sum += content_of(key, 1, value);
+    h->sum += sim_entry_hash(key, 1, value);
 }
 
 /* An entry with a block begins with two numbers, and the block with its hash (state/history.h). */
@@ -78,10 +72,10 @@ uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
     CHECK(store->ops->scan_open(store, &range, &scan, &applied, &err) == REPLOG_OK);
     while (store->ops->scan_next(scan, &e, &err) == REPLOG_OK) {
         if (e.key.data[0] == 'r') {
-            sum += sim_oracle_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
+            sum += sim_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
             e.value.size_bytes = 16;
         }
-        *(e.key.data[0] == 'k' ? &sum : rest) += sim_oracle_entry_hash(e.key, e.seq, e.value);
+        *(e.key.data[0] == 'k' ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
     }
     store->ops->scan_close(scan);
     return sum;
@@ -110,7 +104,7 @@ void watch_check_store(struct sim_member *m) {
                  "[store] the store of member %" PRIu64 " at seq %" PRIu64 " (%zu keys) does not "
                  "match the log",
                  m->id, applied, user.n);
-    if (watch_logs_content(store, &meta.sum) != w->truth[at].logs)
+    if (watch_logs_content(store, &meta.sum) != w->truth[at].logs && sim->logs_model)
         sim_fail(sim,
                  "[store] the named logs or the carried blocks in the store of member %" PRIu64
                  " at seq %" PRIu64 " do not match the log",

@@ -54,7 +54,7 @@ void watch_check_version(const struct sim_member *m) {
 }
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
-    if (level == LEVEL_LOGS && !m->sim->wants_logs)
+    if (level == LEVEL_LOGS && m->sim->logs_model && !m->sim->wants_logs)
         sim_fail(m->sim,
                  "[version] member %" PRIu64 " stores the feature level of named logs, but nobody "
                  "has asked for one",
