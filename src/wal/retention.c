@@ -9,15 +9,21 @@ static struct mutex *mutex_of(const struct wal *wal) {
 
 /* ---- Sizes */
 
-/* Divides the space of a segment, including the padding of its groups, like its blocks. */
+/* Of one block: the header of its group, the rest of a page, and a mark. */
+enum { MOST_PADDING_BYTES = GROUP_HEADER_BYTES + 2 * WAL_PAGE_BYTES };
+
+/* Divides the space of a segment, including the padding of its groups, like its blocks. A few large
+ * blocks of the default log do not get the padding of many small other ones. */
 static struct wal_shares shares_of(const struct wal_segment *segment) {
     const struct segment_mix *mix = &segment->mix;
     uint64_t bytes = segment->write_end - SEGMENT_DATA_OFFSET;
     if (!segment_is_mixed(mix)) return (struct wal_shares){.own_bytes = bytes};
-    double scale = (double)bytes /
-                   ((double)mix->own_bytes + (double)mix->named_bytes + (double)mix->carried_bytes);
-    return (struct wal_shares){(uint64_t)(scale * (double)mix->own_bytes),
-                               (uint64_t)(scale * (double)mix->named_bytes),
+    double own = (double)mix->own_bytes, others = (double)(mix->named_bytes + mix->carried_bytes);
+    uint64_t own_bytes = (uint64_t)((double)bytes * own / (own + others));
+    uint64_t most_bytes = mix->own_bytes + mix->own_blocks * MOST_PADDING_BYTES;
+    if (own_bytes > most_bytes) own_bytes = most_bytes;
+    double scale = (double)(bytes - own_bytes) / others;
+    return (struct wal_shares){own_bytes, (uint64_t)(scale * (double)mix->named_bytes),
                                (uint64_t)(scale * (double)mix->carried_bytes)};
 }
 

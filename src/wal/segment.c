@@ -5,7 +5,7 @@
 #include "base/hash.h"
 
 enum { SEAL_HEADER_BYTES = 88, ENTRY_BYTES = 8, RUN_BYTES = 12, RUNS_INCOMPLETE = 1 };
-enum { AT_MIX = SEGMENT_SEAL_BYTES - 32 };
+enum { AT_MIX = SEGMENT_SEAL_BYTES - 40 };
 
 _Static_assert(SEAL_HEADER_BYTES + SEGMENT_MAX_ENTRIES * ENTRY_BYTES +
                        SEGMENT_MAX_RUNS * RUN_BYTES <=
@@ -136,6 +136,7 @@ void segment_seal_encode(const struct segment_header *header, const struct segme
         put_u64(slot + AT_MIX + 8, seal->mix.named_bytes);
         put_u64(slot + AT_MIX + 16, seal->mix.carried_bytes);
         put_u64(slot + AT_MIX + 24, seal->mix.data_seq);
+        put_u64(slot + AT_MIX + 32, seal->mix.own_blocks);
     }
     put_u64(slot, hash64(slot + 8, SEGMENT_SEAL_BYTES - 8));
 }
@@ -181,7 +182,8 @@ bool segment_seal_decode(const uint8_t slot[SEGMENT_SEAL_BYTES],
                              .runs_incomplete = get_u16(slot + 14) & RUNS_INCOMPLETE,
                              .n_runs = get_u32(slot + 76)};
     s.mix = (struct segment_mix){get_u64(slot + AT_MIX), get_u64(slot + AT_MIX + 8),
-                                 get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24)};
+                                 get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24),
+                                 get_u64(slot + AT_MIX + 32)};
     uint32_t n_entries = get_u32(slot + 72);
     if (n_entries > SEGMENT_MAX_ENTRIES || s.n_runs > SEGMENT_MAX_RUNS) return false;
     if (s.data_end < SEGMENT_DATA_OFFSET || s.last.seq + 1 < header->first_seq) return false;

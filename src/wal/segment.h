@@ -42,7 +42,7 @@
  *    88        index entries. Each: first seq of a group (4), offset of the group in the file (4)
  *              term runs. Each: term (8), first seq of the run (4)
  *              zeros
- * 28640    32  struct segment_mix, if a block has BLOCK_LOG; else zeros
+ * 28632    40  struct segment_mix, if a block has BLOCK_LOG; else zeros
  * First seqs in entries and runs are relative to the first seq of the segment.
  *
  * A seal is valid if its hash is correct, if it contains the number of this segment and the hash of
@@ -94,6 +94,7 @@ struct segment_mix {
     uint64_t named_bytes;   /* of those with BLOCK_LOG, except for CARRY */
     uint64_t carried_bytes; /* of CARRY */
     uint64_t data_seq;      /* the last PUT or DELETE of the default log; 0: it has none here */
+    uint64_t own_blocks;    /* the number of its blocks */
 };
 static inline bool segment_is_mixed(const struct segment_mix *mix) {
     return mix->named_bytes || mix->carried_bytes;
@@ -106,6 +107,7 @@ static inline void segment_mix_add(struct segment_mix *mix, const struct block_h
         return;
     }
     mix->own_bytes += h->length;
+    mix->own_blocks++;
     if (block_data_seq(h)) mix->data_seq = block_data_seq(h);
 }
 
