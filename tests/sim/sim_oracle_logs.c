@@ -7,8 +7,9 @@
 #include "record/log_record.h"
 #include "sim_oracle_impl.h"
 
-/* The most that the WAL adds to a block: the header of its group, and padding. */
-enum { PADDING_BYTES = 4096 + 88 };
+/* The WAL adds the header of a group to a block, padding, and a page that confirms its sync. Restarts
+ * add some more pages. */
+enum { PADDING_BYTES = 88 + 2 * 4096, RESTARTS_BYTES = 4 * 4096 };
 
 const char *sim_log_name(unsigned log) {
     static const char *const names[SIM_N_LOGS + 1] = {"", "a", "a/b", "orders"};
@@ -115,6 +116,7 @@ void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracl
                     const struct block_header *h, const uint8_t *bytes) {
     replog_record r;
     add_part(log, b);
+    sim_counters(o->sim)->named_appends++;
     for (struct block_walk walk = {0}; !log->no_kv && block_next(bytes, h, &walk, &r);) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         if (r.key_bytes == 0) continue;
@@ -287,6 +289,7 @@ static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
                  seq, last->block.data_seq, sim_log_name(log->name));
     if (last->block.data_seq >= held_seq(log)) return;
     drop_parts(log, r->seq, seq);
+    sim_counters(o->sim)->trims++;
     o->just_dropped_seq = log->lost_seq;
 }
 
@@ -370,6 +373,7 @@ static void note_carry(struct oracle *o, const replog_record *record) {
     o->carries = oracle_grow(o->carries, o->n_carries, &o->carries_capacity, sizeof *o->carries);
     o->carries[o->n_carries++] = (struct oracle_carry){record->seq, r.upto_seq};
     o->carried_seq = r.upto_seq;
+    sim_counters(o->sim)->carries++;
 }
 
 void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms) {
@@ -380,7 +384,7 @@ void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t r
 }
 
 void oracle_check_retention(const struct oracle *o, uint64_t drop_upto) {
-    uint64_t bytes = 0;
+    uint64_t bytes = RESTARTS_BYTES;
     if (!o->logs || o->expires || drop_upto <= o->drop_upto || drop_upto <= o->most_requested)
         return;
     for (size_t i = o->n_blocks; i-- > 0 && o->blocks[i].last_seq > drop_upto;)

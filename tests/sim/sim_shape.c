@@ -82,10 +82,10 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
-/* Lets some runs use named logs. With small segments, these often fill the WAL. */
+/* Lets every third run use named logs. With small segments, these often fill the WAL. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
-    sim->has_logs = rng_between(&rng, 1, 3) == 1;
+    sim->has_logs = sim->options.seed % 3 == 0;
     if (sim->has_logs && rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
 }
 
