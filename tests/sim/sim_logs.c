@@ -17,7 +17,9 @@ enum {
     /* From the last call until all has gone that should: scans and backups hold the log for 13 s,
      * and the leader flushes the stores for retention every 5 s. */
     SETTLES_US = 30000000,
-    SPARED_SEGMENTS = 4
+    SPARED_SEGMENTS = 4,
+    FILL_APPENDS = 50,
+    FILL_BYTES = 15000
 };
 
 /* ---- Threads */
@@ -160,18 +162,34 @@ static bool must_settle(const struct sim *sim) {
 static uint64_t find_long_wal(struct sim *sim) {
     for (uint64_t id = 1; id <= sim_n_nodes(sim); id++) {
         const struct wal *wal = sim_node_running(sim, id) ? sim_node_wal(sim, id) : NULL;
-        if (wal && sim_oracle_named_bytes(sim, wal_base(wal).seq) >
-                       wal_size_bytes(wal) / 2 + SPARED_SEGMENTS * (uint64_t)sim->segment_bytes)
+        if (!wal) continue;
+        struct wal_shares s = wal_shares(wal, 0, UINT64_MAX);
+        uint64_t half_bytes = (s.own_bytes + s.named_bytes + s.carried_bytes) / 2;
+        if (sim_oracle_named_bytes(sim, wal_base(wal).seq) >
+            half_bytes + SPARED_SEGMENTS * (uint64_t)sim->segment_bytes)
             return id;
     }
     return 0;
 }
 
-/* Waits until the logs and the WALs are as short as they should be, and puts off the end of the run
- * for that. */
+static void put_off_end(struct sim *sim, uint64_t us) {
+    if (sim->end_us < sim->now_us + us + LOOK_US) sim->end_us = sim->now_us + us + LOOK_US;
+}
+
+/* Fills some segments with one named log, when no other client truncates the WAL any more. */
+static void fill_wal(struct sim_tenant *t) {
+    if (!sim_oracle_log(t->sim, 1).id) return;
+    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim); i++) {
+        put_off_end(t->sim, MOST_TIMEOUT_MS * 1000);
+        (void)sim_logs_append_one(t, 1, FILL_BYTES);
+    }
+}
+
+/* Waits until the logs and the WALs are as short as they should be. */
 static void verify_retention(struct sim *sim) {
+    uint64_t until_us = sim->now_us + SETTLES_US;
     while (must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
-        bool is_late = sim->now_us > sim->last_call_us + SETTLES_US;
+        bool is_late = sim->now_us > until_us;
         if (is_late && sim_oracle_untrimmed_log(sim))
             sim_fail(sim, "[retention] the faults have ended, but log '%s' is not trimmed",
                      sim_oracle_untrimmed_log(sim));
@@ -180,16 +198,9 @@ static void verify_retention(struct sim *sim) {
                      "[retention] the faults have ended, but named logs fill the WAL of member "
                      "%" PRIu64,
                      find_long_wal(sim));
-        if (sim->end_us < sim->now_us + 2 * LOOK_US) sim->end_us = sim->now_us + 2 * LOOK_US;
+        put_off_end(sim, LOOK_US);
         sim_thread_sleep(LOOK_US);
     }
-}
-
-static void verify_follow(struct sim_client *c) {
-    struct sim_tenant t;
-    init_tenant(&t, c);
-    if (must_settle(c->sim) && sim_oracle_log(c->sim, 1).id) sim_logs_verify_follow(&t, 1);
-    sim_caller_free(&t.caller);
 }
 
 void sim_logs_main(void *arg) {
@@ -205,8 +216,12 @@ void sim_logs_main(void *arg) {
     start(c, sim_logs_read, 200000);
     start(c, sim_logs_consume, 400000);
     sim_thread_sleep(sim->healed_us - sim->now_us);
-    verify_follow(c);
+    struct sim_tenant t;
+    init_tenant(&t, c);
+    if (must_settle(sim)) sim_logs_verify_follow(&t, 1);
     while (c->n_tasks > 0) sim_thread_sleep(LOOK_US);
+    fill_wal(&t);
+    sim_caller_free(&t.caller);
     verify_retention(sim);
     c->finished = true;
 }

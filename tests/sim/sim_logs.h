@@ -43,7 +43,7 @@ void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);
 
 /* Appends one record without a session. Returns its seq, or 0 after an error. */
-uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log);
+uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_bytes);
 /* Checks that a reader at the end of a log receives the next append. */
 void sim_logs_verify_follow(struct sim_tenant *t, unsigned log);
 

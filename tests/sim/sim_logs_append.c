@@ -98,12 +98,12 @@ static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a) {
     return 0;
 }
 
-uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log) {
+uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_bytes) {
     return append_alone(t, &(struct sim_append){.lane.who = t->caller.who,
                                                 .ack = REPLOG_ACK_QUORUM,
                                                 .log = log,
                                                 .single = true,
-                                                .n_records = 1});
+                                                .n_records = 1, .value_min = value_bytes, .value_max = value_bytes});
 }
 
 /* ---- With a session */

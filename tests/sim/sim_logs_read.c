@@ -118,7 +118,7 @@ void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     send_read(t, &read, false);
     sim_call_wait(&t->caller, 1);
     sim_caller_init(&writer.caller, t->sim, t->caller.who);
-    uint64_t seq = t->caller.is_over ? 0 : sim_logs_append_one(&writer, log);
+    uint64_t seq = t->caller.is_over ? 0 : sim_logs_append_one(&writer, log, 0);
     sim_caller_free(&writer.caller);
     if (seq) sim_thread_sleep(WAKES_US);
     const struct blob *last = t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;

@@ -82,11 +82,16 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
-/* Lets every third run use named logs. With small segments, these often fill the WAL. */
+/* Lets every third run use named logs. With small segments, these often fill the WAL. They
+ * must not count for the retention of the default log. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
     sim->has_logs = sim->options.seed % 3 == 0;
-    if (sim->has_logs && rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
+    if (!sim->has_logs) return;
+    if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
+    if (rng_between(&rng, 1, 3) > 1) return;
+    sim->core_options.retain_bytes = rng_between(&rng, 200000, 1000000);
+    sim->core_options.retain_ms = 0;
 }
 
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
