@@ -18,7 +18,7 @@ enum {
      * and the leader flushes the stores for retention every 5 s. */
     SETTLES_US = 30000000,
     SPARED_SEGMENTS = 4,
-    FILL_APPENDS = 50,
+    FILL_APPENDS = 150,
     FILL_BYTES = 15000
 };
 
@@ -176,10 +176,10 @@ static void put_off_end(struct sim *sim, uint64_t us) {
     if (sim->end_us < sim->now_us + us + LOOK_US) sim->end_us = sim->now_us + us + LOOK_US;
 }
 
-/* Fills some segments with one named log, when no other client truncates the WAL any more. */
+/* Fills a WAL with one named log, when no other client truncates it any more. */
 static void fill_wal(struct sim_tenant *t) {
     if (!sim_oracle_log(t->sim, 1).id) return;
-    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim); i++) {
+    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim) && !find_long_wal(t->sim); i++) {
         put_off_end(t->sim, MOST_TIMEOUT_MS * 1000);
         (void)sim_logs_append_one(t, 1, FILL_BYTES);
     }
