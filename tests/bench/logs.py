@@ -33,7 +33,8 @@ class Logs(Cluster):
         return [json.loads(line) for line in out.splitlines()]
 
     def load(self, log: str, seconds: float, *args: object) -> dict[str, Any]:
-        out = self.run("--log", log, "bench", "--dir", self.directory, "--seconds", seconds, *args)
+        appends = () if {"--fill", "--get"} & set(args) else ("--dir", self.directory)
+        out = self.run("--log", log, "bench", *appends, "--seconds", seconds, *args)
         return dict(check_figures(json.dumps(out[-1]), None))
 
     def pour(self, log: str, total_bytes: float, *args: object,
