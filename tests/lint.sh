@@ -136,12 +136,19 @@ check_eslint() {
         --config tests/lint/eslint.config.cjs --max-warnings 0
 }
 
-# The cluster tests node.* compile client/node with its own, strict settings.
+# The cluster tests node.* compile client/node with its own, strict settings. tsc also checks
+# the files that a file imports, so the errors of exempt ones are left out.
 check_tsc() {
     find_modules || return
-    files_like '\.[cm]?[jt]s$' | not_exempt | not_tests | { grep -v '^client/node/' || true; } |
+    local found
+    found=$(files_like '\.[cm]?[jt]s$' | not_exempt | not_tests |
+        { grep -v '^client/node/' || true; } |
         each "$modules/.bin/tsc" --strict --noEmit --allowJs --checkJs --skipLibCheck \
-            --module node16 --target es2022
+            --module node16 --target es2022 2>&1) && return 0
+    [ -n "$found" ] || return 1
+    [ -z "$(grep -v '^ ' <<<"$found" | cut -d '(' -f 1 | not_exempt)" ] && return 0
+    echo "$found"
+    return 1
 }
 
 # Finds absolute paths of somebody's machine: a clone must build and pass its tests anywhere.

@@ -1,7 +1,7 @@
-/* forward.h: passes the calls of clients to the right member. All methods of the Log, Logs and Admin
- * services begin here (entry.c). A call that needs the leader is processed by the handlers of this
- * member if it leads, and otherwise forwarded to the leader (forward.c). While there is no leader,
- * the call waits.
+/* forward.h: passes the calls of clients to the right member. All methods of the Log, Logs and
+ * Admin services begin here (entry.c). A call that needs the leader is processed by the handlers of
+ * this member if it leads, and otherwise forwarded to the leader (forward.c). While there is no
+ * leader, the call waits.
  *
  * A call is sent once. It is sent again only if the first leader has certainly not applied it, or
  * if repeating it cannot apply it twice. No member forwards a call that was forwarded to it.

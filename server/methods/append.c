@@ -1,6 +1,6 @@
 /* Append and AppendStream. Each request is decoded from the received bytes into a block and passed
- * to the replica. One with keys, or for a named log, may first wait for the stores (pace.h). The replies of a stream
- * have the order of its requests. */
+ * to the replica. One with keys, or for a named log, may first wait for the stores (pace.h). The
+ * replies of a stream have the order of its requests. */
 #include <stdlib.h>
 #include <sys/queue.h>
 

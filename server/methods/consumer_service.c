@@ -88,7 +88,8 @@ const struct rpc_handlers create_consumer_handlers = {.message = create_message}
 const struct rpc_handlers commit_position_handlers = {.message = commit_message};
 const struct rpc_handlers delete_consumer_handlers = {.message = delete_message};
 
-/* Counts the lags of the consumers of a named log. `items` has its state, and then the consumers. */
+/* Counts the lags of the consumers of a named log. `items` has its state, and then the
+ * consumers. */
 static void count_lags(struct task *task) {
     struct unary *u = unary_of_task(task);
     const struct log_state *log = (const struct log_state *)(const void *)u->items.data;

@@ -1,6 +1,6 @@
-/* live_reads.h: serves the Read calls that have reached the end of the default log. One task reads each new
- * block, finds the key prefixes that its records have, and encodes them once for all calls with the
- * same prefix. So a commit costs nothing for the other calls.
+/* live_reads.h: serves the Read calls that have reached the end of the default log. One task reads
+ * each new block, finds the key prefixes that its records have, and encodes them once for all calls
+ * with the same prefix. So a commit costs nothing for the other calls.
  *
  * A call that needs anything else is handed back to its own task, which joins again later.
  * Thread-safe. live_join and live_leave wait while the task sends, so only read workers call

@@ -1,4 +1,5 @@
-/* log_watchers.h: finds the Read calls of a named log, so that a change wakes only those. Thread-safe. */
+/* log_watchers.h: finds the Read calls of a named log, so that a change wakes only those.
+ * Thread-safe. */
 #ifndef SERVER_METHODS_LOG_WATCHERS_H
 #define SERVER_METHODS_LOG_WATCHERS_H
 

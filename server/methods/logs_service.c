@@ -12,8 +12,8 @@
 
 /* ---- Changes */
 
-/* Other blocks may fill as much of the WAL as the default log has. It is then carried, and is both in
- * the WAL and in the store for a while. */
+/* Other blocks may fill as much of the WAL as the default log has. It is then carried, and is both
+ * in the WAL and in the store for a while. */
 enum { FIRST_LOG_SPACE_TIMES = 3 };
 
 /* Returns true, after ending the call, if this member lacks the disk space for the first log. */

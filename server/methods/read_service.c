@@ -1,7 +1,7 @@
 /* The method Read, which returns committed records in the order of the log. Each stream is a task
  * of the read workers. It runs while there is something to send, and is parked while its client
- * has to receive the sent records. At the end of the default log, live_reads.h continues the stream.
- * At the end of a named log, it is parked until the store has changed that log. */
+ * has to receive the sent records. At the end of the default log, live_reads.h continues the
+ * stream. At the end of a named log, it is parked until the store has changed that log. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -340,8 +340,8 @@ struct run {
     bool is_full; /* the client has to receive a reply that ended at a gap */
 };
 
-/* With markers, the C client of 0.3 accepts a gap in the default log only if a position has announced
- * it. So the reply ends here. */
+/* With markers, the C client of 0.3 accepts a gap in the default log only if a position has
+ * announced it. So the reply ends here. */
 static void announce_gap(struct read *r, struct run *run) {
     struct read_outlet *o = &r->live.out;
     bool is_needed =

@@ -1,6 +1,6 @@
-/* read_source.h: the blocks of one log, for a Read. A named log is in the store. The default log is in
- * the WAL, except for its carried part. Used by one thread at a time. The functions wait for the disk,
- * and report damage to the replica. */
+/* read_source.h: the blocks of one log, for a Read. A named log is in the store. The default log is
+ * in the WAL, except for its carried part. Used by one thread at a time. The functions wait for the
+ * disk, and report damage to the replica. */
 #ifndef SERVER_METHODS_READ_SOURCE_H
 #define SERVER_METHODS_READ_SOURCE_H
 
@@ -41,8 +41,8 @@ struct source_block {
     uint64_t last_seq; /* its end */
     bool is_end;       /* the source has no more for now, and is closed if it is a named log */
 };
-/* Returns the next block from `seq` on, which is the end of the last one plus 1. Reads the WAL only up
- * to readable_seq. If a gap ends below `seq`, there is nothing to pass. Errors:
+/* Returns the next block from `seq` on, which is the end of the last one plus 1. Reads the WAL only
+ * up to readable_seq. If a gap ends below `seq`, there is nothing to pass. Errors:
  *   NOT_FOUND     the log was deleted
  *   OUT_OF_RANGE  `seq` was dropped; `bounds` is set
  *   ABORTED       call it again */

@@ -41,8 +41,8 @@ extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint
 extern const struct rpc_handlers create_consumer_handlers, commit_position_handlers,
     delete_consumer_handlers, list_consumers_handlers, close_session_handlers,
     list_sessions_handlers;
-/* Returns true if records that a consumer of the default log has not processed were dropped or given
- * up. */
+/* Returns true if records that a consumer of the default log has not processed were dropped or
+ * given up. */
 bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer);
 
 /* ---- logs_service.c */

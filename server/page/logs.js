@@ -2,8 +2,20 @@
 import { byId, el, prose, update } from "./dom.js";
 import { bytes, count } from "./format.js";
 
+/**
+ * @typedef {{bytes: number, records: number, records_per_s: number, bytes_per_s: number}} Figures
+ * @typedef {Figures & {id: number, name?: string, lag: number}} Log
+ * @typedef {Figures & {count: number, lagging: number, logs: Log[]}} AllLogs
+ */
+
 const HEADINGS = ["Log", "Size", "Records", "Records/s", "Bytes/s", "Lag"];
 
+/**
+ * @param {string | number} key
+ * @param {string} name
+ * @param {Figures} figures
+ * @param {string} lag
+ */
 function row(key, name, figures, lag) {
   const cells = [bytes(figures.bytes), count(figures.records), count(figures.records_per_s),
     bytes(figures.bytes_per_s), lag];
@@ -11,6 +23,7 @@ function row(key, name, figures, lag) {
     el("th", { scope: "row" }, name), cells.map((text) => el("td", {}, text)));
 }
 
+/** @param {AllLogs} all */
 function note({ count: total, logs }) {
   const rest = total - logs.length;
   const parts = [
@@ -22,8 +35,9 @@ function note({ count: total, logs }) {
   return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
 }
 
+/** @param {{named_logs?: AllLogs}} status */
 export function showLogs({ named_logs: all }) {
-  byId("named").hidden = !all?.count;
+  byId("named")?.toggleAttribute("hidden", !all?.count);
   if (!all?.count) return;
   update(byId("logs"),
     el("table", {},

@@ -73,7 +73,8 @@ struct replica_view {
     bool is_removed;
     bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
-    /* The part of the default log that is in the store, and its end. first_seq is that of the WAL. */
+    /* The part of the default log that is in the store, and its end. first_seq is that of the
+     * WAL. */
     struct log_bounds carried;
     uint64_t carried_seq;
     uint64_t store_lag_ms;        /* see struct store_lags */

@@ -36,8 +36,8 @@ void checkpoint_encode(const struct checkpoint_record *checkpoint, uint8_t out[1
 replog_status checkpoint_decode(struct slice value, struct checkpoint_record *checkpoint,
                                 replog_error *err);
 
-/* Returns true if a log, a consumer or a session may have that name: 1 to REPLOG_MAX_NAME_BYTES letters,
- * digits, and characters of ".-_:/@+=#". */
+/* Returns true if a log, a consumer or a session may have that name: 1 to REPLOG_MAX_NAME_BYTES
+ * letters, digits, and characters of ".-_:/@+=#". */
 bool name_is_valid(struct slice name);
 
 /* Identifies the only caller that may use a session. All zero: the session has no owner, and

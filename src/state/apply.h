@@ -1,5 +1,5 @@
-/* apply.h: applies committed blocks to the store. Sessions, consumers, logs, the last CHECKPOINT and the
- * applied seq are written in the same atomic batch as the data.
+/* apply.h: applies committed blocks to the store. Sessions, consumers, logs, the last CHECKPOINT
+ * and the applied seq are written in the same atomic batch as the data.
  *
  * Used by one thread at a time. */
 #ifndef STATE_APPLY_H

@@ -42,8 +42,8 @@ void consumer_table_checkpoint(struct consumer_table *t,
 /* Adds a consumer from the store. Returns false if out of memory. */
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
 
-/* The form in the store: next_seq (8), hold_limit_bytes (8), 1 if it holds the log, plus 2 if it was
- * given up (1), and placed_seq (8) unless it is 0. */
+/* The form in the store: next_seq (8), hold_limit_bytes (8), 1 if it holds the log, plus 2 if it
+ * was given up (1), and placed_seq (8) unless it is 0. */
 enum { CONSUMER_STORED_BYTES = 25 };
 /* Returns the size that it has written. */
 size_t consumer_encode_stored(const struct consumer *consumer, uint8_t out[CONSUMER_STORED_BYTES]);

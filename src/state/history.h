@@ -17,7 +17,8 @@
 #include "state/log_table.h"
 #include "store/store.h"
 
-/* The text of errors about a log that does not exist. Takes the length of its name, and the name. */
+/* The text of errors about a log that does not exist. Takes the length of its name, and the
+ * name. */
 #define HISTORY_NO_LOG "there is no log %.*s: create it with 'replog log create'"
 /* The same for a log that keeps no keys. */
 #define HISTORY_NO_KV "log %.*s was created with no_kv, and keeps no keys: read its records instead"
@@ -46,12 +47,12 @@ replog_status history_refresh(struct store *store, struct log_state *state, repl
 /* Reads a key of a log, like `get` of store.h. */
 replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
                           uint64_t *seq, replog_error *err);
-/* Reads a key of the log with that name; of the default log if it is empty. NOT_FOUND: the log or the
- * key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
+/* Reads a key of the log with that name; of the default log if it is empty. NOT_FOUND: the log or
+ * the key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
 replog_status history_get_named(struct store *store, struct slice name, struct slice key,
                                 struct buffer *value, uint64_t *seq, replog_error *err);
-/* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The key
- * of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
+/* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The
+ * key of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
 replog_status history_scan_keys(struct store *store, struct slice name,
                                 const struct store_range *range, struct store_scan **scan,
                                 uint64_t *applied_seq, replog_error *err);

@@ -1,6 +1,6 @@
-/* keeping.h: the reads that a leader needs to keep its logs small: where a log may be cut, and which
- * blocks of the default log have to be carried. The core asks (core/retention/keeper.c, carry.c),
- * and a worker calls these functions, which wait for the disk. Thread-safe. */
+/* keeping.h: the reads that a leader needs to keep its logs small: where a log may be cut, and
+ * which blocks of the default log have to be carried. The core asks (core/retention/keeper.c,
+ * carry.c), and a worker calls these functions, which wait for the disk. Thread-safe. */
 #ifndef STATE_KEEPING_H
 #define STATE_KEEPING_H
 

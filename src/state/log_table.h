@@ -39,7 +39,8 @@ static inline struct log_bounds log_state_bounds(const struct log_state *s) {
 static inline uint64_t log_state_position(const struct log_state *s, uint64_t seq) {
     return seq == 1 && s->dropped.data_seq == 0 ? s->id + 1 : seq;
 }
-/* Returns true if records that a consumer of a named log has not processed were given up or dropped. */
+/* Returns true if records that a consumer of a named log has not processed were given up or
+ * dropped. */
 static inline bool log_has_lost(const struct log_state *s, const struct consumer *consumer) {
     return consumer->is_given_up || consumer->next_seq <= log_state_bounds(s).lost_seq;
 }
@@ -101,7 +102,8 @@ size_t log_table_lower_bound(const struct log_table *t, struct slice name);
 /* Adds a block with PUT or DELETE records to a named log. */
 void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
                    struct log_mark part);
-/* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is outdated. */
+/* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
+ * outdated. */
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *record);
 
 enum log_verdict {

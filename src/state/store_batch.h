@@ -1,5 +1,5 @@
-/* store_batch.h: the next atomic write of the applier. Keys and values are copied into `bytes`. That
- * buffer may move while it grows, so operations have offsets until the batch is written. A
+/* store_batch.h: the next atomic write of the applier. Keys and values are copied into `bytes`.
+ * That buffer may move while it grows, so operations have offsets until the batch is written. A
  * zero-initialised batch is empty. Not thread-safe. */
 #ifndef STATE_STORE_BATCH_H
 #define STATE_STORE_BATCH_H
@@ -20,7 +20,8 @@ struct store_batch {
 
 /* Begins an operation. Returns the buffer to which the caller appends its key. */
 struct buffer *store_batch_key(struct store_batch *b, enum store_op_type type, uint64_t seq);
-/* Ends the key. Returns the buffer to which the caller appends the value. Not needed without one. */
+/* Ends the key. Returns the buffer to which the caller appends the value. Not needed without
+ * one. */
 struct buffer *store_batch_value(struct store_batch *b);
 /* Adds a whole operation. */
 void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t seq, struct slice key,

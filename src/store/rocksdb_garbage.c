@@ -1,9 +1,10 @@
 /* Frees the disk space of deleted ranges. RocksDB drops their entries when a compaction meets the
- * deletion, which needs further writes, and does not take their size into account. So ranges that are
- * worth it are marked for compaction, again and again, until the deletion has sunk to the last level.
+ * deletion, which needs further writes, and does not take their size into account. So ranges that
+ * are worth it are marked for compaction, again and again, until the deletion has sunk to the last
+ * level.
  *
- * A step waits until RocksDB has nothing else to do. A store that is never idle compacts anyway. The
- * ranges are not saved: after a restart, their space returns with later writes. */
+ * A step waits until RocksDB has nothing else to do. A store that is never idle compacts anyway.
+ * The ranges are not saved: after a restart, their space returns with later writes. */
 #include "base/check.h"
 #include "store/rocksdb_impl.h"
 

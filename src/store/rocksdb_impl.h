@@ -69,8 +69,8 @@ replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *by
 
 /* Notes a range that was deleted. `prefix` precedes both of its keys. */
 void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to);
-/* Takes the next step to free the space of such ranges. `n_levels` of the store have files below level
- * 0, and all files have total_bytes. Sets *is_busy until the ranges are done. */
+/* Takes the next step to free the space of such ranges. `n_levels` of the store have files below
+ * level 0, and all files have total_bytes. Sets *is_busy until the ranges are done. */
 replog_status rocks_sink_garbage(struct store_rocksdb *r, unsigned n_levels, uint64_t total_bytes,
                                  bool *is_busy, replog_error *err);
 

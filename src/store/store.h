@@ -1,5 +1,6 @@
 /* store.h: the state built by applying committed records: keys with their latest values, the
- * applied seq, the entries of named logs, and meta entries (the replica's own state). README.md gives an overview.
+ * applied seq, the entries of named logs, and meta entries (the replica's own state). README.md
+ * gives an overview.
  *
  * One thread calls `write`. All other functions may be called by any thread, at any time between
  * open and close. Callbacks must not call the store. */
@@ -75,9 +76,9 @@ struct store_ops {
                                      void *user),
                           void *user, replog_error *err);
     /* Begins to read the user keys of a range as of one moment, in key order. If `range` is NULL,
-     * reads all user keys, the entries of named logs, and all meta entries. Sets *applied_seq to the applied seq of that
-     * moment. Writes do not disturb a scan, but a long one holds disk space. Used by one thread at
-     * a time. */
+     * reads all user keys, the entries of named logs, and all meta entries. Sets *applied_seq to
+     * the applied seq of that moment. Writes do not disturb a scan, but a long one holds disk
+     * space. Used by one thread at a time. */
     replog_status (*scan_open)(struct store *s, const struct store_range *range,
                                struct store_scan **scan, uint64_t *applied_seq, replog_error *err);
     /* Sets *entry to the next entry, as one of the three kinds of PUT, that is valid until the next
@@ -97,8 +98,8 @@ struct store_ops {
      * NULL, and `reclaim` with it. */
     uint64_t (*room_bytes)(const struct store *s);
     /* Starts background work that frees the space of deleted ranges, and while space is short also
-     * that of deleted and overwritten values. It needs room_bytes. Does not wait: call it about once
-     * a second. For the writing thread. */
+     * that of deleted and overwritten values. It needs room_bytes. Does not wait: call it about
+     * once a second. For the writing thread. */
     replog_status (*reclaim)(struct store *s, bool is_short, replog_error *err);
     /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
      * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.

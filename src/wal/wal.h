@@ -67,8 +67,8 @@ const char *wal_dir(const struct wal *wal);
 /* Returns the beginning of the default log, as far as it is in this log. */
 struct log_bounds wal_bounds(const struct wal *wal);
 /* Returns the seq of the default log's last PUT or DELETE up to `upto`, which may already be
- * trimmed. Reads the log backwards from there, normally a few blocks. Returns `upto` if it cannot be
- * found out. */
+ * trimmed. Reads the log backwards from there, normally a few blocks. Returns `upto` if it cannot
+ * be found out. */
 uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto);
 struct wal_pos wal_tail(const struct wal *wal); /* end of the log, perhaps not durable yet */
 /* Returns the end of the durable part. In a read-only log, returns the last durable mark, which may
@@ -94,8 +94,8 @@ uint64_t wal_segment_bytes(const struct wal *wal);
 struct wal_shares {
     uint64_t own_bytes, named_bytes, carried_bytes;
 };
-/* Returns the shares of the seqs after after_seq, up to upto_seq. Estimates a part of a segment from
- * the number of its seqs. */
+/* Returns the shares of the seqs after after_seq, up to upto_seq. Estimates a part of a segment
+ * from the number of its seqs. */
 struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t upto_seq);
 /* Copies up to `max` term runs in ascending order, and returns how many the log has. The first one
  * begins at or below the first seq. An empty log has none, even if it had blocks before; wal_base

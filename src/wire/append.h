@@ -64,8 +64,8 @@ struct append_reply {
     replog_append_result result;
     uint64_t sequence; /* of the request */
     /* The first condition that did not hold, from 1, and the seq that it would have needed. 0: the
-     * batch was appended. REJECTED_NO_LOG and REJECTED_NO_KV (record/control_record.h) stand for the
-     * fields no_log and no_kv, and the reply has no seqs then. */
+     * batch was appended. REJECTED_NO_LOG and REJECTED_NO_KV (record/control_record.h) stand for
+     * the fields no_log and no_kv, and the reply has no seqs then. */
     uint32_t failed_condition;
     uint64_t actual_seq;
 };

@@ -1,5 +1,5 @@
-/* logs.h: the messages that create, change, delete and list named logs (proto/replog.proto). The name
- * of the log is added and found with request.h.
+/* logs.h: the messages that create, change, delete and list named logs (proto/replog.proto). The
+ * name of the log is added and found with request.h.
  *
  * Decoders accept any bytes and return false if the message is malformed. */
 #ifndef WIRE_LOGS_H
@@ -34,8 +34,9 @@ bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
 void list_logs_encode(struct buffer *out, const replog_log_info *info);
 void list_logs_encode_end(struct buffer *out, bool has_more);
-/* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end, or
- * if the reply is malformed; at->failed is then set. Sets *has_more when it passes that field. */
+/* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end,
+ * or if the reply is malformed; at->failed is then set. Sets *has_more when it passes that
+ * field. */
 bool list_logs_decode(struct pb_reader *at, replog_log_info *info, bool *has_more);
 
 #endif

@@ -48,8 +48,8 @@ const ProtobufCMessageDescriptor *request_type(const char *path) {
     return method ? method->input : NULL;
 }
 
-/* No message contains itself, so the depth of the recursion is that of the .proto file. `log` is NULL
- * below the top. */
+/* No message contains itself, so the depth of the recursion is that of the .proto file. `log` is
+ * NULL below the top. */
 static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct slice message,
                                   struct slice *log, replog_error *err) {
     struct pb_reader r = pb_read(message.data, message.size_bytes);

@@ -21,7 +21,8 @@ bool request_has_reserved(struct slice message);
 struct slice request_log(const uint8_t *bytes, size_t size_bytes);
 /* Adds the name of a log to a request. Omits an empty one. */
 void request_encode_log(struct buffer *out, struct slice log);
-/* Returns the type of the request of the method at `path`; NULL: it is none of proto/replog.proto. */
+/* Returns the type of the request of the method at `path`; NULL: it is none of
+ * proto/replog.proto. */
 const ProtobufCMessageDescriptor *request_type(const char *path);
 /* Checks a request for the service Logs, and sets *log to its name. INVALID_ARGUMENT: it is
  * malformed, has an unknown field at any depth, or an invalid name, or two names. A later version

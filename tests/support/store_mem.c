@@ -1,5 +1,5 @@
-/* The store in memory: three sorted tables (user keys, named logs, meta entries) and an undo journal of all
- * writes since the last flush. A crash undoes the journal, a flush empties it. */
+/* The store in memory: three sorted tables (user keys, named logs, meta entries) and an undo
+ * journal of all writes since the last flush. A crash undoes the journal, a flush empties it. */
 #include "store_mem.h"
 
 #include <stdlib.h>

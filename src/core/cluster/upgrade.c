@@ -11,8 +11,8 @@
  *
  * A level that is on demand is left out, unless a request waits for it.
  *
- * A new cluster begins with the highest other level of all its members. They store it before they create
- * the cluster. */
+ * A new cluster begins with the highest other level of all its members. They store it before they
+ * create the cluster. */
 #include "core/cluster/upgrade.h"
 
 #include <inttypes.h>

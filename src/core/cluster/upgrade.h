@@ -25,7 +25,8 @@ uint32_t upgrade_first_level(const struct core *c, const struct config *members)
 const struct core_peer *upgrade_find_old(struct core *c);
 /* Has the levels that are on demand raised, if that is possible within the next second. */
 void upgrade_demand(struct core *c);
-/* Returns the number of a member that is absent, or does not support the level; 0: there is none. */
+/* Returns the number of a member that is absent, or does not support the level; 0: there is
+ * none. */
 uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent);
 /* Raises the level in `next` by one if all members are ready for it. Otherwise returns false, and
  * prepares them if possible. Also returns true if the CONFIG has to be written again. */

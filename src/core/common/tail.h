@@ -56,7 +56,8 @@ bool tail_run(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_
 bool tail_pos(const struct tail *t, uint64_t seq, struct wal_pos *pos);
 /* Returns the bytes of the blocks above `seq` that are in memory. */
 uint64_t tail_bytes_above(const struct tail *t, uint64_t seq);
-/* Returns the seq of the default log's last PUT or DELETE in the blocks in memory; 0: there is none. */
+/* Returns the seq of the default log's last PUT or DELETE in the blocks in memory; 0: there is
+ * none. */
 uint64_t tail_last_data_seq(const struct tail *t);
 /* Returns true if tail_bytes_above(t, seq) is at least `bytes`. Faster, because it checks only a
  * few blocks. */

@@ -7,7 +7,8 @@
 /* Begins again with this table, and takes it over. */
 void catalog_load(struct core *c, struct log_table *table);
 void catalog_free(struct core *c);
-/* Notes a block with records of a named log at the end of the log. Returns false if out of memory. */
+/* Notes a block with records of a named log at the end of the log. Returns false if out of
+ * memory. */
 bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h);
 void catalog_truncate(struct core *c, uint64_t keep_seq);
 /* Commits such blocks up to seq. */
@@ -22,8 +23,8 @@ void catalog_tick(struct core *c);
 
 /* ---- For a leader that is ready. All records of earlier terms are committed then. */
 
-/* Returns the log that an append with this name enters. NULL: there is none, or it is being deleted.
- * A log counts once its CREATE is committed. */
+/* Returns the log that an append with this name enters. NULL: there is none, or it is being
+ * deleted. A log counts once its CREATE is committed. */
 struct named_log *catalog_find(struct core *c, struct slice name);
 /* Returns the seq of a log's last PUT or DELETE, committed or not. */
 uint64_t catalog_last_data_seq(struct core *c, struct named_log *log);

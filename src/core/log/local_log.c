@@ -1,5 +1,6 @@
 /* The end of this member's log: blocks that are not yet written, durable or committed. Also keeps
- * the state of the sessions at the end of the log, and the control records that are not committed yet.
+ * the state of the sessions at the end of the log, and the control records that are not committed
+ * yet.
  *
  * This file does not write to the disk: the write worker does that when it carries out effects. It
  * reads the log on disk only when the core is opened, and if the tail is truncated to a position

@@ -21,7 +21,8 @@ uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records
 /* Appends a block with a single control record. Returns its seq, 0 if out of memory. */
 uint64_t local_log_append_control(struct core *c, replog_op op, struct slice value,
                                   struct core_effects *fx);
-/* Does the same in a block with BLOCK_LOG, for the log with that name, or for none if it is empty. */
+/* Does the same in a block with BLOCK_LOG, for the log with that name, or for none if it is
+ * empty. */
 uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, struct slice value,
                                 struct core_effects *fx);
 /* Appends a LOG record like that. */
@@ -47,8 +48,8 @@ struct commit_listeners {
                      const struct consumer *result);
     void (*log)(struct core *c, uint64_t seq, enum log_verdict verdict);
 };
-/* Commits the log up to seq. Returns true if pending records were committed. Sets *bytes to the size
- * of the committed blocks. `listeners` may be NULL. */
+/* Commits the log up to seq. Returns true if pending records were committed. Sets *bytes to the
+ * size of the committed blocks. `listeners` may be NULL. */
 bool local_log_commit(struct core *c, uint64_t seq, const struct commit_listeners *listeners,
                       uint64_t *bytes);
 /* Adds WRITE effects for all blocks that have none. */

@@ -9,8 +9,8 @@
  * 2. With the answer (LOOKED_UP), it asks the index for all records since that position, and
  *    decides. The next record of the log is the append, or REJECTED.
  *
- * Both know the keys of named logs, the store by the id of the log, and the index by its name. A seq
- * below the id belongs to an earlier log with that name, so the key does not exist.
+ * Both know the keys of named logs, the store by the id of the log, and the index by its name. A
+ * seq below the id belongs to an earlier log with that name, so the key does not exist.
  *
  * The index begins with the first such append, and ends some time after the last one. Without them,
  * appends cost nothing more. */

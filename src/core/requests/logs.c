@@ -1,5 +1,5 @@
-/* The leader appends a LOG record for each request, and every member applies it to its table when it
- * is committed (log_table.h). The answer follows from that. Three requests need more:
+/* The leader appends a LOG record for each request, and every member applies it to its table when
+ * it is committed (log_table.h). The answer follows from that. Three requests need more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
@@ -62,7 +62,8 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
     return !holder;
 }
 
-/* Returns true if the record can be appended, now or at the next level. Otherwise fails the request. */
+/* Returns true if the record can be appended, now or at the next level. Otherwise fails the
+ * request. */
 static bool is_possible(struct core *c, const struct core_event *event, struct log_record *record,
                         struct core_effects *fx) {
     struct log_requests *k = &c->log_requests;

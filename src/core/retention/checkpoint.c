@@ -8,8 +8,8 @@
  * committed, every member trims its log up to the lower of the two, but not beyond what a consumer
  * holds. The record keeps this effect after a restart, and under a later leader.
  *
- * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq and
- * its own checkpoint have reached these records. That never changes drop_upto. */
+ * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq
+ * and its own checkpoint have reached these records. That never changes drop_upto. */
 #include "core/retention/checkpoint.h"
 
 #include <inttypes.h>

@@ -23,7 +23,8 @@ void checkpoint_trimmed(struct core *c);
 void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
 /* Fails all waiting calls, because this member has stepped down. */
 void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
-/* Returns the seq up to which all members' stores are durable; with only_online, of those that work. */
+/* Returns the seq up to which all members' stores are durable; with only_online, of those that
+ * work. */
 uint64_t checkpoint_lowest(struct core *c, bool only_online);
 /* Returns the last seq that no member, backup or scan needs in any log. */
 uint64_t checkpoint_unneeded_seq(struct core *c);

@@ -1,8 +1,9 @@
 /* Trims the logs that are in the store: the named ones, and the carried part of the default log.
  *
  * Once a second, the leader chooses some logs that should be shorter. A worker finds the blocks at
- * which they may begin (keeping.h), and the leader appends a TRIM record for each. A named log loses
- * records only in this way. The default log is dropped by CHECKPOINT records, and TRIM follows them.
+ * which they may begin (keeping.h), and the leader appends a TRIM record for each. A named log
+ * loses records only in this way. The default log is dropped by CHECKPOINT records, and TRIM
+ * follows them.
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. */
 #include "core/retention/keeper.h"
@@ -157,8 +158,8 @@ static bool has_changing_consumer(const struct core *c, const struct log_state *
     return false;
 }
 
-/* Gives up the slowest consumers of a named log if they hold back more than their limit. Returns true
- * if one does. */
+/* Gives up the slowest consumers of a named log if they hold back more than their limit. Returns
+ * true if one does. */
 static bool give_up(struct core *c, const struct named_log *log, const struct log_cut *cut,
                     struct core_effects *fx) {
     const struct consumer *consumer;

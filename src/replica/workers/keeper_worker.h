@@ -1,5 +1,5 @@
-/* keeper_worker.h: does the reads of state/keeping.h for the core. Runs on the read workers. The core
- * has at most one job of each kind at a time. Only for the thread that runs the loop. */
+/* keeper_worker.h: does the reads of state/keeping.h for the core. Runs on the read workers. The
+ * core has at most one job of each kind at a time. Only for the thread that runs the loop. */
 #ifndef REPLICA_WORKERS_KEEPER_WORKER_H
 #define REPLICA_WORKERS_KEEPER_WORKER_H
 

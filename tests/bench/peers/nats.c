@@ -1,8 +1,8 @@
 /* nats URL1,URL2,URL3 ...: publishes to a JetStream stream with three replicas on disk, over a
  * connection to the stream's leader. An answer is the leader's acknowledgement after a majority has
  * stored the message. Each open request has its own reply subject. There are no batches.
- * A further argument is the number of streams, which take turns. The connection goes to the leader of
- * the first one. */
+ * A further argument is the number of streams, which take turns. The connection goes to the leader
+ * of the first one. */
 #include <nats/nats.h>
 
 #include "bench.h"
