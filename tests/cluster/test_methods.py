@@ -10,20 +10,24 @@ T = 20 * SLOW
 
 
 class Caller:
-    """Calls the methods of one member by name, and records which ones have succeeded."""
+    """Calls the methods of one member by name, and records which ones have succeeded.
+    With a log, these are the methods of the service Logs, and without one all others."""
 
-    def __init__(self, t, node):
+    def __init__(self, t, node, log=None):
         stub = Stub(t, node)
         self.pb, self.channel = stub.pb, stub.channel
         self.methods = {method.name: method
                         for service in self.pb.DESCRIPTOR.services_by_name.values()
-                        for method in service.methods}
+                        for method in service.methods if (service.name == "Logs") == bool(log)}
+        self.log = log
         self.succeeded, self.forwarded = set(), set()
 
     def stream(self, method_name, /, metadata=(), **fields):
         """Sends one request, and returns all replies. Every kind of method can be called so."""
         method = self.methods[method_name]
         request, reply = (getattr(self.pb, m.name) for m in (method.input_type, method.output_type))
+        if self.log and method_name != "ListLogs":
+            fields["log"] = self.log
         call = self.channel.unary_stream(
             f"/{method.containing_service.full_name}/{method_name}", request.SerializeToString,
             reply.FromString)(request(**fields), timeout=T, metadata=metadata)
@@ -101,6 +105,21 @@ def test_a_follower_accepts_every_method(t):
     equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
     check({"Append", "Verify"} <= call.forwarded, f"forwarded: {call.forwarded}")
     check(not {"Get", "Backup", "SetLogLevel"} & call.forwarded, f"forwarded: {call.forwarded}")
+
+
+def test_a_follower_accepts_every_method_for_a_named_log(t):
+    c = t.cluster(3, calm=True)
+    call = Caller(t, c.others(c.leader())[0], "orders")
+    call("CreateLog")
+    seq = use_records(call)
+    use_consumers(call, seq)
+    call("SetLog", retain_bytes=1 << 30)
+    equal([(x.name, x.retain_bytes) for x in call("ListLogs").logs], [("orders", 1 << 30)], "logs")
+    call("Truncate", upto=seq)
+    call("DeleteLog")
+    equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
+    check({"CreateLog", "Append"} <= call.forwarded and "Get" not in call.forwarded,
+          f"forwarded: {call.forwarded}")
 
 
 def test_verify_is_not_forwarded_on_request(t):

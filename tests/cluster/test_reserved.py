@@ -1,9 +1,9 @@
-"""Tests that every member rejects the reserved field 15, in every method."""
+"""Tests that every member rejects the reserved field 15, in every method without named logs."""
 
 import queue
 
 from harness import SLOW, check, equal, paused
-from stock_grpc import RESERVED, Stub, check_rejected, keys
+from stock_grpc import RESERVED, Stub, check_rejected, fails, keys, trailers_of
 
 T = 10 * SLOW
 
@@ -22,7 +22,7 @@ def test_every_method_rejects_it(t):
     for node in (leader, c.others(leader)[0]):
         s = Stub(t, node)
         methods = [m for service in s.pb.DESCRIPTOR.services_by_name.values()
-                   for m in service.methods]
+                   for m in service.methods if service.name != "Logs"]
         check(len(methods) >= 20, f"methods of replog.proto: {len(methods)}")
         for method in methods:
             call = s.channel.unary_stream(f"/{method.containing_service.full_name}/{method.name}")
@@ -30,6 +30,21 @@ def test_every_method_rejects_it(t):
             for field in RESERVED:
                 for message in (field + request, request + field):
                     check_rejected(lambda: call(message, timeout=T), method.name)
+    equal(c.wait_equal()["last_seq"], before, "the end of the log")
+
+
+def test_the_service_for_logs_rejects_it_unless_it_is_a_name(t):
+    c = t.cluster(3, calm=True)
+    leader, before = c.leader(), c.wait_equal()["last_seq"]
+    for node in (leader, c.others(leader)[0]):
+        s = Stub(t, node)
+        for method in s.pb.DESCRIPTOR.services_by_name["Logs"].methods:
+            call = s.channel.unary_stream(f"/replog.v1.Logs/{method.name}")
+            request = valid_requests(s).get(method.input_type.name, b"")
+            for number in RESERVED[:2]:
+                for message in (number + request, request + number):
+                    error = fails(lambda: list(call(message, timeout=T)), "INVALID_ARGUMENT")
+                    equal(trailers_of(error)["replog-outcome"], "not-applied", method.name)
     equal(c.wait_equal()["last_seq"], before, "the end of the log")
 
 

@@ -11,7 +11,8 @@ import urllib.request
 
 from harness import Cluster, needs, spawn, wait
 
-LEVEL = 3  # the highest feature level of this version (src/record/levels.h)
+LEVEL = 3  # the feature level that a cluster of this version takes by itself (src/record/levels.h)
+LAST_LEVEL = 4  # the highest one that it supports
 
 
 def restored(t, path, name, *options):
