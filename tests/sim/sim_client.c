@@ -75,6 +75,7 @@ static void draw_style(struct sim_client *c) {
     s->operates = pick(c, 1, 3) == 1;
     s->backs_up = pick(c, 1, 4) == 1;
     s->most_truncate_percent = (unsigned)pick(c, 10, 100);
+    if (c->sim->has_logs) s->percent_named = (unsigned)pick(c, 0, 3) * 30;
 }
 
 bool sim_client_goes_on(const struct sim_client *c) {
@@ -123,6 +124,8 @@ static void begin_life(struct sim_client *c) {
     if (replog_client_open(list, &c->style.options, &c->lib, &err))
         sim_fail(c->sim, "[client] client %u: replog_client_open failed: %s", c->process.who,
                  err.text);
+    for (unsigned log = 1; log <= SIM_N_LOGS; log++)
+        CHECK(!replog_client_log(c->lib, sim_log_name(log), &c->logs[log], &err));
     sim_trace(c->sim, c->process.who, "life %" PRIu64 " at %s timeout=%u window=%u%s%s", c->life,
               list, c->style.options.timeout_ms, c->style.options.window,
               c->style.options.no_session ? " no session" : "",
@@ -133,6 +136,7 @@ static void begin_life(struct sim_client *c) {
     start_tasks(c, c->style.operates ? 1 : 0, sim_operator);
     start_tasks(c, c->style.backs_up ? 1 : 0, sim_backup);
     start_tasks(c, sim_scan_is_drawn() ? 1 : 0, sim_scanner);
+    start_tasks(c, c->style.percent_named ? c->style.readers : 0, sim_logs_reader);
     start_tasks(c, sim_names_consumes() ? 1 : 0, sim_consumer);
 }
 
@@ -158,6 +162,8 @@ static void end_life(struct sim_client *c, bool dies) {
     c->doing = "closing";
     replog_client_close(c->lib);
     c->lib = NULL;
+    for (unsigned log = 1; log <= SIM_N_LOGS && !c->verifies; log++)
+        replog_client_close(c->logs[log]);
     c->process.dead = false;
     if (c->open)
         sim_fail(c->sim, "[answered] client %u was closed, but some of its appends have no answer",

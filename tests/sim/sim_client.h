@@ -6,7 +6,7 @@
 
 #include "replog/client.h"
 #include "sim.h"
-#include "sim_oracle.h"
+#include "sim_oracle_logs.h"
 #include "sim_thread.h"
 
 enum { SIM_LAST_MS = 800 }; /* between the end of the last call and the end of the run */
@@ -15,7 +15,7 @@ enum { SIM_LAST_MS = 800 }; /* between the end of the last call and the end of t
 struct sim_style {
     replog_client_options options;
     unsigned percent_leader, percent_all, percent_single, percent_keyed, percent_deletes;
-    unsigned percent_sync, percent_huge;
+    unsigned percent_sync, percent_huge, percent_named;
     uint32_t most_records, value_min, value_max;
     uint64_t pause_us;      /* average time between two actions, or between bursts of appends */
     uint32_t most_in_burst; /* of appends */
@@ -32,6 +32,7 @@ struct sim_client {
     struct sim *sim;
     uint64_t rng, life;
     replog_client *lib;
+    replog_client *logs[SIM_N_LOGS + 1]; /* its handles, by the number of the log */
     struct sim_style style;
     bool leaving;                 /* the life ends: start nothing new */
     unsigned n_tasks;             /* running threads, without the main one */

@@ -13,7 +13,6 @@
 #include "sim_health.h"
 #include "sim_rpc.h"
 #include "sim_names.h"
-#include "sim_oracle_logs.h"
 #include "sim_scan.h"
 
 enum {
@@ -86,7 +85,8 @@ struct sim_open_append {
     struct sim_client *client;
     uint32_t append;
     enum replog_ack ack;
-    uint64_t asked_us;
+    unsigned log;
+    uint64_t floor, asked_us;
     uint32_t timeout_ms;
     bool lost; /* its process has died, and the answer is ignored */
 };
@@ -98,13 +98,15 @@ void sim_client_lose_appends(struct sim_client *c) {
     }
 }
 
-static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t append,
+static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t append, unsigned log,
                                                const replog_append_options *options) {
     struct sim_open_append *t = calloc(1, sizeof *t);
     CHECK(t != NULL);
     t->client = c;
     t->append = append;
     t->ack = options->ack;
+    t->log = log;
+    t->floor = sim_oracle_log_end(c->sim);
     t->timeout_ms = options->timeout_ms;
     t->asked_us = sim_now_us(c->sim);
     t->next = c->open;
@@ -139,14 +141,21 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     bool all_there = t->ack != REPLOG_ACK_ALL || sim_n_destroyed(c->sim) == 0;
     /* without a session, an append that was interrupted is not repeated */
     bool is_other = status == REPLOG_ABORTED ||
+                    (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)) ||
                     (status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name);
     if (all_there && t->ack != REPLOG_ACK_LEADER && !c->style.options.no_session && !is_other)
         check_progress(c, t->asked_us, t->timeout_ms, "append", status, text);
 }
 
+static unsigned draw_log(struct sim_client *c) {
+    bool is_named = c->style.percent_named && percent(c, c->style.percent_named);
+    return is_named ? (unsigned)pick(c, 1, SIM_N_LOGS) : 0;
+}
+
 /* The key of *condition must be freed after the append was submitted. */
-static uint32_t make_append(struct sim_client *c, unsigned thread, replog_batch *batch,
-                            replog_append_options *options, replog_condition *condition) {
+static uint32_t make_append(struct sim_client *c, unsigned thread, unsigned log,
+                            replog_batch *batch, replog_append_options *options,
+                            replog_condition *condition) {
     static const char *const names[] = {"QUORUM", "LEADER", "ALL"};
     const struct sim_style *s = &c->style;
     struct sim_append a = {.lane = {c->process.who, c->life, false, thread},
@@ -154,6 +163,7 @@ static uint32_t make_append(struct sim_client *c, unsigned thread, replog_batch 
                                   : percent(c, s->percent_all)  ? REPLOG_ACK_ALL
                                                                 : REPLOG_ACK_QUORUM,
                            .single = percent(c, s->percent_single),
+                           .log = log,
                            .value_min = s->value_min,
                            .value_max = s->value_max,
                            .percent_keyed = s->percent_keyed,
@@ -204,9 +214,11 @@ static void append_async(struct sim_client *c, unsigned thread, replog_batch *ba
     replog_append_options options;
     replog_condition condition;
     replog_error err = {.text = ""};
-    uint32_t append = make_append(c, thread, batch, &options, &condition);
-    struct sim_open_append *t = open_append_new(c, append, &options);
-    replog_status status = replog_append_async(c->lib, batch, &options, on_append, t, &err);
+    unsigned log = draw_log(c);
+    uint32_t append = make_append(c, thread, log, batch, &options, &condition);
+    struct sim_open_append *t = open_append_new(c, append, log, &options);
+    replog_status status =
+        replog_append_async(log ? c->logs[log] : c->lib, batch, &options, on_append, t, &err);
     free((void *)condition.key);
     if (status == REPLOG_OK) return;
     bool is_fenced = status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name;
@@ -223,9 +235,11 @@ static void append_sync(struct sim_client *c, unsigned thread, replog_batch *bat
     replog_append_result result;
     replog_condition condition;
     replog_error err = {.text = ""};
-    uint32_t append = make_append(c, thread, batch, &options, &condition);
-    struct sim_open_append *t = open_append_new(c, append, &options);
-    replog_status status = replog_append(c->lib, batch, &options, &result, &err);
+    unsigned log = draw_log(c);
+    uint32_t append = make_append(c, thread, log, batch, &options, &condition);
+    struct sim_open_append *t = open_append_new(c, append, log, &options);
+    replog_status status =
+        replog_append(log ? c->logs[log] : c->lib, batch, &options, &result, &err);
     free((void *)condition.key);
     report_answer(t, status, status ? NULL : &result, &err);
     open_append_free(t);

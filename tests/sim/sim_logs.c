@@ -86,7 +86,8 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     uint64_t floor = sim_oracle_log_end(t->sim);
     if (sim_tenant_one_in(t, 2)) r.retain_bytes = sim_tenant_pick(t, 1000, 150000);
     if (sim_tenant_one_in(t, 3))
-        r.retain_ms = sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
+        r.retain_ms =
+            sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
     if (what == LOG_CREATE && sim_tenant_one_in(t, 3)) r.flags = LOG_NO_KV;
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
     change_log_encode_request(&request, &r, false);
@@ -179,9 +180,9 @@ static void put_off_end(struct sim *sim, uint64_t us) {
 /* Fills a WAL with one named log, when no other client truncates it any more. */
 static void fill_wal(struct sim_tenant *t) {
     if (!sim_oracle_log(t->sim, 1).id) return;
-    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim) && !find_long_wal(t->sim); i++) {
+    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim); i++) {
         put_off_end(t->sim, MOST_TIMEOUT_MS * 1000);
-        (void)sim_logs_append_one(t, 1, FILL_BYTES);
+        if (sim_logs_append_one(t, 1, FILL_BYTES) && find_long_wal(t->sim)) return;
     }
 }
 

@@ -10,6 +10,8 @@
 
 /* The main thread of that client. `arg` is its struct sim_client. */
 void sim_logs_main(void *arg);
+/* Reads named logs with the library of another client. `task` is a struct sim_task. */
+void sim_logs_reader(void *task);
 
 /* ---- For sim_logs*.c */
 

@@ -5,12 +5,14 @@
 
 #include "base/array.h"
 #include "base/check.h"
+#include "base/clock.h"
 #include "sim_logs.h"
 #include "wire/consumer.h"
 #include "wire/read.h"
 #include "wire/scan.h"
 
-enum { MOST_REPLIES = 12, MOST_PAIRS = 64, NEAR_SEQS = 100, FOLLOW_MS = 5000, WAKES_US = 1000000 };
+enum { MOST_REPLIES = 12, MOST_PAIRS = 64, MOST_ENTRIES = 100, NEAR_SEQS = 100 };
+enum { NEXT_MS = 400, FOLLOW_MS = 5000, WAKES_US = 1000000 };
 
 static unsigned draw_log(struct sim_tenant *t) {
     return (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
@@ -108,7 +110,6 @@ static void read_default(struct sim_tenant *t) {
     }
 }
 
-/* A member that has nothing to send confirms its position every 2 s, which is too late here. */
 void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     struct sim_log_read read = {.log = log, .follow = true, .from = sim_oracle_log_end(t->sim) + 1};
     struct sim_tenant writer = *t;
@@ -121,7 +122,8 @@ void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     uint64_t seq = t->caller.is_over ? 0 : sim_logs_append_one(&writer, log, 0);
     sim_caller_free(&writer.caller);
     if (seq) sim_thread_sleep(WAKES_US);
-    const struct blob *last = t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;
+    const struct blob *last =
+        t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;
     if (last && !t->caller.is_over && sim_n_destroyed(t->sim) == 0 &&
         read_decode_position((struct slice){last->data, last->size_bytes}, &has_records) <= seq)
         sim_fail(t->sim,
@@ -129,6 +131,62 @@ void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
                  "%" PRIu64,
                  sim_log_name(log), seq);
     finish_read(t, &read);
+}
+
+/* ---- Reads with the client library, which continues them at other members */
+
+static void *copy_of(const void *data, size_t size_bytes) {
+    void *copy = malloc(size_bytes + 1);
+    CHECK(copy);
+    return size_bytes ? memcpy(copy, data, size_bytes) : copy;
+}
+
+/* Errors are not checked, because the library may have made several calls. */
+static void read_with_library(struct sim_client *c, struct sim_log_read *read) {
+    const replog_read_options options = {
+        .from_seq = read->from, .follow = read->follow, .markers = read->markers};
+    replog_entry entries[MOST_ENTRIES], e;
+    replog_reader *reader;
+    replog_error err = {.text = ""};
+    replog_status status = REPLOG_OK;
+    CHECK(replog_reader_open(c->logs[read->log], &options, &reader, &err) == REPLOG_OK);
+    for (unsigned n = 0; n < MOST_ENTRIES && !status && sim_client_goes_on(c); n++) {
+        status = replog_reader_next(reader, NEXT_MS, &e, &err);
+        if (status == REPLOG_OK) {
+            e.key = copy_of(e.key, e.key_bytes);
+            e.value = copy_of(e.value, e.value_bytes);
+            entries[read->n++] = e;
+        } else if (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE) {
+            status = REPLOG_OK;
+            n += MOST_ENTRIES / 10;
+        }
+    }
+    read->entries = entries;
+    read->status = status == REPLOG_NOT_FOUND ? REPLOG_OK : REPLOG_CANCELLED;
+    if (read->n || !read->status) read->next_seq = replog_reader_position(reader).next_seq;
+    if (!c->process.dead) sim_oracle_log_read(c->sim, read);
+    read->entries = NULL;
+    replog_reader_close(reader);
+    for (size_t i = 0; i < read->n; i++) {
+        free((void *)entries[i].key);
+        free((void *)entries[i].value);
+    }
+}
+
+void sim_logs_reader(void *arg) {
+    struct sim_task *task = arg;
+    struct sim_client *c = task->client;
+    struct sim_tenant t = {.sim = c->sim, .rng = rng_next(&c->rng)};
+    while (sim_client_goes_on(c)) {
+        struct sim_log_read read = {.log = draw_log(&t), .floor = sim_oracle_log_end(c->sim)};
+        read.follow = !sim_tenant_one_in(&t, 3);
+        read.markers = sim_tenant_one_in(&t, 2);
+        read.from = draw_position(&t, read.log);
+        read_with_library(c, &read);
+        sim_thread_sleep(sim_tenant_pick(&t, 1000, NEXT_MS * 1000));
+    }
+    c->n_tasks--;
+    free(task);
 }
 
 /* ---- Keys */
@@ -147,7 +205,8 @@ static void get_key(struct sim_tenant *t) {
         return;
     get.found = status == REPLOG_OK;
     if (get.found)
-        CHECK(get_decode_reply(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes, &reply));
+        CHECK(
+            get_decode_reply(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes, &reply));
     get.seq = reply.seq;
     get.value = reply.value;
     sim_oracle_log_get(t->sim, log, &get);

@@ -51,7 +51,7 @@ void sim_names_draw_condition(struct sim *sim, struct sim_append *a, replog_cond
     a->has_condition = true;
     a->condition_key = (unsigned)rng_between(&names.rng, 0, sim_oracle_n_keys(sim) - 1);
     if (one_in(8)) a->condition_key = SIM_ANY_KEY;
-    a->condition_seq = one_in(4) ? 0 : sim_oracle_last_write(sim, a->condition_key);
+    a->condition_seq = one_in(4) ? 0 : sim_oracle_log_write(sim, a->log, a->condition_key);
     condition->seq = a->condition_seq;
     if (a->condition_key == SIM_ANY_KEY) return;
     struct slice key = sim_oracle_key(sim, a->condition_key);

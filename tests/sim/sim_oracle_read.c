@@ -42,7 +42,8 @@ static uint64_t absent_since(struct oracle *o, unsigned key, uint64_t floor) {
     return n < k->n ? k->writes[n].seq : floor;
 }
 
-const char *oracle_impossible(const struct oracle_key *k, bool found, uint64_t seq, uint64_t floor) {
+const char *oracle_impossible(const struct oracle_key *k, bool found, uint64_t seq,
+                              uint64_t floor) {
     size_t n = writes_upto(k, found ? seq : floor);
     if (!found) {
         if (n == 0 || k->writes[n - 1].deleted || next_delete(k, n) < k->n) return NULL;
@@ -69,7 +70,8 @@ static bool same_value(struct oracle *o, unsigned key, uint64_t seq, struct slic
 }
 
 static void check_get(struct oracle *o, const struct sim_get *g, uint64_t hash) {
-    const char *why = oracle_impossible(&o->keys[g->key], g->found, g->seq, g->stale ? 0 : g->floor);
+    const char *why =
+        oracle_impossible(&o->keys[g->key], g->found, g->seq, g->stale ? 0 : g->floor);
     if (!why && g->found && !same_value(o, g->key, g->seq, g->value, hash))
         why = "the value differs";
     if (why)
@@ -304,9 +306,10 @@ void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actua
     if (!p->has_condition || actual_seq == p->condition_seq)
         sim_fail(sim, "[condition] append %" PRIu32 " was rejected, but its condition holds",
                  append);
-    if (sim_has_lost(sim) || p->condition_key == SIM_ANY_KEY) return;
+    if (sim_has_lost(sim) || p->condition_key == SIM_ANY_KEY || p->log) return;
     if (actual_seq > o->end_seq || (actual_seq == 0 && any_rot(o))) return;
-    const char *why = oracle_impossible(&o->keys[p->condition_key], actual_seq != 0, actual_seq, a->after_seq);
+    const char *why =
+        oracle_impossible(&o->keys[p->condition_key], actual_seq != 0, actual_seq, a->after_seq);
     if (why && !sim_is_ahead(sim))
         sim_fail(sim,
                  "[condition] append %" PRIu32 " was rejected because key %u was last written at "

@@ -12,14 +12,15 @@ void sim_reuse_free(struct sim_reuse *reuse) {
     for (size_t i = 0; i < SIM_REUSE_SESSIONS; i++) buffer_free(&reuse->last[i].records);
 }
 
-/* Builds the records of the original, but with one byte of a value changed, or added. */
+/* Builds the records of the original for the default log. Unless the original is in a named log, one
+ * byte of a value is changed, or added. */
 static struct blob *forge(const struct block_header *h, const struct buffer *original,
                           struct core_append *append) {
     struct block_builder b;
     struct block_walk walk = {0};
     struct buffer value = {0};
     replog_record r;
-    bool is_changed = false;
+    bool is_changed = original->size_bytes && h->flags & BLOCK_LOG;
     block_begin(&b);
     while (original->size_bytes && block_next(original->data, h, &walk, &r)) {
         if (r.op == REPLOG_OP_COMMIT) break;
