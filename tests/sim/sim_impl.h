@@ -37,7 +37,7 @@ struct sim {
     struct sim_net *net;
     struct sim_watch *watch;
     struct sim_faults *faults;
-    struct sim_witness *witness; /* may be NULL */
+    struct sim_witness *witness;             /* may be NULL */
     const struct sim_logs_model *logs_model; /* likewise */
 
     bool wants_logs;   /* a client has asked for a named log */

@@ -1,5 +1,5 @@
-/* sim_logs.h: the client that uses named logs, through the service Logs. Each of its threads has one
- * task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c appends, and
+/* sim_logs.h: the client that uses named logs, through the service Logs. Each of its threads has
+ * one task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c appends, and
  * sim_logs_read.c reads. */
 #ifndef SIM_LOGS_H
 #define SIM_LOGS_H
@@ -8,7 +8,7 @@
 #include "sim_client.h"
 #include "sim_oracle_logs.h"
 
-/* The main thread of that client. `arg` is its struct sim_client. */
+/* Runs the main thread of that client. `arg` is its struct sim_client. */
 void sim_logs_main(void *arg);
 /* Reads named logs with the library of another client. `task` is a struct sim_task. */
 void sim_logs_reader(void *task);
@@ -39,7 +39,7 @@ void sim_tenant_begin(struct sim_tenant *t, const char *path);
 replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buffer *request,
                               unsigned log);
 
-/* The steps of the threads. */
+/* Runs one step of a thread, like the next two. */
 void sim_logs_append(struct sim_tenant *t);
 void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);

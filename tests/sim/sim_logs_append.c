@@ -103,7 +103,9 @@ uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_
                                                 .ack = REPLOG_ACK_QUORUM,
                                                 .log = log,
                                                 .single = true,
-                                                .n_records = 1, .value_min = value_bytes, .value_max = value_bytes});
+                                                .n_records = 1,
+                                                .value_min = value_bytes,
+                                                .value_max = value_bytes});
 }
 
 /* ---- With a session */

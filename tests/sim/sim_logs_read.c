@@ -85,8 +85,8 @@ static void read_named(struct sim_tenant *t) {
     read_log(t, &read, sim_tenant_one_in(t, 4));
 }
 
-/* With markers, clients of version 0.3 take a gap in the default log for a loss, unless the position
- * of the last reply has announced it. */
+/* With markers, clients of version 0.3 take a gap in the default log for a loss, unless the
+ * position of the last reply has announced it. */
 static void read_default(struct sim_tenant *t) {
     struct sim_log_read asked = {.markers = true, .follow = sim_tenant_one_in(t, 2)};
     asked.from = draw_position(t, 0);

@@ -284,7 +284,8 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            " TRIM, %" PRIu64 " CARRY; %.1f s, %.1f seeds a second\nfaults: ",
            t.runs, t.failed, t.virtual_us / 1000000, t.counters.events, t.counters.appends_acked,
            t.counters.appends_unknown, t.counters.reads, t.counters.gets, t.counters.truncations,
-           t.counters.leaders, t.counters.evicted, t.counters.named_appends, t.counters.trims, t.counters.carries, s, (double)(t.runs + t.failed) / s);
+           t.counters.leaders, t.counters.evicted, t.counters.named_appends, t.counters.trims,
+           t.counters.carries, s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("\n");
     return t.failed ? 1 : 0;

@@ -371,8 +371,7 @@ uint64_t sim_oracle_last_write(struct sim *sim, unsigned key) {
 }
 
 static void add_append(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
-                       const replog_record *first, struct oracle_log *log,
-                       struct oracle_block *b) {
+                       const replog_record *first, struct oracle_log *log, struct oracle_block *b) {
     b->append = oracle_append_number(o, first->value, first->value_bytes);
     if (b->append == ORACLE_NO_APPEND)
         sim_fail(o->sim, "[exactly-once] record %" PRIu64 " in the log was appended by nobody",

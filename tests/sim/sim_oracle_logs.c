@@ -7,8 +7,8 @@
 #include "record/log_record.h"
 #include "sim_oracle_impl.h"
 
-/* The WAL adds the header of a group to a block, padding, and a page that confirms its sync. Restarts
- * add some more pages. */
+/* The WAL adds the header of a group to a block, padding, and a page that confirms its sync.
+ * Restarts add some more pages. */
 enum { PADDING_BYTES = 88 + 2 * 4096, RESTARTS_BYTES = 4 * 4096 };
 
 const char *sim_log_name(unsigned log) {
@@ -364,7 +364,8 @@ static void note_carry(struct oracle *o, const replog_record *record) {
         const struct oracle_block *b = oracle_block_at(o, seq, &hint);
         seq = b->last_seq + 1;
         if (b->is_foreign) continue;
-        if (block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) || h.hash != b->chain)
+        if (block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) ||
+            h.hash != b->chain)
             sim_fail(o->sim, "[carry] the CARRY at %" PRIu64 " lacks seq %" PRIu64, record->seq,
                      b->first_seq);
         at += h.length;

@@ -48,7 +48,7 @@ struct sim_logs_model {
 };
 extern const struct sim_logs_model sim_oracle_logs_model;
 
-/* Hashes an entry of a store. A block counts with seq 0, and the hash in its header as the value. */
+/* Hashes an entry of a store. A block counts with seq 0, and with its hash as the value. */
 static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct slice value) {
     uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
                          hash64(value.data, value.size_bytes)};
@@ -67,8 +67,8 @@ void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t r
  * sim_oracle_append_answered. */
 void sim_oracle_append_declined(struct sim *sim, uint32_t append, uint32_t condition,
                                 uint64_t actual_seq);
-/* Checks an error of any call that may report a missing log, or one without keys. Returns true if it
- * is one of these. */
+/* Checks an error of any call that may report a missing log, or one without keys. Returns true if
+ * it is one of these. */
 bool sim_oracle_log_error(struct sim *sim, unsigned log, uint64_t floor, replog_status status,
                           const char *text);
 /* Checks a description from CreateLog, SetLog or ListLogs. NULL: the list does not have the log. */

@@ -64,7 +64,8 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
     const struct oracle_log *log = candidate(o->logs, name, floor);
     while (log && !log->no_kv) log = candidate(log->earlier, name, floor);
     if (lacks_kv && !log && !sim_is_ahead(sim))
-        sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name), text);
+        sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name),
+                 text);
     return is_absent || lacks_kv;
 }
 

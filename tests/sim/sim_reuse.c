@@ -12,8 +12,8 @@ void sim_reuse_free(struct sim_reuse *reuse) {
     for (size_t i = 0; i < SIM_REUSE_SESSIONS; i++) buffer_free(&reuse->last[i].records);
 }
 
-/* Builds the records of the original for the default log. Unless the original is in a named log, one
- * byte of a value is changed, or added. */
+/* Builds the records of the original for the default log. Unless the original is in a named log,
+ * one byte of a value is changed, or added. */
 static struct blob *forge(const struct block_header *h, const struct buffer *original,
                           struct core_append *append) {
     struct block_builder b;

@@ -618,7 +618,8 @@ void sim_watch_event(struct sim_member *m, const struct core_event *ev) {
         break;
     case CORE_EV_HEAD_TRIMMED:
         watch_check_base(m);
-        check_stores(m, seq_of(ev), sim->logs_model ? sim->logs_model->needed_seq(sim, seq_of(ev)) : seq_of(ev));
+        check_stores(m, seq_of(ev),
+                     sim->logs_model ? sim->logs_model->needed_seq(sim, seq_of(ev)) : seq_of(ev));
         sim_oracle_trimmed(sim, m->id, ev->head_trimmed.base.seq);
         r->base_seq = ev->head_trimmed.base.seq;
         break;
