@@ -182,9 +182,9 @@ def neighbour(o: argparse.Namespace) -> Iterator[Row]:
         beside, full = read_ms(c), c.disk_bytes()
         yield (f"reading 1,000 records beside a log of {5 * o.scale:g} GiB", "under 200 %",
                ratio(beside, alone, " ms", 1), beside < 2 * alone)
-        began = time.monotonic()
+        size, began = c.run("log", "list", "big")[0]["bytes"], time.monotonic()
         c.run("log", "delete", "big")
-        while full - c.disk_bytes() < 0.95 * 5 * GIB * o.scale and time.monotonic() - began < 120:
+        while full - c.disk_bytes() < 0.95 * size and time.monotonic() - began < 120:
             time.sleep(0.5)
         seconds = time.monotonic() - began
         yield ("deleting that log on the idle member: until 95 % of its size is free", "60 s",
