@@ -34,6 +34,8 @@ static void ended_locked(replog_client *c, struct client_position *p, uint64_t n
         p->status = is_missing ? REPLOG_FAILED_PRECONDITION : call->status;
         snprintf(p->text, sizeof p->text, "cannot commit the position of consumer %.60s: %.90s",
                  p->name, call->text);
+        if (client_is_no_log(call->status, call->text))
+            snprintf(p->text, sizeof p->text, "%.180s", call->text);
     }
     client_call_release_locked(call);
 }

@@ -14,6 +14,7 @@ struct replog_reader {
     replog_read_options options;
     struct buffer key_prefix;
     struct position_origin origin; /* the cluster, and the state of the consumer */
+    uint64_t log_id;               /* of the named log that the first reply came from; 0: none */
     uint64_t n_left;               /* of the option `count` */
     uint64_t truncated_before_us, n_seeks;
     bool is_in_batch; /* the last record that was returned does not end its batch */
@@ -33,6 +34,7 @@ static void put_request(void *user, struct buffer *message) {
                                    .markers = r->options.markers,
                                    .local = r->receiver.only >= 0,
                                    .cluster_id = r->origin.cluster_id,
+                                   .log_id = r->log_id,
                                    .key_prefix = {r->key_prefix.data, r->key_prefix.size_bytes}};
     const char *consumer = r->position.name;
     /* The first reply has a position, with which later calls begin. */
@@ -65,6 +67,7 @@ static const char *check_first(void *user, const struct receiver_chunk *first) {
     struct read_record record;
     while (read_decode_record(&reply, &record)) continue;
     if (reply.cluster_id) r->origin.cluster_id = reply.cluster_id;
+    if (reply.log_id) r->log_id = reply.log_id;
     if (reply.consumer_as_of_seq) r->origin.as_of_seq = reply.consumer_as_of_seq;
     if (reply.truncated_before_us) r->truncated_before_us = reply.truncated_before_us;
     return reply.cluster_id ? NULL : newer_option(r);

@@ -467,12 +467,12 @@ replog_status replog_delete_consumer(replog_client *client, const char *name, ui
  * replog_reader_next and replog_scan_next. Such an append fails alone, and later ones go on. */
 
 /* Returns in *handle a client for one log; replog_client_close frees it. Does not ask the cluster
- * whether the log exists. All functions accept a handle. Appends, gets, scans, readers, consumers
- * and replog_truncate then use its log. The others, such as replog_flush, act on the whole client.
+ * whether the log exists. All functions accept a handle. Appends, gets, scans, readers, consumers,
+ * replog_committed and replog_truncate then use its log. The others, such as replog_flush, act on the whole client.
  *
  * Handles are small. They share the connections, thread, window and session of the client, and the
  * appends of one thread keep their order across logs. A handle may be closed in a callback, and
- * before its appends, readers and scans have ended. After the client was closed, calls with its
+ * before its appends, readers and scans have ended. After the client was closed, requests with its
  * handles fail with CANCELLED. `client` may itself be a handle. */
 replog_status replog_client_log(replog_client *client, const char *name, replog_client **handle,
                                 replog_error *err);

@@ -20,10 +20,10 @@ void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms) 
 
 void detour_note_reply_locked(struct passage *p, struct slice reply) {
     struct detour *d = &p->detour;
-    bool has_records;
-    uint64_t next_seq = read_decode_position(reply, &has_records);
-    if (has_records) d->seeks_time = false;
-    if (next_seq && !d->seeks_time) d->next_seq = next_seq;
+    struct read_summary got = read_decode_summary(reply);
+    if (got.has_records) d->seeks_time = false;
+    if (got.next_seq && !d->seeks_time) d->next_seq = got.next_seq;
+    if (got.log_id) atomic_store(&d->log_id, got.log_id);
     p->give_up_ms = 0; /* the wait for a leader begins again at the next break */
 }
 
@@ -38,13 +38,17 @@ bool detour_is_complete(const struct passage *p) {
 
 struct slice detour_request(const struct passage *p, struct buffer *room) {
     struct read_request ask;
-    if (!p->detour.next_seq ||
+    uint64_t log_id = atomic_load(&p->detour.log_id);
+    if (!(p->detour.next_seq || log_id) ||
         read_decode_request(p->message, p->size_bytes, &ask, NULL) != REPLOG_OK)
         return (struct slice){p->message, p->size_bytes};
-    ask.from_seq = p->detour.next_seq;
-    ask.since_us = 0;
-    ask.from_end = false;
-    ask.consumer = (struct slice){0};
+    if (log_id) ask.log_id = log_id;
+    if (p->detour.next_seq) {
+        ask.from_seq = p->detour.next_seq;
+        ask.since_us = 0;
+        ask.from_end = false;
+        ask.consumer = (struct slice){0};
+    }
     read_encode_request(room, &ask);
     return (struct slice){room->data, room->size_bytes};
 }

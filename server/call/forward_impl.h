@@ -55,11 +55,12 @@ struct relay {
 
 /* The state of a forwarded Read. */
 struct detour {
-    bool follows;       /* it can be continued anywhere, from next_seq on */
-    bool seeks_time;    /* no record at or after since_us has been sent yet */
-    uint64_t next_seq;  /* 0: the start that the client has requested */
-    uint64_t to_seq;    /* 0: no end */
-    uint64_t return_ms; /* from then on, this member takes the call back if it can serve it */
+    bool follows;            /* it can be continued anywhere, from next_seq on */
+    bool seeks_time;         /* no record at or after since_us has been sent yet */
+    uint64_t next_seq;       /* 0: the start that the client has requested */
+    uint64_t to_seq;         /* 0: no end */
+    uint64_t return_ms;      /* from then on, this member takes the call back if it can serve it */
+    _Atomic uint64_t log_id; /* of the named log that was found; 0: none */
 };
 
 /* The way of one call. */
@@ -90,8 +91,8 @@ struct passage {
     struct detour detour;
     struct access_ticket ticket; /* only with METHOD_OF_LOGS or METHOD_OF_SESSIONS */
     char text[400];              /* of the last refusal */
-    char log[REPLOG_MAX_NAME_BYTES +
-             1]; /* of the request, unless that is an append; never changes */
+    /* Of the first request; never changes. An append has it only if it is forwarded. */
+    char log[REPLOG_MAX_NAME_BYTES + 1];
     size_t size_bytes;
     uint8_t message[]; /* the first request */
 };

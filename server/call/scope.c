@@ -31,6 +31,10 @@ replog_status scope_check(const struct rpc_call *call, struct slice request, str
     return status == REPLOG_OK ? scope_permit(call, *log, err) : status;
 }
 
+void scope_bind(struct rpc_call *call, uint64_t log_id) {
+    atomic_store(&passage_of(call)->detour.log_id, log_id);
+}
+
 bool scope_is_named(const struct rpc_call *call) {
     return passage_of(call)->entry->named_type != NULL;
 }

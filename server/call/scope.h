@@ -22,6 +22,8 @@ replog_status scope_permit(const struct rpc_call *call, struct slice log, replog
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,
                           replog_error *err);
 
+/* Keeps a Read with the log that has this id, if the leader continues it. */
+void scope_bind(struct rpc_call *call, uint64_t log_id);
 /* Returns true if the call is one of the service Logs. */
 bool scope_is_named(const struct rpc_call *call);
 /* Returns the owner of the sessions that a call may use, after the check of its first request. */

@@ -16,6 +16,7 @@ bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer 
     struct server *s = o->s;
     uint64_t cluster_id = 0;
     if (!o->has_told_cluster) cluster_id = wal_identity(replica_log(s->replica)).cluster_id;
+    if (!o->has_told_cluster) read_encode_start(own, 0, 0, o->ask.log_id);
     o->has_told_cluster = true;
     uint64_t commit_seq = replica_readable_seq(s->replica);
     read_encode_position(own, commit_seq > o->known_seq ? commit_seq : o->known_seq, o->next_seq,

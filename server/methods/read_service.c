@@ -10,6 +10,7 @@
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/needs.h"
+#include "server/call/scope.h"
 #include "server/methods/live_reads.h"
 #include "server/methods/log_watchers.h"
 #include "server/methods/read_source.h"
@@ -291,7 +292,8 @@ static enum run_result below_log(struct read *r, const char *what) {
 static bool find_place(struct read *r, uint64_t *index) {
     struct read_outlet *o = &r->live.out;
     replog_error err;
-    replog_status status = read_source_begin(&r->source, &err);
+    replog_status status = read_source_begin(&r->source, o->ask.log_id, &err);
+    o->ask.log_id = r->source.log.id;
     if (!r->needs_index)
         *index = r->source.log.id ? r->source.stored_seq : replica_readable_seq(r->s->replica);
     if (status == REPLOG_OK) status = find_begin(r, *index, &err);
@@ -300,6 +302,7 @@ static bool find_place(struct read *r, uint64_t *index) {
         return false;
     }
     if (!r->source.log.id) return true;
+    scope_bind(o->call, r->source.log.id);
     log_watchers_add(&r->s->reads->watchers, &r->watcher, r->source.log.id);
     if (o->ask.follow) replica_follow_logs(r->s->replica, 1);
     return true;
@@ -312,7 +315,7 @@ static bool start(struct read *r) {
     r->started = true;
     if (!find_place(r, &index) || !check_consumer(r)) return false;
     o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
-    if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0);
+    if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0, 0);
     o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
     if (read_source_lacks(&r->source, o->next_seq)) {
         (void)below_log(r, "from_seq");
@@ -363,7 +366,7 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
     struct read_outlet *o = &r->live.out;
     const struct block_header *h = &b->header;
     if (r->may_lack_time && h->timestamp_us >= o->ask.since_us)
-        read_encode_start(&r->chunk, 0, h->timestamp_us);
+        read_encode_start(&r->chunk, 0, h->timestamp_us, 0);
     r->may_lack_time = false;
     if (h->timestamp_us < o->ask.since_us) {
         o->next_seq = b->last_seq + 1;
@@ -465,9 +468,11 @@ static enum run_result caught_up(struct read *r) {
 
 /* Returns the last seq that the stream reads by itself now. */
 static uint64_t own_last_seq(struct read *r) {
-    if (r->source.log.id) { /* with to_seq, the blocks of other logs may end the stream */
-        if (atomic_exchange(&r->watcher.has_news, false) || r->live.out.to_seq != UINT64_MAX)
-            r->is_at_end = false;
+    if (r->source.log.id) {
+        bool has_news = atomic_exchange(&r->watcher.has_news, false);
+        if (has_news) read_source_pause(&r->source); /* an open snapshot may lack the news */
+        /* With to_seq, the blocks of other logs may end the stream. */
+        if (has_news || r->live.out.to_seq != UINT64_MAX) r->is_at_end = false;
         return r->is_at_end ? 0 : UINT64_MAX;
     }
     uint64_t readable = replica_readable_seq(r->s->replica);

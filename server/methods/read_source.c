@@ -40,8 +40,9 @@ static replog_status look(struct read_source *s, struct store **store, replog_er
     return checked(s, status, err);
 }
 
-replog_status read_source_begin(struct read_source *s, replog_error *err) {
+replog_status read_source_begin(struct read_source *s, uint64_t id, replog_error *err) {
     struct store *store;
+    if (read_source_is_named(s)) s->log.id = id;
     return look(s, &store, err);
 }
 

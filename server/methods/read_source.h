@@ -27,8 +27,8 @@ static inline bool read_source_lacks(const struct read_source *s, uint64_t seq) 
 }
 
 /* Finds the log, and sets its bounds. The source stays with this log, even if another one gets its
- * name. NOT_FOUND: there is none. */
-replog_status read_source_begin(struct read_source *s, replog_error *err);
+ * name. NOT_FOUND: there is none, or a named one lacks the id. id 0: any. */
+replog_status read_source_begin(struct read_source *s, uint64_t id, replog_error *err);
 /* Finds a seq before which all blocks are older than since_us. It is bounds.first_seq if the first
  * block may be new enough. */
 replog_status read_source_find_time(struct read_source *s, uint64_t since_us, uint64_t *seq,

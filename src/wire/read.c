@@ -25,6 +25,7 @@ void read_encode_request(struct buffer *out, const struct read_request *request)
         pb_put_bytes(out, PB_READ_REQUEST_KEY_PREFIX, request->key_prefix.data,
                      request->key_prefix.size_bytes);
     pb_put_varint(out, PB_READ_REQUEST_FROM_END, request->from_end);
+    pb_put_varint(out, PB_READ_REQUEST_LOG_ID, request->log_id);
     pb_put_varint(out, PB_READ_REQUEST_CLUSTER_ID, request->cluster_id);
     request_encode_log(out, request->log);
 }
@@ -45,6 +46,8 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
         return pb_get_u64(f, &request->since_us);
     case PB_READ_REQUEST_FROM_END:
         return pb_get_bool(f, &request->from_end);
+    case PB_READ_REQUEST_LOG_ID:
+        return pb_get_u64(f, &request->log_id);
     case PB_READ_REQUEST_CLUSTER_ID:
         return pb_get_u64(f, &request->cluster_id);
     case PB_READ_REQUEST_CONSUMER:
@@ -216,9 +219,10 @@ void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next
 }
 
 void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
-                       uint64_t truncated_before_us) {
+                       uint64_t truncated_before_us, uint64_t log_id) {
     pb_put_varint(out, PB_READ_REPLY_CONSUMER_AS_OF_SEQ, consumer_as_of_seq);
     pb_put_fixed64(out, PB_READ_REPLY_TRUNCATED_BEFORE_US, truncated_before_us);
+    pb_put_varint(out, PB_READ_REPLY_LOG_ID, log_id);
 }
 
 /* ---- ReadReply: decoding */
@@ -298,6 +302,8 @@ bool read_decode_record(struct read_reply *reply, struct read_record *record) {
             ok = pb_get_u64(&f, &reply->consumer_as_of_seq);
         } else if (f.number == PB_READ_REPLY_TRUNCATED_BEFORE_US) {
             ok = pb_get_fixed64(&f, &reply->truncated_before_us);
+        } else if (f.number == PB_READ_REPLY_LOG_ID) {
+            ok = pb_get_u64(&f, &reply->log_id);
         }
     }
     if (!ok) reply->at.failed = true;
@@ -338,14 +344,14 @@ bool read_decode_member(struct read_record *record, struct read_member *member) 
     return false;
 }
 
-uint64_t read_decode_position(struct slice reply, bool *has_records) {
+struct read_summary read_decode_summary(struct slice reply) {
     struct pb_reader r = pb_read(reply.data, reply.size_bytes);
     struct pb_field f;
-    uint64_t next_seq = 0;
-    *has_records = false;
+    struct read_summary summary = {0};
     while (pb_next(&r, &f)) {
-        if (f.number == PB_READ_REPLY_RECORDS) *has_records = true;
-        if (f.number == PB_READ_REPLY_NEXT_SEQ) (void)pb_get_u64(&f, &next_seq);
+        if (f.number == PB_READ_REPLY_RECORDS) summary.has_records = true;
+        if (f.number == PB_READ_REPLY_NEXT_SEQ) (void)pb_get_u64(&f, &summary.next_seq);
+        if (f.number == PB_READ_REPLY_LOG_ID) (void)pb_get_u64(&f, &summary.log_id);
     }
-    return next_seq;
+    return summary;
 }

@@ -15,6 +15,7 @@ struct read_request {
     uint64_t since_us; /* 0: no limit */
     bool from_end;
     uint64_t cluster_id;     /* of the cluster from which from_seq comes; 0: no check */
+    uint64_t log_id;         /* the id that the named log must have; 0: no check */
     struct slice key_prefix; /* points into the request */
     struct slice consumer;   /* its name; empty: none. Points into the request */
     struct slice log;        /* likewise; empty: the default log. The decoder does not check it */
@@ -47,16 +48,20 @@ void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next
 
 /* Adds the facts about the start of a read to a message. Omits those that are 0. */
 void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
-                       uint64_t truncated_before_us);
+                       uint64_t truncated_before_us, uint64_t log_id);
 
-/* Returns next_seq of a ReadReply, or 0, without decoding its records. */
-uint64_t read_decode_position(struct slice reply, bool *has_records);
+struct read_summary {
+    uint64_t next_seq, log_id; /* 0: absent */
+    bool has_records;
+};
+/* Summarises a ReadReply without decoding its records. */
+struct read_summary read_decode_summary(struct slice reply);
 
 /* A ReadReply that is being decoded in place; begin with {.at = pb_read(bytes, size_bytes)}. */
 struct read_reply {
     struct pb_reader at;                       /* `failed` is set if the message is malformed */
     uint64_t commit_seq, next_seq, cluster_id; /* 0 until all records have been decoded */
-    uint64_t consumer_as_of_seq, truncated_before_us; /* likewise */
+    uint64_t consumer_as_of_seq, truncated_before_us, log_id; /* likewise */
 };
 struct read_record {
     replog_entry entry;       /* points into the message; `members` is NULL */

@@ -113,7 +113,6 @@ static void read_default(struct sim_tenant *t) {
 void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     struct sim_log_read read = {.log = log, .follow = true, .from = sim_oracle_log_end(t->sim) + 1};
     struct sim_tenant writer = *t;
-    bool has_records;
     sim_call_begin(&t->caller, sim_tenant_pick(t, 1, sim_n_nodes(t->sim)), SIM_LOGS("Read"),
                    FOLLOW_MS);
     send_read(t, &read, false);
@@ -125,7 +124,7 @@ void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     const struct blob *last =
         t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;
     if (last && !t->caller.is_over && sim_n_destroyed(t->sim) == 0 &&
-        read_decode_position((struct slice){last->data, last->size_bytes}, &has_records) <= seq)
+        read_decode_summary((struct slice){last->data, last->size_bytes}).next_seq <= seq)
         sim_fail(t->sim,
                  "[progress] the faults have ended, but a reader of log '%s' does not get seq "
                  "%" PRIu64,

@@ -1,7 +1,6 @@
-import { findLog } from "./catalog.js";
 import type { Cluster } from "./cluster.js";
 import { Committer } from "./committer.js";
-import { itemLimit, noLog, ReplogError, validate } from "./errors.js";
+import { itemLimit, ReplogError, validate } from "./errors.js";
 import { filtersOf } from "./features.js";
 import { receive } from "./receiver.js";
 import type { Bytes, LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
@@ -33,7 +32,7 @@ export class Reader implements AsyncIterable<LogRecord> {
   readonly #closing = new AbortController();
   readonly #onPlacing: (placing: Promise<void>) => void;
   #placing?: Promise<void>; // the request for the end of the log, until its result is reported
-  #knownSeq = 0n; // from a reply: above the id of its log, and below that of a successor
+  #logId = 0n; // of the named log that the first reply came from
   #returnedSeq = 0n;
   #processedSeq = 1n; // the application has processed all records before it
   #left: number; // of the option `count`
@@ -183,20 +182,15 @@ export class Reader implements AsyncIterable<LogRecord> {
   async *#replies(): AsyncGenerator<Replies["Read"]> {
     const { follow, toSeq, keyPrefix, sinceUs = 0n } = this.#options;
     const position = this.#position;
-    let mayBeOtherLog = false; // a member only notices that if the request has a seq
-    const request = () => {
-      mayBeOtherLog = this.#begins && !!this.#knownSeq;
-      return {
-        ...(this.#begins ? this.#options : { fromSeq: position.nextSeq, follow, toSeq, keyPrefix }),
-        clusterId: position.clusterId,
-        log: this.#log,
-      };
-    };
+    const request = () => ({
+      ...(this.#begins ? this.#options : { fromSeq: position.nextSeq, follow, toSeq, keyPrefix }),
+      clusterId: position.clusterId,
+      log: this.#log,
+      logId: this.#logId,
+    });
     const options = { follow, signal: this.#closing.signal, ignored: this.#ignored.bind(this) };
     for await (const reply of receive(this.#cluster, "Read", request, options)) {
-      if (this.#log && mayBeOtherLog) await this.#checkSameLog(this.#log);
-      mayBeOtherLog = false;
-      this.#knownSeq ||= reply.nextSeq;
+      this.#logId ||= reply.logId;
       this.#committer?.check();
       position.clusterId ||= reply.clusterId;
       if (this.#committer && reply.consumerAsOfSeq) this.#committer.asOfSeq = reply.consumerAsOfSeq;
@@ -204,12 +198,6 @@ export class Reader implements AsyncIterable<LogRecord> {
       if (Date.now() - CLOCKS_DIFFER_MS > sinceUs / 1000n) this.#seeksTime = false;
       yield reply;
     }
-  }
-
-  /** Throws if the log of the earlier replies was deleted. */
-  async #checkSameLog(name: string): Promise<void> {
-    const log = await findLog(this.#cluster, name);
-    if (!log || log.id >= this.#knownSeq) throw noLog(name, "it was deleted during this read");
   }
 
   #warn(beginUs: bigint): void {

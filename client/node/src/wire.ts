@@ -13,7 +13,9 @@ export interface Replies {
   AppendStream: AppendResult & {
     sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
   };
-  Read: Position & { records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint };
+  Read: Position & {
+    records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
+  };
   Get: Pair;
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
   CreateConsumer: { consumer: ListedConsumer };

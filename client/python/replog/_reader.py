@@ -53,6 +53,7 @@ class BaseReader:
         self._is_moved, self._seeks = False, 0  # a seek has moved the consumer
         self._seeks_time = bool(request.since_us)  # it may lie ahead, so each call needs it
         self._truncated_before_us, self._has_warned = 0, False
+        self._log_id = 0  # of the named log that the first reply came from
         self._open_failure: ReplogError | None = None
 
     @property
@@ -162,8 +163,8 @@ class BaseReader:
                               key_prefix=request.key_prefix, log=request.log)
 
     def _next_request(self) -> bytes:
-        cluster = pb.ReadRequest(cluster_id=self._progress.received.cluster_id)
-        return bytes(self._remainder().SerializeToString() + cluster.SerializeToString())
+        ids = pb.ReadRequest(cluster_id=self._progress.received.cluster_id, log_id=self._log_id)
+        return bytes(self._remainder().SerializeToString() + ids.SerializeToString())
 
     def _ignored(self, first_reply: bytes | None) -> str:
         request = self._remainder()
@@ -206,6 +207,7 @@ class BaseReader:
         position = old.position if records else received
         if self._request.from_end and not position.next_seq and records:
             position = Position(received.cluster_id, records[0].seq)
+        self._log_id = reply.log_id or self._log_id
         self._truncated_before_us = reply.truncated_before_us or self._truncated_before_us
         self._progress = _Progress(position, old.returned_seq, records, 0, received, old.n_left,
                                    reply.consumer_as_of_seq or old.consumer_as_of_seq)

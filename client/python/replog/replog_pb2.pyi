@@ -490,23 +490,25 @@ class OpenSessionRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class ReadReply(_message.Message):
-    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "next_seq", "records", "truncated_before_us"]
+    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "log_id", "next_seq", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOG_ID_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_BEFORE_US_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     commit_seq: int
     consumer_as_of_seq: int
+    log_id: int
     next_seq: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
     truncated_before_us: int
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "log", "markers", "since_us", "to_seq"]
+    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_FIELD_NUMBER: _ClassVar[int]
@@ -515,6 +517,7 @@ class ReadRequest(_message.Message):
     KEY_PREFIX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    LOG_ID_FIELD_NUMBER: _ClassVar[int]
     MARKERS_FIELD_NUMBER: _ClassVar[int]
     SINCE_US_FIELD_NUMBER: _ClassVar[int]
     TO_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -526,10 +529,11 @@ class ReadRequest(_message.Message):
     key_prefix: bytes
     local: bool
     log: str
+    log_id: int
     markers: bool
     since_us: int
     to_seq: int
-    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., log_id: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Record(_message.Message):
     __slots__ = ["actual_seq", "consumer", "drop_upto", "ends_batch", "key", "members", "op", "safe_seq", "seq", "session", "session_name", "term", "time_us", "value"]
