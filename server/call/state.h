@@ -58,6 +58,7 @@ struct server {
     bool has_old_retention;                   /* see retention.h */
     atomic_bool is_started;   /* until then, the HTTP thread must not use the other fields */
     atomic_uint status_calls; /* number of open Status calls */
+    atomic_size_t item_bytes; /* of the lists that wait for a read worker */
     struct server_stats stats;
 };
 

@@ -6,7 +6,10 @@
 #include "server/call/needs.h"
 #include "wire/request.h"
 
+enum { MAX_ITEM_BYTES = 64 << 20 }; /* of all calls that wait for a worker */
+
 static void unary_free(struct unary *u) {
+    if (u->counted_bytes) atomic_fetch_sub(&u->s->item_bytes, u->counted_bytes);
     rpc_call_unref(u->call);
     buffer_free(&u->items);
     free(u);
@@ -39,9 +42,16 @@ struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_
 
 void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
     u->task.run = run;
-    if (read_workers_offer(replica_read_workers(u->s->replica, READ_KEYS), &u->task)) return;
-    unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
-                 "too many reads are waiting on this member; try again later");
+    u->counted_bytes = u->items.size_bytes;
+    bool fits =
+        !u->counted_bytes || atomic_fetch_add(&u->s->item_bytes, u->counted_bytes) < MAX_ITEM_BYTES;
+    struct read_workers *workers =
+        replica_read_workers(u->s->replica, u->counted_bytes ? READ_BULK : READ_KEYS);
+    if (u->items.failed)
+        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    else if (!fits || !read_workers_offer(workers, &u->task))
+        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
+                     "too many reads are waiting on this member; try again later");
 }
 
 void unary_ask(struct unary *u, const struct core_event *question) {

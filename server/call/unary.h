@@ -9,10 +9,10 @@ struct unary {
     struct task task;
     struct server *s;
     struct rpc_call *call;
-    struct slice
-        key; /* a copy of the key or the name in the request, which is part of this object */
+    struct slice key;                    /* a copy of the request's key or name, in this object */
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* see unary_take_log; empty: the default log */
     struct buffer items;      /* what a handler passes to its worker; freed with the object */
+    size_t counted_bytes;     /* of `items`, in the server's item_bytes */
     struct log_record change; /* for requests that change a named log */
     struct consumer_record consumer; /* for requests that change a consumer */
 };
@@ -26,7 +26,8 @@ struct unary *unary_new(struct rpc_call *call, struct slice key,
 struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes);
 /* Sends a request to the replica. If that fails, ends the call and frees `u`. */
 void unary_ask(struct unary *u, const struct core_event *question);
-/* Runs a function on a worker that reads keys. If too many wait, ends the call and frees `u`. */
+/* Runs a function on a read worker. Calls with `items` may take long, and do not delay gets. If too
+ * many wait, or `items` has failed, ends the call and frees `u`. */
 void unary_read_store(struct unary *u, void (*run)(struct task *task));
 static inline struct unary *unary_of_task(struct task *task) {
     return (struct unary *)(void *)((char *)task - offsetof(struct unary, task));

@@ -124,10 +124,7 @@ static void list_named(struct unary *u, const struct log_table *logs) {
     buffer_append(&u->items, &log->state, sizeof log->state);
     for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
         buffer_append(&u->items, consumer, sizeof *consumer);
-    if (u->items.failed)
-        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-    else
-        unary_read_store(u, count_lags);
+    unary_read_store(u, count_lags);
 }
 
 static void consumers_listed(struct replica_request *request, const struct replica_reply *reply) {

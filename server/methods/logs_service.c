@@ -141,10 +141,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
         buffer_append(&u->items, &one, sizeof one);
         n++;
     }
-    if (u->items.failed)
-        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-    else
-        unary_read_store(u, count_lags);
+    unary_read_store(u, count_lags);
 }
 
 static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
