@@ -1,6 +1,7 @@
 """Describes how each client library uses and manages named logs."""
 
 import signal
+import time
 from collections.abc import Callable
 
 from client_driver import Driver, for_each_language
@@ -164,6 +165,8 @@ def a_missing_log_or_right_fails_only_its_own_calls(t: Test, connect: Connect) -
         proxy.plan({"method": "AppendStream", "grpc": 7, "outcome": "not-applied"})
         check_appends(connect(proxy.address, fixed=1, session=session),
                       ("foreign", "red", DEFAULT), "PERMISSION_DENIED")
+    proxy.plan({"method": "DeleteLog", "grpc": 7, "outcome": "not-applied"})
+    check_fails(clients[0], ("PERMISSION_DENIED",), "", "delete-log", "foreign")
     for log, wanted in appended.items():
         equal(records(other, log, prefix=b"n"), wanted, f"records of {log}")
     equal(list(listed(other)), ["red"], "the logs")
@@ -206,6 +209,27 @@ def a_reader_ends_with_its_log(t: Test, connect: Connect) -> None:
     equal(records(client, "red", consumer="mailer"), [(seq, b"k")], "the consumer of the new log")
     client.call("open", **{"from": saved_seq})
     check_fails(client, ("OUT_OF_RANGE",), "", "next", 1)
+
+
+@for_each_language
+def a_reader_ends_with_its_log_before_its_first_record(t: Test, connect: Connect) -> None:
+    """Such a reader asks for its time again, and not for a seq that would give the new log away."""
+    c = t.cluster(1)
+    client, reader = connect(c.endpoints), connect(c.endpoints, timeout_ms=1000)
+    create(client, "red")
+    reader.call("use", "red")
+    reader.call("open", follow=1, since=time.time_ns() // 1000)
+    check(reader.status("next", 1) != "OK", "there is no record yet")
+    reader.process.send_signal(signal.SIGSTOP)
+    try:
+        c[1].kill()
+        c.start().ready()
+        client.call("delete-log", "red")
+        create(client, "red")
+        append(client, "red", b"k")
+    finally:
+        reader.process.send_signal(signal.SIGCONT)
+    check_fails(reader, MISSING, NO_LOG, "next", 1)
 
 
 @for_each_language

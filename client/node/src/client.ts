@@ -89,12 +89,14 @@ export class Client extends Log {
     validateName("log name", name);
     const { force } = checked("deleteLog", options), { cluster } = this.#shared;
     const log = await findLog(cluster, name);
-    if (!log) throw noLog(name, "logs() returns the existing ones");
+    // No log has this id. The cluster then reports whether the log or the right to it is missing.
+    const id = log?.id ?? 2n ** 64n - 1n;
     try {
       // With the id, a retry cannot delete a new log of this name.
-      await cluster.unary("DeleteLog", { log: name, id: log.id, force });
+      await cluster.unary("DeleteLog", { log: name, id, force });
     } catch (caught) {
       const error = expected(caught);
+      if (isNoLog(error) && !log) throw noLog(name, "logs() returns the existing ones");
       if (!isNoLog(error) || error.outcome !== "unknown") throw error;
     }
   }

@@ -25,6 +25,9 @@ from ._window import Append, Window
 AnyReader = TypeVar("AnyReader", bound=BaseReader)
 AnyScan = TypeVar("AnyScan", bound=BaseScan)
 
+# No log has this id. The cluster then reports whether the log or the right to it is missing.
+NO_ID = (1 << 64) - 1
+
 
 class _Lane(NamedTuple):
     """Appends that keep their order."""
@@ -171,13 +174,14 @@ class Core:
         query = pb.ListLogsRequest(prefix=checked_name(name), limit=1)
         timeout_s = self._limit_s(timeout)
         found = (await self._members.call("ListLogs", query, pb.ListLogsReply, timeout_s)).logs
-        if not found or found[0].name != name:
-            raise no_log_error(name)
-        request = pb.DeleteLogRequest(log=name, id=found[0].id, force=force)
+        log_id = found[0].id if found and found[0].name == name else NO_ID
+        request = pb.DeleteLogRequest(log=name, id=log_id, force=force)
         try:
             await self._members.call("DeleteLog", request, pb.DeleteLogReply, timeout_s,
                                      writes=True)
         except ReplogError as error:
+            if is_no_log(error) and log_id == NO_ID:
+                raise no_log_error(name) from None
             if not (is_no_log(error) and error.outcome == "unknown"):
                 raise
 
