@@ -110,33 +110,44 @@ static void replace_store(struct replica *r, const char *text) {
     fail(r, text);
 }
 
-/* Returns true if a damaged store that is open may be replaced now. With named logs it has records
- * that the WAL lacks, so another member must have a complete store. Otherwise each member with one
- * bad sector would set its store aside when it has to fill the others. */
-static bool may_replace_store(struct replica *r, uint64_t known_ms) {
-    struct replica_view v;
-    uint64_t base_seq = wal_base(r->wal).seq;
-    if (base_seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
-    replica_view(r, &v);
-    if (v.is_seeding) return true;
-    if (v.role == RAFT_LEADER && known_ms < LEADER_KEEPS_STORE_MS) return false;
-    uint64_t own = wal_identity(r->wal).incarnation;
-    for (unsigned i = 0; i < v.n_peers; i++) {
-        const struct replica_member *p = &v.peers[i];
-        bool can_lead = config_votes(&v.config.members[i]);
+static bool sees_complete_store(struct replica *r, const struct replica_view *v) {
+    uint64_t own = wal_identity(r->wal).incarnation, base_seq = wal_base(r->wal).seq;
+    for (unsigned i = 0; i < v->n_peers; i++) {
+        const struct replica_member *p = &v->peers[i];
+        bool can_lead = config_votes(&v->config.members[i]);
         if (p->incarnation != own && can_lead && p->online && p->applied_seq >= base_seq)
             return true;
     }
     return false;
 }
 
+/* Returns true if a damaged store that is open may be replaced now. With named logs it has records
+ * that the WAL lacks, so another member must have a complete store. Otherwise each member with one
+ * bad sector would set its store aside when it has to fill the others.
+ *
+ * That store may be damaged, too. So only followers of a leader go at once. The leader waits until
+ * such followers have gone. */
+static bool may_replace_store(struct replica *r) {
+    struct replica_view v;
+    if (wal_base(r->wal).seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
+    replica_view(r, &v);
+    if (v.is_seeding) return true;
+    bool has_source = v.leader && sees_complete_store(r, &v);
+    uint64_t since_ms = 0, now_ms = clock_mono_ms() | 1;
+    if (!has_source || v.role != RAFT_LEADER) {
+        atomic_store(&r->store_source_ms, 0);
+        return has_source;
+    }
+    return !atomic_compare_exchange_strong(&r->store_source_ms, &since_ms, now_ms) &&
+           now_ms >= since_ms + LEADER_KEEPS_STORE_MS;
+}
+
 void replica_report_store_damage(struct replica *r, const char *text) {
-    if (may_replace_store(r, 0)) {
+    if (may_replace_store(r)) {
         replace_store(r, text);
         return;
     }
-    uint64_t none = 0;
-    if (!atomic_compare_exchange_strong(&r->store_damaged_ms, &none, clock_mono_ms() | 1)) return;
+    if (atomic_exchange(&r->has_damaged_store, true)) return;
     log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
               log_text("action", can_fill(r)
                                      ? "it is kept until another member has a complete store"
@@ -144,8 +155,8 @@ void replica_report_store_damage(struct replica *r, const char *text) {
 }
 
 void replica_review_store_damage(struct replica *r) {
-    uint64_t since_ms = atomic_load(&r->store_damaged_ms), now_ms = clock_mono_ms() | 1;
-    if (since_ms && wal_level(r->wal) >= LEVEL_LOGS && may_replace_store(r, now_ms - since_ms))
+    if (atomic_load(&r->has_damaged_store) && wal_level(r->wal) >= LEVEL_LOGS &&
+        may_replace_store(r))
         replace_store(r, "damage was found in the store earlier");
 }
 

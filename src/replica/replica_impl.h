@@ -52,11 +52,11 @@ struct replica {
     _Atomic uint32_t ailments; /* see fitness.h; without AILMENT_DAMAGED */
     uint32_t view_ailments;    /* those that the last view has shown; only used within a turn */
     atomic_bool is_seeding, draining, damaged;
-    struct mutex damage_lock; /* held while the store is set aside */
-    atomic_bool must_restart; /* the store was set aside, or has to be opened again */
-    atomic_bool can_repair;   /* other members may have copies of damaged data */
-    /* When damage was found in a store that nobody could fill again; 0: never. */
-    _Atomic uint64_t store_damaged_ms;
+    struct mutex damage_lock;         /* held while the store is set aside */
+    atomic_bool must_restart;         /* the store was set aside, or has to be opened again */
+    atomic_bool can_repair;           /* other members may have copies of damaged data */
+    atomic_bool has_damaged_store;    /* it was kept, because nobody could fill it again */
+    _Atomic uint64_t store_source_ms; /* since when this leader sees another complete store, or 0 */
     struct replica_stats stats;
 };
 

@@ -39,7 +39,7 @@ struct store_lags replica_store_lags(const struct replica *r) {
 }
 
 bool replica_is_damaged(const struct replica *r) {
-    return atomic_load(&r->damaged) || atomic_load(&r->store_damaged_ms) != 0;
+    return atomic_load(&r->damaged) || atomic_load(&r->has_damaged_store);
 }
 
 void replica_report_damage(struct replica *r, const char *text) {
