@@ -39,7 +39,8 @@ replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint
 /* Calls fn(user, seq) each time when the applied seq is that of a CHECKPOINT record. Every member
  * ends a step there, and its store is then equal to that of the others. */
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
-/* Calls fn(user, id) after each write that has changed or deleted the named log with that id. */
+/* Calls fn(user, id) after each write that has changed or deleted the log with that id; 0 is the
+ * carried part of the default log. */
 void apply_on_log(struct applier *a, void (*fn)(void *user, uint64_t id), void *user);
 /* Flushes the store, and sets *checkpoint to the seq up to which it is durable. */
 replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err);

@@ -121,7 +121,10 @@ uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto) {
         if (end_seq <= base_seq) return trimmed_seq;
         if (prev_seq < base_seq) prev_seq = base_seq;
         bool is_known = segment_is_mixed(&mix) && seq <= end_seq;
-        if (!is_known && search_back(wal, prev_seq + 1, end_seq, &seq)) return upto;
+        if (!is_known && search_back(wal, prev_seq + 1, end_seq, &seq)) {
+            if (wal_base(wal).seq == base_seq) return upto;
+            continue; /* the log was trimmed during the search */
+        }
         if (seq > base_seq) return seq;
         end_seq = prev_seq;
     }

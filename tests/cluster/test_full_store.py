@@ -74,6 +74,24 @@ def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
     equal([r.value for r in logs.read("", key_prefix=b"old")], [b"record"], "the default log")
 
 
+def test_dense_records_of_the_default_log_do_not_keep_a_full_wal(t):
+    c = t.cluster(1, extra=["--segment-bytes", "8MiB", *OPTIONS[4:]], start=False)
+    small_disk(c[1].dir, 200)
+    c.start().ready()
+    logs = Logs(t, c[1])
+    logs.fill("", 15, size=100000)  # more than one CARRY takes
+    seqs = logs.seqs("")
+    logs.create("a", no_kv=True)
+    backup = logs.channel.unary_stream("/replog.v1.Admin/Backup")(
+        logs.pb.BackupRequest(follow=True).SerializeToString())
+    next(backup)  # it reads no more, and holds the WAL
+    fill_with_keys(c, "--log", "a")
+    backup.cancel()
+    wait(lambda: logs.wal_first_seq(c[1]) > seqs[-1], 60, "the WAL shrinks")
+    wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
+    equal(logs.seqs("", to_seq=seqs[-1]), seqs, "the records of the default log")
+
+
 def test_the_first_named_log_needs_space_to_carry_the_default_log(t):
     c = t.cluster(1, extra=OPTIONS[2:], start=False)
     small_disk(c[1].dir, 120)

@@ -173,6 +173,7 @@ def test_each_log_has_its_own_retention(t):
     wait(lambda: not logs.seqs("old"), T, "the old records are gone")
     equal(logs.seqs("kept"), seqs["kept"], "the log without retention")
     equal([x.lost for x in logs("ListConsumers", log="big").consumers], [True], "the consumer")
+    check(logs("CreateConsumer", log="big", consumer={"name": "stuck"}).consumer.lost, "lost")
     changed = logs("SetLog", log="big", retain_ms=7).info
     equal((changed.retain_ms, changed.retain_bytes), (7, 25000), "the settings")
 

@@ -90,3 +90,13 @@ bool core_is_cut(const struct core *c, const struct named_log *log, uint64_t seq
     bool is_gone = log->state.first_seq > seq || log->state.first_seq > log->state.last_seq;
     return (is_settled || is_gone) && c->replay.applied_seq >= c->keeper.record_seq;
 }
+
+const struct consumer_record *core_next_consumer_change(const struct core *c, uint64_t log_hash,
+                                                        const char *name, size_t *at) {
+    while (*at < c->log.n_records) {
+        const struct pending_record *r = &c->log.records[(*at)++];
+        if (r->consumer && r->log_hash == log_hash && strcmp(r->consumer->consumer.name, name) == 0)
+            return r->consumer;
+    }
+    return NULL;
+}

@@ -35,4 +35,8 @@ struct log_bounds core_default_bounds(const struct core *c);
 /* Returns the seq of the last PUT or DELETE, or the commit seq if that is lower. */
 uint64_t core_committed_data_seq(const struct core *c);
 
+/* Returns the next record about a consumer that is not committed yet, from *at on, or NULL. */
+const struct consumer_record *core_next_consumer_change(const struct core *c, uint64_t log_hash,
+                                                        const char *name, size_t *at);
+
 #endif

@@ -48,17 +48,6 @@ static struct scope scope_of(struct core *c, const struct core_event *event) {
     return s;
 }
 
-/* Returns the next record about a consumer that is not committed yet, from *at on, or NULL. */
-static const struct consumer_record *next_pending(const struct core *c, uint64_t log_hash,
-                                                  const char *name, size_t *at) {
-    while (*at < c->log.n_records) {
-        const struct pending_record *r = &c->log.records[(*at)++];
-        if (r->consumer && r->log_hash == log_hash && strcmp(r->consumer->consumer.name, name) == 0)
-            return r->consumer;
-    }
-    return NULL;
-}
-
 /* ---- Requests */
 
 static uint64_t first_seq_of(const struct core *c, const char *name) {
@@ -110,7 +99,7 @@ static bool is_idle_move(const struct scope *s, const struct consumer_record *re
 static bool has_hold(const struct core *c, const struct scope *s, const char *name) {
     const struct consumer_record *record;
     if (s->present && s->present->holds) return true;
-    for (size_t at = 0; (record = next_pending(c, s->hash, name, &at));)
+    for (size_t at = 0; (record = core_next_consumer_change(c, s->hash, name, &at));)
         if (record->consumer.holds) return true;
     return false;
 }
@@ -120,7 +109,7 @@ static bool is_placed_since(const struct core *c, const struct scope *s, const c
                             uint64_t as_of_seq) {
     const struct consumer_record *record;
     if (s->present && s->present->placed_seq > as_of_seq) return true;
-    for (size_t at = 0; (record = next_pending(c, s->hash, name, &at));)
+    for (size_t at = 0; (record = core_next_consumer_change(c, s->hash, name, &at));)
         if (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE ||
             (s->hash && !s->present))
             return true;
@@ -257,7 +246,7 @@ static bool has_to_change(struct core *c, const struct consumer *consumer, uint6
 /* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
  * not decide from a state that is about to change. */
 static bool is_changing(const struct core *c, const char *name) {
-    return next_pending(c, 0, name, &(size_t){0}) != NULL;
+    return core_next_consumer_change(c, 0, name, &(size_t){0}) != NULL;
 }
 
 void consumers_tick(struct core *c, struct core_effects *fx) {

@@ -16,7 +16,7 @@ enum {
     SPARED_SEGMENTS = 2, /* the WAL may have so much that it no longer needs */
     CARRY_BYTES = 1 << 20,
     LOOK_MS = 200,
-    LOW_SPACE_GAIN = 3 /* on a low disk, a CARRY must free this multiple of its size */
+    LOW_SPACE_GAIN = 3 /* on a low disk, carrying must free this multiple of what it writes */
 };
 
 /* Returns the seq after which the default log is only in the WAL. */
@@ -68,13 +68,19 @@ void carry_tick(struct core *c, struct core_effects *fx) {
     fx_add(fx, CORE_FX_GATHER)->gather = &k->job;
 }
 
+/* Dense blocks of the default log gain nothing by themselves, but the rest of their segment may. */
+static bool frees_enough(const struct core *c, const struct carry_job *job) {
+    struct wal_shares s = wal_shares(c->wal, job->after_seq, job->upto_seq);
+    return job->passed_bytes >= LOW_SPACE_GAIN * job->value.size_bytes ||
+           s.own_bytes + s.named_bytes + s.carried_bytes >= LOW_SPACE_GAIN * s.own_bytes;
+}
+
 void carry_gathered(struct core *c, struct core_effects *fx) {
     struct carry *k = &c->carry;
     struct slice value = {k->job.value.data, k->job.value.size_bytes};
     bool is_current =
         k->job.error.status == REPLOG_OK && core_can_serve(c) && k->term == raft_term(c->raft);
-    bool has_space =
-        !c->space.blocks_appends || k->job.passed_bytes >= LOW_SPACE_GAIN * value.size_bytes;
+    bool has_space = !c->space.blocks_appends || frees_enough(c, &k->job);
     k->is_running = false;
     if (is_current && has_space)
         k->record_seq = local_log_append_named(c, "", REPLOG_OP_CARRY, value, fx);

@@ -78,8 +78,9 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
         notes->wanted_seq = 0;
         return;
     }
-    uint64_t parts[] = {cut->upto_seq,  cut->upto_bytes, cut->hold_seq,
-                        cut->limit_seq, s->first_seq,    notes->changed_seq};
+    bool store_lags = c->replay.applied_seq < s->carried_at;
+    uint64_t parts[] = {cut->upto_seq, cut->upto_bytes,    cut->hold_seq, cut->limit_seq,
+                        s->first_seq,  notes->changed_seq, store_lags};
     uint64_t question = hash64(parts, sizeof parts);
     if (question == notes->settled_question) return;
     for (unsigned i = 0; i < k->n_cuts; i++)
@@ -148,28 +149,19 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
 
 /* ---- Answers */
 
-/* Returns true if a record that is not committed yet changes a consumer of the log. */
-static bool has_changing_consumer(const struct core *c, const struct log_state *s) {
-    uint64_t hash = log_name_hash(slice_of_text(s->name));
-    for (size_t i = 0; i < c->log.n_records; i++)
-        if (c->log.records[i].consumer && c->log.records[i].log_hash == hash &&
-            c->log.records[i].consumer->change != CONSUMER_GIVE_UP)
-            return true;
-    return false;
-}
-
 /* Gives up the slowest consumers of a named log if they hold back more than their limit. Returns
  * true if one does. */
 static bool give_up(struct core *c, const struct named_log *log, const struct log_cut *cut,
                     struct core_effects *fx) {
     const struct consumer *consumer;
+    uint64_t hash = log_name_hash(slice_of_text(log->state.name));
     bool any = false;
     for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
         if (!consumer_holds_below(consumer, cut->hold_seq + 1) || !consumer->hold_limit_bytes ||
             cut->held_bytes <= consumer->hold_limit_bytes)
             continue;
         any = true;
-        if (has_changing_consumer(c, &log->state)) break;
+        if (core_next_consumer_change(c, hash, consumer->name, &(size_t){0})) continue;
         log_event(c->options.log, LOG_WARN, "consumer_given_up", log_text("log", log->state.name),
                   log_text("consumer", consumer->name), log_u64("next_seq", consumer->next_seq),
                   log_u64("held_bytes", cut->held_bytes));
