@@ -531,6 +531,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
 static void read_run(struct task *task) {
     struct read *r = (struct read *)(void *)((char *)task - offsetof(struct read, task));
     if (r->has_joined) live_leave(r->s->reads->live, &r->live);
+    r->has_gap |= r->has_joined; /* live_reads.h passes blocks of other logs without a reply */
     r->has_joined = false;
     mutex_lock(&r->lock);
     r->state = RUNNING;
