@@ -39,7 +39,10 @@ static const char *find_holder(const struct core *c, const struct named_log *log
         if (consumer_holds_below(consumer, UINT64_MAX)) return consumer->name;
     for (size_t i = 0; i < c->log.n_records; i++) {
         const struct pending_record *r = &c->log.records[i];
-        if (r->consumer && r->log_hash == hash && r->consumer->consumer.holds)
+        if (!r->consumer || r->log_hash != hash) continue;
+        /* One that was given up holds again after a move. */
+        consumer = consumer_table_find(log->consumers, r->consumer->consumer.name);
+        if (r->consumer->consumer.holds || (consumer && consumer->holds))
             return r->consumer->consumer.name;
     }
     return NULL;
