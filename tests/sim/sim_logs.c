@@ -92,6 +92,7 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
     change_log_encode_request(&request, &r, false);
     t->sim->wants_logs |= what == LOG_CREATE;
+    if (what == LOG_CREATE) sim_oracle_create_asked(t->sim);
     const char *path = what == LOG_CREATE ? SIM_LOGS("CreateLog") : SIM_LOGS("SetLog");
     if (sim_tenant_call(t, path, &request, log) != REPLOG_OK) {
         (void)sim_oracle_log_error(t->sim, log, floor, t->caller.status, t->caller.text);
@@ -188,8 +189,12 @@ static void fill_wal(struct sim_tenant *t) {
 
 /* Waits until the logs and the WALs are as short as they should be. */
 static void verify_retention(struct sim *sim) {
-    uint64_t until_us = sim->now_us + SETTLES_US;
+    uint64_t until_us = sim->now_us + SETTLES_US, least_bytes = UINT64_MAX;
     while (must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
+        uint64_t id = find_long_wal(sim);
+        uint64_t bytes = id ? sim_oracle_named_bytes(sim, wal_base(sim_node_wal(sim, id)).seq) : 0;
+        if (bytes < least_bytes) until_us = sim->now_us + SETTLES_US; /* a long WAL takes longer */
+        if (bytes < least_bytes) least_bytes = bytes;
         bool is_late = sim->now_us > until_us;
         if (is_late && sim_oracle_untrimmed_log(sim))
             sim_fail(sim, "[retention] the faults have ended, but log '%s' is not trimmed",
@@ -198,7 +203,7 @@ static void verify_retention(struct sim *sim) {
             sim_fail(sim,
                      "[retention] the faults have ended, but named logs fill the WAL of member "
                      "%" PRIu64,
-                     find_long_wal(sim));
+                     id);
         put_off_end(sim, LOOK_US);
         sim_thread_sleep(LOOK_US);
     }

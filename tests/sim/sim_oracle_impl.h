@@ -152,6 +152,7 @@ struct oracle {
     bool expires;            /* there was a short retain_ms */
     uint64_t highest_first_seq, highest_base_seq; /* of the default log, and of a WAL */
     struct oracle_log *logs;                      /* the newest named log */
+    bool may_have_logs;                           /* also ones that are not known after a loss */
     uint64_t just_dropped_seq;                    /* see sim_logs_model */
     struct oracle_log carried;                    /* only its blocks */
     uint64_t carried_seq;                         /* the end of the last CARRY */

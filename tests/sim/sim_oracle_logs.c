@@ -338,6 +338,10 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_DELETE && r.id == log->id) delete_log(o, log, record->seq);
 }
 
+void sim_oracle_create_asked(struct sim *sim) {
+    oracle_of(sim)->may_have_logs = true;
+}
+
 void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced) {
     for (struct oracle_log *log = oracle_of(sim)->logs; log; log = log->earlier) {
         log->may_be_deleted |= log->id == id;

@@ -57,6 +57,7 @@ static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct sli
 
 /* ---- Requests. Call these before the request is sent. */
 
+void sim_oracle_create_asked(struct sim *sim);
 void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced);
 /* Notes a retention of the default log that some member has, or may get. */
 void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms);
