@@ -468,7 +468,8 @@ replog_status replog_delete_consumer(replog_client *client, const char *name, ui
 
 /* Returns in *handle a client for one log; replog_client_close frees it. Does not ask the cluster
  * whether the log exists. All functions accept a handle. Appends, gets, scans, readers, consumers,
- * replog_committed and replog_truncate then use its log. The others, such as replog_flush, act on the whole client.
+ * replog_committed and replog_truncate then use its log. The others, such as replog_flush, act on
+ * the whole client.
  *
  * Handles are small. They share the connections, thread, window and session of the client, and the
  * appends of one thread keep their order across logs. A handle may be closed in a callback, and
