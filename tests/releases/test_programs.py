@@ -85,7 +85,11 @@ def protocol(t, version):
 
     path = pathlib.Path(t.dir, f"{version.name}.descriptors")
     t.run("protoc", "-I", version.source / "proto", "-o", path, "replog.proto").ok()
-    return by_name(MessageToDict(FileDescriptorSet.FromString(path.read_bytes()).file[0]))
+    file = FileDescriptorSet.FromString(path.read_bytes()).file[0]
+    for message in file.message_type:  # 0.3 has reserved field 15 for the log
+        if any((field.name, field.number) == ("log", 15) for field in message.field):
+            message.reserved_range.add(start=15, end=16)
+    return by_name(MessageToDict(file))
 
 
 @for_releases()

@@ -4,6 +4,13 @@
 
 #include "core/common/state.h"
 
+static inline uint64_t min_u64(uint64_t a, uint64_t b) {
+    return a < b ? a : b;
+}
+static inline uint64_t max_u64(uint64_t a, uint64_t b) {
+    return a > b ? a : b;
+}
+
 struct core_peer *core_find_peer(struct core *c, uint64_t incarnation);
 bool core_is_leader(const struct core *c);
 /* Returns true if this member leads, knows all committed records, and has a complete store. */

@@ -22,13 +22,6 @@
 
 enum { ADMIN_WAIT_MS = 5000, RETENTION_EVERY_MS = 1000 };
 
-static uint64_t min_u64(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
-static uint64_t max_u64(uint64_t a, uint64_t b) {
-    return a > b ? a : b;
-}
-
 /* Returns a member's checkpoint: the one that it has reported, or the safe_seq of the last
  * committed record if that is higher. */
 static uint64_t checkpoint_of(struct core *c, const struct config_member *m, bool *is_online) {

@@ -22,13 +22,6 @@ enum {
     FLUSH_MS = 5000 /* between two flushes for retention: each one leaves a small file */
 };
 
-static uint64_t min_u64(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
-static uint64_t max_u64(uint64_t a, uint64_t b) {
-    return a > b ? a : b;
-}
-
 /* ---- Questions */
 
 /* Returns by how much a named log exceeds its retain_bytes. */
