@@ -494,7 +494,7 @@ typedef struct replog_log_info {
     uint64_t bytes;     /* their size with headers */
     uint64_t appended_records, appended_bytes; /* since its creation */
     uint64_t records_per_s, bytes_per_s;       /* in the last 5 to 10 seconds, rounded up */
-    uint32_t consumers;
+    uint32_t consumers, lost_consumers;        /* the second ones are among the first */
     uint64_t lag; /* only in a list: the records that its slowest consumer has not processed */
 } replog_log_info;
 

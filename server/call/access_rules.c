@@ -348,6 +348,9 @@ static void deny(struct rpc_permission *permission, const char *what,
     (void)snprintf(permission->text, sizeof permission->text, "%.80s; \"%.100s\" has %s", what,
                    caller->name, caller->role == ROLE_NONE ? "no role" : role_name(caller->role));
     size_t n = strlen(permission->text);
+    if (caller->role == ROLE_LOGS && !caller->similar)
+        (void)snprintf(permission->text + n, sizeof permission->text - n,
+                       ", a role for the named logs in section [logs] of the access file");
     if (caller->similar)
         (void)snprintf(permission->text + n, sizeof permission->text - n, "; the rule for %.40s %s",
                        caller->similar->name,

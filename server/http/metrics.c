@@ -196,6 +196,8 @@ static void put_named_logs(struct buffer *out, struct server *s) {
     gauge(out, "named_logs", "Named logs.", f.n_logs);
     gauge(out, "named_logs_lagging", "Named logs with a consumer that has records to process.",
           f.n_lagging);
+    gauge(out, "named_logs_lost_consumers", "Their consumers that have missed records.",
+          f.n_lost_consumers);
     gauge(out, "named_logs_bytes", "Size of all named logs.", f.bytes);
     gauge(out, "named_logs_records", "Records in all named logs.", f.records);
     gauge(out, "named_logs_bytes_per_second", "Bytes appended to them, in the last 5 to 10 s.",

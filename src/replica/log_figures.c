@@ -81,6 +81,7 @@ static void add_up(const struct log_table *table, uint64_t now_ms, struct log_fi
         log_describe(log, now_ms, &info);
         uint64_t lag = estimate_lag(log, &info);
         f->n_lagging += lag > 0;
+        f->n_lost_consumers += info.lost_consumers;
         f->records += info.records;
         f->bytes += info.bytes;
         f->records_per_s += info.records_per_s;

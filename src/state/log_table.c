@@ -52,6 +52,8 @@ void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info 
                               .appended_bytes = s->end.bytes,
                               .consumers = (uint32_t)consumer_table_count(log->consumers)};
     memcpy(info->name, s->name, sizeof info->name);
+    for (size_t i = 0; i < info->consumers; i++)
+        info->lost_consumers += log_has_lost(s, consumer_table_at(log->consumers, i));
     if (then->ms == 0) return;
     uint64_t ms = now_ms > then->ms + 1000 ? now_ms - then->ms : 1000;
     info->records_per_s = ((s->end.records - then->records) * 1000 + ms - 1) / ms;

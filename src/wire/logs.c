@@ -13,7 +13,8 @@
     X(last_seq)                                                                                    \
     X(records)                                                                                     \
     X(bytes)                                                                                       \
-    X(appended_records) X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag)
+    X(appended_records)                                                                            \
+    X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag) X(lost_consumers)
 
 static void encode_info(struct buffer *out, uint32_t number, const replog_log_info *info) {
     Replog__V1__LogInfo m =

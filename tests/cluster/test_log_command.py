@@ -6,7 +6,8 @@ import re
 
 from client_driver import Driver
 from command_line import commands
-from harness import Cluster, Result, Test, check, equal, spawn
+from harness import Cluster, Result, Test, check, equal, spawn, wait
+from http_port import scrape
 
 TAKE_LOG = {"append", "get", "scan", "read", "consumer", "truncate", "bench"}
 DOWN = "127.0.0.1:1"
@@ -50,7 +51,8 @@ def test_logs_are_created_changed_listed_and_deleted(t: Test) -> None:
     check(re.fullmatch(r"NAME +SIZE +RECORDS +RATE +LAG +RETENTION\n"
                        r"clicks/eu +0 B +0 +0/s +- +unlimited, no keys\n"
                        r"orders +3\.\d KiB +3 +\d+/s +2 +90m\n", table), table)
-    equal(list(listed(c, "clicks/")), ["clicks/eu"], "a list with a prefix")
+    for prefix in ("clicks/", "clicks/*"):
+        equal(list(listed(c, prefix)), ["clicks/eu"], "a list with a prefix")
     run(c, "log delete orders").fails("FAILED_PRECONDITION", "mailer")
     run(c, "log delete orders --force").ok()
     for line in ("log delete orders", "log set orders --retain-ms 1d"):
@@ -124,7 +126,7 @@ def test_wrong_usage_is_refused_before_a_connection(t: Test) -> None:
         refused("1 to 128 characters", "log", "create", name)
     refused("REPLOG_LOG 'a b' is invalid", "get", "k", REPLOG_LOG="a b")
     for line, text in (("log", "expected create"), ("log delete", "needs the NAME"),
-                       ("log list a b", "unexpected argument 'b'"), ("log list *", "PREFIX"),
+                       ("log list a b", "unexpected argument 'b'"), ("log list *a", "PREFIX"),
                        ("log set a", "needs --retain-ms or"), ("log set a --no-kv", "no option"),
                        ("log create a --force", "no option"), ("bench --logs 16385", "16384"),
                        ("log create a --retain-ms 1G", "--retain-ms needs"),
@@ -171,3 +173,18 @@ def test_bench_spreads_its_appends_over_logs(t: Test) -> None:
     equal(list(logs), [f"bench/{i}" for i in range(3)] + [f"load/{i}" for i in range(5)], "logs")
     check(all(log["records"] for log in logs.values()), f"each log has records: {logs}")
     equal(logs["load/1"]["retain_ms"], 86400000, "the retention of an existing log")
+
+
+def test_a_lost_consumer_shows_in_the_list_and_the_metrics(t: Test) -> None:
+    c = t.cluster(1, http=True)
+    run(c, "log create orders").ok()
+    run(c, "--log orders consumer create mailer --from 1").ok()
+    equal(run(c, "--log orders consumer create audit --from 1").ok().err, b"", "warnings")
+    seq = c.cli("--log", "orders", "append", "k", "v").ok().json[0]["last_seq"]
+    run(c, "--log orders read --consumer audit").ok()
+    check(b"another position" in run(c, "--log orders consumer create audit --from 1").ok().err,
+          "the warning for a consumer that exists")
+    run(c, f"--log orders truncate --upto {seq}").ok()
+    check(b"lost consumers: 1" in run(c, "log list").ok().out, "the table")
+    equal(listed(c)["orders"]["lost_consumers"], 1, "the JSON")
+    wait(lambda: scrape(c[1])["replog_named_logs_lost_consumers"] == 1, 10, "the metric")

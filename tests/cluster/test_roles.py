@@ -95,6 +95,9 @@ def test_readers_cannot_release_the_log_of_others(t):
             request = pb.CommitPositionRequest(name=name, next_seq=2).SerializeToString()
             equal(outcome(channel, "/replog.v1.Log/CommitPosition", request=request)[0], code,
                   f"the code for {name} on member {node.id}")
+    c.append("k", "v")
+    t.run(c.replog, "-e", c.endpoints, *keys.options("reader"), "read", "--consumer",
+          "mailer").fails("PERMISSION_DENIED")
 
 
 def test_the_access_file_is_read_again(t):

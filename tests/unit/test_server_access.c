@@ -449,8 +449,9 @@ static void grants_open_only_the_methods_for_named_logs(void **state) {
     assert_int_equal(decide(request).status, REPLOG_PERMISSION_DENIED);
     assert_decided((struct access_request){LOG_CALL("OpenSession"), .identity = &tenant}, REPLOG_OK,
                    "");
-    assert_decided((struct access_request){LOG_CALL("Append"), .identity = &tenant},
-                   REPLOG_PERMISSION_DENIED, "Append needs the role append; \"shop\" has logs");
+    assert_decided(
+        (struct access_request){LOG_CALL("Append"), .identity = &tenant}, REPLOG_PERMISSION_DENIED,
+        "Append needs the role append; \"shop\" has logs, a role for the named logs in section [logs] of the access file");
     assert_decided(
         (struct access_request){LOG_CALL("OpenSession"), .identity = &reader},
         REPLOG_PERMISSION_DENIED,

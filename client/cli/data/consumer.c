@@ -105,6 +105,18 @@ static int list_consumers(struct cli *cli) {
     return CLI_DONE;
 }
 
+/* Returns false if the consumer is certainly new. */
+static bool may_exist(struct cli *cli, const char *name) {
+    replog_consumer *all = NULL;
+    size_t n = 0;
+    replog_error err;
+    bool is_found =
+        replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, &err) != REPLOG_OK;
+    for (size_t i = 0; i < n; i++) is_found |= strcmp(all[i].name, name) == 0;
+    free(all);
+    return is_found;
+}
+
 /* Warns if `create` has found a consumer with other settings. */
 static void compare(const replog_consumer *wanted, const replog_consumer *found) {
     const char *other = NULL;
@@ -132,12 +144,14 @@ static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
         return status ? cli_failed(status, err.text) : cli_print_deleted(cli, c->name);
     }
-    status = strcmp(verb, "create") == 0
-                 ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
-                 : replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
-                                          &result, &err);
+    bool creates = strcmp(verb, "create") == 0;
+    /* A new consumer of a named log begins at its creation, if the position is before that. */
+    bool compares = creates && (c->next_seq != 1 || !cli->log || may_exist(cli, c->name));
+    status = creates ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
+                     : replog_commit_position(cli->client, c->name, c->next_seq, true,
+                                              cli->timeout_ms, &result, &err);
     if (status) return cli_failed(status, err.text);
-    if (strcmp(verb, "create") == 0) compare(c, &result);
+    if (compares) compare(c, &result);
     print_consumer(cli, &result, NULL);
     return CLI_DONE;
 }

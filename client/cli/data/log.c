@@ -43,6 +43,7 @@ const char help_log[] =
     "  records_per_s            the rate of appends in the last 5 to 10 seconds\n"
     "  bytes_per_s              the same in bytes\n"
     "  consumers                the number of its consumers\n"
+    "  lost_consumers           of those that have missed records; they have no lag\n"
     "  lag                      only list: the records that its slowest consumer has not read\n"
     "  created                  only create: false if the log existed\n"
     "\n"
@@ -77,7 +78,8 @@ static void begin_json(struct buffer *b, const replog_log_info *log) {
                    {"appended_bytes", log->appended_bytes},
                    {"records_per_s", log->records_per_s},
                    {"bytes_per_s", log->bytes_per_s},
-                   {"consumers", log->consumers}};
+                   {"consumers", log->consumers},
+                   {"lost_consumers", log->lost_consumers}};
     buffer_printf(b, "{\"name\":");
     json_text(b, log->name);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
@@ -122,6 +124,7 @@ static void put_row(struct buffer *b, const replog_log_info *log, int name_width
     buffer_printf(b, "%-*s %7.*f %-3s %12" PRIu64 " %8" PRIu64 "/s %10s  ", name_width, log->name,
                   unit > 0, size, units[unit], log->records, log->records_per_s, lag);
     put_settings(b, &log->settings);
+    if (log->lost_consumers) buffer_printf(b, "; lost consumers: %" PRIu32, log->lost_consumers);
 }
 
 /* ---- Commands */
@@ -248,6 +251,8 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     if (verb->run == set_log && !cmd.has_ms && !cmd.has_bytes)
         return cli_usage(NULL, "set needs --retain-ms or --retain-bytes");
     cmd.name = n ? argv[optind + 1] : "";
+    char *star = lists && n ? strchr(argv[optind + 1], '*') : NULL;
+    if (star && !star[1]) *star = '\0'; /* a prefix as in a grant */
     if ((!lists || *cmd.name) && !cli_log_name(lists ? "PREFIX" : "NAME", cmd.name))
         return CLI_USAGE;
     int status = cli_connect(cli, NULL);

@@ -88,11 +88,17 @@ static int check_moved(const struct cli *cli, const char *name, uint64_t next_se
     size_t n = 0;
     replog_error err = {.text = "the cluster has not stored that position"};
     replog_status status = replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, &err);
-    bool has_moved = false;
-    for (size_t i = 0; i < n; i++)
-        has_moved |= strcmp(all[i].name, name) == 0 && all[i].next_seq >= next_seq;
+    bool has_moved = false, holds = false;
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(all[i].name, name) != 0) continue;
+        has_moved = all[i].next_seq >= next_seq;
+        holds = all[i].hold && !all[i].lost;
+    }
     free(all);
     if (has_moved) return CLI_DONE;
+    /* A lower position changes nothing, but shows whether the caller lacks the right. */
+    if (holds)
+        status = replog_commit_position(cli->client, name, 1, false, cli->timeout_ms, NULL, &err);
     return cli_failedf(status ? status : REPLOG_ABORTED,
                        "consumer %s may read records before seq %" PRIu64 " again: %s", name,
                        next_seq, err.text);

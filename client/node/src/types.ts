@@ -234,6 +234,8 @@ export interface LogInfo extends Required<LogOptions> {
   bytesPerS: bigint;
   /** The number of its consumers. */
   consumers: number;
+  /** The number of those that are lost. */
+  lostConsumers: number;
   /** The largest lag of its consumers that are not lost. Only `logs` reports it. */
   lag: bigint;
 }

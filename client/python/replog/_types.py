@@ -134,6 +134,7 @@ class LogInfo:
         records_per_s: In the last 5 to 10 seconds, like `bytes_per_s`.
         consumers: The number of its consumers.
         lag: The largest lag of its consumers that are not lost; 0 except from `Client.logs`.
+        lost_consumers: The number of its consumers that are lost.
     """
 
     name: str
@@ -151,3 +152,4 @@ class LogInfo:
     bytes_per_s: int
     consumers: int
     lag: int
+    lost_consumers: int

@@ -131,9 +131,9 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     }
     if (event->consumer.keeps_holds && has_hold(c, s, record->consumer.name)) {
         fx_refuse(c, fx, event->token, REPLOG_PERMISSION_DENIED,
-                  "consumer %.60s holds back truncation: only its owner, and callers with the role "
+                  "consumer %.60s holds back truncation: only its owner, and callers with the %s "
                   "append, may commit its position",
-                  record->consumer.name);
+                  record->consumer.name, s->hash ? "grant" : "role");
         return false;
     }
     /* The Python client recognises the text. */
