@@ -117,7 +117,8 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
     cli_set_command(command->name);
     cli->refuses_log = command->scope != ONE_LOG;
     if (cli->log && !cli_set_log(cli, cli->log)) return CLI_USAGE;
-    if (!cli->log && !cli->refuses_log) cli->log = from_environment("REPLOG_LOG");
+    /* An empty name is an error: a script with an unset variable must not use the default log. */
+    if (!cli->log && !cli->refuses_log) cli->log = getenv("REPLOG_LOG");
     optind = 0; /* makes getopt start with a new argv */
     int status = command->run(cli, argc, argv);
     if (status == CLI_DONE && cli->help) fputs(command->help, stdout);

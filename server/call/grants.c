@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <strings.h>
 
 #include "base/error.h"
 #include "record/control_record.h"
@@ -53,6 +54,8 @@ replog_status grants_parse(const char *value, char grants[GRANTS_BYTES], replog_
     if (strlen(value) >= GRANTS_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the grants are longer than %d bytes: use prefixes", GRANTS_BYTES - 1);
+    if (!value[0] || strcasecmp(value, "none") == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "to take all grants away, remove the line");
     /* Each grant is shorter in the list than in the value. */
     for (size_t size = 0;; value++) {
         struct grant g;

@@ -68,9 +68,9 @@ def test_the_option_and_the_variable_select_a_log(t: Test) -> None:
     run(c, "append k a", REPLOG_LOG="a").ok()
     run(c, "append k b --log b --ack all", REPLOG_LOG="a").ok()
     run(c, "append last record").ok()
-    for log, wanted in (("", b"default"), ("a", b"a"), ("b", b"b")):
-        equal(run(c, "get k", REPLOG_LOG=log).ok().out, wanted + b"\n", "the value")
-        equal(run(c, "scan --prefix k", REPLOG_LOG=log).ok().out, b"k\t%s\n" % wanted, "the scan")
+    for env, wanted in (({}, b"default"), ({"REPLOG_LOG": "a"}, b"a"), ({"REPLOG_LOG": "b"}, b"b")):
+        equal(run(c, "get k", **env).ok().out, wanted + b"\n", "the value")
+        equal(run(c, "scan --prefix k", **env).ok().out, b"k\t%s\n" % wanted, "the scan")
     run(c, "--log a append --delete k").ok()
     equal([(r["op"], r["key"]) for r in c.read("--log", "a", "--markers")],
           [("PUT", "k"), ("DELETE", "k")], "the records of a log whose seqs have gaps")
@@ -125,6 +125,7 @@ def test_wrong_usage_is_refused_before_a_connection(t: Test) -> None:
         refused("1 to 128 characters", "--log", name, "get", "k")
         refused("1 to 128 characters", "log", "create", name)
     refused("REPLOG_LOG 'a b' is invalid", "get", "k", REPLOG_LOG="a b")
+    refused("REPLOG_LOG '' is invalid", "truncate", "--upto", "1", REPLOG_LOG="")
     for line, text in (("log", "expected create"), ("log delete", "needs the NAME"),
                        ("log list a b", "unexpected argument 'b'"), ("log list *a", "PREFIX"),
                        ("log set a", "needs --retain-ms or"), ("log set a --no-kv", "no option"),

@@ -21,6 +21,7 @@ const char help_status[] =
     "usage: replog status\n"
     "\n"
     "Shows the health, the leader, the log, all members, and what holds truncation back.\n"
+    "For named logs, see 'replog log list' and 'replog --log NAME consumer list'.\n"
     "Asks all endpoints, and names those that do not reply or that contradict the others.\n"
     "The exit status is 0 even if no leader is known (leader 0).\n"
     "\n"

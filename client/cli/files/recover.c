@@ -45,7 +45,8 @@ static void print_result(const char *dir, const struct wal_adoption *a, uint64_t
            "Next: start replogd with this directory, and add members with empty directories.\n",
            dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time,
            a->level >= LEVEL_LOGS && a->first_seq > 1
-               ? "Earlier records of all logs are in its store, which must stay with it.\n"
+               ? "Earlier records of all logs are in its store, which was not checked.\n"
+                 "Keep all other directories until 'replog verify' has passed in the new cluster.\n"
                : "",
            supersedes
                ? "Members of the old cluster stop when they find it at this member's address."

@@ -60,8 +60,10 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
     const char *holder = event->log.is_forced ? NULL : find_holder(c, log);
     record->id = log->state.id;
     if (holder)
-        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
-                  "consumer %s holds this log: delete the consumer first, or use force", holder);
+        fx_refuse(
+            c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+            "consumer %s holds this log: delete the consumer first, or use the option --force",
+            holder);
     return !holder;
 }
 
