@@ -570,7 +570,7 @@ static uint64_t directory_bytes(const struct fixture *f) {
 static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
     struct fixture *f = *state;
     static uint64_t value[2048];
-    char key[16];
+    char key[32];
     uint64_t seq = 0;
     for (unsigned n = 128; n <= 1024; n *= 8) {
         for (unsigned i = 0; i < n; i++) {
