@@ -18,7 +18,7 @@ struct burst {
 };
 
 static struct sim_append draw_append(struct sim_tenant *t, unsigned log) {
-    struct sim_append a = {.lane = {t->caller.who, t->n_sessions << 8 | t->number},
+    struct sim_append a = {.lane = {.who = t->caller.who, .life = t->n_sessions << 8 | t->number},
                            .ack = REPLOG_ACK_QUORUM,
                            .log = log,
                            .single = sim_tenant_one_in(t, 4),
