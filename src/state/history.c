@@ -156,7 +156,7 @@ replog_status history_find_log(struct store *store, struct slice name, struct lo
 }
 
 replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err) {
-    struct log_state now;
+    struct log_state now = {0};
     replog_status status = history_find_log(store, slice_of_text(state->name), &now, err);
     if (status == REPLOG_NOT_FOUND || (status == REPLOG_OK && now.id != state->id))
         return error_set(err, REPLOG_NOT_FOUND,
