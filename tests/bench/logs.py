@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import json
+import math
 import os
 import statistics
 import subprocess
@@ -33,8 +34,8 @@ class Logs(Cluster):
         return [json.loads(line) for line in out.splitlines()]
 
     def load(self, log: str, seconds: float, *args: object) -> dict[str, Any]:
-        appends = () if {"--fill", "--get"} & set(args) else ("--dir", self.directory)
-        out = self.run("--log", log, "bench", *appends, "--seconds", seconds, *args)
+        appends = () if "--get" in args else ("--dir", self.directory)
+        out = self.run("--log", log, "bench", *appends, "--seconds", math.ceil(seconds), *args)
         return dict(check_figures(json.dumps(out[-1]), None))
 
     def pour(self, log: str, total_bytes: float, *args: object,
@@ -132,7 +133,7 @@ def jetstream(o: argparse.Namespace) -> Iterator[Row]:
     reason = prepare_peers("logs.sh", o.build, [Nats.name], [], not o.skip_install).get(Nats.name)
     if reason:
         raise Failed(reason)
-    seconds = max(120 * o.scale, 1)
+    seconds = math.ceil(120 * o.scale)
     for n in (1, 100):
         with cluster_of(o, NODES) as c:
             own = c.load("stream", seconds, "--logs", n)["records_per_s"]
@@ -213,7 +214,7 @@ def retention(o: argparse.Namespace) -> Iterator[Row]:
 
 def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
     keys, seconds = max(round(50_000 * gib * o.scale), 100), max(10 * o.scale, 1)
-    c.load("keys", 1, "--size", 256, "--fill", keys)
+    c.run("--log", "keys", "bench", "--size", 256, "--fill", keys)
     c.pour("bulk", gib * GIB * o.scale, "--logs", 100)
     runs = [(c.load("keys", seconds, "--get", keys)["records_per_s"],
              c.load("bulk", seconds / 2, "--logs", 100)["records_per_s"]) for _ in range(3)]
