@@ -25,7 +25,7 @@
 enum {
     MAX_WAITS = 1024,
     LACKING_MS = 3000, /* the first CREATE waits so long for a member that may be starting */
-    TRUNCATE_MS = 5000 /* a TRUNCATE is answered after this time, with what has gone by then */
+    TRUNCATE_MS = 5000 /* a TRUNCATE waits at most this long for records to be dropped */
 };
 
 /* ---- Requests */
