@@ -26,6 +26,7 @@ static void link_newest(struct session_table *t, struct session *s) {
     list->newest = s;
     list->n++;
     if (list == &t->lists[SESSIONS_HOLDING]) t->n_results += s->n_counted;
+    if (s->tenant) session_tenant_link(s);
 }
 
 static void unlink_session(struct session_table *t, struct session *s) {
@@ -34,6 +35,7 @@ static void unlink_session(struct session_table *t, struct session *s) {
     *(s->newer ? &s->newer->older : &list->newest) = s->older;
     list->n--;
     if (list == &t->lists[SESSIONS_HOLDING]) t->n_results -= s->n_counted;
+    if (s->tenant) session_tenant_unlink(s);
 }
 
 static int compare_ids(const void *a, const void *b) {
@@ -53,6 +55,7 @@ static int compare_changes(const void *a, const void *b) {
 /* Builds all lists again. Sorts the array itself, and back, so that it cannot fail. */
 static void sort_lists(struct session_table *t) {
     memset(t->lists, 0, sizeof t->lists);
+    session_tenants_unlink_all(t);
     t->n_results = 0;
     t->is_unsorted = false;
     if (t->n == 0) return;
@@ -91,14 +94,16 @@ void session_free_parts(struct session *s) {
     free(s->name);
 }
 
-static void free_session(struct session *s) {
+static void free_session(struct session_table *t, struct session *s) {
+    session_tenant_leave(t, s);
     session_free_parts(s);
     free(s);
 }
 
 void session_table_free(struct session_table *t) {
     if (!t) return;
-    for (size_t i = 0; i < t->n; i++) free_session(t->items[i].session);
+    for (size_t i = 0; i < t->n; i++) free_session(t, t->items[i].session);
+    free(t->tenants);
     free(t->items);
     free(t->undo);
     free(t);
@@ -166,7 +171,8 @@ struct session *session_by_id(const struct session_table *t, uint64_t id) {
 struct session *session_insert(struct session_table *t, const struct session *from) {
     struct session parts = *from;
     struct session *s = ARRAY_GROW(t->items, t->n, t->capacity) ? malloc(sizeof *s) : NULL;
-    if (!s) {
+    if (!s || !session_tenant_join(t, &parts)) {
+        free(s);
         session_free_parts(&parts);
         return NULL;
     }
@@ -186,7 +192,7 @@ static void remove_session(struct session_table *t, struct session *s) {
     memmove(&t->items[i], &t->items[i + 1], (t->n - i - 1) * sizeof *t->items);
     t->n--;
     unlink_session(t, s);
-    free_session(s);
+    free_session(t, s);
 }
 
 /* Returns the session that owns the name, or NULL. */
@@ -273,11 +279,26 @@ static size_t count_unnamed(const struct session_table *t) {
     return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_HOLDING].n;
 }
 
-/* Returns the session without a name that is unused for the longest time. One must exist. */
-static struct session *longest_unused(const struct session_table *t) {
-    struct session *empty = t->lists[SESSIONS_EMPTY].oldest;
-    struct session *holding = t->lists[SESSIONS_HOLDING].oldest;
+/* Returns the session without a name that is unused for the longest time: of a tenant, or of all if
+ * that is NULL. One must exist. */
+static struct session *longest_unused(const struct session_table *t,
+                                      const struct session_tenant *tenant) {
+    struct session *empty = (tenant ? &tenant->empty : &t->lists[SESSIONS_EMPTY])->oldest;
+    struct session *holding = (tenant ? &tenant->holding : &t->lists[SESSIONS_HOLDING])->oldest;
     return !holding || (empty && empty->used_seq < holding->used_seq) ? empty : holding;
+}
+
+struct victim {
+    struct session *session; /* NULL: none */
+    bool is_excess;          /* it belongs to another tenant, which exceeds its share */
+};
+
+/* Returns the victim of a new session without a name. */
+static struct victim victim_of_open(const struct session_table *t, struct session_owner owner) {
+    if (count_unnamed(t) < t->limits.sessions) return (struct victim){0};
+    const struct session_tenant *own = session_tenant_find(t, owner);
+    const struct session_tenant *tenant = session_tenant_to_evict(t, own, RESOURCE_SESSIONS);
+    return (struct victim){longest_unused(t, tenant), tenant && tenant != own};
 }
 
 /* Returns n_counted after the session's next append. */
@@ -287,28 +308,40 @@ static size_t count_after_append(const struct session *s, uint64_t acked_below) 
     return n < SESSION_WINDOW ? (size_t)n + 1 : SESSION_WINDOW;
 }
 
-/* Returns the session that the next append of `s` evicts, or NULL. An append adds one result at
- * most, so one victim is enough. */
-static struct session *victim_of_append(const struct session_table *t, const struct session *s,
-                                        uint64_t acked_below) {
-    if (t->n_results < t->limits.results || s->name ||
-        count_after_append(s, acked_below) <= s->n_counted)
-        return NULL;
-    struct session *oldest = t->lists[SESSIONS_HOLDING].oldest;
-    return oldest == s ? s->newer : oldest;
+/* Returns the victim of one more result of `s`. It is never `s` itself. */
+static struct victim victim_of_result(const struct session_table *t, const struct session *s) {
+    const struct session_tenant *tenant = session_tenant_to_evict(t, s->tenant, RESOURCE_RESULTS);
+    struct session *oldest = tenant ? tenant->holding.oldest : NULL;
+    if (oldest == s) oldest = s->tenant_newer;
+    if (oldest) return (struct victim){oldest, tenant != s->tenant};
+    oldest = t->lists[SESSIONS_HOLDING].oldest;
+    return (struct victim){oldest == s ? s->newer : oldest, false};
 }
 
-bool session_open_must_wait(const struct session_table *t, uint64_t idle_seq) {
-    return t->spares_used && count_unnamed(t) >= t->limits.sessions &&
-           longest_unused(t)->used_seq > idle_seq;
+/* Returns the victim of the next append of `s`. An append adds one result at most, so one victim is
+ * enough. */
+static inline struct victim victim_of_append(const struct session_table *t, const struct session *s,
+                                             uint64_t acked_below) {
+    if (t->n_results < t->limits.results || s->name ||
+        count_after_append(s, acked_below) <= s->n_counted)
+        return (struct victim){0};
+    return victim_of_result(t, s);
+}
+
+static bool is_spared(struct victim victim, uint64_t idle_seq) {
+    return victim.session && !victim.is_excess && victim.session->used_seq > idle_seq;
+}
+
+bool session_open_must_wait(const struct session_table *t, struct session_owner owner,
+                            uint64_t idle_seq) {
+    return t->spares_used && is_spared(victim_of_open(t, owner), idle_seq);
 }
 
 bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
                               uint64_t idle_seq) {
     if (!t->spares_used || t->n_results < t->limits.results) return false;
     const struct session *s = session_by_id(t, session);
-    const struct session *victim = s ? victim_of_append(t, s, acked_below) : NULL;
-    return victim && victim->used_seq > idle_seq;
+    return s && is_spared(victim_of_append(t, s, acked_below), idle_seq);
 }
 
 uint64_t session_guess_idle_seq(const struct session_table *t) {
@@ -385,7 +418,7 @@ static bool note_use(struct session_table *t, struct session *s, const struct bl
         if (!ARRAY_GROW(t->undo, t->n_undo, t->undo_capacity)) return false;
         t->undo[t->n_undo++] = (struct session_undo){seq, s->id, s->used_seq, s->n_counted};
     }
-    struct session *victim = victim_of_append(t, s, h->acked_below);
+    struct session *victim = victim_of_append(t, s, h->acked_below).session;
     if (victim) evict(t, victim, seq);
     unlink_session(t, s);
     s->n_counted = count_after_append(s, h->acked_below);
@@ -438,8 +471,10 @@ static bool open_session(struct session_table *t, uint64_t seq,
         if (!fresh.name) return false;
         old = find_name(t, record->owner, name);
     }
+    struct session *victim = fresh.name ? NULL : victim_of_open(t, record->owner).session;
     struct session *s = session_insert(t, &fresh);
     if (s && old) take_over(t, s, old);
+    if (s && victim) evict(t, victim, seq);
     return s != NULL;
 }
 
@@ -452,7 +487,7 @@ replog_status session_change(struct session_table *t, uint64_t seq,
     } else if (!s && !open_session(t, seq, record)) {
         return REPLOG_RESOURCE_EXHAUSTED;
     }
-    while (count_unnamed(t) > t->limits.sessions) evict(t, longest_unused(t), seq);
+    while (count_unnamed(t) > t->limits.sessions) evict(t, longest_unused(t, NULL), seq);
     return REPLOG_OK;
 }
 
@@ -483,7 +518,7 @@ static void undo_uses(struct session_table *t, uint64_t keep_seq) {
 
 void session_truncate(struct session_table *t, uint64_t keep_seq) {
     undo_uses(t, keep_seq);
-    while (t->n > 0 && t->items[t->n - 1].id > keep_seq) free_session(t->items[--t->n].session);
+    while (t->n > 0 && t->items[t->n - 1].id > keep_seq) free_session(t, t->items[--t->n].session);
     for (size_t i = 0; i < t->n; i++) {
         struct session *s = t->items[i].session;
         if (s->ended_seq > keep_seq) {

@@ -13,6 +13,9 @@
  * limit evicts the session that is unused for the longest time; for a result, the first one that
  * has results. The victim follows from the log alone, and not from the commit seq.
  *
+ * Each owner has a share of both limits. An owner that has its share evicts only its own sessions.
+ * All other records evict from the owner that exceeds its share the most, if one does.
+ *
  * A replica has two tables. The first one covers the whole log: a leader checks new appends with
  * it, and truncating the tail also undoes its changes. The second one covers the log up to the
  * applied seq, and is saved in the store.
@@ -28,6 +31,7 @@
 #include "record/levels.h"
 
 enum { SESSION_WINDOW = REPLOG_MAX_INFLIGHT };
+enum { SESSION_SHARES = 8 }; /* an owner's share is a limit divided by this, and rounded up */
 
 struct session_table;
 /* The hash of an append's block, and the fields of its header that a retry does not bring. A retry
@@ -60,9 +64,11 @@ struct session_limits {
 };
 struct session_limits session_table_limits(const struct session_table *t);
 /* Return true if the feature level spares sessions in use, and a new session without a name, or the
- * next append of `session`, would evict one that was opened or appended to after idle_seq. After
- * session_decode, they are valid only for a copy of the table. */
-bool session_open_must_wait(const struct session_table *t, uint64_t idle_seq);
+ * next append of `session`, would evict one that was opened or appended to after idle_seq. An
+ * owner above its share is not spared for others. After session_decode, they are valid only for a
+ * copy of the table. */
+bool session_open_must_wait(const struct session_table *t, struct session_owner owner,
+                            uint64_t idle_seq);
 bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
                               uint64_t idle_seq);
 /* Returns an idle_seq for a member that has just started, and does not know when sessions were

@@ -14,6 +14,8 @@ struct session {
     struct session *older, *newer; /* in its list */
     char *name;                    /* NULL: none */
     struct session_owner owner;
+    struct session_tenant *tenant;               /* NULL: it has a name, or no owner */
+    struct session *tenant_older, *tenant_newer; /* in a list of its tenant, until it ends */
     uint64_t previous;   /* the session from which this one has taken over its name; 0: none */
     uint64_t before_seq; /* end of the last append of the previous sessions */
     uint64_t ended_seq;  /* the record that has ended it; 0: it has not ended */
@@ -49,6 +51,18 @@ struct session_slot {
     struct session *session;
 };
 
+/* The sessions without a name of one owner. */
+struct session_tenant {
+    struct session_list empty, holding; /* its parts of SESSIONS_EMPTY and SESSIONS_HOLDING */
+    size_t n_results;                   /* sum of n_counted in `holding` */
+    size_t n_references;                /* its sessions, also those that have ended */
+};
+
+struct session_tenant_slot {
+    struct session_owner owner;
+    struct session_tenant *tenant;
+};
+
 /* The state of a session before its uncommitted block that ends at `seq`. */
 struct session_undo {
     uint64_t seq, session, used_seq;
@@ -68,6 +82,8 @@ struct session_table {
     uint64_t commit_seq;
     struct session_undo *undo; /* those before first_undo are committed */
     size_t first_undo, n_undo, undo_capacity;
+    struct session_tenant_slot *tenants; /* sorted by owner */
+    size_t n_tenants, tenants_capacity;
 };
 
 static inline size_t session_kept(const struct session *s) {
@@ -80,5 +96,27 @@ struct session *session_by_id(const struct session_table *t, uint64_t id);
  * NULL. */
 struct session *session_insert(struct session_table *t, const struct session *from);
 void session_free_parts(struct session *s);
+
+/* ---- session_tenants.c */
+
+/* Returns the tenant of that owner, or NULL. */
+struct session_tenant *session_tenant_find(const struct session_table *t,
+                                           struct session_owner owner);
+/* Sets s->tenant for a new session. Returns false if out of memory. */
+bool session_tenant_join(struct session_table *t, struct session *s);
+/* Releases s->tenant before the session is freed. */
+void session_tenant_leave(struct session_table *t, struct session *s);
+/* Add a session that has a tenant to its lists as the newest one, or remove it from them. */
+void session_tenant_link(struct session *s);
+void session_tenant_unlink(struct session *s);
+void session_tenants_unlink_all(struct session_table *t);
+
+enum session_resource { RESOURCE_SESSIONS, RESOURCE_RESULTS };
+/* Returns the tenant that loses a session when `own` (NULL: no tenant) needs more of an exhausted
+ * resource. That is `own` if it has its share, or else the largest one above its share, or else
+ * NULL. Of equal ones, it returns the lowest owner. Visits each tenant once at most. */
+const struct session_tenant *session_tenant_to_evict(const struct session_table *t,
+                                                     const struct session_tenant *own,
+                                                     enum session_resource resource);
 
 #endif

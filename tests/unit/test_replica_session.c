@@ -132,7 +132,7 @@ static void the_longest_unused_is_evicted(void **state) {
     struct session_table *t = session_table_new(0);
     for (uint64_t i = 1; i <= SESSION_MAX; i++) open_session(t, i);
     append(t, 1, 1, SESSION_MAX + 1, 1, 1);
-    assert_false(session_open_must_wait(t, 0)); /* not below level 3 */
+    assert_false(session_open_must_wait(t, nobody, 0)); /* not below level 3 */
     open_session(t, SESSION_MAX + 2);
     uint64_t gone = 0;
     session_remove_ended(t, SESSION_MAX + 2, count_evicted, &gone);
@@ -190,8 +190,8 @@ static void level_3_keeps_many_sessions_in_the_order_of_use(void **state) {
     struct session_table *t = full_table();
     uint64_t seq = SESSION_MAX_LARGE, gone = 0;
     for (uint64_t id = SESSION_MAX_LARGE; id > 0; id--) append(t, id, 1, ++seq, 1, 1);
-    assert_true(session_open_must_wait(t, SESSION_MAX_LARGE));
-    assert_false(session_open_must_wait(t, SESSION_MAX_LARGE + 1));
+    assert_true(session_open_must_wait(t, nobody, SESSION_MAX_LARGE));
+    assert_false(session_open_must_wait(t, nobody, SESSION_MAX_LARGE + 1));
     assert_int_equal(session_guess_idle_seq(t), SESSION_MAX_LARGE + SESSION_MAX_LARGE / 16);
     struct session_table *loaded = reload(t, SESSION_MAX_LARGE);
     session_set_level(loaded, LEVEL_PROOFS);

@@ -312,6 +312,15 @@ static bool wait_for(struct core *c, enum ack_level ack, const struct pending *p
     return false;
 }
 
+/* Refuses a tenant, which may have to wait although other callers have idle sessions. */
+static void refuse_tenant(struct core *c, const struct core_event *event, size_t limit,
+                          const char *what, struct core_effects *fx) {
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "the cluster has %zu %s, which is the limit, and those that this caller may evict "
+              "are in use: retry later, or use fewer",
+              limit, what);
+}
+
 /* Refuses an append whose result would evict a session in use. Returns true if it did. */
 static bool lacks_result_space(struct core *c, const struct core_event *event,
                                struct core_effects *fx) {
@@ -320,6 +329,10 @@ static bool lacks_result_space(struct core *c, const struct core_event *event,
         return false;
     size_t limit = session_table_limits(c->log.sessions).results;
     log_limit(c->options.log, "session_results", limit, "");
+    if (session_owner_is_set(event->owner)) {
+        refuse_tenant(c, event, limit, "unacknowledged results", fx);
+        return true;
+    }
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
               "sessions in use hold %zu unacknowledged results, which is the limit: retry later, "
               "with fewer appends in flight",
@@ -503,6 +516,23 @@ static bool lacks_name_space(struct core *c, const struct core_event *event,
     return true;
 }
 
+/* Refuses a session without a name that would evict one in use. Returns true if it did. */
+static bool lacks_session_space(struct core *c, const struct core_event *event,
+                                struct core_effects *fx) {
+    if (!session_open_must_wait(c->log.sessions, event->owner, c->log.ends.old_seq)) return false;
+    size_t limit = session_table_limits(c->log.sessions).sessions;
+    log_limit(c->options.log, "sessions", limit, "");
+    if (session_owner_is_set(event->owner)) {
+        refuse_tenant(c, event, limit, "sessions", fx);
+        return true;
+    }
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "%zu sessions were used within the last %" PRIu32
+              " ms, which is the limit: retry later, or share clients",
+              limit, c->options.session_use_ms);
+    return true;
+}
+
 void admission_open_session(struct core *c, const struct core_event *event,
                             struct core_effects *fx) {
     struct session_record record = {
@@ -520,16 +550,7 @@ void admission_open_session(struct core *c, const struct core_event *event,
         return;
     }
     if (record.name.size_bytes > 0 && lacks_name_space(c, event, fx)) return;
-    if (record.name.size_bytes == 0 &&
-        session_open_must_wait(c->log.sessions, c->log.ends.old_seq)) {
-        size_t limit = session_table_limits(c->log.sessions).sessions;
-        log_limit(c->options.log, "sessions", limit, "");
-        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
-                  "%zu sessions were used within the last %" PRIu32
-                  " ms, which is the limit: retry later, or share clients",
-                  limit, c->options.session_use_ms);
-        return;
-    }
+    if (record.name.size_bytes == 0 && lacks_session_space(c, event, fx)) return;
     change_session(c, event, &record, fx);
 }
 
