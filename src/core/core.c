@@ -479,7 +479,7 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
 /* Lists the members for which named logs wait. Those that are online flush their stores soon. */
 static void view_absent_holders(struct core *c, struct replica_view *out) {
     unsigned n;
-    checkpoint_fill_holders(c, checkpoint_logs_wanted_seq(c), out->held_by, &n);
+    checkpoint_fill_holders(c, checkpoint_logs_wanted_seq(c), HOLD_WAL, out->held_by, &n);
     for (unsigned i = 0; i < n; i++) {
         bool is_online = false;
         for (unsigned k = 0; k < out->n_peers; k++)
@@ -523,7 +523,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->drop_upto = l->committed.drop_upto;
     view_peers(c, out);
     if (out->drop_upto > out->safe_seq)
-        checkpoint_fill_holders((struct core *)c, out->drop_upto, out->held_by, &out->n_held_by);
+        checkpoint_fill_holders((struct core *)c, out->drop_upto, HOLD_WAL, out->held_by,
+                                &out->n_held_by);
     else if (checkpoint_logs_wanted_seq(c))
         view_absent_holders((struct core *)c, out);
     if (consumer_table_limit(l->consumers) < out->drop_upto)

@@ -184,6 +184,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         replication_answered(c, p, &msg->raft);
     if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND && c->leader == p->incarnation)
         vitals_leader_appends(c, msg);
+    report->scan_seq = msg->scan_seq;
     if (msg->hold_seq != report->hold_seq) {
         report->hold_seq = msg->hold_seq;
         checkpoint_advance(c, fx);

@@ -92,6 +92,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     pb_put_varint(out, PB_PEER_MESSAGE_DURABLE_SEQ, r->durable_seq);
     pb_put_varint(out, PB_PEER_MESSAGE_MATCH_SEQ, r->match_seq);
     pb_put_varint(out, PB_PEER_MESSAGE_HOLD_SEQ, msg->hold_seq);
+    pb_put_varint(out, PB_PEER_MESSAGE_SCAN_SEQ, msg->scan_seq);
     if (msg->wall_ms) {
         pb_put_varint(out, PB_PEER_MESSAGE_WALL_MS, msg->wall_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_OLD_SEQ, msg->old_seq);
@@ -216,6 +217,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &r->match_seq);
     case PB_PEER_MESSAGE_HOLD_SEQ:
         return pb_get_u64(f, &msg->hold_seq);
+    case PB_PEER_MESSAGE_SCAN_SEQ:
+        return pb_get_u64(f, &msg->scan_seq);
     case PB_PEER_MESSAGE_WALL_MS:
         return pb_get_u64(f, &msg->wall_ms);
     case PB_PEER_MESSAGE_OLD_SEQ:

@@ -51,6 +51,7 @@ struct peer_msg {
                                      here; 0: no request */
     uint64_t checkpoint_seq, applied_seq, incarnation; /* of the sender */
     uint64_t hold_seq;    /* the sender needs the log from here on, for a backup or a scan; 0: no */
+    uint64_t scan_seq;    /* the same for scans alone, from LEVEL_LOGS on */
     bool space_low;       /* the sender lacks disk space */
     bool takes_deletes;   /* with space_low: it still has space for deletes */
     bool is_stalled;      /* the sender's disk or store hangs */

@@ -40,6 +40,7 @@ static void same(const struct peer_msg *a, const struct peer_msg *b) {
     CHECK(a->space_low == b->space_low && a->takes_deletes == b->takes_deletes);
     CHECK(a->is_stalled == b->is_stalled && a->misses_receiver == b->misses_receiver);
     CHECK(a->store_lag_ms == b->store_lag_ms && a->sent_ms == b->sent_ms);
+    CHECK(a->hold_seq == b->hold_seq && a->scan_seq == b->scan_seq);
     CHECK(a->incarnation == b->incarnation && a->context == b->context);
     CHECK(a->read_index.ok == b->read_index.ok && a->read_index.seq == b->read_index.seq);
     CHECK(a->blocks.size_bytes == b->blocks.size_bytes);

@@ -312,7 +312,8 @@ struct core_event {
              * at another member. */
             uint64_t seq;
             bool is_over;
-            /* HOLD: instead of `seq`, the log is needed after the position of the store. */
+            /* HOLD: instead of `seq`, the log is needed after the position of the store, for a
+             * scan. Such a hold also keeps the records of named logs. */
             bool is_after_store;
         } hold;
     };

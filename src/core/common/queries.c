@@ -34,35 +34,40 @@ bool core_peer_works(const struct core *c, const struct core_peer *p) {
 
 /* ---- Records that must stay in the log */
 
-uint64_t holds_lowest(const struct core *c) {
+uint64_t holds_lowest(const struct core *c, enum hold_scope scope) {
     uint64_t lowest = 0;
     for (unsigned i = 0; i < c->holds.n; i++) {
         uint64_t seq = c->holds.items[i].seq;
+        if (scope == HOLD_LOGS && !c->holds.items[i].is_scan) continue;
         if (!lowest || seq < lowest) lowest = seq;
     }
     return lowest;
 }
 
-uint64_t holds_of(const struct core *c, uint64_t incarnation) {
-    if (incarnation == c->bootstrap.incarnation) return holds_lowest(c);
+uint64_t holds_of(const struct core *c, uint64_t incarnation, enum hold_scope scope) {
+    if (incarnation == c->bootstrap.incarnation) return holds_lowest(c, scope);
     const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
-    bool is_known = p && core_silence_ms(c, p) < HOLDS_LINGER_MS;
-    return is_known ? p->report.hold_seq : 0;
+    if (!p || core_silence_ms(c, p) >= HOLDS_LINGER_MS) return 0;
+    return scope == HOLD_LOGS ? p->report.scan_seq : p->report.hold_seq;
 }
 
-uint64_t holds_limit(const struct core *c) {
-    uint64_t limit = holds_lowest(c) - 1; /* UINT64_MAX if there is none */
+uint64_t holds_limit(const struct core *c, enum hold_scope scope) {
+    uint64_t limit = holds_lowest(c, scope) - 1; /* UINT64_MAX if there is none */
     /* Only the leader receives messages from all others all the time. */
     for (unsigned i = 0; i < c->n_peers && core_is_leader(c); i++) {
-        uint64_t before_seq = holds_of(c, c->peers[i].incarnation) - 1;
+        uint64_t before_seq = holds_of(c, c->peers[i].incarnation, scope) - 1;
         if (before_seq < limit) limit = before_seq;
     }
     return limit;
 }
 
 uint64_t checkpoint_limit(const struct core *c) {
-    uint64_t needed = members_needed_limit(c), held = holds_limit(c);
+    uint64_t needed = members_needed_limit(c), held = holds_limit(c, HOLD_WAL);
     return needed < held ? needed : held;
+}
+
+uint64_t checkpoint_logs_limit(const struct core *c) {
+    return min_u64(members_needed_limit(c), holds_limit(c, HOLD_LOGS));
 }
 
 uint64_t core_committed_data_seq(const struct core *c) {

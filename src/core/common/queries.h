@@ -23,14 +23,16 @@ bool core_peer_works(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is connected with an empty directory, and can be taken in. */
 bool core_is_waiting(const struct core_peer *p);
 /* Returns the lowest seq that is held on this member; 0: none. */
-uint64_t holds_lowest(const struct core *c);
+uint64_t holds_lowest(const struct core *c, enum hold_scope scope);
 /* Does the same for another member, according to its last message. */
-uint64_t holds_of(const struct core *c, uint64_t incarnation);
+uint64_t holds_of(const struct core *c, uint64_t incarnation, enum hold_scope scope);
 /* Returns the last seq that may be dropped with regard to all holds that are known here. */
-uint64_t holds_limit(const struct core *c);
+uint64_t holds_limit(const struct core *c, enum hold_scope scope);
 /* Returns the last seq that may be dropped although members are being filled and somebody reads the
  * log. */
 uint64_t checkpoint_limit(const struct core *c);
+/* Does the same for named logs, which do not wait for backups. */
+uint64_t checkpoint_logs_limit(const struct core *c);
 /* Returns true if named logs can be created: LEVEL_LOGS is in force. */
 bool core_has_logs(const struct core *c);
 /* Returns the state of the default log's carried part, as of the commit seq. */

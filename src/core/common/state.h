@@ -168,6 +168,7 @@ struct peer_report {
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
+    uint64_t scan_seq; /* as in struct peer_msg */
 };
 
 /* ---- local_log.c */
@@ -428,9 +429,16 @@ enum {
     HOLDS_STEP_MS = 1000 /* holds that linger end at multiples of this time */
 };
 
+/* What a hold can keep. */
+enum hold_scope {
+    HOLD_WAL, /* the WAL and the default log: all holds do */
+    HOLD_LOGS /* the named logs in the store: only those of scans do */
+};
+
 struct hold {
     uint64_t id, seq;
     uint64_t until_ms; /* 0: until it is released */
+    bool is_scan;
 };
 
 /* Reads of this member's log, such as backups and scans. A truncation must not drop what they

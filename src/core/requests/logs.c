@@ -164,7 +164,7 @@ static void refuse(struct core *c, const struct log_wait *w, struct core_effects
 /* Returns true if all has gone that consumers, absent members and scans permit. */
 static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
     uint64_t limits[] = {log->state.last_seq, consumer_table_limit(log->consumers),
-                         checkpoint_unneeded_seq(c)};
+                         checkpoint_logs_unneeded_seq(c)};
     if (upto > limits[0]) upto = limits[0];
     if (checkpoint_lowest(c, true) < upto) return false;
     for (size_t i = 1; i < sizeof limits / sizeof limits[0]; i++)
@@ -192,8 +192,8 @@ static bool answer_truncate(struct core *c, struct log_wait *w, struct core_effe
     reply->truncate.first_seq = log->state.first_seq;
     reply->truncate.consumers = NULL;
     reply->truncate.logs = c->catalog.table;
-    checkpoint_fill_holders(c, upto >= log->state.first_seq ? upto : 0, reply->truncate.held_by,
-                            &reply->truncate.n_held_by);
+    checkpoint_fill_holders(c, upto >= log->state.first_seq ? upto : 0, HOLD_LOGS,
+                            reply->truncate.held_by, &reply->truncate.n_held_by);
     return true;
 }
 

@@ -69,6 +69,10 @@ uint64_t checkpoint_unneeded_seq(struct core *c) {
     return min_u64(safe_seq(c), checkpoint_limit(c));
 }
 
+uint64_t checkpoint_logs_unneeded_seq(struct core *c) {
+    return min_u64(safe_seq(c), checkpoint_logs_limit(c));
+}
+
 uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
     return max_u64(c->keeper.wanted_seq, c->carry.wanted_seq);
 }
@@ -93,8 +97,8 @@ bool checkpoint_keep_log(const struct core *c, struct config_member *m) {
     return true;
 }
 
-void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holder *held_by,
-                             unsigned *n_held_by) {
+void checkpoint_fill_holders(struct core *c, uint64_t upto, enum hold_scope scope,
+                             struct replica_holder *held_by, unsigned *n_held_by) {
     const struct config *config = &c->members.current.config;
     *n_held_by = 0;
     for (uint32_t i = 0; i < config->n_members; i++) {
@@ -102,7 +106,7 @@ void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holde
         bool is_online;
         if (m->is_released) continue;
         uint64_t seq = m->needed_seq ? m->needed_seq - 1 : checkpoint_of(c, m, &is_online);
-        seq = min_u64(seq, holds_of(c, m->incarnation) - 1);
+        seq = min_u64(seq, holds_of(c, m->incarnation, scope) - 1);
         if (seq < upto) held_by[(*n_held_by)++] = (struct replica_holder){m->id, seq};
     }
 }
@@ -212,7 +216,8 @@ static void answer_truncate(struct core *c, struct checkpoint_wait *w, struct co
     reply->truncate.first_seq = core_default_bounds(c).first_seq;
     reply->truncate.logs = c->catalog.table;
     reply->truncate.consumers = c->log.consumers;
-    checkpoint_fill_holders(c, w->target_seq, reply->truncate.held_by, &reply->truncate.n_held_by);
+    checkpoint_fill_holders(c, w->target_seq, HOLD_WAL, reply->truncate.held_by,
+                            &reply->truncate.n_held_by);
 }
 
 /* Returns true if the call was completed. The same applies to advance_truncate. */

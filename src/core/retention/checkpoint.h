@@ -26,8 +26,10 @@ void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
 /* Returns the seq up to which all members' stores are durable; with only_online, of those that
  * work. */
 uint64_t checkpoint_lowest(struct core *c, bool only_online);
-/* Returns the last seq that no member, backup or scan needs in any log. */
+/* Returns the last seq that no member, backup or scan needs in the WAL. */
 uint64_t checkpoint_unneeded_seq(struct core *c);
+/* Returns the last seq that no member or scan needs in a named log. */
+uint64_t checkpoint_logs_unneeded_seq(struct core *c);
 /* Returns the last seq that named logs want to drop, or to remove from the WAL. */
 uint64_t checkpoint_logs_wanted_seq(const struct core *c);
 /* Returns the last seq that somebody wants to drop of the default log. */
@@ -37,8 +39,8 @@ uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m);
 /* Makes truncation wait for the member, which needs the whole log. Returns false if the log is
  * being truncated at this moment. */
 bool checkpoint_keep_log(const struct core *c, struct config_member *m);
-/* Lists the members whose stores are not durable up to `upto`. */
-void checkpoint_fill_holders(struct core *c, uint64_t upto, struct replica_holder *held_by,
-                             unsigned *n_held_by);
+/* Lists the members whose stores are not durable up to `upto`, or that have a hold before it. */
+void checkpoint_fill_holders(struct core *c, uint64_t upto, enum hold_scope scope,
+                             struct replica_holder *held_by, unsigned *n_held_by);
 
 #endif

@@ -3,7 +3,10 @@
  *
  * A member never trims its own log beyond its holds. It also reports the lowest one to the leader
  * with every message, and the leader lets no member drop these records. So a backup that loses its
- * member can continue at another one. */
+ * member can continue at another one.
+ *
+ * A scan also holds the named logs, because a Read may follow it. A backup does not: it has a
+ * snapshot of the store, and all later blocks and TRIM records from the WAL. */
 #include "core/retention/holds.h"
 
 #include <inttypes.h>
@@ -48,7 +51,8 @@ void holds_request(struct core *c, const struct core_event *event, struct core_e
                 HOLDS_MAX);
         return;
     }
-    h->items[h->n++] = (struct hold){.id = event->hold.id, .seq = seq};
+    h->items[h->n++] =
+        (struct hold){.id = event->hold.id, .seq = seq, .is_scan = event->hold.is_after_store};
     fx_reply(fx, event->token)->hold.base = c->log.base;
 }
 
@@ -63,6 +67,7 @@ static void linger(struct core *c, struct hold *hold) {
         struct hold *other = &h->items[i];
         if (other == hold || other->until_ms != until_ms) continue;
         if (hold->seq < other->seq) other->seq = hold->seq;
+        other->is_scan |= hold->is_scan;
         *hold = h->items[--h->n];
         return;
     }

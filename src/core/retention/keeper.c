@@ -50,7 +50,8 @@ static void ask_default(struct core *c, const struct log_state *s, struct log_cu
     cut->upto_seq = checkpoint_wanted_seq(c);
     cut->upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0;
     cut->hold_seq = consumer_table_limit(c->log.consumers);
-    cut->limit_seq = min_u64(consumer_table_dropped_seq(c->log.consumers), holds_limit(c));
+    cut->limit_seq =
+        min_u64(consumer_table_dropped_seq(c->log.consumers), holds_limit(c, HOLD_WAL));
 }
 
 /* Adds a log to the round if something may have to go, and the question is new. */
@@ -88,7 +89,7 @@ static void choose(struct core *c, bool only_requested) {
     struct keeper *k = &c->keeper;
     const struct log_table *table = c->catalog.table;
     size_t n = log_table_count(table);
-    uint64_t unneeded_seq = checkpoint_unneeded_seq(c), total_bytes = 0;
+    uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c), total_bytes = 0;
     consider(c, log_table_default(table), 0);
     k->wanted_seq = 0;
     for (size_t i = 0; i < n; i++) {
@@ -191,8 +192,8 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
         k->held_bytes = cut->held_bytes;
     }
     if (trim.mark.bytes > log->state.dropped.bytes || trim.seq > log->state.first_seq) {
-        if (trim.mark.data_seq <= checkpoint_limit(c) ||
-            trim.mark.bytes == log->state.dropped.bytes)
+        uint64_t limit_seq = trim.id ? checkpoint_logs_limit(c) : checkpoint_limit(c);
+        if (trim.mark.data_seq <= limit_seq || trim.mark.bytes == log->state.dropped.bytes)
             k->record_seq =
                 max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
     } else if (is_settled) {
