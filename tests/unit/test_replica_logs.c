@@ -1,0 +1,311 @@
+/* Tests clusters with named logs: TRIM, CARRY, the sessions of tenants, and reads. Each test is the
+ * scenario of a deliberate bug in tests/sim/mutants.txt. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "replica_world.h"
+#include "sim_io.h"
+#include "sim_rpc.h"
+#include "state/history.h"
+#include "wire/read.h"
+#include "wire/request.h"
+
+enum { HOLD_ID = 7, BIG_BYTES = 20000 }; /* a segment has three big records */
+enum { MAX_SESSIONS = 4 };               /* the share of a tenant is one */
+enum reader { BACKUP, SCAN };
+
+static struct world *w;
+static uint64_t leader, follower;
+
+static int start(void **state) {
+    (void)state;
+    w = world_new(3, 1);
+    w->options->stall_ms = 60000; /* a store that applies nothing counts as slow, not as stuck */
+    w->sim->max_sessions = MAX_SESSIONS;
+    world_start_all(w);
+    leader = world_leader(w, 10000);
+    follower = leader % 3 + 1;
+    return leader && world_settle(w, 5000) ? 0 : -1;
+}
+
+static int finish(void **state) {
+    (void)state;
+    world_free(w);
+    return 0;
+}
+
+static struct sim_member *member(uint64_t id) {
+    return sim_member(w->sim, id);
+}
+
+static void succeeds(uint64_t token) {
+    assert_int_equal(world_wait(w, token, 10000), REPLOG_OK);
+}
+
+static void create(const char *name, uint64_t retain_bytes) {
+    const struct log_record record = {.change = LOG_CREATE, .retain_bytes = retain_bytes};
+    succeeds(
+        world_post(w, leader, (struct core_event){.type = CORE_EV_LOG, .log = {name, &record}}));
+    assert_true(world_settle(w, 5000));
+}
+
+/* Appends n batches of one record. A name NULL is the default log. */
+static void append(const char *name, unsigned n, size_t value_bytes) {
+    static const uint8_t zeros[BIG_BYTES];
+    while (n-- > 0) {
+        struct core_event event = {.type = CORE_EV_APPEND, .append = {.ack = ACK_QUORUM}};
+        struct block_builder b;
+        block_begin(&b);
+        assert_int_equal(block_add(&b, REPLOG_OP_PUT, (struct slice){0},
+                                   (struct slice){zeros, value_bytes}, NULL),
+                         REPLOG_OK);
+        if (name) block_set_log(&b, slice_of_text(name));
+        event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+        block_builder_free(&b);
+        succeeds(world_post(w, leader, event));
+        blob_unref(event.append.block);
+    }
+}
+
+static void hold(uint64_t id, enum reader reader) {
+    succeeds(world_post(w, id,
+                        (struct core_event){.type = CORE_EV_HOLD,
+                                            .hold = {HOLD_ID, .is_after_store = reader == SCAN}}));
+    world_run(w, 300); /* the leader learns of it */
+}
+
+static void end_hold(uint64_t id) {
+    sim_node_post(w->sim, id, &(struct core_event){.type = CORE_EV_MOVE_HOLD, .hold = {HOLD_ID}});
+}
+
+static void flush_stores(void) {
+    succeeds(world_ask(w, leader, CORE_EV_CHECKPOINT, 0, false));
+}
+
+static struct log_state stored(const char *name) {
+    struct log_state state;
+    assert_int_equal(
+        history_find_log(member(leader)->disk.store, slice_of_text(name), &state, NULL), REPLOG_OK);
+    return state;
+}
+
+static bool is_trimmed(const char *name) {
+    return stored(name).dropped.records > 0;
+}
+
+/* ---- TRIM */
+
+static void a_backup_holds_only_the_wal(void **state) {
+    (void)state;
+    create("log", BIG_BYTES);
+    hold(leader, BACKUP);
+    hold(follower, BACKUP);
+    append("log", 20, BIG_BYTES);
+    world_run(w, 10000);
+    assert_int_equal(stored("log").dropped.records, 19);
+    for (uint64_t id = 1; id <= 3; id++) assert_int_equal(wal_first_seq(member(id)->wal), 1);
+}
+
+static void a_scan_holds_named_logs(void **state) {
+    (void)state;
+    create("log", BIG_BYTES);
+    const uint64_t members[] = {leader, follower};
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t n_before = stored("log").end.records;
+        hold(members[i], SCAN);
+        append("log", 3, BIG_BYTES);
+        world_run(w, 10000);
+        assert_int_equal(stored("log").dropped.records, n_before);
+        end_hold(members[i]);
+        world_run(w, 10000);
+        assert_int_equal(stored("log").dropped.records, n_before + 2);
+    }
+}
+
+enum { N_LOGS = 100, BIG_EVERY = 25 };
+
+static const char *name_of(unsigned i) {
+    static char name[8];
+    snprintf(name, sizeof name, "%03u", i);
+    return name;
+}
+
+static unsigned count_trimmed(unsigned every) {
+    unsigned n = 0;
+    for (unsigned i = 0; i < N_LOGS; i += every) n += is_trimmed(name_of(i));
+    return n;
+}
+
+/* The big logs are so far apart that one round in the order of names cannot reach them all. */
+static void the_logs_with_the_largest_excess_are_trimmed_first(void **state) {
+    (void)state;
+    for (unsigned i = 0; i < N_LOGS; i++) create(name_of(i), 1);
+    hold(leader, SCAN);
+    for (unsigned i = 0; i < N_LOGS; i++) append(name_of(i), 2, i % BIG_EVERY ? 1 : BIG_BYTES);
+    flush_stores();
+    end_hold(leader);
+    for (int i = 0; i < 30 && count_trimmed(1) == 0; i++) world_run(w, 100);
+    world_run(w, 300);
+    assert_int_equal(count_trimmed(BIG_EVERY), N_LOGS / BIG_EVERY);
+    assert_in_range(count_trimmed(1), 1, N_LOGS / 2);
+    world_run(w, 5000);
+    assert_int_equal(count_trimmed(1), N_LOGS);
+}
+
+/* ---- CARRY */
+
+enum { N_SEGMENTS = 30, MOST_SEQS = 4 * (N_SEGMENTS - 5) }; /* the last segments may stay */
+
+/* Fills the WAL with a named log, and with small records of the default log in between. A backup on
+ * the leader holds them. */
+static void fill_wal(void) {
+    create("log", 0);
+    hold(leader, BACKUP);
+    for (unsigned i = 0; i < N_SEGMENTS; i++) {
+        append(NULL, 1, 1);
+        append("log", 3, BIG_BYTES);
+    }
+    flush_stores();
+}
+
+/* Returns the number of records that the leader appends after the end of its hold. */
+static uint64_t count_carries(uint64_t ms) {
+    uint64_t before_seq = world_snapshot(w, leader).last_seq;
+    end_hold(leader);
+    world_run(w, ms);
+    return world_snapshot(w, leader).last_seq - before_seq;
+}
+
+static void the_wal_shrinks_without_a_truncation(void **state) {
+    (void)state;
+    fill_wal();
+    end_hold(leader);
+    world_run(w, 10000);
+    assert_true(stored("").last_seq > MOST_SEQS);
+    assert_int_equal(stored("").dropped.records, 0);
+    for (uint64_t id = 1; id <= 3; id++) assert_true(wal_first_seq(member(id)->wal) > MOST_SEQS);
+}
+
+static void a_carry_waits_until_the_last_one_is_applied(void **state) {
+    (void)state;
+    fill_wal();
+    sim_io_hold(member(leader), WORKER_APPLY, true);
+    assert_int_equal(count_carries(800), 1);
+    sim_io_hold(member(leader), WORKER_APPLY, false);
+    world_run(w, 10000);
+    assert_true(stored("").last_seq > MOST_SEQS);
+}
+
+static void carrying_slows_down_while_a_store_lags(void **state) {
+    (void)state;
+    fill_wal();
+    sim_io_hold(member(follower), WORKER_APPLY, true);
+    append("log", 1, 1);
+    world_run(w, CORE_STORE_LAGS_MS + 300);
+    assert_in_range(count_carries(800), 1, 5);
+}
+
+/* ---- Sessions */
+
+static uint64_t open_session(uint64_t owner) {
+    return world_post(w, leader,
+                      (struct core_event){.type = CORE_EV_OPEN_SESSION, .owner = {.low = owner}});
+}
+
+static void a_tenant_that_uses_all_sessions_locks_nobody_out(void **state) {
+    (void)state;
+    create("log", 0);
+    for (unsigned i = 0; i < MAX_SESSIONS; i++) succeeds(open_session(1));
+    uint64_t token = open_session(1);
+    assert_int_equal(world_wait(w, token, 1000), REPLOG_RESOURCE_EXHAUSTED);
+    assert_non_null(strstr(world_request(w, token)->text, "that this caller may evict"));
+    succeeds(open_session(2));
+    succeeds(open_session(0));
+    assert_true(world_settle(w, 5000));
+}
+
+/* ---- Reads */
+
+static struct answer {
+    bool is_over;
+    replog_status status;
+    unsigned n_records;
+} answer;
+
+static void on_reply(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct read_reply reply = {.at = pb_read(bytes, size_bytes)};
+    (void)call;
+    for (struct read_record r; read_decode_record(&reply, &r);) answer.n_records++;
+}
+
+static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
+    (void)text;
+    answer.is_over = true;
+    answer.status = status;
+    rpc_call_unref(call);
+}
+
+/* Reads a whole log from the copy of one member. */
+static replog_status read_locally(uint64_t id, const char *name) {
+    static const struct sim_process client = {.who = SIM_WHO_CLIENT};
+    static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_closed};
+    const struct rpc_channel_options options = {.address = sim_rpc_client_address(id)};
+    struct rpc_channel *channel;
+    struct buffer request = {0};
+    struct sim_clock before = sim_clock_enter((struct sim_clock){.process = &client});
+    assert_int_equal(rpc_channel_open(&options, &channel, NULL), REPLOG_OK);
+    sim_clock_enter(before);
+    read_encode_request(&request, &(struct read_request){.local = true});
+    request_encode_log(&request, slice_of_text(name));
+    answer = (struct answer){0};
+    struct rpc_call *call = rpc_start(channel, "/replog.v1.Logs/Read", 0, &handlers, NULL);
+    const struct rpc_piece piece = {request.data, request.size_bytes, NULL};
+    assert_int_equal(rpc_send(call, &piece, 1), REPLOG_OK);
+    rpc_end(call);
+    buffer_free(&request);
+    for (int i = 0; i < 10000 && !answer.is_over; i++) world_run(w, 1);
+    assert_true(answer.is_over);
+    rpc_channel_close(channel);
+    return answer.status;
+}
+
+static void a_member_that_is_being_seeded_refuses_reads(void **state) {
+    (void)state;
+    struct sim_member *m = member(follower);
+    create("log", 0);
+    append("log", 10, BIG_BYTES);
+    succeeds(world_ask(w, leader, CORE_EV_TRUNCATE, world_snapshot(w, leader).commit_seq, false));
+    world_run(w, 1000);
+    sim_member_end(m, SIM_KILL, DISK_LOSE_NONE);
+    m->lost_store_seq = sim_disk_store_durable(&m->disk);
+    sim_disk_wipe(&m->disk, false, true);
+    sim_member_damaged(m, SIM_STORE_WIPED);
+    world_isolate(w, follower, true);
+    world_start(w, follower);
+    assert_true(world_snapshot(w, follower).is_seeding);
+    assert_int_equal(read_locally(follower, "log"), REPLOG_UNAVAILABLE);
+    world_heal(w);
+    assert_true(world_settle(w, 20000));
+    world_run(w, 1000);
+    assert_int_equal(read_locally(follower, "log"), REPLOG_OK);
+    assert_int_equal(answer.n_records, 10);
+}
+
+int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
+    const struct CMUnitTest tests[] = {
+        TEST(a_backup_holds_only_the_wal),
+        TEST(a_scan_holds_named_logs),
+        TEST(the_logs_with_the_largest_excess_are_trimmed_first),
+        TEST(the_wal_shrinks_without_a_truncation),
+        TEST(a_carry_waits_until_the_last_one_is_applied),
+        TEST(carrying_slows_down_while_a_store_lags),
+        TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
+        TEST(a_member_that_is_being_seeded_refuses_reads),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
