@@ -43,6 +43,22 @@ bool damage_is_repairable(const struct replica_io *io, const struct replica_opti
     return options->core.cluster.n_members > 1 || options->core.join.n_members > 0;
 }
 
+enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own,
+                                   uint64_t base_seq) {
+    if (view->is_seeding) return DAMAGE_REPLACE_NOW;
+    if (!view->leader_incarnation) return DAMAGE_KEEP;
+    uint64_t last = 0;
+    bool has_source = false;
+    for (unsigned i = 0; i < view->n_peers; i++) {
+        const struct replica_member *p = &view->peers[i];
+        if (!config_votes(&view->config.members[i]) || !p->online || p->applied_seq < base_seq)
+            continue;
+        has_source |= p->incarnation != own;
+        if (!last || p->incarnation == view->leader_incarnation) last = p->incarnation;
+    }
+    return !has_source ? DAMAGE_KEEP : last == own ? DAMAGE_REPLACE_LAST : DAMAGE_REPLACE_NOW;
+}
+
 /* ---- Setting aside */
 
 static replog_status set_aside(const struct replica_io *io, const char *path, const char *cause,

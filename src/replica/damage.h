@@ -2,7 +2,7 @@
  * damaged. Damage in a log that could be opened is repaired in place (repair.h).
  *
  * A damaged store is set aside. It is built again from the log, or filled by the leader. With
- * named logs, one that can be opened is kept while no other member has a complete one (replica.c).
+ * named logs, one that can be opened is kept while no other member has a complete one.
  *
  * A damaged log may lack votes and records that the member has acknowledged, so the member must
  * not go on with a part of it. It sets the whole directory aside, and waits with an empty one,
@@ -23,6 +23,18 @@ void damage_aside_path(char *out, size_t size_bytes, const char *path, unsigned 
 /* Returns true if other members may have copies of the damaged data. Uses the newest CONFIG that
  * can be read, or else --cluster and --join. */
 bool damage_is_repairable(const struct replica_io *io, const struct replica_options *options);
+
+enum damage_turn {
+    DAMAGE_KEEP,         /* no other voter with a complete store is in contact */
+    DAMAGE_REPLACE_LAST, /* only if such a voter stays for some time */
+    DAMAGE_REPLACE_NOW
+};
+/* Returns when the member with the incarnation `own` may replace a damaged store that has records
+ * of named logs. The other stores may be damaged, too, so one voter with a complete store goes
+ * last: the leader, or else the first in the CONFIG. `base_seq` is that of the member's WAL. */
+enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own,
+                                   uint64_t base_seq);
+
 /* Sets the log in `path` aside. `cause` is for the log line. */
 replog_status damage_set_log_aside(const struct replica_io *io, const char *path, const char *cause,
                                    replog_error *err);

@@ -21,9 +21,9 @@
 #include "replica/workers/seed_shelf.h"
 
 enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, PATH_BYTES = 4096 };
-/* A leader keeps a damaged store for this time, in which it notices followers that have set theirs
- * aside at the same moment. */
-enum { LEADER_KEEPS_STORE_MS = 3000 };
+/* A member with DAMAGE_REPLACE_LAST keeps its store for this time, in which it notices others that
+ * have set theirs aside at the same moment. */
+enum { LAST_STORE_WAIT_MS = 3000 };
 
 /* ---- Publishing */
 
@@ -110,36 +110,20 @@ static void replace_store(struct replica *r, const char *text) {
     fail(r, text);
 }
 
-static bool sees_complete_store(struct replica *r, const struct replica_view *v) {
-    uint64_t own = wal_identity(r->wal).incarnation, base_seq = wal_base(r->wal).seq;
-    for (unsigned i = 0; i < v->n_peers; i++) {
-        const struct replica_member *p = &v->peers[i];
-        bool can_lead = config_votes(&v->config.members[i]);
-        if (p->incarnation != own && can_lead && p->online && p->applied_seq >= base_seq)
-            return true;
-    }
-    return false;
-}
-
-/* Returns true if a damaged store that is open may be replaced now. With named logs it has records
- * that the WAL lacks, so another member must have a complete store. Otherwise each member with one
- * bad sector would set its store aside when it has to fill the others.
- *
- * That store may be damaged, too. So only followers of a leader go at once. The leader waits until
- * such followers have gone. */
+/* Returns true if a damaged store that is open may be replaced now. */
 static bool may_replace_store(struct replica *r) {
     struct replica_view v;
-    if (wal_base(r->wal).seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
+    uint64_t base_seq = wal_base(r->wal).seq;
+    if (base_seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
     replica_view(r, &v);
-    if (v.is_seeding) return true;
-    bool has_source = v.leader && sees_complete_store(r, &v);
-    uint64_t since_ms = 0, now_ms = clock_mono_ms() | 1;
-    if (!has_source || v.role != RAFT_LEADER) {
+    enum damage_turn turn = damage_store_turn(&v, wal_identity(r->wal).incarnation, base_seq);
+    if (turn != DAMAGE_REPLACE_LAST) {
         atomic_store(&r->store_source_ms, 0);
-        return has_source;
+        return turn == DAMAGE_REPLACE_NOW;
     }
+    uint64_t since_ms = 0, now_ms = clock_mono_ms() | 1;
     return !atomic_compare_exchange_strong(&r->store_source_ms, &since_ms, now_ms) &&
-           now_ms >= since_ms + LEADER_KEEPS_STORE_MS;
+           now_ms >= since_ms + LAST_STORE_WAIT_MS;
 }
 
 void replica_report_store_damage(struct replica *r, const char *text) {

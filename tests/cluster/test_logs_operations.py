@@ -158,6 +158,36 @@ def test_the_last_complete_store_is_kept_although_it_is_damaged(t: Test) -> None
         check_content(t, node, wanted)
 
 
+def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> None:
+    c = t.cluster(3, [*SMALL_WAL, "--scrub", "off"], calm=True)
+    logs = fill(t, c)
+    place, wanted = add_incompressible(c, logs), content(logs)
+    c.wait_equal()
+    c.stop()
+    for node in c.nodes:
+        del node.extra[-2:]  # the slow elections
+    damaged = [c[1], c[2]]
+    for node in damaged:
+        damage_store(node, place)
+        node.start()
+
+    def having(event: str) -> list[Node]:
+        return [node for node in damaged if event in node.log()]
+
+    wait(lambda: c.cli("verify", call_ms=2000) and all(
+        node in having(" store_damaged") + having("damaged_store_set_aside") for node in damaged),
+         20, "both members find their damage")
+    (gone,) = wait(lambda: having("damaged_store_set_aside"), 20, "one member replaces its store")
+    (kept,) = [node for node in damaged if node is not gone]
+    wait(lambda: c.member(gone.id)["state"] == "seeding", 20, "that member waits for a copy")
+    equal(Logs(t, kept)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "the other one")
+    equal(having("damaged_store_set_aside"), [gone], "the members that have replaced their store")
+    c[3].start()
+    wait(lambda: kept in having("damaged_store_set_aside"), 20, "the other member follows")
+    for node in c.nodes:
+        check_content(t, node, wanted)
+
+
 def test_offline_commands_show_logs_and_refer_to_the_store(t: Test) -> None:
     c = t.cluster(1, SMALL_WAL)
     logs = Logs(t, c[1])
