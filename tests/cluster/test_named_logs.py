@@ -1,5 +1,6 @@
 """Named logs, through grpcio."""
 
+from faulty_system import FaultySystem
 from harness import SLOW, check, equal, wait
 from named_logs import SMALL_WAL, Logs
 from stock_grpc import fails, trailers_of
@@ -45,7 +46,8 @@ def test_a_new_log_has_nothing_of_a_deleted_one(t):
     seq = logs.put("a", b"k", session=session, sequence=1)
     logs("CreateConsumer", log="a", consumer=logs.pb.Consumer(name="c", hold=True))
     follower = logs.open("Read", log="a", follow=True)
-    equal([r.seq for r in next(follower).records], [seq], "the followed read")
+    first = next(follower)
+    equal(([r.seq for r in first.records], first.log_id), ([seq], old.id), "the followed read")
     fails(lambda: logs("DeleteLog", log="a"), "FAILED_PRECONDITION", "consumer c", "force")
     logs("DeleteLog", log="a", id=old.id, force=True)
     fails(lambda: list(follower), "NOT_FOUND", "there is no log a")
@@ -59,6 +61,7 @@ def test_a_new_log_has_nothing_of_a_deleted_one(t):
     fails(lambda: logs("DeleteLog", log="a", id=old.id), "NOT_FOUND")
     fails(lambda: logs("Get", log="a", key=b"k"), "NOT_FOUND", "the key")
     fails(lambda: logs.read("a", from_seq=seq + 1), "OUT_OF_RANGE", "before the creation")
+    fails(lambda: logs.read("a", since_us=1, log_id=old.id), "NOT_FOUND", "there is no log")
     equal(list(logs("ListConsumers", log="a").consumers), [], "the consumers")
     absent = [logs.pb.Condition(key=key, seq=0) for key in (b"k", b"")]
     equal([logs.put("a", b"k", conditions=absent)], logs.seqs("a", from_seq=1), "the records")
@@ -129,6 +132,29 @@ def test_the_list_has_pages(t):
     equal(page(prefix="a/", limit=2), (["a/1", "a/2"], True), "the first page")
     equal(page(prefix="a/", limit=1, after="a/2"), (["a/3"], False), "the last page")
     equal(page(after="a/25"), (["a/3", "b"], False), "after a name that no log has")
+
+
+def test_lists_that_wait_for_the_disk_are_bounded_and_delay_no_get(t):
+    c = t.cluster(1, extra=["--stall-ms", "1m", "--scrub", "off"], start=False)
+    system = FaultySystem.of(c[1])
+    c.start().ready()
+    logs = Logs(t, c[1])
+    for first in range(0, 1000, 100):
+        for call in [logs.open("CreateLog", log=str(i)) for i in range(first, first + 100)]:
+            list(call)
+    logs("CreateConsumer", log="0", consumer={"name": "c"})
+    logs.fill("0", 100)
+    c.cli("checkpoint").ok()  # the lag has to be counted in a file
+    seq = logs.put("1", b"k")
+    equal(logs("Get", log="1", key=b"k").seq, seq, "a key in memory")
+    list_logs = logs.channel.unary_unary("/replog.v1.Logs/ListLogs")
+    with system.having("read"):
+        calls = [list_logs.future(b"", timeout=6 * T) for _ in range(200)]  # about 100 MiB
+        refused = wait(lambda: [call for call in calls if call.done()], T, "a list is refused")
+        fails(refused[0].result, "RESOURCE_EXHAUSTED", "too many reads")
+        equal(logs("Get", log="1", key=b"k").seq, seq, "a get meanwhile")
+    check(sum(not call.exception() for call in calls) > 50, "the admitted lists are answered")
+    equal(len(logs("ListLogs").logs), 1000, "the next list")
 
 
 def test_truncation_waits_for_consumers_and_members(t):
