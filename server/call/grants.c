@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <strings.h>
 
 #include "base/error.h"
 #include "record/control_record.h"
@@ -50,12 +49,21 @@ static replog_status parse_grant(const char *text, size_t n, struct grant *g, re
     return REPLOG_OK;
 }
 
+/* Copies a text with ordinary spaces for no-break ones, which come with text from web pages. */
+static const char *with_plain_spaces(const char *text, char copy[GRANTS_BYTES]) {
+    (void)snprintf(copy, GRANTS_BYTES, "%s", text);
+    for (char *at = copy; (at = strstr(at, "\xc2\xa0"));) at[0] = at[1] = ' ';
+    return copy;
+}
+
 replog_status grants_parse(const char *value, char grants[GRANTS_BYTES], replog_error *err) {
     if (strlen(value) >= GRANTS_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the grants are longer than %d bytes: use prefixes", GRANTS_BYTES - 1);
     if (!value[0] || strcasecmp(value, "none") == 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "to take all grants away, remove the line");
+    char copy[GRANTS_BYTES];
+    value = with_plain_spaces(value, copy);
     /* Each grant is shorter in the list than in the value. */
     for (size_t size = 0;; value++) {
         struct grant g;

@@ -433,6 +433,9 @@ static void the_highest_grant_for_a_name_counts(void **state) {
         assert_int_equal(next.size_bytes, strlen(cases[i].next));
         assert_memory_equal(next.data, cases[i].next, next.size_bytes);
     }
+    assert_int_equal(grants_parse("read\xc2\xa0x,\xc2\xa0read y", grants, &err), REPLOG_OK);
+    assert_int_equal(grants_level(grants, slice_of_text("x")), ROLE_READ); /* no-break spaces */
+    assert_int_equal(grants_level(grants, slice_of_text("y")), ROLE_READ);
     assert_int_equal(grants_parse("admin *", grants, &err), REPLOG_OK);
     assert_string_equal(grants, GRANTS_ALL);
     assert_int_equal(grants_level(grants, slice_of_text("")), ROLE_NONE); /* the default log */
