@@ -165,6 +165,14 @@ groups:
           summary: "A consumer of the log with id {{ $labels.log_id }} has stopped, or is too slow."
           runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+      - alert: ReplogNamedLogConsumerLost
+        expr: max by (cluster) (replog_named_logs_lost_consumers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Records of a named log were dropped before a consumer had processed them."
+          runbook: docs/operate/runbooks.md#a-consumer-is-lost
+
       - alert: ReplogDamageFound
         expr: increase(replog_scrub_errors_total[6h]) > 0
         labels: {severity: warning}

@@ -417,6 +417,28 @@ tests:
               summary: A consumer of the log with id 2 has stopped, or is too slow.
               runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+  - name: one alert for a lost consumer, until it is moved; a new member does not know it yet
+    interval: 1m
+    input_series:
+      - series: replog_named_logs_lost_consumers{cluster="a",instance="a1"}
+        values: 1x9 0x5
+      - series: replog_named_logs_lost_consumers{cluster="a",instance="a2"}
+        values: 1x9 0x5
+      - series: replog_named_logs_lost_consumers{cluster="a",instance="a3"}
+        values: 0x15
+      - series: replog_named_logs_lost_consumers{cluster="b",instance="b1"}
+        values: 0x15
+    alert_rule_test:
+      - {alertname: ReplogNamedLogConsumerLost, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogNamedLogConsumerLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: Records of a named log were dropped before a consumer had processed them.
+              runbook: docs/operate/runbooks.md#a-consumer-is-lost
+      - {alertname: ReplogNamedLogConsumerLost, eval_time: 11m, exp_alerts: []}
+
   - name: new damage; an old count and a restart do not count
     interval: 1m
     input_series:

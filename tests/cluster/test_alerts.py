@@ -61,8 +61,10 @@ def stop_a_consumer_of_a_named_log(t, c, alerts):
     logs = Logs(t, channel=tls_channel(Certificates(t, f"keys-{alerts.cluster}"), c[1], "client"))
     log_id = logs.create("orders").id
     logs("CreateConsumer", log="orders", consumer=logs.pb.Consumer(name="mailer"))
-    logs.put("orders", b"k")
+    seq = logs.put("orders", b"k")
     yield from alerts.fires("ReplogNamedLogLags", log_id=log_id)
+    logs("Truncate", log="orders", upto=seq)
+    yield from alerts.fires("ReplogNamedLogConsumerLost")
 
 
 def lose_the_majority(t, c, alerts):
