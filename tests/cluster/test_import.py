@@ -161,6 +161,17 @@ def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:
         equal(load(c, data).ok().text, "", f"warnings for {data!r}")
 
 
+def test_a_json_line_of_another_log_causes_one_warning(t: Test) -> None:
+    c = t.cluster(1)
+    c.cli("log", "create", "a").ok()
+    own, other = put("k", log="a"), put("k", log="b")
+    equal(load(c, encode(own, put("k", log=7)), *JSON, "--log", "a").ok().text, "", "its own log")
+    for options, line, target in ((["--log", "a"], 2, "the log a"), ([], 1, "the default log")):
+        text = load(c, encode(own, other, other), *JSON, *options).ok().text
+        check(text.count("warning") == 1 and f"line {line} names" in text and target in text, text)
+    equal(len(c.read("--log", "a")), 5, "the records of the log")
+
+
 def test_letter_case_does_not_change_the_meaning_of_json(t: Test) -> None:
     c = t.cluster(1)
     lines = encode({"Op": "DELETE", "key": "a", "value": "v", "Ends_Batch": False},

@@ -149,10 +149,23 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
                       err);
 }
 
+/* `wal dump` prints the records of all logs, with the field "log". */
+static void warn_of_other_log(struct append_file *f) {
+    const char *log = f->parsed.log;
+    if (f->is_recognized || !log[0] || (f->log && strcmp(log, f->log) == 0)) return;
+    char advice[400];
+    (void)snprintf(advice, sizeof advice,
+                   "line %" PRIu64 " names another log, but the field \"log\" is ignored: all "
+                   "records go to %s%s. Import each log by itself, with --log NAME",
+                   f->lines, f->log ? "the log " : "the default log", f->log ? f->log : "");
+    advise(f, advice);
+}
+
 static replog_status take_json(struct append_file *f, struct slice text, replog_error *err) {
     const struct append_line *line = &f->parsed;
     replog_status status = append_json_parse(text, &f->parsed, err);
     if (status || line->kind == APPEND_LINE_EMPTY) return status;
+    warn_of_other_log(f);
     if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
     if (line->kind == APPEND_LINE_SCAN_END)
         f->in_scan = false;

@@ -14,6 +14,7 @@ enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
 struct append_file {
     enum append_format format;
     uint64_t batch_records, skip_lines;
+    const char *log; /* that gets the records; NULL: the default log */
     void *user;
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */

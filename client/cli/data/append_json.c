@@ -2,6 +2,7 @@
 
 #include <jansson.h>
 #include <openssl/evp.h>
+#include <stdio.h>
 #include <strings.h>
 
 #include "base/error.h"
@@ -19,9 +20,9 @@ int append_op_named(struct slice name) {
 /* ---- Fields. Jansson parses only strings, numbers and literals. Its tree of a whole line would
  * need 230 bytes for each "{}" in a field that is ignored. */
 
-enum field { OP, KEY, KEY_B64, VALUE, VALUE_B64, ENDS_BATCH, SEQ, AS_OF_SEQ, N_FIELDS };
-static const char *const names[N_FIELDS] = {"op",        "key",        "key_b64", "value",
-                                            "value_b64", "ends_batch", "seq",     "as_of_seq"};
+enum field { OP, KEY, KEY_B64, VALUE, VALUE_B64, ENDS_BATCH, SEQ, AS_OF_SEQ, LOG, N_FIELDS };
+static const char *const names[N_FIELDS] = {"op",         "key", "key_b64",   "value", "value_b64",
+                                            "ends_batch", "seq", "as_of_seq", "log"};
 enum { MAX_DEPTH = JSON_PARSER_MAX_DEPTH };
 
 struct parser {
@@ -73,6 +74,7 @@ static bool is_text_in_any_case(const json_t *string, const char *text) {
 static json_t **place_of(struct parser *p, const json_t *name) {
     for (enum field f = 0; f < N_FIELDS; f++) {
         if (!is_text_in_any_case(name, names[f])) continue;
+        if (f == LOG && p->exact[f]) return NULL; /* it only causes a warning, and may repeat */
         if (strcmp(json_string_value(name), names[f]) == 0) return &p->exact[f];
         return f < SEQ ? &p->other_case[f] : NULL; /* only replog itself writes the others */
     }
@@ -186,6 +188,9 @@ static replog_status get_line(const struct parser *p, struct append_line *line, 
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"ends_batch\" must be true or false");
     line->has_ends_batch = ends != NULL;
     line->ends_batch = json_is_true(ends);
+    const char *log = json_string_value(get(p, LOG));
+    if (log && json_string_length(get(p, LOG)) < sizeof line->log)
+        (void)snprintf(line->log, sizeof line->log, "%s", log);
     replog_status status = get_kind(p, &line->kind, err);
     if (status || line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return status;

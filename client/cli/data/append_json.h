@@ -19,6 +19,7 @@ struct append_line {
     enum append_line_kind kind;
     bool has_ends_batch, ends_batch;
     struct buffer key, value;
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* the field "log"; empty if it is absent or too long */
 };
 
 /* Parses a line without its line end. INVALID_ARGUMENT: the text names the wrong part. */
