@@ -211,6 +211,8 @@ static replog_status explain_locked(const replog_client *c, const struct client_
     if (call->status != REPLOG_DEADLINE_EXCEEDED && is_in_doubt)
         return error_set(err, call->status, "%s; an earlier attempt may have taken effect",
                          call->text);
+    if (call->status == REPLOG_UNIMPLEMENTED) /* an older member does not name itself */
+        return error_set(err, call->status, "%s answered: %s", asked, call->text);
     if (call->status != REPLOG_DEADLINE_EXCEEDED || !is_repeated)
         return error_set(err, call->status, "%s", call->text);
     return error_set(err, call->status, "%s; %s: %s", call->text,

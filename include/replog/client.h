@@ -504,8 +504,8 @@ typedef struct replog_log_info {
  *
  *     ALREADY_EXISTS       the log exists with other settings
  *     RESOURCE_EXHAUSTED   there are REPLOG_MAX_LOGS logs, or the disk is full
- *     FAILED_PRECONDITION  the first log of a cluster needs all members and free disk space; the
- *                          text names what is missing */
+ *     FAILED_PRECONDITION  this is the first log of the cluster, and a member is absent, is too
+ *                          old, or lacks disk space. The error message gives the cause */
 replog_status replog_create_log(replog_client *client, const char *name,
                                 const replog_log_settings *settings, uint32_t timeout_ms,
                                 replog_log_info *info, bool *created, replog_error *err);

@@ -91,7 +91,8 @@ static const char *leader_text(const struct passage *p, char text[SERVER_LEADER_
 
 /* Corrects a failure if an earlier attempt may have been applied. Most statuses would suggest that
  * nothing was changed: after FAILED_PRECONDITION for an evicted session, a client may append again
- * in a new one. */
+ * in a new one. NOT_FOUND is also the answer to a DeleteLog that has taken effect. If it is the
+ * final result of an append, the client's retry gets it again. */
 static void correct(const struct passage *p, struct failure *why) {
     if (why->status == REPLOG_ABORTED) return; /* a rejection is in the log, and final */
     if (!p->may_be_logged || why->outcome == REPLOG_OUTCOME_APPLIED) return;
@@ -191,11 +192,13 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
         return;
     }
     if (status == REPLOG_UNIMPLEMENTED) {
-        static const struct failure too_old = {
-            .status = REPLOG_UNIMPLEMENTED,
-            .text = "the leader runs a version without this method: " FORWARD_UPGRADE,
-            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
-        forward_fail_locked(p, &too_old);
+        (void)snprintf(p->text, sizeof p->text,
+                       "the leader, member %" PRIu64
+                       ", runs a version without this method: " FORWARD_UPGRADE,
+                       p->sent_to_id);
+        forward_fail_locked(p, &(struct failure){.status = REPLOG_UNIMPLEMENTED,
+                                                 .text = p->text,
+                                                 .outcome = REPLOG_OUTCOME_NOT_APPLIED});
         return;
     }
     if (status == REPLOG_RESOURCE_EXHAUSTED && p->detour.follows && !p->is_closed) {
@@ -308,6 +311,7 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     (void)rpc_call_ref(p->call);
     p->phase = PHASE_SENT;
     p->sent_to = to->incarnation;
+    p->sent_to_id = to->id;
     p->replaced_at_ms = 0;
     p->relay.n_sent = 1;
     p->relay.replies_wait = false;

@@ -85,6 +85,7 @@ struct passage {
     uint64_t give_up_ms, retry_ms;
     struct rpc_call *out;    /* to the leader */
     uint64_t sent_to;        /* the incarnation of that leader */
+    uint64_t sent_to_id;     /* its member id */
     uint32_t level;          /* target.level of that leader */
     uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
     struct relay relay;

@@ -39,6 +39,10 @@ def test_named_calls_fail_until_all_members_are_upgraded(t: Test) -> None:
                 takes_part(c, last)
             for asked in c.nodes:
                 check_named_calls_fail(Logs(t, asked), asked.program == old.replogd)
+                result = t.run(new.replog, "-e", asked.address, "log", "create", "named")
+                named = [n for n in c.nodes if n.program == old.replogd
+                         and re.search(rf"member {n.id}\b|{n.address} answered", result.text)]
+                check(result.rc and named, f"the error names an old member: {result}")
             install(node, new)
             takes_part(c, node)
             goes_on(load)
