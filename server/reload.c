@@ -21,7 +21,9 @@ static void check_call(void *user, struct rpc_call *call) {
 }
 
 void server_reload_access(struct server *s, bool always) {
-    if (!access_reload(s, always)) return;
+    bool has_changed = access_reload(s, always);
+    replica_set_access_file_invalid(s->replica, access_is_invalid(s));
+    if (!has_changed) return;
     rpc_tls_units_changed(s->tls);
     rpc_server_each_call(s->rpc, check_call, s);
 }

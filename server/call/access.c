@@ -15,6 +15,7 @@ struct access {
     bool trusts_anonymous;
     _Atomic uint64_t version; /* from 1; rises under the lock when one of the two changes */
     struct stat file;         /* when it was read; only for the main thread */
+    bool is_invalid;          /* the last reload has failed; likewise */
 };
 
 static bool is_same_file(const struct stat *a, const struct stat *b) {
@@ -76,6 +77,7 @@ static bool reload(struct server *s, bool always) {
     if (!a || !s->options.access[0]) return false;
     if (!always && stat(s->options.access, &now) == 0 && is_same_file(&now, &a->file)) return false;
     struct access_rules *rules = read_rules(s, &read_at, &err);
+    a->is_invalid = !rules;
     if (!rules) {
         a->file = (struct stat){0}; /* tries again */
         log_problem(&s->log, LOG_ERROR, "access_file_invalid", log_text("error", err.text),
@@ -103,6 +105,10 @@ bool access_reload(struct server *s, bool always) {
     if (has_changed) a->version++;
     mutex_unlock(&a->lock);
     return reload(s, always) || has_changed;
+}
+
+bool access_is_invalid(const struct server *s) {
+    return s->access && s->access->is_invalid;
 }
 
 bool access_is_member(struct server *s, const struct rpc_identity *identity) {

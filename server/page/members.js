@@ -15,6 +15,7 @@ const FINDINGS = {
   expired: ["critical", "Certificate expired"],
   disk_low: ["warning", "Disk nearly full"],
   store_lagging: ["warning", "Store lags"],
+  access_file: ["warning", "Invalid access file"],
   starting: ["info", "Waits for data"],
   seeding: ["info", "Seeding"],
   lagging: ["info", "Catching up"],

@@ -28,6 +28,7 @@ enum finding {
     EXPIRED,
     LOW,
     STORE_LAGS,
+    ACCESS_INVALID,
     STARTING,
     SEEDING,
     LAGGING,
@@ -76,6 +77,10 @@ static const struct {
     [STORE_LAGS] = {"store_lagging", "store_lagging", "warning", "has a store that lags",
                     "have stores that lag",
                     "Gets and scans wait for the store. Check the load of the disk and the CPU."},
+    [ACCESS_INVALID] = {"access_file", "access_file", "warning", "has an invalid access file",
+                        "have invalid access files",
+                        "The old rules stay in force, and a restart would fail. Correct the "
+                        "mistake that the log line access_file_invalid names."},
     [STARTING] = {"starting", "seeding", "info", "is waiting for its first data",
                   "are waiting for their first data",
                   "If this lasts, check the network between the leader and the new member."},
@@ -166,6 +171,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     if (!strcmp(r->figures.disk, "low")) with[LOW] |= bit;
     if (fitness_is_stall(ailment)) with[STALLED] |= bit;
     if (!strcmp(r->problem, INSPECT_STORE_LAGS)) with[STORE_LAGS] |= bit;
+    if (!strcmp(r->problem, INSPECT_ACCESS_INVALID)) with[ACCESS_INVALID] |= bit;
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
@@ -366,7 +372,8 @@ static bool is_leader_late(const struct survey *s) {
     bool is_late = false;
     for (unsigned i = 0; i < s->config->n_members; i++) {
         const struct member_report *r = s->reports[i];
-        if (!r || !r->is_lagging || !r->leader || r->problem[0]) continue;
+        if (!r || !r->is_lagging || !r->leader) continue;
+        if (r->problem[0] && strcmp(r->problem, INSPECT_ACCESS_INVALID) != 0) continue;
         is_late = true;
         for (unsigned k = 0; k < s->config->n_members; k++)
             if (s->reports[k] && s->reports[k]->id == r->leader) return false;

@@ -136,6 +136,10 @@ void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s) {
     atomic_store(&r->stats.certificate_expires_s, expires_s);
 }
 
+void replica_set_access_file_invalid(struct replica *r, bool is_invalid) {
+    atomic_store(&r->stats.has_invalid_access_file, is_invalid);
+}
+
 struct store *replica_store(struct replica *r) {
     return atomic_load(&r->is_seeding) ? NULL : r->store;
 }

@@ -6,6 +6,7 @@ import time
 
 from certificates import Certificates
 from harness import check, equal, needs, wait
+from small_disks import healthy_disk
 from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 
 ROLES = ["none", "logs", "read", "append", "admin", "member"]
@@ -111,6 +112,7 @@ def test_the_access_file_is_read_again(t):
         os.rename(access + ".new", access)
 
     write(f"[tokens]\ndashboard = read {digest}\n")
+    healthy_disk(t)
     c = t.cluster(1, extra=["--access", access], calm=True, tls=keys)
     status, append = "/replog.v1.Log/Status", "/replog.v1.Log/Append"
     anybody, reader = tls_channel(keys, c[1]), tls_channel(keys, c[1], "reader")
@@ -128,6 +130,9 @@ def test_the_access_file_is_read_again(t):
     write("[certificates]\nreader = everything\n")
     wait(lambda: "access_file_invalid" in c[1].log(), 10, "the log names the wrong line")
     check(outcome(reader, status)[0] == "PERMISSION_DENIED", "the old rules stay in force")
+    wait(lambda: c.status()["health"]["state"] == "access_file", 10, "the health has a warning")
+    write("[certificates]\nreader = read\n")
+    wait(lambda: c.status()["health"]["state"] == "healthy", 10, "the warning ends")
 
 
 def test_a_standard_client_without_tls_fails_at_once(t):

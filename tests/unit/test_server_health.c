@@ -89,6 +89,13 @@ static void a_member_whose_store_lags_still_counts(void **state) {
     expect("store_lagging", "Member 2 has a store that lags: 3 of 3 members, can lose 1");
 }
 
+static void a_member_with_an_invalid_access_file_still_counts(void **state) {
+    (void)state;
+    begin("vvv");
+    SET(reports[1].problem, INSPECT_ACCESS_INVALID);
+    expect("access_file", "Member 2 has an invalid access file: 3 of 3 members, can lose 1");
+}
+
 static void impaired_members_do_not_count(void **state) {
     (void)state;
     begin("vvvvv");
@@ -206,6 +213,7 @@ int main(void) {
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),
+        cmocka_unit_test(a_member_with_an_invalid_access_file_still_counts),
         cmocka_unit_test(impaired_members_do_not_count),
         cmocka_unit_test(older_members_report_less),
         cmocka_unit_test(early_warnings_keep_the_count),

@@ -19,8 +19,10 @@ static const char *problem_text(const struct replica *r, const struct replica_vi
     enum ailment a = replica_lacks(r, NEED_HEALTH);
     if (a == AILMENT_STOPPING || a == AILMENT_SEEDING) a = AILMENT_NONE; /* they are no problems */
     if (v->space_low && (a == AILMENT_NONE || fitness_is_stall(a))) return INSPECT_DISK_FULL;
-    if (a == AILMENT_NONE) return v->store_lag_ms >= CORE_STORE_LAGS_MS ? INSPECT_STORE_LAGS : "";
-    return fitness_is_refusal(a) && v->refused[0] ? v->refused : fitness_text(a);
+    if (a != AILMENT_NONE)
+        return fitness_is_refusal(a) && v->refused[0] ? v->refused : fitness_text(a);
+    if (v->store_lag_ms >= CORE_STORE_LAGS_MS) return INSPECT_STORE_LAGS;
+    return atomic_load(&replica_stats(r)->has_invalid_access_file) ? INSPECT_ACCESS_INVALID : "";
 }
 
 static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {

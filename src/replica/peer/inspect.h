@@ -11,6 +11,8 @@
 #define INSPECT_DISK_FULL "its disk is full, or nearly full"
 /* The problem of a member whose store lags by CORE_STORE_LAGS_MS or more; also compared. */
 #define INSPECT_STORE_LAGS "its store is seconds behind its log"
+/* The problem of a member that has refused a changed access file; also compared. */
+#define INSPECT_ACCESS_INVALID "its access file is invalid, so the old rules stay in force"
 
 /* On a slow link, this much data on the way to a member can delay a report beyond its timeout. */
 enum { INSPECT_BACKLOG_BYTES = 128 << 10 };
