@@ -83,44 +83,51 @@ uint64_t rocks_room_bytes(const struct store *s) {
     return room > taken ? room - taken : 0;
 }
 
-static replog_status merge_at_once(struct store_rocksdb *r, bool is_on, replog_error *err) {
+/* Sets the number of files in level 0 from which RocksDB merges them into the next level. It
+ * prefers that work by the ratio of the two numbers. Under a lasting load, the next level would
+ * therefore grow to gigabytes, and each merge would rewrite all of it. */
+static replog_status merge_from(struct store_rocksdb *r, const struct levels *l, bool is_at_once,
+                                replog_error *err) {
+    bool is_behind = l->next != l->last && l->bytes[l->next] > BEHIND_BYTES;
+    int files = is_at_once ? 1 : is_behind ? LEVEL0_BEHIND_FILES : LEVEL0_MERGE_FILES;
     char number[12], *text = NULL;
     const char *name = "level0_file_num_compaction_trigger", *value = number;
-    if (r->merges_at_once == is_on) return REPLOG_OK;
-    (void)snprintf(number, sizeof number, "%d", is_on ? 1 : LEVEL0_MERGE_FILES);
+    if (r->merge_files == files) return REPLOG_OK;
+    (void)snprintf(number, sizeof number, "%d", files);
     rocksdb_set_options(r->db, 1, &name, &value, &text);
     if (text) return rocks_fail(r, err, text, "set an option");
-    r->merges_at_once = is_on;
+    r->merge_files = files;
     return REPLOG_OK;
 }
 
-static replog_status sink_garbage(struct store_rocksdb *r, replog_error *err) {
-    struct levels l = measure(r);
-    bool is_busy;
-    replog_status status = rocks_sink_garbage(r, l.last ? (unsigned)(l.last - l.next + 1) : 0,
-                                              l.total_bytes, &is_busy, err);
-    return status ? status : merge_at_once(r, is_busy && l.last == 0, err);
+static replog_status sink_garbage(struct store_rocksdb *r, const struct levels *l,
+                                  replog_error *err) {
+    unsigned n_levels = l->last ? (unsigned)(l->last - l->next + 1) : 0;
+    bool is_busy = false;
+    replog_status status = REPLOG_OK;
+    if (r->garbage.n || r->sinking.n)
+        status = rocks_sink_garbage(r, n_levels, l->total_bytes, &is_busy, err);
+    return status ? status : merge_from(r, l, is_busy && l->last == 0, err);
 }
 
 /* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
  * moves entries down by one level. */
 replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
-    if (!is_short)
-        return r->garbage.n || r->sinking.n ? sink_garbage(r, err) : merge_at_once(r, false, err);
     struct levels l = measure(r);
+    if (!is_short) return sink_garbage(r, &l, err);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {
         deletions += l.deletions[level];
         upper_bytes += l.bytes[level];
     }
     if (r->garbage.n || r->sinking.n) {
-        replog_status status = sink_garbage(r, err);
+        replog_status status = sink_garbage(r, &l, err);
         if (status || r->sinking.n) return status;
     }
     bool is_worth = deletions > 0 || upper_bytes > l.total_bytes / 16;
     /* RocksDB takes no suggestion for its last level with files, even if that is level 0. */
-    replog_status status = merge_at_once(r, is_worth && l.last == 0, err);
+    replog_status status = merge_from(r, &l, is_worth && l.last == 0, err);
     if (status || rocks_property(r, "rocksdb.num-running-compactions") > 0) return status;
     if (rocks_property(r, "rocksdb.num-deletes-active-mem-table") > 0)
         return rocks_start_flush(r, err);

@@ -8,9 +8,11 @@
 #include "store/store.h"
 
 enum {
-    LEVEL0_MERGE_FILES = 4, /* from this number of files in level 0 on, RocksDB merges them */
-    LEVEL0_SLOW_FILES = 20, /* from this one on, it delays writes */
-    MERGE_BYTES = 768 << 20 /* limit for the input of a compaction below level 0 */
+    LEVEL0_MERGE_FILES = 4,   /* from this number of files in level 0 on, RocksDB merges them */
+    LEVEL0_BEHIND_FILES = 16, /* the same while the next level has more than BEHIND_BYTES */
+    LEVEL0_SLOW_FILES = 20,   /* from this one on, it delays writes */
+    BEHIND_BYTES = 256 << 20, /* the most that RocksDB plans for that level */
+    MERGE_BYTES = 768 << 20   /* limit for the input of a compaction below level 0 */
 };
 
 /* Ranges of keys with deleted entries that may still be in the files, in the order of the keys. */
@@ -36,7 +38,7 @@ struct store_rocksdb {
     uint64_t memory_bytes;
     _Atomic uint64_t applied;
     _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
-    bool merges_at_once;            /* rocks_reclaim has lowered LEVEL0_MERGE_FILES */
+    int merge_files;                /* LEVEL0_MERGE_FILES, or what rocks_reclaim has set instead */
     /* For the writing thread: the ranges that wait, and those that are being compacted. */
     struct garbage garbage, sinking;
     unsigned n_steps; /* that the latter have taken */

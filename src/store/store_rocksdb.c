@@ -562,6 +562,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     if (!r) return error_no_memory(err, "opening %s", options->dir);
     memcpy(r->dir, options->dir, dir_bytes);
     r->base.ops = &ops;
+    r->merge_files = LEVEL0_MERGE_FILES;
     r->memory_bytes = WRITE_BUFFERS * write_buffer_bytes + cache_bytes;
     r->options = make_options(write_buffer_bytes);
     r->cache = set_tables(r->options, cache_bytes);
