@@ -88,7 +88,7 @@ uint64_t rocks_room_bytes(const struct store *s) {
  * therefore grow to gigabytes, and each merge would rewrite all of it. */
 static replog_status merge_from(struct store_rocksdb *r, const struct levels *l, bool is_at_once,
                                 replog_error *err) {
-    bool is_behind = l->next != l->last && l->bytes[l->next] > BEHIND_BYTES;
+    bool is_behind = l->next != l->last && l->bytes[l->next] > r->behind_bytes;
     int files = is_at_once ? 1 : is_behind ? LEVEL0_BEHIND_FILES : LEVEL0_MERGE_FILES;
     char number[12], *text = NULL;
     const char *name = "level0_file_num_compaction_trigger", *value = number;

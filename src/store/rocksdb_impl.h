@@ -9,9 +9,8 @@
 
 enum {
     LEVEL0_MERGE_FILES = 4,   /* from this number of files in level 0 on, RocksDB merges them */
-    LEVEL0_BEHIND_FILES = 16, /* the same while the next level has more than BEHIND_BYTES */
+    LEVEL0_BEHIND_FILES = 16, /* the same while the next level is behind */
     LEVEL0_SLOW_FILES = 20,   /* from this one on, it delays writes */
-    BEHIND_BYTES = 256 << 20, /* the most that RocksDB plans for that level */
     MERGE_BYTES = 768 << 20   /* limit for the input of a compaction below level 0 */
 };
 
@@ -36,6 +35,7 @@ struct store_rocksdb {
     rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
     rocksdb_flushoptions_t *flush_options, *start_options;
     uint64_t memory_bytes;
+    uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
     _Atomic uint64_t applied;
     _Atomic uint64_t solved_errors; /* background errors before the last successful flush */
     int merge_files;                /* LEVEL0_MERGE_FILES, or what rocks_reclaim has set instead */

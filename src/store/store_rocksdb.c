@@ -30,10 +30,13 @@ enum {
     DEFAULT_BLOCK_CACHE_BYTES = 16 << 20,
     WRITE_BUFFERS = 2,
     BACKGROUND_THREADS = 2, /* one flush and one compaction */
-    OPEN_FILES = 512,       /* of up to 64 MiB each; opening one costs several reads */
-    CACHE_SHARD_BITS = 2,   /* a block that is larger than a shard is never cached */
-    TABLE_FORMAT = 5,       /* the default rises with RocksDB; older versions cannot read it */
-    OPEN_BYTES = 1 << 20,   /* more than RocksDB writes while it opens a store */
+    OPEN_FILES = 512,       /* opening one costs several reads */
+    SMALLEST_FILE_BYTES =
+        16 << 20,         /* in the two levels after level 0; it doubles with each further one */
+    BEHIND_TIMES = 4,     /* a level is behind with this multiple of its planned size */
+    CACHE_SHARD_BITS = 2, /* a block that is larger than a shard is never cached */
+    TABLE_FORMAT = 5,     /* the default rises with RocksDB; older versions cannot read it */
+    OPEN_BYTES = 1 << 20, /* more than RocksDB writes while it opens a store */
     INFO_LOG_FILES = 2,
     INFO_LOG_BYTES = 1 << 20,
     MANIFEST_BYTES = 4 << 20,
@@ -483,6 +486,13 @@ static rocksdb_cache_t *set_tables(rocksdb_options_t *options, uint64_t cache_by
     return cache;
 }
 
+/* Returns the planned size of the level after level 0. Each merge of level 0 rewrites all of it. */
+static uint64_t next_level_bytes(uint64_t write_buffer_bytes) {
+    return LEVEL0_MERGE_FILES * (write_buffer_bytes > DEFAULT_WRITE_BUFFER_BYTES
+                                     ? write_buffer_bytes
+                                     : DEFAULT_WRITE_BUFFER_BYTES);
+}
+
 static rocksdb_options_t *make_options(uint64_t write_buffer_bytes) {
     rocksdb_options_t *o = rocksdb_options_create();
     rocksdb_options_set_create_if_missing(o, 1);
@@ -505,6 +515,9 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes) {
     /* Writes files back in small amounts, to keep syncs of the log short. */
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
+    rocksdb_options_set_max_bytes_for_level_base(o, next_level_bytes(write_buffer_bytes));
+    rocksdb_options_set_target_file_size_base(o, SMALLEST_FILE_BYTES);
+    rocksdb_options_set_target_file_size_multiplier(o, 2);
     return o;
 }
 
@@ -563,6 +576,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     memcpy(r->dir, options->dir, dir_bytes);
     r->base.ops = &ops;
     r->merge_files = LEVEL0_MERGE_FILES;
+    r->behind_bytes = BEHIND_TIMES * next_level_bytes(write_buffer_bytes);
     r->memory_bytes = WRITE_BUFFERS * write_buffer_bytes + cache_bytes;
     r->options = make_options(write_buffer_bytes);
     r->cache = set_tables(r->options, cache_bytes);
