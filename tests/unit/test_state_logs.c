@@ -208,6 +208,41 @@ static void a_trim_obeys_consumers_and_the_id(void **state) {
                      first);
 }
 
+static struct {
+    const struct store_ops *real;
+    struct buffer end; /* of the last range of blocks that was deleted */
+    unsigned n;
+} ranges;
+
+static replog_status check_ranges(struct store *store, const struct store_op *ops, size_t n,
+                                  uint64_t applied_seq, replog_error *err) {
+    for (const struct store_op *op = ops; op < ops + n; op++) {
+        if (op->type != STORE_LOG_DELETE_RANGE || op->key.data[0] != HISTORY_BLOCKS) continue;
+        if (ranges.n++) assert_memory_equal(op->key.data, ranges.end.data, ranges.end.size_bytes);
+        buffer_free(&ranges.end);
+        buffer_append(&ranges.end, op->value.data, op->value.size_bytes);
+    }
+    return ranges.real->write(store, ops, n, applied_seq, err);
+}
+
+/* Deleted ranges that overlap make reads of RocksDB slow. */
+static void each_deleted_range_begins_at_the_end_of_the_last_one(void **state) {
+    struct stage *s = *state;
+    struct store_ops checking = *(ranges.real = s->store->ops);
+    checking.write = check_ranges;
+    s->store->ops = &checking;
+    uint64_t id = create(s, "a"), seqs[4];
+    for (int i = 0; i < 4; i++) seqs[i] = put(s, "a", 1, 1);
+    for (int i = 0; i < 3; i++) {
+        struct log_record trim = trim_at(id, find(s, "a", HISTORY_BY_SEQ, seqs[i]));
+        for (int repeated = 0; repeated < 2; repeated++) change(s, "a", trim);
+    }
+    change(s, "a", (struct log_record){.change = LOG_DELETE, .id = id});
+    s->store->ops = ranges.real;
+    buffer_free(&ranges.end);
+    assert_int_equal(ranges.n, 4);
+}
+
 static void a_deleted_log_leaves_nothing(void **state) {
     struct stage *s = *state;
     create(s, "a.");
@@ -352,6 +387,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         STAGED(places_are_found_by_seq_size_and_time),
         STAGED(a_trim_obeys_consumers_and_the_id),
+        STAGED(each_deleted_range_begins_at_the_end_of_the_last_one),
         STAGED(a_deleted_log_leaves_nothing),
         STAGED(a_carry_continues_the_last_one_or_what_was_dropped),
         STAGED(a_malformed_carry_is_refused),
