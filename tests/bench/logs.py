@@ -38,18 +38,38 @@ class Logs(Cluster):
         out = self.run("--log", log, "bench", *appends, "--seconds", math.ceil(seconds), *args)
         return dict(check_figures(json.dumps(out[-1]), None))
 
-    def pour(self, log: str, total_bytes: float, *args: object,
-             watch: Callable[[], object] = lambda: None) -> None:
-        """Appends until the logs with this prefix have had total_bytes. Calls `watch` often."""
+    @contextlib.contextmanager
+    def pouring(self, log: str, *args: object) -> Iterator[None]:
+        """Appends large records as fast as it can."""
         command = self.program("--log", log, "bench", *BULK, "--seconds", "36000", "--dir",
                                self.directory, *map(str, args))
         process = self.group.start("pour", command)
         try:
-            while sum(x["appended_bytes"] for x in self.run("log", "list", log)) < total_bytes:
-                watch()
-                time.sleep(1)
+            yield
         finally:
             self.group.stop(process)
+
+    def wait_for(self, log: str, total_bytes: float,
+                 watch: Callable[[], object] = lambda: None) -> int:
+        """Waits until the logs with this prefix have had total_bytes, and returns their bytes.
+        Calls `watch` often."""
+        while (n := sum(x["appended_bytes"] for x in self.run("log", "list", log))) < total_bytes:
+            self.group.check()
+            watch()
+            time.sleep(1)
+        return int(n)
+
+    def written_bytes(self) -> int:
+        with open(f"/proc/{self.nodes[1].pid}/io") as f:
+            return next(int(line.split()[1]) for line in f if line.startswith("wchar:"))
+
+    def rest(self) -> float:
+        """Waits until the store has ended its compactions, and returns the time of that."""
+        ended, before = time.monotonic(), -MIB
+        while (now := self.written_bytes()) >= before + MIB:
+            before, ended = now, time.monotonic()
+            time.sleep(3)
+        return ended
 
     def disk_bytes(self) -> int:
         out = subprocess.run(["du", "-s", "-B1", self.data(1)], capture_output=True, text=True)
@@ -79,7 +99,7 @@ def ratio(value: float, base: float, unit: str, digits: int = 0) -> str:
 def idle_figures(c: Any) -> dict[str, float]:
     """Kills the leader and starts it again, several times. Then watches the idle cluster."""
     failovers, starts = [], []
-    for _ in range(15):
+    for _ in range(45):
         c.run("checkpoint")
         leader = c.wait_whole()
         began = time.monotonic()
@@ -177,7 +197,8 @@ def neighbour(o: argparse.Namespace) -> Iterator[Row]:
             c.run("log", *command)
         for step in range(1, 11):
             fill_small(c, 100)
-            c.pour("big", 5 * GIB * o.scale * step / 10)
+            with c.pouring("big"):
+                c.wait_for("big", 5 * GIB * o.scale * step / 10)
         c.run("checkpoint")
         time.sleep(20 * o.scale)
         beside, full = read_ms(c), c.disk_bytes()
@@ -201,7 +222,8 @@ def retention(o: argparse.Namespace) -> Iterator[Row]:
         c.run("--log", "small", "consumer", "create", "stuck", "--hold")
         fill_small(c, 1000)
         sizes: list[int] = []
-        c.pour("busy", 20 * GIB * o.scale, watch=lambda: sizes.append(c.disk_bytes()))
+        with c.pouring("busy"):
+            c.wait_for("busy", 20 * GIB * o.scale, lambda: sizes.append(c.disk_bytes()))
         if (c.read_lines(c.endpoints), c.read_lines(c.endpoints, "--log", "small")) != (1, 1000):
             raise Failed("a neighbour of the busy log has lost records")
     half = len(sizes) // 2
@@ -215,11 +237,19 @@ def retention(o: argparse.Namespace) -> Iterator[Row]:
 def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
     keys, seconds = max(round(50_000 * gib * o.scale), 100), max(10 * o.scale, 1)
     c.run("--log", "keys", "bench", "--size", 256, "--fill", keys)
-    c.pour("bulk", gib * GIB * o.scale, "--logs", 100)
-    runs = [(c.load("keys", seconds, "--get", keys)["records_per_s"],
-             c.load("bulk", seconds / 2, "--logs", 100)["records_per_s"]) for _ in range(3)]
-    gets, appends = map(statistics.median, zip(*runs))
-    return {"gets": gets, "appends": appends, "memory": c.memory_bytes(1) / MIB}
+    with c.pouring("bulk", "--logs", 100):
+        first = c.wait_for("bulk", (gib - max(gib / 5, 1)) * GIB * o.scale)
+        began, written = time.monotonic(), c.written_bytes()
+        poured = c.wait_for("bulk", max(gib * GIB * o.scale, first + 1)) - first
+        figures = {"filling": poured / MIB / (time.monotonic() - began),
+                   "written": (c.written_bytes() - written) / poured}
+    began = time.monotonic()
+    figures["busy"] = c.load("keys", seconds / 5, "--get", keys)["records_per_s"]
+    figures["rest"] = c.rest() - began
+    for key, log, args in (("gets", "keys", (seconds, "--get", keys)),
+                           ("appends", "bulk", (seconds / 2, "--logs", 100))):
+        figures[key] = statistics.median(c.load(log, *args)["records_per_s"] for _ in range(3))
+    return figures | {"memory": c.memory_bytes(1) / MIB}
 
 
 def large(o: argparse.Namespace) -> Iterator[Row]:
@@ -227,9 +257,13 @@ def large(o: argparse.Namespace) -> Iterator[Row]:
         c.run("log", "create", "keys")
         small, big = (large_figures(c, o, gib) for gib in (2, 20))
     what = f"a store of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
-    for key in ("appends", "gets"):
-        yield f"{what}: {key}", "70 %", ratio(big[key], small[key],
-                                              "/s"), big[key] >= 0.7 * small[key]
+    written = f"; {big['written']:.1f} against {small['written']:.1f} bytes written for each"
+    busy = (f"; {big['busy']:,.0f} against {small['busy']:,.0f}/s during the {big['rest']:.0f} and "
+            f"{small['rest']:.0f} s of compactions before")
+    for key, name, unit, more in (("appends", "appends", "/s", ""), ("gets", "gets", "/s", busy),
+                                  ("filling", "filling it", " MiB/s", written)):
+        yield (f"{what}: {name}", "70 %", ratio(big[key], small[key], unit) + more,
+               big[key] >= 0.7 * small[key])
     yield (f"{what}: memory", "at most 110 %", ratio(big["memory"], small["memory"], " MiB"),
            big["memory"] <= 1.1 * small["memory"])
 
