@@ -100,34 +100,21 @@ static replog_status merge_from(struct store_rocksdb *r, const struct levels *l,
     return REPLOG_OK;
 }
 
-static replog_status sink_garbage(struct store_rocksdb *r, const struct levels *l,
-                                  replog_error *err) {
-    unsigned n_levels = l->last ? (unsigned)(l->last - l->next + 1) : 0;
-    bool is_busy = false;
-    replog_status status = REPLOG_OK;
-    if (r->garbage.n || r->sinking.n)
-        status = rocks_sink_garbage(r, n_levels, l->total_bytes, &is_busy, err);
-    return status ? status : merge_from(r, l, is_busy && l->last == 0, err);
-}
-
 /* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
  * moves entries down by one level. */
 replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     struct levels l = measure(r);
-    if (!is_short) return sink_garbage(r, &l, err);
+    replog_status status = rocks_sink_garbage(r, l.total_bytes, err);
+    if (status || !is_short || r->sinking.n) return status ? status : merge_from(r, &l, false, err);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {
         deletions += l.deletions[level];
         upper_bytes += l.bytes[level];
     }
-    if (r->garbage.n || r->sinking.n) {
-        replog_status status = sink_garbage(r, &l, err);
-        if (status || r->sinking.n) return status;
-    }
     bool is_worth = deletions > 0 || upper_bytes > l.total_bytes / 16;
     /* RocksDB takes no suggestion for its last level with files, even if that is level 0. */
-    replog_status status = merge_from(r, &l, is_worth && l.last == 0, err);
+    status = merge_from(r, &l, is_worth && l.last == 0, err);
     if (status || rocks_property(r, "rocksdb.num-running-compactions") > 0) return status;
     if (rocks_property(r, "rocksdb.num-deletes-active-mem-table") > 0)
         return rocks_start_flush(r, err);

@@ -1,17 +1,17 @@
 /* Frees the disk space of deleted ranges. RocksDB drops their entries when a compaction meets the
- * deletion, which needs further writes, and does not take their size into account. So ranges that
- * are worth it are marked for compaction, again and again, until the deletion has sunk to the last
- * level.
+ * deletion. That needs further writes, and it may never choose the file with the deletion, because
+ * others are cheaper to move. So a thread requests the compaction of ranges that are worth it.
  *
- * A step waits until RocksDB has nothing else to do. A store that is never idle compacts anyway.
  * The ranges are not saved: after a restart, their space returns with later writes. */
 #include "base/check.h"
 #include "store/rocksdb_impl.h"
 
 enum {
-    LEAST_BYTES = 16 << 20, /* a range is worth it from this size on, */
-    LEAST_PART = 16,        /* or from this part of the store, */
-    REWRITE_TIMES = 4       /* unless it has to rewrite this multiple of its size */
+    LEAST_BYTES = 16 << 20, /* the ranges are worth it from this size on, */
+    LEAST_PART = 16,        /* or from this part of the store */
+    BUSY_BYTES = 256 << 20, /* while RocksDB has other work, they must have this size, */
+    BUSY_PART = 4,          /* and this part */
+    REWRITE_TIMES = 4       /* a range is left out if it would rewrite this multiple of its size */
 };
 
 static struct range_key key_of(char prefix, struct slice key) {
@@ -56,10 +56,7 @@ static unsigned smallest_pair(const struct garbage *g) {
     return best;
 }
 
-void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to) {
-    struct garbage *g = &r->garbage;
-    struct garbage_range range = {key_of(prefix, from), key_of(prefix, to), 0};
-    range.bytes = size_of(r, &range);
+static void add(struct garbage *g, struct garbage_range range) {
     unsigned at = g->n++;
     for (; at > 0 && compare(&g->ranges[at - 1].from, &range.from) > 0; at--)
         g->ranges[at] = g->ranges[at - 1];
@@ -68,23 +65,10 @@ void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from,
     if (g->n > GARBAGE_RANGES) merge(g, smallest_pair(g));
 }
 
-/* Moves the ranges that are worth it to `sinking`. Small ones count together. */
-static void choose(struct store_rocksdb *r, uint64_t total_bytes) {
-    struct garbage *g = &r->garbage, kept = {0};
-    uint64_t bytes = 0;
-    for (unsigned i = 0; i < g->n; i++) bytes += g->ranges[i].bytes;
-    if (bytes < LEAST_BYTES && bytes <= total_bytes / LEAST_PART) return;
-    for (unsigned i = 0; i < g->n; i++) {
-        struct garbage_range range = g->ranges[i];
-        uint64_t now_bytes = size_of(r, &range);
-        if (range.bytes > now_bytes) range.bytes = now_bytes;
-        bool is_worth = range.bytes >= bytes / (2 * (uint64_t)GARBAGE_RANGES) &&
-                        range.bytes >= now_bytes / REWRITE_TIMES;
-        struct garbage *to = is_worth ? &r->sinking : &kept;
-        if (range.bytes > 0) to->ranges[to->n++] = range;
-    }
-    *g = kept;
-    r->n_steps = 0;
+void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to) {
+    struct garbage_range range = {.from = key_of(prefix, from), .to = key_of(prefix, to)};
+    range.bytes = size_of(r, &range);
+    add(&r->garbage, range);
 }
 
 static bool is_working(const struct store_rocksdb *r) {
@@ -93,20 +77,79 @@ static bool is_working(const struct store_rocksdb *r) {
            rocks_property(r, "rocksdb.compaction-pending");
 }
 
-replog_status rocks_sink_garbage(struct store_rocksdb *r, unsigned n_levels, uint64_t total_bytes,
-                                 bool *is_busy, replog_error *err) {
-    struct garbage *g = &r->sinking;
-    *is_busy = g->n > 0;
-    if (is_working(r)) return REPLOG_OK;
-    if (r->n_steps > n_levels + 1) g->n = 0;
-    if (g->n == 0) choose(r, total_bytes);
-    *is_busy = g->n > 0;
-    if (g->n == 0) return REPLOG_OK;
-    if (r->n_steps++ == 0) return rocks_start_flush(r, err);
+static bool is_enough(const struct store_rocksdb *r, uint64_t bytes, uint64_t total_bytes) {
+    if (bytes >= BUSY_BYTES && bytes >= total_bytes / BUSY_PART) return true;
+    return (bytes >= LEAST_BYTES || bytes > total_bytes / LEAST_PART) && !is_working(r);
+}
+
+static uint64_t bytes_of(const struct garbage *g) {
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < g->n; i++) bytes += g->ranges[i].bytes;
+    return bytes;
+}
+
+/* Forgets what other compactions have freed. */
+static void measure_again(struct store_rocksdb *r) {
+    struct garbage *g = &r->garbage;
+    unsigned n = 0;
+    for (unsigned i = 0; i < g->n; i++) {
+        struct garbage_range range = g->ranges[i];
+        range.all_bytes = size_of(r, &range);
+        if (range.bytes > range.all_bytes) range.bytes = range.all_bytes;
+        if (range.bytes > 0) g->ranges[n++] = range;
+    }
+    g->n = n;
+}
+
+/* Moves the ranges that are worth it to `sinking`. Small ones count together. */
+static void choose(struct store_rocksdb *r, uint64_t total_bytes) {
+    struct garbage *g = &r->garbage, kept = {0};
+    if (!is_enough(r, bytes_of(g), total_bytes)) return;
+    measure_again(r);
+    uint64_t bytes = bytes_of(g);
+    if (!is_enough(r, bytes, total_bytes)) return;
+    for (const struct garbage_range *range = g->ranges; range < g->ranges + g->n; range++) {
+        bool is_worth = range->bytes >= bytes / (2 * (uint64_t)GARBAGE_RANGES) &&
+                        range->bytes >= range->all_bytes / REWRITE_TIMES;
+        struct garbage *to = is_worth ? &r->sinking : &kept;
+        to->ranges[to->n++] = *range;
+    }
+    *g = kept;
+}
+
+/* A compaction that fails counts as a background error of RocksDB, like its own ones. */
+static void *sink(void *arg) {
+    struct store_rocksdb *r = arg;
+    const struct garbage *g = &r->sinking;
+    rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+    rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0); /* writes would stop */
+    for (const struct garbage_range *range = g->ranges; range < g->ranges + g->n; range++)
+        rocksdb_compact_range_opt(r->db, options, (const char *)range->from.bytes,
+                                  range->from.size_bytes, (const char *)range->to.bytes,
+                                  range->to.size_bytes);
+    rocksdb_compactoptions_destroy(options);
+    atomic_store(&r->has_sunk, true);
+    return NULL;
+}
+
+replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, replog_error *err) {
+    if (r->sinking.n && !atomic_exchange(&r->has_sunk, false)) return REPLOG_OK;
+    if (r->sinking.n) thread_join(r->sinker);
+    r->sinking.n = 0;
+    if (r->garbage.n) choose(r, total_bytes);
+    if (r->sinking.n == 0) return REPLOG_OK;
+    replog_status status = thread_start(&r->sinker, "garbage", sink, r, err);
+    for (; status != REPLOG_OK && r->sinking.n > 0; r->sinking.n--)
+        add(&r->garbage, r->sinking.ranges[r->sinking.n - 1]);
+    return status;
+}
+
+void rocks_end_sinking(struct store_rocksdb *r) {
+    if (r->sinking.n == 0) return;
+    /* Closing would cancel a flush that the thread has begun. If this fails, more is replayed. */
     char *text = NULL;
-    for (const struct garbage_range *range = g->ranges; range < g->ranges + g->n && !text; range++)
-        rocksdb_suggest_compact_range(r->db, (const char *)range->from.bytes,
-                                      range->from.size_bytes, (const char *)range->to.bytes,
-                                      range->to.size_bytes, &text);
-    return text ? rocks_fail(r, err, text, "compact") : REPLOG_OK;
+    rocksdb_flush(r->db, r->flush_options, &text);
+    rocksdb_free(text);
+    rocksdb_cancel_all_background_work(r->db, 0);
+    thread_join(r->sinker);
 }

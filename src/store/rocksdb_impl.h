@@ -5,6 +5,7 @@
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 
+#include "base/thread.h"
 #include "store/store.h"
 
 enum {
@@ -21,7 +22,8 @@ struct garbage {
         struct range_key {
             uint8_t bytes[1 + STORE_RANGE_KEY_BYTES], size_bytes;
         } from, to;
-        uint64_t bytes; /* of the deleted entries on disk; a merged range has others, too */
+        uint64_t bytes;     /* of the deleted entries on disk */
+        uint64_t all_bytes; /* as last measured, with the other entries that a merged range has */
     } ranges[GARBAGE_RANGES + 1];
     unsigned n;
 };
@@ -41,7 +43,8 @@ struct store_rocksdb {
     int merge_files;                /* LEVEL0_MERGE_FILES, or what rocks_reclaim has set instead */
     /* For the writing thread: the ranges that wait, and those that are being compacted. */
     struct garbage garbage, sinking;
-    unsigned n_steps; /* that the latter have taken */
+    struct thread sinker; /* compacts the latter; it exists while there are any */
+    atomic_bool has_sunk; /* it has ended */
     char dir[];
 };
 
@@ -71,9 +74,10 @@ replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *by
 
 /* Notes a range that was deleted. `prefix` precedes both of its keys. */
 void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to);
-/* Takes the next step to free the space of such ranges. `n_levels` of the store have files below
- * level 0, and all files have total_bytes. Sets *is_busy until the ranges are done. */
-replog_status rocks_sink_garbage(struct store_rocksdb *r, unsigned n_levels, uint64_t total_bytes,
-                                 bool *is_busy, replog_error *err);
+/* Starts to free the space of such ranges, if that is worth it and no earlier ones are still
+ * `sinking`. All files have total_bytes. */
+replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, replog_error *err);
+/* Ends that work. The store can only be closed afterwards. */
+void rocks_end_sinking(struct store_rocksdb *r);
 
 #endif

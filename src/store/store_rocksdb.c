@@ -409,6 +409,7 @@ static uint64_t rocks_memory_bytes(const struct store *s) {
 /* ---- Opening and closing */
 static void rocks_close(struct store *s) {
     struct store_rocksdb *r = rocks_of(s);
+    rocks_end_sinking(r);
     if (r->db) rocksdb_close(r->db);
     if (r->flush_options) rocksdb_flushoptions_destroy(r->flush_options);
     if (r->start_options) rocksdb_flushoptions_destroy(r->start_options);

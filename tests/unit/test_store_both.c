@@ -567,20 +567,27 @@ static uint64_t directory_bytes(const struct fixture *f) {
 }
 
 /* With 2 MiB, the store has only level 0. */
+enum { BULK_WORDS = 2048, BULK_BYTES = 8 * BULK_WORDS };
+
+/* Writes n entries that cannot be compressed. Every 16th key begins with 'c', the others with 'b'. */
+static void write_bulk(struct fixture *f, unsigned n) {
+    static uint64_t value[BULK_WORDS], counter;
+    char key[32];
+    for (unsigned i = 0; i < n; i++) {
+        for (size_t k = 0; k < BULK_WORDS; k++) value[k] = hash64(&(uint64_t){++counter}, 8);
+        snprintf(key, sizeof key, "%c%u/%04u", i % 16 ? 'b' : 'c', n, i);
+        write_ops(
+            f,
+            &(struct store_op){STORE_LOG_PUT, 1, text(key), {(const uint8_t *)value, BULK_BYTES}},
+            1, f->store->ops->applied(f->store));
+    }
+}
+
 static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
     struct fixture *f = *state;
-    static uint64_t value[2048];
-    char key[32];
-    uint64_t seq = 0;
+    uint64_t seq;
     for (unsigned n = 128; n <= 1024; n *= 8) {
-        for (unsigned i = 0; i < n; i++) {
-            for (size_t k = 0; k < sizeof value / 8; k++) value[k] = hash64(&(uint64_t){++seq}, 8);
-            snprintf(key, sizeof key, "%c%u/%04u", i % 16 ? 'b' : 'c', n, i);
-            write_ops(f,
-                      &(struct store_op){
-                          STORE_LOG_PUT, 1, text(key), {(const uint8_t *)value, sizeof value}},
-                      1, 0);
-        }
+        write_bulk(f, n);
         flush(f, 0);
         uint64_t before = directory_bytes(f);
         write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", 0);
@@ -588,7 +595,7 @@ static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
             assert_int_equal(f->store->ops->reclaim(f->store, false, NULL), REPLOG_OK);
             nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
         }
-        assert_in_range(directory_bytes(f), n / 16 * sizeof value, before / 4);
+        assert_in_range(directory_bytes(f), n / 16 * BULK_BYTES, before / 4);
     }
     assert_int_equal(f->store->ops->get_log(f->store, text("c128/0000"), NULL, &seq, NULL),
                      REPLOG_OK);
@@ -604,10 +611,30 @@ static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
     { "memory: " #test, test, mem_setup, teardown, NULL }
 #define ON_BOTH(test) ON_ROCKS(test), ON_MEM(test)
 
+static void a_store_may_be_closed_while_it_frees_a_range(void **state) {
+    struct fixture *f = *state;
+    uint64_t seq;
+    for (uint64_t round = 1; round <= 4; round++) {
+        write_bulk(f, 256);
+        flush(f, round - 1);
+        write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", round);
+        assert_int_equal(f->store->ops->reclaim(f->store, false, NULL), REPLOG_OK);
+        nanosleep(&(struct timespec){.tv_nsec = (long)(round - 1) * 3000000}, NULL);
+        store_close(f->store);
+        open_rocks(f);
+        assert_int_equal(f->store->ops->applied(f->store), round);
+        assert_int_equal(f->store->ops->get_log(f->store, text("c256/0000"), NULL, &seq, NULL),
+                         REPLOG_OK);
+        assert_int_equal(f->store->ops->get_log(f->store, text("b256/0001"), NULL, &seq, NULL),
+                         REPLOG_NOT_FOUND);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         ON_BOTH(an_empty_store),
         ON_ROCKS(a_deleted_range_frees_the_disk_of_an_idle_store),
+        ON_ROCKS(a_store_may_be_closed_while_it_frees_a_range),
         ON_BOTH(keys_are_put_and_deleted),
         ON_BOTH(get_appends_to_the_buffer),
         ON_BOTH(one_batch_in_order),
