@@ -569,7 +569,7 @@ static uint64_t directory_bytes(const struct fixture *f) {
 /* With 2 MiB, the store has only level 0. */
 enum { BULK_WORDS = 2048, BULK_BYTES = 8 * BULK_WORDS };
 
-/* Writes n entries that cannot be compressed. Every 16th key begins with 'c', the others with 'b'. */
+/* Writes n entries that cannot be compressed. Keys begin with 'b', and every 16th with 'c'. */
 static void write_bulk(struct fixture *f, unsigned n) {
     static uint64_t value[BULK_WORDS], counter;
     char key[32];
