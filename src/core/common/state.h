@@ -309,7 +309,8 @@ struct conditions {
 /* A request whose CONSUMER record is in the log. */
 struct consumer_wait {
     uint64_t token, seq, deadline_ms;
-    bool is_committed; /* `verdict` and `result` are set */
+    uint64_t context;  /* instead of `seq`: the move has no record, and waits for this read index */
+    bool is_committed; /* `verdict` and `result` are valid */
     enum consumer_verdict verdict;
     struct consumer result;
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */

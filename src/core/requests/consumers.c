@@ -164,24 +164,33 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
     if (!admission_leads(c, event->token, fx)) return;
     const struct scope s = scope_of(c, event);
     if (!is_possible(c, event, &s, fx)) return;
-    if (is_idle_move(&s, &record)) {
-        answer(c, event->token, s.name, CONSUMER_DONE, s.present, fx);
-        return;
-    }
-    if (record.consumer.next_seq && !s.hash)
-        record.consumer.next_seq =
-            log_bounds_skip(core_default_bounds(c), record.consumer.next_seq);
-    uint64_t seq = local_log_append_consumer(c, s.name, &record, fx);
-    if (seq == 0) {
-        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a consumer");
-        return;
-    }
     uint64_t limit_ms = c->now_ms + CORE_DEFAULT_DEADLINE_MS;
-    c->consumers.waits[c->consumers.n_waits++] =
-        (struct consumer_wait){.token = event->token,
-                               .seq = seq,
-                               .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
-    memcpy(c->consumers.waits[c->consumers.n_waits - 1].log, s.name, strlen(s.name));
+    struct consumer_wait w = {.token = event->token,
+                              .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
+    memcpy(w.log, s.name, strlen(s.name));
+    if (is_idle_move(&s, &record)) { /* a later leader may have moved the consumer back */
+        w.context = reads_confirm(c, w.deadline_ms);
+        w.verdict = CONSUMER_DONE;
+        w.result = *s.present;
+    } else {
+        if (record.consumer.next_seq && !s.hash)
+            record.consumer.next_seq =
+                log_bounds_skip(core_default_bounds(c), record.consumer.next_seq);
+        w.seq = local_log_append_consumer(c, s.name, &record, fx);
+    }
+    if (w.seq || w.context)
+        c->consumers.waits[c->consumers.n_waits++] = w;
+    else
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "no room for the change of a consumer: retry later");
+}
+
+void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
+    for (size_t i = 0; i < c->consumers.n_waits; i++) {
+        struct consumer_wait *w = &c->consumers.waits[i];
+        if (w->context && w->context <= context) w->is_committed = true;
+    }
+    consumers_settle(c, fx);
 }
 
 void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,

@@ -8,6 +8,8 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
 /* Keeps the result of a committed CONSUMER record for the request that waits for it. */
 void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
                          const struct consumer *result);
+/* Answers the moves without a record that have waited for this read index. */
+void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx);
 /* Answers the requests whose records are committed. */
 void consumers_settle(struct core *c, struct core_effects *fx);
 void consumers_tick(struct core *c, struct core_effects *fx);

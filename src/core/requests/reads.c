@@ -32,10 +32,10 @@ struct read_wait {
     struct read_wait *next;
     /* In READS_ASKING, the context of the first request after its arrival. Later, its index. */
     uint64_t position;
-    uint64_t token;         /* token of a local client's request; 0: requested by another member */
-    struct refusal refusal; /* set if an append is rejected, which needs the same proof of
+    uint64_t token; /* token of a local client's request; 0: for another member, or for none */
+    struct refusal refusal;      /* set if an append is rejected, which needs the same proof of
                                leadership as a read */
-    uint64_t term;          /* in which it was rejected */
+    uint64_t term;               /* in which it was rejected */
     uint64_t peer, peer_context; /* the other member, and the context of its request */
     uint64_t deadline_ms;
     bool wait_applied, needs_names, outlasts_lag;
@@ -158,6 +158,11 @@ void reads_refuse(struct core *c, const struct core_event *event, const struct r
     r->term = raft_term(c->raft);
 }
 
+uint64_t reads_confirm(struct core *c, uint64_t deadline_ms) {
+    const struct read_wait *r = add(c, 0, deadline_ms);
+    return r ? r->position : 0;
+}
+
 void reads_asked(struct core *c, struct core_peer *p, uint64_t context, struct core_effects *fx) {
     struct read_wait *r = core_is_leader(c) && raft_ready(c->raft) ? add(c, 0, 0) : NULL;
     if (!r) {
@@ -177,7 +182,7 @@ static bool is_refusal(const struct read_wait *r) {
 
 static void answer_peer(struct core *c, const struct read_wait *r, bool ok, uint64_t seq,
                         struct core_effects *fx) {
-    struct core_peer *p = core_find_peer(c, r->peer);
+    struct core_peer *p = r->peer ? core_find_peer(c, r->peer) : NULL;
     struct peer_msg msg = {
         .kind = PEER_READ_ANSWER, .context = r->peer_context, .read_index = {ok, seq}};
     if (p) fx_send(c, fx, p, &msg);
