@@ -199,9 +199,8 @@ static void a_leader_that_steps_down_answers_delayed_appends(void **state) {
     uint64_t next = world_append(w, leader, "b", "value", 1, ACK_QUORUM, session, 2, 0);
     world_isolate(w, old, true);
     assert_not_appended(next, REPLOG_UNAVAILABLE);
-    assert_false(world_request(w, first)->done); /* a read worker still uses its condition */
-    hold_lookups(false);
     assert_not_appended(first, REPLOG_UNAVAILABLE);
+    hold_lookups(false);
     world_isolate(w, old, false);
     assert_true(world_settle(w, 10000));
     leader = world_leader(w, 5000);
@@ -216,10 +215,30 @@ static void a_delayed_append_ends_at_its_deadline(void **state) {
         .key = "a", .if_key = "a", .session = session, .sequence = 1, .deadline_ms = 200};
     uint64_t first = world_append_if(w, leader, &append);
     uint64_t next = world_append(w, leader, "b", "value", 1, ACK_QUORUM, session, 2, 300);
-    assert_not_appended(next, REPLOG_DEADLINE_EXCEEDED);
-    hold_lookups(false);
     assert_not_appended(first, REPLOG_DEADLINE_EXCEEDED);
+    /* The session no longer waits for the lookup. */
+    assert_not_appended(next, REPLOG_FAILED_PRECONDITION);
+    accepted(world_append(w, leader, "b", "value", 1, ACK_QUORUM, session, 1, 0));
+    hold_lookups(false);
+    append.sequence = 2;
     accepted(world_append_if(w, leader, &append));
+}
+
+/* A server reuses the memory of an append after its reply. */
+static void a_late_lookup_does_not_touch_the_next_append(void **state) {
+    (void)state;
+    uint64_t last = put("b");
+    world_run(w, 100);
+    hold_lookups(true);
+    struct world_conditional append = {.key = "a", .if_key = "a", .deadline_ms = 200};
+    uint64_t token = world_append_if(w, leader, &append);
+    assert_not_appended(token, REPLOG_DEADLINE_EXCEEDED);
+    *world_request(w, token) = (struct world_request){0};
+    w->n_requests--;
+    assert_int_equal(post_if("b", 0), token);
+    world_run(w, 100);
+    hold_lookups(false);
+    assert_int_equal(rejected(token), last);
 }
 
 static void delayed_appends_have_a_limit(void **state) {
@@ -346,6 +365,7 @@ int main(void) {
         TEST(concurrent_appends_see_each_other),
         TEST(a_leader_that_steps_down_answers_delayed_appends),
         TEST(a_delayed_append_ends_at_its_deadline),
+        TEST(a_late_lookup_does_not_touch_the_next_append),
         TEST(delayed_appends_have_a_limit),
         TEST(a_replaced_member_finds_the_last_record_of_a_user),
         cmocka_unit_test(a_full_index_makes_lookups_begin_again),

@@ -148,7 +148,7 @@ enum core_event_type {
 struct core_condition {
     struct slice key;
     uint64_t seq;       /* 0: the key does not exist */
-    uint64_t found_seq; /* set by the read workers */
+    uint64_t found_seq; /* in the store; set by a lookup */
 };
 
 /* The ways in which a member can lack disk space. */
@@ -273,7 +273,7 @@ struct core_event {
         } fed;
         struct {
             replog_status status;
-        } looked_up; /* `token` is that of the append */
+        } looked_up; /* `token` is that of the effect */
         uint64_t waited_ms;
         struct core_append append;
         struct slice open_session; /* its name; empty: none */
@@ -488,8 +488,8 @@ struct core_effect {
             struct blob_slice blocks;
         } apply;
         struct {
-            uint64_t token; /* of the append */
-            struct core_condition *conditions;
+            uint64_t token;                    /* identifies the lookup */
+            struct core_condition *conditions; /* owned by the core, valid until LOOKED_UP */
             uint32_t n;
             uint64_t log; /* its id; 0: the default log */
         } lookup;

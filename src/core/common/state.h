@@ -300,6 +300,7 @@ struct conditions {
     uint64_t size_bytes;        /* of all of them */
     struct recent_keys *recent; /* NULL: not needed */
     uint64_t used_ms;
+    uint64_t last_ticket;
     uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
     struct delayed *buckets[CONDITIONS_BUCKETS]; /* the newest delayed append of each session */
 };

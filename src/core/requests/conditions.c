@@ -9,8 +9,11 @@
  * 2. With the answer (LOOKED_UP), it asks the index for all records since that position, and
  *    decides. The next record of the log is the append, or REJECTED.
  *
- * Both know the keys of named logs, the store by the id of the log, and the index by its name. A
- * seq below the id belongs to an earlier log with that name, so the key does not exist.
+ * A read can hang. So an append is refused at its deadline, or when the leader steps down, without
+ * waiting for its lookup. The read workers therefore use a copy of the conditions.
+ *
+ * Both steps know the keys of named logs, the store by the id of the log, and the index by its
+ * name. A seq below the id belongs to an earlier log with that name, so the key does not exist.
  *
  * The index begins with the first such append, and ends some time after the last one. Without them,
  * appends cost nothing more. */
@@ -18,6 +21,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -40,8 +44,9 @@ enum {
 
 enum delayed_state {
     DELAYED_WAITS, /* until the store has applied the records before the index */
-    DELAYED_LOOKS, /* the read workers use its conditions, so it must not be answered yet */
-    DELAYED_READY
+    DELAYED_LOOKS, /* the read workers use `copies` */
+    DELAYED_READY,
+    DELAYED_REFUSED /* during its lookup; it counts towards the limits until that ends */
 };
 
 struct delayed {
@@ -51,7 +56,9 @@ struct delayed {
     struct core_event event;         /* the append, with a reference to its block */
     enum delayed_state state;
     uint64_t looked_seq; /* the store had applied the records up to here before it was read */
-    bool is_over;        /* this member has stepped down since */
+    uint64_t ticket;     /* of its lookup; the token of a refused append may be used again */
+    uint64_t size_bytes; /* of its block and its keys */
+    struct core_condition copies[]; /* of its conditions, followed by their keys */
 };
 
 /* ---- The list */
@@ -70,12 +77,30 @@ static uint64_t size_of(const struct core_append *a) {
     return size_bytes;
 }
 
+/* Returns a new entry with a reference to the block, or NULL if memory is short. */
+static struct delayed *new_delayed(const struct core_event *event, uint64_t size_bytes) {
+    const struct core_append *a = &event->append;
+    size_t keys_bytes = size_bytes - a->block->size_bytes;
+    struct delayed *d = malloc(sizeof *d + a->n_conditions * sizeof *d->copies + keys_bytes);
+    if (!d) return NULL;
+    *d = (struct delayed){.event = *event, .state = DELAYED_READY, .size_bytes = size_bytes};
+    blob_ref(a->block);
+    uint8_t *key = (uint8_t *)&d->copies[a->n_conditions];
+    for (uint32_t i = 0; i < a->n_conditions; i++) {
+        struct slice from = a->conditions[i].key;
+        d->copies[i] = (struct core_condition){.key = {key, from.size_bytes}};
+        if (from.size_bytes) memcpy(key, from.data, from.size_bytes);
+        key += from.size_bytes;
+    }
+    return d;
+}
+
 static void link_delayed(struct conditions *k, struct delayed *d) {
     d->at = k->first ? k->last : &k->first;
     *d->at = d;
     k->last = &d->next;
     k->n++;
-    k->size_bytes += size_of(&d->event.append);
+    k->size_bytes += d->size_bytes;
     if (d->event.append.session == 0) return;
     struct delayed **newest = newest_of(k, d->event.append.session);
     d->earlier = *newest;
@@ -86,6 +111,7 @@ static void link_delayed(struct conditions *k, struct delayed *d) {
 }
 
 static void unlink_from_session(struct conditions *k, struct delayed *d) {
+    if (d->event.append.session == 0) return;
     if (d->earlier) d->earlier->later = d->later;
     if (d->later) {
         d->later->earlier = d->earlier;
@@ -97,14 +123,14 @@ static void unlink_from_session(struct conditions *k, struct delayed *d) {
 
 static void unlink_delayed(struct core *c, struct delayed *d) {
     struct conditions *k = &c->conditions;
-    if (d->event.append.session) unlink_from_session(k, d);
+    if (d->state != DELAYED_REFUSED) unlink_from_session(k, d);
     *d->at = d->next;
     if (d->next)
         d->next->at = d->at;
     else
         k->last = d->at;
     k->n--;
-    k->size_bytes -= size_of(&d->event.append);
+    k->size_bytes -= d->size_bytes;
     k->n_waiting -= d->state == DELAYED_WAITS;
 }
 
@@ -156,8 +182,8 @@ static bool index_run(struct recent_keys *recent, const struct blob_slice *run) 
 static uint64_t needed_seq(const struct core *c) {
     uint64_t seq = c->replay.applied_seq;
     for (const struct delayed *d = c->conditions.first; d; d = d->next) {
-        bool has_looked = d->state != DELAYED_WAITS && d->event.append.n_conditions > 0;
-        if (has_looked && d->looked_seq < seq) seq = d->looked_seq;
+        if (d->state == DELAYED_WAITS || d->state == DELAYED_REFUSED) continue;
+        if (d->event.append.n_conditions > 0 && d->looked_seq < seq) seq = d->looked_seq;
     }
     return seq;
 }
@@ -204,8 +230,8 @@ static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
     c->conditions.n_waiting -= was_waiting;
     d->looked_seq = c->replay.applied_seq;
     struct core_effect *e = fx_add(fx, CORE_FX_LOOKUP);
-    e->lookup.token = d->event.token;
-    e->lookup.conditions = a->conditions;
+    e->lookup.token = d->ticket = ++c->conditions.last_ticket;
+    e->lookup.conditions = d->copies;
     e->lookup.n = a->n_conditions;
     e->lookup.log = 0;
     if (!(a->flags & BLOCK_LOG)) return;
@@ -240,7 +266,7 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
     uint64_t size_bytes = size_of(a);
     bool has_room =
         k->n < MAX_DELAYED && (k->n == 0 || k->size_bytes + size_bytes <= c->options.pending_bytes);
-    struct delayed *d = has_room ? malloc(sizeof *d) : NULL;
+    struct delayed *d = has_room ? new_delayed(event, size_bytes) : NULL;
     if (!d) {
         fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
                   "%u appends with %" PRIu64 " bytes wait for a check of their conditions: retry "
@@ -248,8 +274,6 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
                   k->n, k->size_bytes);
         return true;
     }
-    *d = (struct delayed){.event = *event, .state = DELAYED_READY};
-    blob_ref(a->block);
     link_delayed(k, d);
     if (a->n_conditions > 0) look(c, d, fx);
     return true;
@@ -300,42 +324,43 @@ static struct delayed *take(struct core *c, struct delayed *d) {
     return d->later;
 }
 
-/* Answers an append that was taken from the list without being appended. */
-static void refuse(struct core *c, struct delayed *d, struct core_effects *fx) {
-    if (d->is_over)
-        core_not_leader(c, fx, d->event.token);
-    else
-        fx_refuse(c, fx, d->event.token, REPLOG_DEADLINE_EXCEEDED,
-                  "the conditions were not checked in time");
-    free_delayed(d);
+static void refuse_late(struct core *c, const struct delayed *d, struct core_effects *fx) {
+    fx_refuse(c, fx, d->event.token, REPLOG_DEADLINE_EXCEEDED,
+              "the conditions were not checked in time");
 }
 
 /* Passes an append on, and later ones of its session, as far as they are ready. */
 static void advance(struct core *c, struct delayed *d, struct core_effects *fx) {
     while (d && !d->earlier && d->state == DELAYED_READY) {
-        bool is_refused = d->is_over || is_late(c, d);
+        bool is_refused = is_late(c, d);
         conditions_index(c);
         if (!is_refused && !is_covered(c, d)) {
             look(c, d, fx);
             return;
         }
         struct delayed *next = take(c, d);
-        if (is_refused) {
-            refuse(c, d, fx);
-        } else {
+        if (is_refused)
+            refuse_late(c, d, fx);
+        else
             admission_resume(c, &d->event, fx);
-            free_delayed(d);
-        }
+        free_delayed(d);
         d = next;
     }
 }
 
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct delayed *d = c->conditions.first;
-    while (d && (d->state != DELAYED_LOOKS || d->event.token != event->token)) d = d->next;
+    while (d && d->ticket != event->token) d = d->next;
     if (!d) return;
+    if (d->state == DELAYED_REFUSED) {
+        unlink_delayed(c, d);
+        free_delayed(d);
+        return;
+    }
     d->state = DELAYED_READY;
-    if (event->looked_up.status == REPLOG_OK || d->is_over) {
+    if (event->looked_up.status == REPLOG_OK) {
+        for (uint32_t i = 0; i < d->event.append.n_conditions; i++)
+            d->event.append.conditions[i].found_seq = d->copies[i].found_seq;
         advance(c, d, fx);
         return;
     }
@@ -348,13 +373,22 @@ void conditions_looked_up(struct core *c, const struct core_event *event, struct
 
 /* ---- Time, and the end of a leadership */
 
-/* Ends delayed appends that are over or late, unless a read worker uses them. */
-static void refuse_idle(struct core *c, struct core_effects *fx) {
+/* Refuses the late appends, or all of them if this member has stepped down. */
+static void refuse_delayed(struct core *c, bool has_stepped_down, struct core_effects *fx) {
     for (struct delayed *d = c->conditions.first, *next; d; d = next) {
         next = d->next;
-        if (d->state == DELAYED_LOOKS || !(d->is_over || is_late(c, d))) continue;
-        (void)take(c, d);
-        refuse(c, d, fx);
+        if (d->state == DELAYED_REFUSED || !(has_stepped_down || is_late(c, d))) continue;
+        if (has_stepped_down)
+            core_not_leader(c, fx, d->event.token);
+        else
+            refuse_late(c, d, fx);
+        if (d->state == DELAYED_LOOKS) {
+            unlink_from_session(&c->conditions, d);
+            d->state = DELAYED_REFUSED;
+        } else {
+            unlink_delayed(c, d);
+            free_delayed(d);
+        }
     }
 }
 
@@ -375,13 +409,12 @@ void conditions_tick(struct core *c, struct core_effects *fx) {
         k->needed_seq = c->replay.applied_seq;
         return;
     }
-    refuse_idle(c, fx);
+    refuse_delayed(c, false, fx);
     conditions_applied(c, fx);
     advance_all(c, fx);
 }
 
 void conditions_leader_lost(struct core *c, struct core_effects *fx) {
     drop_index(c); /* its last records may be truncated */
-    for (struct delayed *d = c->conditions.first; d; d = d->next) d->is_over = true;
-    refuse_idle(c, fx);
+    refuse_delayed(c, true, fx);
 }
