@@ -118,6 +118,7 @@ static void begin_life(struct sim_client *c) {
     replog_error err = {.text = ""};
     c->life++;
     c->leaving = false;
+    c->share_until_us = 0;
     draw_style(c);
     if (!c->style.options.no_session) c->style.options.session_name = sim_names_session();
     endpoints(c, list, sizeof list);

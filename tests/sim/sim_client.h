@@ -37,6 +37,7 @@ struct sim_client {
     bool leaving;                 /* the life ends: start nothing new */
     unsigned n_tasks;             /* running threads, without the main one */
     struct sim_open_append *open; /* appends without an answer */
+    uint64_t share_until_us;      /* when its share of a slow store has covered all its appends */
     bool finished, verifies;
     bool knows_all;    /* has the addresses of all members, so that it works although some are
                           lost */

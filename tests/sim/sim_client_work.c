@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "state/apply.h"
 #include "state/session.h"
 #include "sim_ailing.h"
 #include "sim_backup.h"
@@ -87,6 +88,8 @@ struct sim_open_append {
     enum replog_ack ack;
     unsigned log;
     uint64_t floor, asked_us;
+    uint64_t share_us;  /* see share_us_of */
+    uint64_t queued_ms; /* likewise, including the backlog of its client */
     uint32_t timeout_ms;
     bool lost; /* its process has died, and the answer is ignored */
 };
@@ -98,7 +101,24 @@ void sim_client_lose_appends(struct sim_client *c) {
     }
 }
 
+/* Returns the time that an append takes in a run with a slow store, if all clients get equal
+ * shares of its speed. Returns 0 in other runs. */
+static uint64_t share_us_of(struct sim *sim, uint32_t append, unsigned log,
+                            const replog_batch *batch) {
+    if (sim_pace_floor_ns(sim) == 0) return 0;
+    uint32_t n = (uint32_t)replog_batch_count(batch);
+    uint16_t flags = log ? BLOCK_LOG : 0;
+    for (uint32_t i = 0; i < n && !(flags & BLOCK_KEYED); i++) {
+        struct slice key, value;
+        (void)sim_oracle_record(sim, append, i, &key, &value);
+        if (key.size_bytes) flags |= BLOCK_KEYED;
+    }
+    uint64_t cost = apply_cost_of(flags, n, replog_batch_bytes(batch));
+    return cost * sim_pace_floor_ns(sim) * sim_clients_n(sim) / 1000;
+}
+
 static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t append, unsigned log,
+                                               const replog_batch *batch,
                                                const replog_append_options *options) {
     struct sim_open_append *t = calloc(1, sizeof *t);
     CHECK(t != NULL);
@@ -109,6 +129,10 @@ static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t ap
     t->floor = sim_oracle_log_end(c->sim);
     t->timeout_ms = options->timeout_ms;
     t->asked_us = sim_now_us(c->sim);
+    t->share_us = share_us_of(c->sim, append, log, batch);
+    if (c->share_until_us < t->asked_us) c->share_until_us = t->asked_us;
+    c->share_until_us += t->share_us;
+    t->queued_ms = (c->share_until_us - t->asked_us) / 1000;
     t->next = c->open;
     t->at = &c->open;
     if (t->next) t->next->at = &t->next;
@@ -143,8 +167,12 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     bool is_other = status == REPLOG_ABORTED ||
                     (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)) ||
                     (status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name);
+    /* A slow store stays slow after the faults, and a client may exceed its share of it. The wait
+     * for its own appends does not count. That includes expired ones, which are still sent. */
+    uint64_t queued_ms = status == REPLOG_DEADLINE_EXCEEDED && !c->verifies ? t->queued_ms : 0;
+    uint64_t left_ms = t->timeout_ms > queued_ms ? t->timeout_ms - queued_ms : 0;
     if (all_there && t->ack != REPLOG_ACK_LEADER && !c->style.options.no_session && !is_other)
-        check_progress(c, t->asked_us, t->timeout_ms, "append", status, text);
+        check_progress(c, t->asked_us, left_ms, "append", status, text);
 }
 
 static unsigned draw_log(struct sim_client *c) {
@@ -216,7 +244,7 @@ static void append_async(struct sim_client *c, unsigned thread, replog_batch *ba
     replog_error err = {.text = ""};
     unsigned log = draw_log(c);
     uint32_t append = make_append(c, thread, log, batch, &options, &condition);
-    struct sim_open_append *t = open_append_new(c, append, log, &options);
+    struct sim_open_append *t = open_append_new(c, append, log, batch, &options);
     replog_status status =
         replog_append_async(log ? c->logs[log] : c->lib, batch, &options, on_append, t, &err);
     free((void *)condition.key);
@@ -227,6 +255,7 @@ static void append_async(struct sim_client *c, unsigned thread, replog_batch *ba
                  err.text);
     sim_trace(c->sim, c->process.who, "append %" PRIu32 " not accepted: %s", append, err.text);
     if (!t->lost) sim_oracle_append_refused(c->sim, append);
+    c->share_until_us -= t->share_us;
     open_append_free(t);
 }
 
@@ -237,7 +266,7 @@ static void append_sync(struct sim_client *c, unsigned thread, replog_batch *bat
     replog_error err = {.text = ""};
     unsigned log = draw_log(c);
     uint32_t append = make_append(c, thread, log, batch, &options, &condition);
-    struct sim_open_append *t = open_append_new(c, append, log, &options);
+    struct sim_open_append *t = open_append_new(c, append, log, batch, &options);
     replog_status status =
         replog_append(log ? c->logs[log] : c->lib, batch, &options, &result, &err);
     free((void *)condition.key);

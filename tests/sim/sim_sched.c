@@ -200,6 +200,10 @@ unsigned sim_n_nodes(const struct sim *sim) {
 enum sim_sync sim_sync_mode(const struct sim *sim) {
     return sim->sync;
 }
+uint64_t sim_pace_floor_ns(const struct sim *sim) {
+    return sim->pace_floor_ns;
+}
+
 size_t sim_max_sessions(const struct sim *sim) {
     if (sim->max_sessions) return sim->max_sessions;
     return level_info(sim->has_versions ? LEVEL_TEST : 0)->max_sessions;
