@@ -14,9 +14,9 @@ SCRUB = ["--scrub-start-ms", "500"]
 LINES = [f"k{i:04}\t{os.urandom(500).hex()}" for i in range(3000)]
 
 
-def filled(t, size, prepare=lambda node: None):
+def filled(t, size, prepare=lambda node: None, options=OPTIONS):
     """Returns a cluster with data, and its last member, which is stopped."""
-    c = t.cluster(size, extra=OPTIONS, http=True, start=False)
+    c = t.cluster(size, extra=options, http=True, start=False)
     prepare(c[size])
     c.start().ready()
     checkpoint_of(c, c.append_lines(LINES, batch=50)[-1]["last_seq"])
@@ -56,7 +56,8 @@ def test_the_scrub_repairs_an_unreadable_sector_of_the_log(t):
 
 
 def test_an_unreadable_end_of_the_log_is_no_torn_write(t):
-    c, node = filled(t, 3)
+    # The lines fill three segments of 1M, so that a control record may begin the last one.
+    c, node = filled(t, 3, options=["--segment-bytes", "2M"])
     break_sector(node, "wal/*.seg", len(LINES) - 1)
     node.start()
     wait(lambda: "damaged_log_set_aside" in node.log(), 20, "the log is set aside")
