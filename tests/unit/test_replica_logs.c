@@ -48,8 +48,9 @@ static void succeeds(uint64_t token) {
 
 static void create(const char *name, uint64_t retain_bytes) {
     const struct log_record record = {.change = LOG_CREATE, .retain_bytes = retain_bytes};
-    succeeds(
-        world_post(w, leader, (struct core_event){.type = CORE_EV_LOG, .log = {name, &record}}));
+    succeeds(world_post(
+        w, leader,
+        (struct core_event){.type = CORE_EV_LOG, .log = {.name = name, .record = &record}}));
     assert_true(world_settle(w, 5000));
 }
 
@@ -79,7 +80,7 @@ static void hold(uint64_t id, enum reader reader) {
 }
 
 static void end_hold(uint64_t id) {
-    sim_node_post(w->sim, id, &(struct core_event){.type = CORE_EV_MOVE_HOLD, .hold = {HOLD_ID}});
+    sim_node_post(w->sim, id, &(struct core_event){.type = CORE_EV_MOVE_HOLD, .hold.id = HOLD_ID});
 }
 
 static void flush_stores(void) {
