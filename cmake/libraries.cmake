@@ -1,6 +1,6 @@
 # The public libraries, in lib/. A program links only one of them.
 #   replog::wal     libreplog-wal.a, the log alone (replog/wal.h)
-#   replog::static  libreplog.a, the client library and the log (replog/client.h, replog/wal.h)
+#   replog::static  libreplog.a, the client library and the log (all headers of replog/)
 #   replog::replog  the same; with REPLOG_SHARED libreplog.so, which has the symbols of replog.map
 # Each archive contains a single object file, in which only the public symbols (replog_*) are
 # global. The other symbols therefore cannot conflict with those of a user's program.

@@ -55,15 +55,19 @@ unpack_libraries() {
         "$release" "$work/libraries.tar" ${sources:+"$sources"}
     tar -xf "$work/libraries.tar" --no-same-owner -C "$work" ./debs
     mkdir -p "$tree/var/lib/dpkg/status.d"
+    (cd "$work/debs" && logged apt-get -o Acquire::Retries=3 download ca-certificates)
     for deb in "$work"/debs/*.deb "$package"; do
         dpkg-deb --extract "$deb" "$tree"
         dpkg-deb --field "$deb" >"$tree/var/lib/dpkg/status.d/$(dpkg-deb --field "$deb" Package)"
     done
 }
 
-# Keeps programs, libraries and licences, and adds the files that the C library reads.
+# Keeps programs, libraries and licences, and adds the files that the C library and libcurl read.
 finish_tree() {
     local name
+    mkdir -p "$tree/etc/ssl/certs"
+    awk 1 "$tree"/usr/share/ca-certificates/mozilla/*.crt >"$tree/etc/ssl/certs/ca-certificates.crt"
+    rm "$tree/usr/sbin/update-ca-certificates"
     find "$tree/usr/share" ! -type d ! -name copyright ! -path "$tree/usr/share/doc/*" -delete
     find "$tree/usr/share/doc" -mindepth 2 ! -type d ! -name copyright -delete
     rm -rf "$tree"/usr/lib/*/gconv "$tree"/{,usr/}lib/{systemd,sysusers.d} "$tree/etc/replog"

@@ -12,14 +12,15 @@ usage() {
     echo "  --unit-tests   also what tests/run.sh --fast needs"
     echo "  --short-tests  also what tests/run.sh needs"
     echo "  --tests        all of these, and what tests/run.sh --long needs;"
-    echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests"
+    echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests;"
+    echo "                 so are MinIO and SeaweedFS from conda-forge, if there is micromamba"
     echo "  --list         print the names and install nothing"
 }
 
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
-    libjansson-dev)
+    libjansson-dev libcurl4-openssl-dev libexpat1-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     procps util-linux iproute2 strace binutils openssl)
@@ -32,7 +33,8 @@ long_tests=(git abigail-tools man-db chromium chromium-driver python3-selenium f
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     clang clang-tidy clang-format libclang-rt-dev e2fsprogs xfsprogs mount nftables
-    lintian systemd-container podman runc)
+    lintian systemd-container podman runc curl
+    libinih-dev) # to build the released versions
 packages=(debhelper)
 image=(mmdebstrap buildah)
 
@@ -85,6 +87,8 @@ is_usable() {
     libssl-dev) has_header openssl/ssl.h ;;
     libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
     libjansson-dev) has_library jansson ;;
+    libcurl4-openssl-dev) has_library libcurl ;;
+    libexpat1-dev) has_library expat ;;
     libcmocka-dev) has_library cmocka ;;
     python3-grpcio) has_module grpc ;;
     python3-protobuf) has_module google.protobuf ;;
@@ -128,9 +132,12 @@ missing() {
 
 # Unpacks the servers whose installation would start a service.
 unpack() {
-    [ "${#unpacked[@]}" = 0 ] ||
-        python3 -B "$(dirname "$0")/../tests/lib/debian_programs.py" "${unpacked[@]}" ||
+    local lib
+    lib=$(dirname "$0")/../tests/lib
+    [ "${#unpacked[@]}" != 0 ] || return 0
+    python3 -B "$lib/debian_programs.py" "${unpacked[@]}" ||
         echo "packages.sh: the tests that need ${unpacked[*]} will be skipped" >&2
+    python3 -B "$lib/s3_servers.py" || echo "packages.sh: the tests with S3 servers will be skipped" >&2
 }
 
 mapfile -t need < <(missing "${wanted[@]}")

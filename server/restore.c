@@ -9,10 +9,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "archive/restoring.h"
 #include "backup/restore.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/owner.h"
+#include "server/objects/location.h"
 
 /* Small, so that a restore needs less than 64 MiB. */
 enum { WRITE_BUFFER_BYTES = 8 << 20, BLOCK_CACHE_BYTES = 1 << 20 };
@@ -31,7 +33,8 @@ static void close_store(void *ctx, struct store *store) {
     store_close(store);
 }
 
-static void print_result(const struct restore *r, bool json) {
+static void print_result(const struct restore *r, bool json, const char *archive,
+                         const char *credentials) {
     if (json) {
         printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"last_seq\":%" PRIu64
                ",\"last_time_us\":%" PRIu64 "}\n",
@@ -45,9 +48,12 @@ static void print_result(const struct restore *r, bool json) {
     (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc);
     printf("restored up to seq %" PRIu64 ", of %s%s\n"
            "Next: start the service. Without one, run as the owner of the directory:\n"
-           "replogd --id %" PRIu64 " --dir %s --cluster %" PRIu64 "=HOST:PORT\n",
+           "replogd --id %" PRIu64 " --dir %s --cluster %" PRIu64 "=HOST:PORT%s%s%s%s\n",
            r->last.seq, text, r->is_cut_off ? ". The backup was cut off there" : "", r->member_id,
-           r->dir, r->member_id);
+           r->dir, r->member_id, archive ? " --archive " : "", archive ? archive : "",
+           *credentials ? " --archive-credentials " : "", credentials);
+    if (archive)
+        printf("Unless this is a trial, 'replog archive enable' then continues the backup.\n");
 }
 
 /* Fails if replogd runs with the directory. It would go on with the files that were put aside. */
@@ -68,14 +74,41 @@ static replog_status check_stopped(const char *dir, replog_error *err) {
                      "replogd (pid %ld) still runs with %s: stop it first", pid, dir);
 }
 
+/* ---- From an archive */
+
+static void show_progress(uint64_t read_bytes) {
+    (void)fprintf(stderr, "\r%" PRIu64 " MiB\033[K", read_bytes >> 20);
+}
+
+static void show_warning(const char *problem, const char *consequence) {
+    (void)fprintf(stderr, "%sreplog: warning: %s: %s\n", isatty(STDERR_FILENO) ? "\r" : "", problem,
+                  consequence);
+}
+
+static replog_status restore_archive(struct restore *r, const char *location, const char *cluster,
+                                     const char *credentials, replog_error *err) {
+    struct archive_restore from = {.cluster_id = strtoull(cluster, NULL, 10),
+                                   .progress = isatty(STDERR_FILENO) ? show_progress : NULL,
+                                   .warn = show_warning};
+    replog_status status = location_open(location, credentials, &from.objects, err);
+    if (status != REPLOG_OK) return status;
+    status = archive_restore(&from, r, err);
+    from.objects->ops->close(from.objects);
+    if (from.progress) (void)fputs("\r\033[K", stderr);
+    return status;
+}
+
+/* The arguments: FILE DIR ID TO_SEQ TO_US json|text. With CLUSTER CREDENTIALS after them, FILE is
+ * the location of an archive. */
 int restore_main(int argc, char **argv) {
-    if (argc != 7) {
+    if (argc != 7 && argc != 9) {
         (void)fprintf(stderr, "replogd restore: use 'replog restore'\n");
         return 2;
     }
     replog_error err;
-    bool is_pipe = strcmp(argv[1], "-") == 0;
-    int fd = is_pipe ? STDIN_FILENO : open(argv[1], O_RDONLY | O_CLOEXEC);
+    const char *archive = argc == 9 ? argv[1] : NULL;
+    bool is_file = argc == 7 && strcmp(argv[1], "-") != 0;
+    int fd = is_file ? open(argv[1], O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
     replog_status status = REPLOG_OK;
     if (fd < 0) status = error_errno(&err, errno, "cannot open %s", argv[1]);
     struct restore r = {.disk = disk_posix(),
@@ -91,8 +124,11 @@ int restore_main(int argc, char **argv) {
                         .user = &fd};
     if (status == REPLOG_OK) status = check_stopped(r.dir, &err);
     if (status == REPLOG_OK) status = owner_become(r.dir, &err);
-    if (status == REPLOG_OK) status = restore_run(&r, &err);
-    if (status == REPLOG_OK) print_result(&r, strcmp(argv[6], "json") == 0);
+    if (status == REPLOG_OK)
+        status =
+            archive ? restore_archive(&r, archive, argv[7], argv[8], &err) : restore_run(&r, &err);
+    if (status == REPLOG_OK)
+        print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[8] : "");
     if (status == REPLOG_OK && fflush(stdout))
         status = error_errno(&err, errno, "%s is restored, but writing to standard output", r.dir);
     if (status != REPLOG_OK) {

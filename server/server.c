@@ -14,6 +14,7 @@
 #include "base/logger.h"
 #include "peer.desc.h"
 #include "replog.desc.h"
+#include "replica/archive/archiver.h"
 #include "server/aside.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
@@ -23,6 +24,7 @@
 #include "server/call/needs.h"
 #include "server/certificates.h"
 #include "server/notify.h"
+#include "server/objects/location.h"
 #include "server/own_address.h"
 #include "server/retention.h"
 #include "server/stderr_writer.h"
@@ -160,7 +162,8 @@ struct core_limits server_limits(const struct server *s) {
                                 .retain_bytes = o->retain_bytes,
                                 .retain_ms = o->retain_ms,
                                 .retention_needs_both = retention_needs_both(s),
-                                .absent_limit_bytes = o->absent_limit};
+                                .absent_limit_bytes = o->absent_limit,
+                                .local_bytes = o->local_bytes};
 }
 
 static replog_status open_replica(struct server *s, replog_error *err) {
@@ -339,6 +342,9 @@ replog_status server_start(struct server *s, replog_error *err) {
     s->kind = USER_SERVER;
     limits_raise_files(s);
     replog_status status = certificates_open(s, err);
+    if (status == REPLOG_OK && s->options.archive[0])
+        status =
+            location_open(s->options.archive, s->options.archive_credentials, &s->io.archive, err);
     if (status == REPLOG_OK) own_address_await(s);
     /* /live must answer during a long start. A failure is reported by the second attempt below,
      * because "the directory is in use" is the better message if this member runs already. */
@@ -349,6 +355,8 @@ replog_status server_start(struct server *s, replog_error *err) {
     if (status == REPLOG_OK) status = reads_start(s, err);
     if (status == REPLOG_OK) status = scans_start(s, err);
     if (status == REPLOG_OK) status = forwards_start(s, err);
+    if (status == REPLOG_OK && s->io.archive)
+        status = archiver_start(s->replica, &s->io, &s->archiver, err);
     /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
@@ -377,7 +385,11 @@ void server_stop(struct server *s) {
     reads_drain(s);
     rpc_server_drain(s->rpc, DRAIN_MS);
     http_stop(s);
-    (void)replica_stop(s->replica, STOP_MS, FLUSH_MS);
+    if (archiver_stop(s->archiver, STOP_MS))
+        (void)replica_stop(s->replica, STOP_MS, FLUSH_MS);
+    else
+        log_event(&s->log, LOG_WARN, "stop_timed_out", log_text("part", "archive"),
+                  log_text("effect", "the next start replays more"));
     remove_pid(s);
     log_event(&s->log, LOG_INFO, "stopped");
 }

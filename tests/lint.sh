@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Static checks, each one test: prints "ok NAME", "FAILED NAME" or "skipped NAME: why".
 #   format    clang-format on every C file
-#   tidy      clang-tidy on every C file of the compile database (or those that changed)
+#   tidy      clang-tidy on every C file of the product; without its path analyzer also on the tests
+#             that tests/lint/exempt.txt does not list
 #   headers   every header compiles alone, with gcc and clang; public ones as C++ too
 #   shell     bash -n on every script
 #   python (flake8), shellcheck, eslint
@@ -16,7 +17,7 @@
 #   links     links and paths in documents exist; no sentence stands in two documents
 #   events    docs/reference/log-events.md explains each log line above INFO
 # usage: tests/lint.sh [--build DIR] [--changed] [--since REVISION] [CHECK...]
-#   --changed         tidy: only files that are not committed yet
+#   --changed         tidy: only files that are not committed yet, with three times as many paths
 #   --since REVISION  width, verbs, words, links, events: only lines that changed since then
 set -u -o pipefail
 cd "$(dirname "$0")/.." || exit 2
@@ -56,19 +57,28 @@ check_format() {
     c_files | xargs -r -d '\n' clang-format --dry-run -Werror
 }
 
+# tidy OPTION...: checks the files that its input names. The compile commands are those of gcc, with
+# warnings that clang may not know.
+tidy() {
+    xargs -r -P 2 -n 2 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
+        2>/dev/null | sed -n '/: \(error\|warning\): /p'
+}
+
 check_tidy() {
     is_the_version clang-tidy || return 77
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
-    local files
+    local files nodes=75000 bad=0
+    files=$(c_files | grep -E '^(src|server|client|tests)/.*\.c$')
     if [ "$changed" = 1 ]; then
-        files=$(git diff --name-only --diff-filter=d HEAD -- '*.c'; git ls-files -o --exclude-standard '*.c')
-    else
-        files=$(find src server client -name '*.c' -type f | sort)
+        files=$(grep -xFf <(git diff --name-only HEAD; git ls-files -o --exclude-standard) <<<"$files")
+        nodes=225000
     fi
-    [ -n "$files" ] || return 0
-    # The compile commands are those of gcc, with warnings that clang may not know.
-    printf '%s\n' "$files" | xargs -d '\n' -P 2 -n 2 clang-tidy -p "$build" --quiet \
-        --extra-arg=-Wno-unknown-warning-option 2>/dev/null
+    not_tests <<<"$files" | tidy --extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=$nodes} ||
+        bad=1
+    # Only a benchmark installs the headers of the systems in peers/.
+    { grep -P '^tests/(?!bench/peers/)' <<<"$files" || true; } | not_exempt |
+        tidy '--checks=-clang-analyzer-*' --extra-arg=-w || bad=1
+    return $bad
 }
 
 check_headers() {

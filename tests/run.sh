@@ -116,12 +116,17 @@ suite() {
 
 call=(bash -o pipefail -c '"$@"' bash)
 
-# compile PRESET [TARGET...]: fails on any warning.
+# compile PRESET [TARGET...]: fails on any warning. Waits if the background builds that preset.
 compile() {
     local preset=$1
     shift
-    cmake --preset "$preset" && cmake --build --preset "$preset" -j 2 ${1:+--target "$@"}
+    {
+        flock 9 && cmake --preset "$preset" &&
+            cmake --build --preset "$preset" -j 2 ${1:+--target "$@"}
+    } 9>"$logs/$preset.lock"
 }
+
+compile_tsan() { compile tsan replogd replog test_replica_threads test_wal_commit; }
 
 # unit_tests DIR OPTION...: runs ctest, and prints a line for each program that count() can read.
 unit_tests() {
@@ -167,21 +172,53 @@ fresh_seeds() {
         echo "ok sim $count fresh seeds from $first"
 }
 
-# Runs checks that have no timers, with the processor time that the other tests leave.
-static_checks() {
+compile_fuzzers() {
+    local sources=(tests/fuzz/fuzz_*.c)
+    sources=("${sources[@]##*/}")
+    compile fuzz "${sources[@]%.c}"
+}
+
+build_clang() {
     local output
+    output=$(compile clang 2>&1) && echo "ok build clang" && return
+    echo "FAILED build clang"
+    tail -n 40 <<<"$output"
+}
+
+# ahead NAME COMMAND...: runs a suite, and leaves its output and its status for collect().
+ahead() {
+    "${@:2}" >"$logs/$1.log" 2>&1
+    echo $? >"$logs/$1.status"
+}
+
+# Builds ahead, and runs the suites that have no timers, with the processor time that others leave.
+work_ahead() {
     # Where Linux divides the time among sessions, the session has a nice value of its own.
     echo 19 2>/dev/null >/proc/self/autogroup
     renice -n 19 -p $$ >/dev/null
-    if output=$(compile clang 2>&1); then
-        echo "ok build clang"
-    else
-        echo "FAILED build clang"
-        tail -n 40 <<<"$output"
-    fi
-    bash tests/lint.sh --build build
+    { compile asan; compile_fuzzers; compile_tsan; } >/dev/null 2>&1 # their steps report errors
+    export GLIBC_TUNABLES=glibc.malloc.hugetlb=1 # fewer page faults
+    ahead clang build_clang
+    ahead lint bash tests/lint.sh --build build
+    ahead sim-fresh fresh_seeds 200
+    ahead mutants "$python" -u tests/sim/mutants.py --build build-mutants --jobs 2
 }
-export -f compile unit_tests smoke_tests fresh_seeds static_checks
+export logs python
+export -f compile compile_tsan compile_fuzzers build_clang unit_tests smoke_tests fresh_seeds \
+    ahead work_ahead
+
+# Waits for work_ahead, and counts its results.
+collect() {
+    local name
+    wait "$background"
+    kill -KILL -- "-$background" 2>/dev/null
+    background=
+    for name in clang lint sim-fresh mutants; do
+        touch "$logs/$name.log"
+        cat "$logs/$name.log"
+        count "$name" "$(cat "$logs/$name.status" 2>/dev/null || echo 124)"
+    done
+}
 
 # ---- The three runs
 
@@ -224,28 +261,24 @@ run_long_release() {
 
     section "torture"
     suite torture 1500 "${pytest[@]}" tests/torture -n 2
-    section "simulator: new seeds, and deliberate bugs that it must find"
-    suite sim-fresh 900 "${call[@]}" fresh_seeds 200
-    suite mutants 1500 "$python" -u tests/sim/mutants.py --build build-mutants --jobs 2
-    suite sim-shrink 900 "${call[@]}" unit_tests build -R '^sim_shrink$'
 }
 
 run_long() {
-    local preset status
+    local preset
     section "build"
     if build release; then
-        setsid timeout -k 10 5400 "${call[@]}" static_checks >"$logs/lint.log" 2>&1 </dev/null &
+        setsid timeout -k 10 5400 "${call[@]}" work_ahead >/dev/null 2>&1 </dev/null &
         background=$!
         run_long_release
     fi
     run_fast
 
     section "fuzzers"
-    suite fuzz 900 bash tests/fuzz/run.sh --seconds 2 --jobs 2
+    suite fuzz 900 flock "$logs/fuzz.lock" bash tests/fuzz/run.sh --seconds 2 --jobs 2
 
     section "threads under ThreadSanitizer"
     export TSAN_OPTIONS="suppressions='$root/tests/tsan.supp' halt_on_error=0 exitcode=98"
-    build tsan replogd replog test_replica_threads test_wal_commit &&
+    single "build tsan" 1500 "${call[@]}" compile_tsan &&
         suite threads 300 "${call[@]}" unit_tests build-tsan -R '^test_(replica_threads|wal_commit)$'
 
     section "cluster tests under the sanitizers"
@@ -256,13 +289,10 @@ run_long() {
     done
 
     [ -n "$background" ] || return
-    section "build with clang and lint, which have run in the background"
-    wait "$background"
-    status=$?
-    kill -KILL -- "-$background" 2>/dev/null
-    background=
-    cat "$logs/lint.log"
-    count lint "$status"
+    section "from the background: clang, lint, new seeds, and deliberate bugs"
+    collect
+    section "smaller runs for deliberate bugs"
+    suite sim-shrink 900 "${call[@]}" unit_tests build -R '^sim_shrink$'
 }
 
 # Runs on the terminal and not as a step, so that sudo can ask for a password.

@@ -21,6 +21,7 @@ static const char usage[] =
     "  scan        prints the keys and values of the store, or a part of them\n"
     "  read        prints the records of the log; --follow waits for new ones\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
+    "  work        runs a command for each job of a shared consumer\n"
     "  log         creates, changes, lists and deletes named logs\n"
     "  session     sessions with a name, for processes that replace each other\n"
     "  checkpoint  makes every member flush its store\n"
@@ -33,7 +34,8 @@ static const char usage[] =
     "  bench       measures appends or reads\n"
     "  moved       accepts the directory of a member that was moved to another disk\n"
     "  backup      copies the log and the store to a file, and verifies such files\n"
-    "  restore     makes a new cluster from a backup\n"
+    "  archive     enables, shows and checks the continuous backup and history in S3\n"
+    "  restore     makes a new cluster from a backup, or from an archive\n"
     "  recover     makes a new cluster from one surviving directory\n"
     "  verify      compares the logs and the stores of all members\n"
     "  log-level   changes how much the members log, for some time\n"
@@ -44,8 +46,8 @@ static const char usage[] =
     "  -e, --endpoints LIST  members to connect to, at least one that runs (default:\n"
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
     "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
-    "      --log NAME        the named log for append, get, scan, read, consumer, truncate\n"
-    "                        and bench (default: REPLOG_LOG, else the default log)\n"
+    "      --log NAME        the named log for append, get, scan, read, consumer, work,\n"
+    "                        truncate and bench (default: REPLOG_LOG, else the default log)\n"
     "      --json            prints one JSON object in each line\n"
     "      --tls-ca FILE     authorities that have signed the members' certificates;\n"
     "                        makes the connection encrypted\n"
@@ -86,6 +88,7 @@ static const struct command commands[] = {
     {"scan", cmd_scan, help_scan, ONE_LOG},
     {"read", cmd_read, help_read, ONE_LOG},
     {"consumer", cmd_consumer, help_consumer, ONE_LOG},
+    {"work", cmd_work, help_work, ONE_LOG},
     {"log", cmd_log, help_log, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
@@ -98,6 +101,7 @@ static const struct command commands[] = {
     {"bench", cmd_bench, help_bench, ONE_LOG},
     {"moved", cmd_moved, help_moved, WHOLE_CLUSTER},
     {"backup", cmd_backup, help_backup, WHOLE_CLUSTER},
+    {"archive", cmd_archive, help_archive, WHOLE_CLUSTER},
     {"restore", cmd_restore, help_restore, WHOLE_CLUSTER},
     {"recover", cmd_recover, help_recover, WHOLE_CLUSTER},
     {"verify", cmd_verify, help_verify, WHOLE_CLUSTER},

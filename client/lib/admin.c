@@ -145,6 +145,20 @@ replog_status replog_verify(replog_client *client, uint64_t seq, uint32_t timeou
     return finish_large(&reply, "Verify", valid, err);
 }
 
+replog_status client_archive(replog_client *client, const struct archive_request *request,
+                             uint32_t timeout_ms, struct archive_status *result,
+                             replog_error *err) {
+    struct buffer bytes = {0};
+    struct client_reply reply;
+    archive_encode_request(&bytes, request);
+    replog_status status =
+        client_unary(client, "Admin/Archive", &bytes, timeout_ms, false, &reply, err);
+    buffer_free(&bytes);
+    if (status) return status;
+    bool valid = archive_decode_reply(reply.message->data, reply.message->size_bytes, result);
+    return finish_large(&reply, "Archive", valid, err);
+}
+
 replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint64_t *seq,
                                replog_error *err) {
     struct buffer request = {0};
@@ -164,34 +178,58 @@ replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint6
 
 /* ---- Consumers */
 
-/* Sends a request whose reply is a consumer. */
-static replog_status change_consumer(replog_client *client, const char *log, const char *method,
-                                     struct buffer *request, uint32_t timeout_ms,
-                                     replog_consumer *result, replog_error *err) {
-    struct client_reply reply;
-    replog_consumer got;
-    replog_status status =
-        client_unary_in(client, log, method, request, timeout_ms, false, &reply, err);
-    buffer_free(request);
-    if (status) return status;
-    bool valid = consumer_decode_reply(reply.message->data, reply.message->size_bytes, &got);
+/* Decodes and releases a reply that is a consumer. `result` may be NULL. */
+static replog_status take_consumer(const struct client_reply *reply, const char *method,
+                                   replog_consumer_v2 *result, replog_error *err) {
+    replog_consumer_v2 got;
+    bool valid = consumer_decode_reply(reply->message->data, reply->message->size_bytes, &got);
     if (valid && result) *result = got;
-    return client_finish_reply(&reply, method, valid, err);
+    return client_finish_reply(reply, method, valid, err);
+}
+
+/* Sends a request for CommitPosition, and frees it. */
+static replog_status move_consumer(replog_client *client, const char *log, struct buffer *request,
+                                   uint32_t timeout_ms, replog_consumer *result,
+                                   replog_error *err) {
+    struct client_reply reply;
+    replog_consumer_v2 got;
+    replog_status status =
+        client_unary_in(client, log, "CommitPosition", request, timeout_ms, false, &reply, err);
+    buffer_free(request);
+    if (!status) status = take_consumer(&reply, "CommitPosition", &got, err);
+    if (!status && result) *result = got.base;
+    return status;
 }
 
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,
                                      uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err) {
+    replog_consumer_v2 got = {.base = *wanted};
+    replog_status status = replog_create_consumer_v2(client, &got, timeout_ms, &got, err);
+    if (!status && result) *result = got.base;
+    return status;
+}
+
+replog_status replog_create_consumer_v2(replog_client *client, const replog_consumer_v2 *wanted,
+                                        uint32_t timeout_ms, replog_consumer_v2 *result,
+                                        replog_error *err) {
+    const replog_sharing *s = &wanted->sharing;
     struct buffer request = {0};
+    struct client_reply reply;
     create_consumer_encode_request(&request, wanted);
-    return change_consumer(client, client_log_of(client), "CreateConsumer", &request, timeout_ms,
-                           result, err);
+    replog_status status =
+        s->shared || s->ordered || s->lease_ms || s->attempts
+            ? client_unary_of_jobs(client, "Logs/CreateConsumer", &request, timeout_ms, &reply, err)
+            : client_unary_in(client, client_log_of(client), "CreateConsumer", &request, timeout_ms,
+                              false, &reply, err);
+    buffer_free(&request);
+    return status ? status : take_consumer(&reply, "CreateConsumer", result, err);
 }
 
 replog_status client_commit_position(replog_client *client, const struct client_position *p) {
     struct buffer request = {0};
     commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
-    return change_consumer(client, p->log, "CommitPosition", &request, 0, NULL, NULL);
+    return move_consumer(client, p->log, &request, 0, NULL, NULL);
 }
 
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
@@ -199,8 +237,7 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
                                      replog_error *err) {
     struct buffer request = {0};
     commit_position_encode_request(&request, name, next_seq, seek, (struct position_origin){0});
-    return change_consumer(client, client_log_of(client), "CommitPosition", &request, timeout_ms,
-                           result, err);
+    return move_consumer(client, client_log_of(client), &request, timeout_ms, result, err);
 }
 
 /* Makes a call whose reply has no fields. */

@@ -94,12 +94,13 @@ replog_status replog_batch_delete(replog_batch *batch, const void *key, size_t k
 }
 
 struct blob *client_batch_encode(const replog_batch *batch, const char *log,
-                                 const replog_append_options *o) {
+                                 const replog_append_options *o, const struct block_job *job) {
     const struct buffer *records = &batch->bytes;
     uint32_t n_conditions = o ? o->n_conditions : 0;
-    if (!*log && n_conditions == 0) return blob_copy(records->data, records->size_bytes);
+    if (!*log && n_conditions == 0 && !job) return blob_copy(records->data, records->size_bytes);
     struct buffer rest = {0};
     request_encode_log(&rest, slice_of_text(log));
+    if (job) append_encode_job(&rest, job);
     for (uint32_t i = 0; i < n_conditions; i++)
         append_encode_condition(&rest,
                                 (struct slice){o->conditions[i].key, o->conditions[i].key_bytes},

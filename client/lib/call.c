@@ -86,7 +86,8 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     if (status == REPLOG_NOT_FOUND) (void)is_of_cluster_locked(call, rpc);
     /* After an unusable reply, the trailers would be applied to the wrong append. */
     if (!call->closed) keep_end_locked(call, rpc, status, text);
-    if (call->lane || call->kind == CALL_COMMIT || call->kind == CALL_SCOUT) {
+    if (call->kind == CALL_RENEW) c->renewals_due_ms = 0;
+    if (call->kind != CALL_UNARY && call->kind != CALL_WORK) {
         client_wake_locked(c);
     } else if (call->waiter) {
         cond_signal(&call->waiter->cond);
@@ -109,7 +110,9 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
     call->endpoint = endpoint;
     call->refs = 2;
     mutex_lock(&c->mu);
-    struct rpc_channel *channel = client_channel_locked(c, endpoint, NULL);
+    bool is_work = kind == CALL_WORK || kind == CALL_RENEW;
+    struct rpc_channel *channel =
+        client_channel_locked(c, endpoint, is_work ? PATH_WORK : PATH_MAIN);
     call->forwards = client_forwards_locked(c);
     struct rpc_header headers[2] = {{"replog-forward", call->forwards ? "brief" : "no"}};
     size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
@@ -134,6 +137,21 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
         rpc_end(rpc);
     }
     return call;
+}
+
+bool client_may_repeat(replog_status status) {
+    return status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
+           status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_CANCELLED ||
+           status == REPLOG_INTERNAL;
+}
+
+uint64_t client_deadline_ms(replog_client *client, uint32_t timeout_ms) {
+    return clock_mono_ms() + (timeout_ms ? timeout_ms : client_of(client)->timeout_ms);
+}
+
+uint32_t client_left_ms(uint64_t deadline_ms) {
+    uint64_t now_ms = clock_mono_ms();
+    return deadline_ms > now_ms ? (uint32_t)(deadline_ms - now_ms) : 1;
 }
 
 void client_skip_refusing(replog_client *c) {

@@ -39,6 +39,8 @@ static void *worker_main(void *arg) {
         }
         uint64_t at = client_positions_step_locked(c, now);
         if (at < wake) wake = at;
+        at = client_renewals_step_locked(c, now);
+        if (at < wake) wake = at;
         at = client_scouts_step_locked(c, now);
         if (at < wake) wake = at;
         /* While another thread runs callbacks, expired appends must wait. A busy loop here would
@@ -110,7 +112,8 @@ static void unref(replog_client *c) {
 
 /* Frees all but the lock and the flags, which remaining handles need to return CANCELLED. */
 static void destroy(replog_client *c) {
-    for (int i = 0; i < c->n_endpoints; i++) rpc_channel_close(c->endpoints[i].channel);
+    for (int i = 0; i < c->n_endpoints; i++)
+        for (int k = 0; k < CLIENT_PATHS; k++) rpc_channel_close(c->endpoints[i].channels[k]);
     rpc_tls_close(c->tls);
     free(c->token);
     for (int i = 0; i < 2; i++) free(c->lanes[i].ring);
@@ -287,8 +290,8 @@ static replog_status push_locked(replog_client *c, const struct client_append *m
 /* Queues an append. Must be called without the lock. Returns with the lock held if it returns OK
  * and model->wait is set. */
 static replog_status submit(replog_client *client, const replog_batch *batch,
-                            const replog_append_options *o, struct client_append *model,
-                            replog_error *err) {
+                            const replog_append_options *o, const struct block_job *job,
+                            struct client_append *model, replog_error *err) {
     replog_client *c = client_of(client);
     const char *log = client_log_of(client);
     if (client_is_inherited(c)) return client_inherited_error(c, err);
@@ -299,9 +302,9 @@ static replog_status submit(replog_client *client, const replog_batch *batch,
     model->is_patient = !c->has_timeout && !(o && o->timeout_ms);
     model->ack = o ? o->ack : REPLOG_ACK_QUORUM;
     model->batch = !(o && o->single);
-    model->has_log = *log;
-    model->has_conditions = o && o->n_conditions > 0 && !*log;
-    model->records = client_batch_encode(batch, log, o);
+    model->has_log = *log || job;
+    model->has_conditions = o && o->n_conditions > 0 && !model->has_log;
+    model->records = client_batch_encode(batch, log, o, job);
     if (!model->records) {
         return error_no_memory(err, "an append");
     }
@@ -330,17 +333,23 @@ replog_status replog_append_async(replog_client *client, const replog_batch *bat
                                   const replog_append_options *options, replog_append_fn fn,
                                   void *user, replog_error *err) {
     struct client_append model = {.fn = fn, .user = user};
-    return not_queued(submit(client, batch, options, &model, err), err);
+    return not_queued(submit(client, batch, options, NULL, &model, err), err);
 }
 
 replog_status replog_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, replog_append_result *result,
                             replog_error *err) {
+    return client_append(client, batch, options, NULL, result, err);
+}
+
+replog_status client_append(replog_client *client, const replog_batch *batch,
+                            const replog_append_options *options, const struct block_job *job,
+                            replog_append_result *result, replog_error *err) {
     replog_client *c = client_of(client);
     struct client_wait wait = {.done = false};
     struct client_append model = {.wait = &wait};
     cond_init(&wait.cond);
-    replog_status status = not_queued(submit(client, batch, options, &model, err), err);
+    replog_status status = not_queued(submit(client, batch, options, job, &model, err), err);
     if (!status) {
         /* The wait ends at the deadline or earlier, because the worker fails expired appends. */
         while (!wait.done) cond_wait(&wait.cond, &c->mu);

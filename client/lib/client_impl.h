@@ -47,6 +47,7 @@ enum {
     CLIENT_WINDOW = 256,
     CLIENT_WINDOW_BYTES = 16 * 1024 * 1024,
     CLIENT_READ_AHEAD_BYTES = 8 << 20,         /* fills a long link */
+    CLIENT_WORK_WINDOW_BYTES = 128 << 20,      /* 16 windows hold a job for each worker */
     CLIENT_SEND_QUEUE_BYTES = 4 * 1024 * 1024, /* limit of the send queue of one call */
     CLIENT_KEEPALIVE_MS = 1000,                /* a dead member is detected after twice this time */
     CLIENT_READ_SILENCE_MS = 2500, /* a member sends a waiting reader something every 2 s */
@@ -74,9 +75,14 @@ enum {
 
 /* ---- Endpoints (endpoints.c) */
 
+/* Work has a connection of its own. Else a renewal would wait for the large appends before it, such
+ * as the results of its own job. */
+enum client_path { PATH_MAIN, PATH_WORK, CLIENT_PATHS };
+
 struct client_endpoint {
     char address[CLIENT_MAX_ADDRESS + 1];
-    struct rpc_channel *channel; /* opened at first use, closed with the client */
+    struct rpc_channel *channels[CLIENT_PATHS]; /* opened at first use, closed with the client */
+    struct rpc_channel *channel;                /* that of the latest call; NULL: none */
     uint32_t avoid_ms;
     uint64_t avoid_until_ms;
     uint64_t down_since_ms; /* time of the first failed connection since the last reply; 0: none */
@@ -88,7 +94,17 @@ struct client_endpoint {
 };
 
 /* Causes of a failed attempt. Error texts prefer the later ones, which explain more. */
-enum client_cause { CAUSE_UNREACHABLE, CAUSE_REPLY, CAUSE_FOREIGN, CAUSE_TLS, CAUSE_NO_SPACE };
+enum client_cause {
+    CAUSE_UNREACHABLE,
+    CAUSE_REPLY,
+    CAUSE_OLD_MEMBERS, /* the feature level is too low; see features.h */
+    CAUSE_FOREIGN,
+    CAUSE_TLS,
+    CAUSE_NO_SPACE
+};
+
+/* Part of the text with which a leader refuses a request that needs a higher feature level. */
+#define CLIENT_OLD_MEMBERS "not every member supports"
 
 struct client_backoff {
     uint32_t ms; /* 0: no failure yet */
@@ -98,13 +114,15 @@ struct client_backoff {
 
 enum client_call_kind {
     CALL_UNARY,    /* made by a thread of the application, which waits */
+    CALL_WORK,     /* the same for Work */
     CALL_OPEN,     /* a lane's OpenSession */
     CALL_DISCOVER, /* a lane's Status, to find the leader */
     CALL_PROBE,    /* a lane's CloseSession, to prove the feature level (features.h) */
     CALL_STREAM,   /* a lane's AppendStream */
     CALL_APPEND,   /* a lane's Append */
     CALL_SCOUT,    /* a health check of the worker (scouts.c) */
-    CALL_COMMIT    /* CommitPosition, made by the worker */
+    CALL_COMMIT,   /* CommitPosition, made by the worker */
+    CALL_RENEW     /* Work, made by the worker for a lease (renewal.c) */
 };
 struct client_lane;
 /* A thread that waits for the end of its call. */
@@ -114,12 +132,12 @@ struct client_waiter {
 };
 struct client_call {
     replog_client *client;
-    struct client_lane *lane; /* NULL for CALL_UNARY */
+    struct client_lane *lane; /* NULL for CALL_UNARY and CALL_WORK */
     enum client_call_kind kind;
     unsigned refs; /* one for the owner, one for rpc/ until it has called `closed` */
     int endpoint;
     struct rpc_call *rpc;
-    struct client_waiter *waiter; /* for CALL_UNARY; NULL: no thread waits yet */
+    struct client_waiter *waiter; /* for those two; NULL: no thread waits yet */
     bool blocked;                 /* the send queue is full */
     bool forwards;                /* members may forward it to the leader */
     bool is_checked;              /* its replies come from the client's cluster */
@@ -183,7 +201,7 @@ struct client_append {
     uint64_t actual_seq;    /* if a condition did not hold */
     bool batch;
     bool has_conditions;  /* for the default log, so that it needs the feature level */
-    bool has_log;         /* `records` includes the name of a log */
+    bool has_log;         /* `records` includes the name of a log, or a job: it needs Logs */
     bool is_patient;      /* no timeout was set: it starts again with each reply of the lane */
     bool numbered;        /* belongs to the session: may be repeated */
     bool done;            /* `status`, and `reply` or `text`, are set */
@@ -292,6 +310,10 @@ struct replog_client {
     struct client_position *positions;
     const struct client_position
         *busy_position; /* the worker uses it without the lock; NULL: none */
+    struct replog_worker *job_workers;
+    const struct replog_worker *busy_worker; /* like busy_position */
+    uint32_t n_job_workers;
+    uint64_t renewals_due_ms; /* no lease needs a step before this time */
 
     struct client_lane lanes[2];
     uint32_t in_flight; /* number of appends in the window */
@@ -373,8 +395,8 @@ int client_endpoint_pick_locked(replog_client *c);
 /* Returns the next endpoint in turn. Prefers endpoints that have not failed recently. Returns
  * `except` only if there is no other one. */
 int client_endpoint_other_locked(replog_client *c, int except);
-/* Returns the channel of an endpoint, or NULL if out of memory. */
-struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, replog_error *err);
+/* Returns a channel of an endpoint for a new call, or NULL if out of memory. */
+struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, enum client_path path);
 /* Records whether an endpoint was reachable when a call to it failed. */
 void client_endpoint_noted_locked(struct client_endpoint *endpoint, bool reachable);
 /* Records that a call has failed: whether the endpoint was reachable, and the reason for later
@@ -409,6 +431,12 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
                                       enum client_call_kind kind, int endpoint, const char *method,
                                       uint32_t timeout_ms, const struct buffer *request);
 void client_call_release_locked(struct client_call *call);
+/* Returns true if the repetition of a call that has ended with this status can succeed. */
+bool client_may_repeat(replog_status status);
+/* Returns the time at which a function that makes several calls must end. Accepts a handle. */
+uint64_t client_deadline_ms(replog_client *client, uint32_t timeout_ms);
+/* Returns the timeout for the next of these calls; at least 1. */
+uint32_t client_left_ms(uint64_t deadline_ms);
 struct client_reply {
     struct blob *message; /* one reference, which the caller must release */
     const char *address;  /* address of the member that sent the reply; valid as long as the
@@ -456,12 +484,28 @@ uint64_t client_positions_step_locked(replog_client *c, uint64_t now_ms);
 /* Ends the calls. The last action of the worker. */
 void client_positions_stop_locked(replog_client *c);
 
+/* ---- jobs.c, renewal.c */
+
+/* Returns INVALID_ARGUMENT unless a consumer may have that name. */
+replog_status client_check_consumer_name(const char *name, replog_error *err);
+/* Does the same as client_explain_log for a call about jobs. */
+replog_status client_explain_jobs(replog_error *err, const char *log, replog_status status,
+                                  const char *text);
+/* Calls a method of the service Logs, also for the default log. Adds the log of the handle to the
+ * request, and frees that. */
+replog_status client_unary_of_jobs(replog_client *client, const char *method,
+                                   struct buffer *request, uint32_t timeout_ms,
+                                   struct client_reply *reply, replog_error *err);
+/* Renews the leases that are due, and processes replies. May release the lock. Returns the time at
+ * which it must be called again. */
+uint64_t client_renewals_step_locked(replog_client *c, uint64_t now_ms);
+
 /* ---- batch.c */
 
-/* Returns the encoded records, with the name of the log ("": none) and the conditions of the
- * options (may be NULL). Returns NULL if out of memory. */
+/* Returns the encoded records, with the name of the log ("": none), the conditions of the options
+ * and the job (both may be NULL). Returns NULL if out of memory. */
 struct blob *client_batch_encode(const replog_batch *batch, const char *log,
-                                 const replog_append_options *options);
+                                 const replog_append_options *options, const struct block_job *job);
 
 /* ---- lane.c: the queue of appends, independent of how they are sent */
 
@@ -512,6 +556,11 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
                                   size_t size_bytes);
 
 /* ---- client.c */
+
+/* Does the same as replog_append, and finishes `job` unless that is NULL. */
+replog_status client_append(replog_client *client, const replog_batch *batch,
+                            const replog_append_options *options, const struct block_job *job,
+                            replog_append_result *result, replog_error *err);
 
 /* Returns FAILED_PRECONDITION, with a text for a client whose named session has ended. */
 replog_status client_fenced_locked(const replog_client *c, replog_error *err);

@@ -81,24 +81,28 @@ static uint32_t connect_ms_locked(const replog_client *c) {
     return CLIENT_FAR_CONNECT_MS;
 }
 
-struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, replog_error *err) {
+struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, enum client_path path) {
     struct client_endpoint *e = &c->endpoints[endpoint];
-    if (!e->channel) {
+    if (!e->channels[path]) {
+        uint32_t window_bytes =
+            path == PATH_WORK ? CLIENT_WORK_WINDOW_BYTES : CLIENT_READ_AHEAD_BYTES;
         struct rpc_channel_options options = {.address = e->address,
                                               .connect_ms = CLIENT_CONNECT_MS,
                                               .keepalive_ms = CLIENT_KEEPALIVE_MS,
                                               .send_queue_bytes = CLIENT_SEND_QUEUE_BYTES,
-                                              .window_bytes = CLIENT_READ_AHEAD_BYTES,
+                                              .window_bytes = window_bytes,
                                               .tls = c->tls,
                                               .token = c->token};
-        if (rpc_channel_open(&options, &e->channel, err)) e->channel = NULL;
+        if (rpc_channel_open(&options, &e->channels[path], NULL)) return e->channels[path] = NULL;
     }
+    e->channel = e->channels[path];
     if (e->is_silent) rpc_channel_allow(e->channel, connect_ms_locked(c));
     return e->channel;
 }
 
 void client_endpoint_noted_locked(struct client_endpoint *e, bool reachable) {
-    if (e->is_silent) rpc_channel_allow(e->channel, CLIENT_CONNECT_MS);
+    for (int i = 0; e->is_silent && i < CLIENT_PATHS; i++)
+        if (e->channels[i]) rpc_channel_allow(e->channels[i], CLIENT_CONNECT_MS);
     e->is_silent = false;
     if (reachable) {
         e->avoid_ms = 0;
@@ -129,6 +133,7 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
     e->is_silent = is_down && e->channel && (strstr(text, "timed out") || strstr(text, "in time"));
     for (int i = 0; i < c->n_endpoints && !e->is_far; i++) c->endpoints[i].is_far = false;
     enum client_cause cause = is_down ? CAUSE_UNREACHABLE : CAUSE_REPLY;
+    if (strstr(text, CLIENT_OLD_MEMBERS)) cause = CAUSE_OLD_MEMBERS;
     if (e->is_foreign) cause = CAUSE_FOREIGN;
     if (e->is_refused) cause = CAUSE_TLS;
     if (status == REPLOG_RESOURCE_EXHAUSTED) cause = CAUSE_NO_SPACE;
@@ -176,7 +181,9 @@ static bool is_unreachable(const struct client_endpoint *e) {
  * would only hide that the leader is slow. */
 static void note_redirect_locked(replog_client *c, int from, int leader) {
     if (c->last_failure_status != REPLOG_UNAVAILABLE) return;
-    if (c->last_failure_cause == CAUSE_TLS && c->last_failure_endpoint == leader) return;
+    bool is_lasting =
+        c->last_failure_cause == CAUSE_TLS || c->last_failure_cause == CAUSE_OLD_MEMBERS;
+    if (is_lasting && c->last_failure_endpoint == leader) return;
     c->last_failure_status = REPLOG_OK;
     snprintf(c->last_failure, sizeof c->last_failure,
              "%.200s, the leader according to %.200s, does not answer",

@@ -39,7 +39,9 @@ static void refuse_locked(struct client_lane *lane) {
 }
 
 void client_level_found_locked(struct client_lane *lane) {
-    lane->client->has_level = true;
+    replog_client *c = lane->client;
+    c->has_level = true;
+    if (c->last_failure_cause == CAUSE_OLD_MEMBERS) c->keep_failure_until_ms = 0;
     lane->tried = 0;
 }
 
@@ -47,7 +49,7 @@ bool client_level_missing_locked(struct client_lane *lane, const struct client_c
                                  const char *feature) {
     replog_client *c = lane->client;
     /* Stays with a leader that has older members, so that a timeout reports its reason. */
-    if (call->is_not_applied && strstr(call->text, "not every member supports")) {
+    if (call->is_not_applied && strstr(call->text, CLIENT_OLD_MEMBERS)) {
         client_note_failure_locked(c, call->endpoint, call->status, call->text);
         client_leader_found_locked(c, call->endpoint);
         return false;

@@ -8,16 +8,6 @@
 #include "client/lib/client_impl.h"
 #include "wire/logs.h"
 
-/* Returns the time at which a function that makes several calls must end. */
-static uint64_t deadline_of(replog_client *client, uint32_t timeout_ms) {
-    return clock_mono_ms() + (timeout_ms ? timeout_ms : client_of(client)->timeout_ms);
-}
-
-static uint32_t left_ms(uint64_t deadline_ms) {
-    uint64_t now_ms = clock_mono_ms();
-    return deadline_ms > now_ms ? (uint32_t)(deadline_ms - now_ms) : 1;
-}
-
 /* Makes a call of CreateLog or SetLog. */
 static replog_status change(replog_client *client, const char *method, const char *name,
                             const struct log_record *record, uint32_t timeout_ms,
@@ -77,8 +67,8 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
     struct buffer request = {0};
     struct client_reply reply;
     list_logs_encode_request(&request, &l->request);
-    replog_status status =
-        client_unary(client, "Logs/ListLogs", &request, left_ms(deadline_ms), true, &reply, err);
+    replog_status status = client_unary(client, "Logs/ListLogs", &request,
+                                        client_left_ms(deadline_ms), true, &reply, err);
     buffer_free(&request);
     if (status) return err ? client_explain_log(err, (struct slice){0}, status, err->text) : status;
     struct pb_reader at = pb_read(reply.message->data, reply.message->size_bytes);
@@ -103,7 +93,7 @@ replog_status replog_list_logs(replog_client *client, const char *prefix, uint32
     if (*prefix && !name_is_valid(slice_of_text(prefix)))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "invalid prefix: " NAME_RULES);
     snprintf(l.request.prefix, sizeof l.request.prefix, "%s", prefix);
-    uint64_t deadline_ms = deadline_of(client, timeout_ms);
+    uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
     replog_status status = REPLOG_OK;
     while (!status && l.has_more) status = add_page(client, &l, deadline_ms, err);
     if (status) {
@@ -133,15 +123,15 @@ static replog_status find_id(replog_client *client, const char *name, uint64_t d
 replog_status replog_delete_log(replog_client *client, const char *name, bool force,
                                 uint32_t timeout_ms, replog_error *err) {
     struct log_record record = {.change = LOG_DELETE};
-    uint64_t deadline_ms = deadline_of(client, timeout_ms);
+    uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
     replog_status status = client_check_log_name(name, err);
     if (!status) status = find_id(client, name, deadline_ms, &record.id, err);
     if (status) return status;
     struct buffer request = {0};
     struct client_reply reply = {0};
     change_log_encode_request(&request, &record, force);
-    status = client_unary_in(client, name, "DeleteLog", &request, left_ms(deadline_ms), false,
-                             &reply, err);
+    status = client_unary_in(client, name, "DeleteLog", &request, client_left_ms(deadline_ms),
+                             false, &reply, err);
     buffer_free(&request);
     if (!status) blob_unref(reply.message);
     if (status != REPLOG_NOT_FOUND) return status;

@@ -13,19 +13,12 @@ enum {
     COMMIT_TIMEOUT_MS = 5000
 };
 
-/* Returns true if a repetition can succeed. */
-static bool may_repeat(replog_status status) {
-    return status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
-           status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_CANCELLED ||
-           status == REPLOG_INTERNAL;
-}
-
 static void ended_locked(replog_client *c, struct client_position *p, uint64_t now_ms) {
     struct client_call *call = p->call;
     p->call = NULL;
     if (call->status == REPLOG_OK) {
         p->confirmed_seq = p->sent_seq;
-    } else if (may_repeat(call->status)) {
+    } else if (client_may_repeat(call->status)) {
         bool has_moved = client_endpoint_failed_locked(c, call);
         p->due_ms = has_moved ? now_ms : now_ms + COMMIT_AGAIN_MS;
     } else {

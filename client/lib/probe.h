@@ -2,6 +2,7 @@
 #ifndef CLIENT_LIB_PROBE_H
 #define CLIENT_LIB_PROBE_H
 
+#include "replog/worker.h"
 #include "wire/status.h"
 
 enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
@@ -14,5 +15,11 @@ void client_use_log(replog_client *c, const char *name);
 /* Does the same as replog_get_status, but returns all fields of the reply. */
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
                                 struct status_reply *status, replog_error *err);
+/* Calls Admin.Archive. */
+replog_status client_archive(replog_client *client, const struct archive_request *request,
+                             uint32_t timeout_ms, struct archive_status *result, replog_error *err);
+/* Does the same as replog_worker_release for a job that was not begun. It returns at once, and
+ * keeps its attempts. */
+replog_status client_worker_give_back(replog_worker *worker, replog_error *err);
 
 #endif

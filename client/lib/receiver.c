@@ -108,10 +108,18 @@ static void retry_later_locked(struct client_receiver *r) {
     r->retry_at_ms = clock_mono_ms() + (first ? 0 : delay_ms);
 }
 
+/* A member that is behind would forward the call over the link that may be the cause. So each given
+ * endpoint is first asked for its own copy. */
+static bool forwards_locked(const struct client_receiver *r) {
+    const replog_client *c = r->client;
+    if (r->only >= 0 || c->n_endpoints == 1) return true;
+    return client_forwards_locked(c) && (c->n_given == 1 || r->n_failed >= c->n_given);
+}
+
 static void start_locked(struct client_receiver *r) {
     replog_client *c = r->client;
     int endpoint = r->only >= 0 ? r->only : client_endpoint_other_locked(c, r->last_endpoint);
-    struct rpc_channel *channel = client_channel_locked(c, endpoint, NULL);
+    struct rpc_channel *channel = client_channel_locked(c, endpoint, PATH_MAIN);
     struct receiver_call *call = calloc(1, sizeof *call);
     struct buffer message = {0};
     r->options.put_request(r->options.user, &message);
@@ -121,8 +129,7 @@ static void start_locked(struct client_receiver *r) {
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
-        bool forwards = r->only >= 0 || client_forwards_locked(c) || c->n_endpoints == 1;
-        struct rpc_header headers[2] = {{"replog-forward", forwards ? "brief" : "no"}};
+        struct rpc_header headers[2] = {{"replog-forward", forwards_locked(r) ? "brief" : "no"}};
         size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
         mutex_unlock(&c->mu);
         rpc = rpc_start_with(channel, path, 0, &handlers, call, headers, n_headers);
@@ -202,6 +209,7 @@ static void ended_locked(struct client_receiver *r) {
     if (!is_final(r, call)) {
         if (r->only >= 0) c->keep_failure_until_ms = 0; /* other members are irrelevant */
         client_note_failure_locked(c, call->endpoint, call->status, call->text);
+        if (r->n_failed < c->n_given) r->n_failed++;
         retry_later_locked(r);
     }
     leave_call_locked(r);
@@ -256,6 +264,7 @@ static void take_chunk_locked(struct client_receiver *r) {
     r->has_received = true;
     r->backoff.ms = 0;
     r->damaged = 0;
+    r->n_failed = 0;
     r->too_old = 0;
     struct receiver_call *call = r->call;
     if (call && call->paused && r->queued_bytes < QUEUE_LOW_BYTES) {
@@ -270,9 +279,10 @@ static void take_chunk_locked(struct client_receiver *r) {
 static replog_status overdue_locked(struct client_receiver *r, uint32_t limit_ms,
                                     replog_error *err) {
     replog_client *c = r->client;
-    if (r->call && rpc_channel_connected(c->endpoints[r->call->endpoint].channel)) {
-        return error_set(err, REPLOG_DEADLINE_EXCEEDED, "no new %s within %u ms", r->options.item,
-                         limit_ms);
+    if (r->call && rpc_channel_connected(c->endpoints[r->call->endpoint].channels[PATH_MAIN])) {
+        return error_set(err, REPLOG_DEADLINE_EXCEEDED, "no new %s within %u ms%s%s",
+                         r->options.item, limit_ms, r->n_failed ? "; last failure: " : "",
+                         r->n_failed ? c->last_failure : "");
     }
     return error_set(err, REPLOG_UNAVAILABLE, "no member could be read from within %u ms%s%s",
                      limit_ms, c->last_failure[0] ? "; last failure: " : "", c->last_failure);

@@ -14,7 +14,7 @@
  *
  * Until a stream has answered an append to a named log, each such append goes alone, on a stream of
  * the service Logs. An older member, or a cluster without logs, then refuses no other append with
- * it. Afterwards all streams use that service. */
+ * it. Afterwards all streams use that service. An append that finishes a job counts as named. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,7 +44,7 @@ static void refuse(struct client_append *a, replog_status status, const char *te
     replog_error why;
     if (a->has_log) {
         struct slice log = request_log(a->records->data, a->records->size_bytes);
-        if (status == REPLOG_FAILED_PRECONDITION)
+        if (status == REPLOG_FAILED_PRECONDITION && log.size_bytes)
             (void)error_set(&why, status, "log %.*s: %s", (int)log.size_bytes,
                             (const char *)log.data, text);
         else
@@ -85,14 +85,18 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
 
 /* Handles the refusal of an Append call whose condition did not hold, or whose log is missing or
  * keeps no keys. It has used its number, unless the cluster has never had a named log. The next
- * append then finds a gap, and gets a new session. */
+ * append then finds a gap, and gets a new session; and an earlier attempt may still arrive after
+ * the first log was created. */
 static bool rejected_locked(struct client_lane *lane, const struct client_call *call) {
     struct client_append *a = first_unanswered_locked(lane);
     if (!a || !call->is_not_applied) return false;
     bool lacks_keys = call->status == REPLOG_FAILED_PRECONDITION && strstr(call->text, "no_kv");
     bool is_for_log = a->has_log && (lacks_keys || client_is_no_log(call->status, call->text));
     if (call->status != REPLOG_ABORTED && !is_for_log) return false;
-    refuse(a, call->status, call->text);
+    if (a->outcome_unknown && call->status == REPLOG_NOT_FOUND)
+        client_append_fail(a, call->status, REPLOG_OUTCOME_UNKNOWN, "%s", call->text);
+    else
+        refuse(a, call->status, call->text);
     a->actual_seq = call->actual_seq;
     note_answered_locked(lane, a);
     return true;
@@ -348,9 +352,6 @@ static bool is_final(const struct client_call *call) {
 static enum verdict refused(const struct client_lane *lane, const struct client_append *first,
                             const struct client_call *call) {
     if (!first->numbered || (call->is_not_applied && !first->outcome_unknown)) return REFUSED;
-    /* The cluster has never had a named log, so no attempt can have succeeded. */
-    if (first->has_log && call->is_not_applied && client_is_no_log(call->status, call->text))
-        return REFUSED;
     /* Other logs must not wait for ever. */
     if (call->is_of_logs && first->reported) return REFUSED_IN_DOUBT;
     return lane->client->session_name[0] && !is_final(call) ? UNKNOWN : REFUSED_IN_DOUBT;
@@ -630,8 +631,10 @@ static void end_locked(struct client_lane *lane) {
         break;
     case CALL_STREAM:
     case CALL_UNARY:
+    case CALL_WORK:
     case CALL_SCOUT:
     case CALL_COMMIT:
+    case CALL_RENEW:
         append_call_ended_locked(lane, call);
         break;
     }

@@ -98,6 +98,7 @@ spec:
             - {name: data, mountPath: /var/lib/replog}
             - {name: settings, mountPath: /etc/replog/settings, readOnly: true}
             - {name: tls, mountPath: /etc/replog/tls, readOnly: true}
+            - {name: s3, mountPath: /etc/replog/s3, readOnly: true}
       volumes:
         - name: settings
           configMap:
@@ -106,6 +107,11 @@ spec:
           secret:
             secretName: replog-tls
             defaultMode: 0440
+        - name: s3
+          secret:
+            secretName: replog-s3
+            defaultMode: 0440
+            optional: true
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -126,8 +126,38 @@ groups:
           summary: "Member {{ $labels.peer }} holds back truncation, so the log grows."
           runbook: docs/operate/runbooks.md#one-machine-is-down
 
+      # The next two alerts name a cause that also holds the position of a shared consumer. The
+      # rules after them leave that consumer out meanwhile, so keep their order.
+      - alert: ReplogJobsAtLimit
+        expr: |
+          max by (cluster, log_id, consumer) (replog_consumer_jobs_at_limit == 1
+            and (replog_consumer_jobs_oldest_seconds > 300 or replog_consumer_jobs_parked > 0))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Consumer {{ or $labels.consumer "(name hidden)" }} of the log with id
+            {{ $labels.log_id }} opens no further jobs.
+          runbook: docs/operate/runbooks.md#a-consumer-opens-no-further-jobs
+
+      - alert: ReplogJobsParked
+        expr: |
+          max by (cluster, log_id, consumer) (replog_consumer_jobs_parked) > 0
+          unless on (cluster, log_id, consumer)
+            ALERTS{alertname="ReplogJobsAtLimit", alertstate="firing"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Consumer {{ or $labels.consumer "(name hidden)" }} of the log with id
+            {{ $labels.log_id }} has parked jobs.
+          runbook: docs/operate/runbooks.md#jobs-are-parked
+
       - alert: ReplogTruncationHeldByConsumer
-        expr: min by (cluster, consumer) (replog_truncation_held_by{consumer!=""})
+        expr: |
+          min by (cluster, consumer) (replog_truncation_held_by{consumer!=""})
+          unless on (cluster, consumer)
+            ALERTS{alertname=~"ReplogJobs.+", alertstate="firing", log_id="0"}
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -142,6 +172,8 @@ groups:
             replog_consumer_lag_seqs - replog_consumer_lag_seqs offset 30m) >= 0
           and (min by (cluster, consumer) (replog_consumer_lag_seqs) > 100000
             or max by (cluster, consumer) (changes(replog_consumer_next_seq[30m])) == 0)
+          unless on (cluster, consumer)
+            ALERTS{alertname=~"ReplogJobs.+", alertstate="firing", log_id="0"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -159,6 +191,7 @@ groups:
               (replog_named_log_appended_records_total - replog_named_log_lag_records)
               - (replog_named_log_appended_records_total offset 30m
                 - replog_named_log_lag_records offset 30m)) <= 0)
+          unless on (cluster, log_id) ALERTS{alertname=~"ReplogJobs.+", alertstate="firing"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -172,6 +205,29 @@ groups:
         annotations:
           summary: "Records of a named log were dropped before a consumer had processed them."
           runbook: docs/operate/runbooks.md#a-consumer-is-lost
+
+      - alert: ReplogArchiveFails
+        expr: replog_archive_condition{condition=~"failing|suspended"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is {{ $labels.condition }}."
+          runbook: docs/operate/runbooks.md#the-archive-fails
+
+      - alert: ReplogArchiveLags
+        expr: max by (cluster) (replog_archive_lag_seconds) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup in the archive lacks more than the last 10 seconds."
+          runbook: docs/operate/runbooks.md#the-archive-fails
+
+      - alert: ReplogArchiveDamaged
+        expr: replog_archive_condition{condition="damaged"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found a missing or damaged object in the archive."
+          runbook: docs/operate/runbooks.md#the-archive-is-damaged
 
       - alert: ReplogDamageFound
         expr: increase(replog_scrub_errors_total[6h]) > 0

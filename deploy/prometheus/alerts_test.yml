@@ -439,6 +439,121 @@ tests:
               runbook: docs/operate/runbooks.md#a-consumer-is-lost
       - {alertname: ReplogNamedLogConsumerLost, eval_time: 11m, exp_alerts: []}
 
+  - name: one alert for parked jobs, until they are retried; also without names
+    interval: 1m
+    input_series:
+      - series: replog_consumer_jobs_parked{cluster="a",instance="a1",log_id="0",consumer="w"}
+        values: 1x9 0x5
+      - series: replog_consumer_jobs_parked{cluster="a",instance="a2",log_id="0",consumer="w"}
+        values: 1x9 0x5
+      - series: replog_consumer_jobs_parked{cluster="a",instance="a1",log_id="7",consumer_id="8"}
+        values: 2x9 0x5
+      - series: replog_consumer_jobs_parked{cluster="a",instance="a1",log_id="9",consumer_id="10"}
+        values: 0x15
+    alert_rule_test:
+      - {alertname: ReplogJobsParked, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogJobsParked
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "0", consumer: w, severity: warning}
+            exp_annotations:
+              summary: Consumer w of the log with id 0 has parked jobs.
+              runbook: docs/operate/runbooks.md#jobs-are-parked
+          - exp_labels: {cluster: a, log_id: "7", severity: warning}
+            exp_annotations:
+              summary: Consumer (name hidden) of the log with id 7 has parked jobs.
+              runbook: docs/operate/runbooks.md#jobs-are-parked
+      - {alertname: ReplogJobsParked, eval_time: 11m, exp_alerts: []}
+
+  - name: consumers at a limit with old or parked jobs, but not a busy one
+    interval: 1m
+    input_series:
+      - series: replog_consumer_jobs_at_limit{cluster="a",log_id="0",consumer="old"}
+        values: 1x10
+      - series: replog_consumer_jobs_oldest_seconds{cluster="a",log_id="0",consumer="old"}
+        values: 300+60x10
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="0",consumer="old"}
+        values: 0x10
+      - series: replog_consumer_jobs_at_limit{cluster="a",log_id="0",consumer="broken"}
+        values: 1x10
+      - series: replog_consumer_jobs_oldest_seconds{cluster="a",log_id="0",consumer="broken"}
+        values: 0x10
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="0",consumer="broken"}
+        values: 16384x10
+      - series: replog_consumer_jobs_at_limit{cluster="a",log_id="0",consumer="busy"}
+        values: 1x10
+      - series: replog_consumer_jobs_oldest_seconds{cluster="a",log_id="0",consumer="busy"}
+        values: 2x10
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="0",consumer="busy"}
+        values: 0x10
+    alert_rule_test:
+      - {alertname: ReplogJobsAtLimit, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogJobsAtLimit
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "0", consumer: broken, severity: warning}
+            exp_annotations:
+              summary: Consumer broken of the log with id 0 opens no further jobs.
+              runbook: docs/operate/runbooks.md#a-consumer-opens-no-further-jobs
+          - exp_labels: {cluster: a, log_id: "0", consumer: old, severity: warning}
+            exp_annotations:
+              summary: Consumer old of the log with id 0 opens no further jobs.
+              runbook: docs/operate/runbooks.md#a-consumer-opens-no-further-jobs
+      - {alertname: ReplogJobsParked, eval_time: 5m, exp_alerts: []}
+      - {alertname: ReplogJobsParked, eval_time: 7m, exp_alerts: []}
+
+  - name: a parked job causes no other alert; a shared consumer without workers falls behind
+    interval: 1m
+    input_series:
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="0",consumer="parks"}
+        values: 1x70
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="0",consumer="idle"}
+        values: 0x70
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="7",consumer="idle"}
+        values: 1x70
+      - series: replog_consumer_lag_seqs{cluster="a",consumer="parks"}
+        values: 3+2x70
+      - series: replog_consumer_next_seq{cluster="a",consumer="parks"}
+        values: 7x70
+      - series: replog_truncation_held_by{cluster="a",consumer="parks"}
+        values: 6x70
+      - series: replog_consumer_lag_seqs{cluster="a",consumer="idle"}
+        values: 3+2x70
+      - series: replog_consumer_next_seq{cluster="a",consumer="idle"}
+        values: 7x70
+      - series: replog_truncation_held_by{cluster="a",consumer="idle"}
+        values: 6x70
+      - series: replog_named_log_lag_records{cluster="a",log_id="7"}
+        values: 3x70
+      - series: replog_named_log_appended_records_total{cluster="a",log_id="7"}
+        values: 3x70
+      - series: replog_named_log_lag_records{cluster="a",log_id="9"}
+        values: 3x70
+      - series: replog_named_log_appended_records_total{cluster="a",log_id="9"}
+        values: 3x70
+    alert_rule_test:
+      - alertname: ReplogConsumerFallsBehind
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {cluster: a, consumer: idle, severity: warning}
+            exp_annotations:
+              summary: Consumer idle has stopped, or cannot keep up.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+      - alertname: ReplogTruncationHeldByConsumer
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {cluster: a, consumer: idle, severity: warning}
+            exp_annotations:
+              summary: Consumer idle holds back truncation, so the log grows.
+              runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
+      - alertname: ReplogNamedLogLags
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "9", severity: warning}
+            exp_annotations:
+              summary: A consumer of the log with id 9 has stopped, or is too slow.
+              runbook: docs/operate/runbooks.md#a-consumer-falls-behind
+
   - name: new damage; an old count and a restart do not count
     interval: 1m
     input_series:
@@ -489,3 +604,42 @@ tests:
             exp_annotations:
               summary: The certificate of a1 has less than 14 days left.
               runbook: docs/operate/runbooks.md#a-certificate-expires
+
+  - name: the archive fails, lags or is damaged; a short outage does not count
+    interval: 1m
+    input_series:
+      - series: replog_archive_condition{cluster="a",instance="a1",condition="failing"}
+        values: 1x30
+      - series: replog_archive_lag_seconds{cluster="a",instance="a1"}
+        values: 61+60x30
+      - series: replog_archive_condition{cluster="b",instance="b1",condition="failing"}
+        values: 1 1 0x30
+      - series: replog_archive_lag_seconds{cluster="b",instance="b1"}
+        values: 61 121 5x30
+      - series: replog_archive_condition{cluster="c",instance="c1",condition="damaged"}
+        values: 0 1x30
+    alert_rule_test:
+      - {alertname: ReplogArchiveFails, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogArchiveFails
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, condition: failing, severity: warning}
+            exp_annotations:
+              summary: The archive of a1 is failing.
+              runbook: docs/operate/runbooks.md#the-archive-fails
+      - {alertname: ReplogArchiveLags, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogArchiveLags
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: The backup in the archive lacks more than the last 10 seconds.
+              runbook: docs/operate/runbooks.md#the-archive-fails
+      - {alertname: ReplogArchiveDamaged, eval_time: 0m, exp_alerts: []}
+      - alertname: ReplogArchiveDamaged
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: c, instance: c1, condition: damaged, severity: critical}
+            exp_annotations:
+              summary: c1 has found a missing or damaged object in the archive.
+              runbook: docs/operate/runbooks.md#the-archive-is-damaged

@@ -126,8 +126,9 @@ typedef struct replog_client_options {
     /* Continues the session of the last client with that name, and ends it (see "Failed appends").
      * The first append does that, or replog_get_session. 1 to REPLOG_MAX_NAME_BYTES letters,
      * digits, and .-_:/@+=#; NULL: none. Copied. Appends with REPLOG_ACK_ALL then share the
-     * session, and wait for those with REPLOG_ACK_QUORUM. Appends with REPLOG_ACK_LEADER have no
-     * session: they can still succeed after another client has taken over the name. */
+     * session and its order, so one that waits for an absent member delays the later ones. Appends
+     * with REPLOG_ACK_LEADER have no session: they can still succeed after another client has taken
+     * over the name. */
     const char *session_name;
     bool fixed_endpoints; /* uses only the given endpoints, for example a load balancer, and lets
                               members forward its calls. Otherwise the client connects to the leader,
@@ -159,8 +160,8 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
 uint64_t replog_client_cluster_id(replog_client *client);
 /* Ends all appends in flight with CANCELLED, waits for callbacks and for calls of other threads,
  * and frees the client. Before that, call replog_flush to complete the appends, and close all
- * readers and scans. Must not be called in a callback. Ignores NULL. For the handle of a log, it
- * only frees that handle. */
+ * readers, scans and workers. Must not be called in a callback. Ignores NULL. For the handle of a
+ * log, it only frees that handle. */
 void replog_client_close(replog_client *client);
 
 /* ---- Batches: records that are appended together, all or none */
@@ -443,18 +444,77 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
  * free(). */
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err);
+/* The settings of a shared consumer (see "Jobs"). All zero: it is not shared. */
+typedef struct replog_sharing {
+    bool shared;
+    bool ordered;      /* a job waits until all earlier ones with its key are finished */
+    uint32_t lease_ms; /* a job returns if its worker is silent for this time; 0 means 30000 */
+    uint32_t attempts; /* a job is parked after this number of leases; 0 means 5 */
+} replog_sharing;
+typedef struct replog_job_counts {
+    uint64_t waiting;   /* records that have not become open jobs yet */
+    uint64_t open;      /* jobs that are leased, or wait for their delay or their key */
+    uint64_t parked;    /* jobs that have had their last attempt */
+    uint64_t oldest_ms; /* age of the oldest job that is waiting or open; 0: there is none */
+} replog_job_counts;
 typedef struct replog_consumer_v2 {
     replog_consumer base;
     uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
                      everything, or the member has version 0.3. In a named log: number of records */
+    replog_sharing sharing;
+    replog_job_counts jobs; /* only in a list */
 } replog_consumer_v2;
 /* Does the same as replog_list_consumers, with further results. */
 replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
                                        replog_consumer_v2 **consumers, size_t *n,
                                        replog_error *err);
+/* Does the same as replog_create_consumer, with further settings. Ignores `lag` and `jobs`. A
+ * shared consumer always has `hold`, without a limit.
+ *
+ *     ALREADY_EXISTS       it exists, and `shared` or a setting that is not zero differs
+ *     FAILED_PRECONDITION  this is the first shared consumer, and a member is absent or too old */
+replog_status replog_create_consumer_v2(replog_client *client, const replog_consumer_v2 *wanted,
+                                        uint32_t timeout_ms, replog_consumer_v2 *result,
+                                        replog_error *err);
 /* Deletes a consumer, so that it no longer holds back truncation. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);
+
+/* ---- Jobs: the records of a shared consumer. replog/worker.h has the workers that process them
+ *
+ * NOT_FOUND: there is no such consumer. FAILED_PRECONDITION: it is not shared. UNIMPLEMENTED: a
+ * member is too old for jobs. */
+
+typedef struct replog_job {
+    replog_entry entry; /* a PUT or DELETE */
+    uint32_t attempt;   /* 1 for its first lease */
+    uint64_t token;     /* identifies the lease, and rises with each one of this job */
+} replog_job;
+
+typedef enum replog_job_state {
+    REPLOG_JOB_PENDING = 1, /* it waits for a worker, its delay, or an earlier job of its key */
+    REPLOG_JOB_LEASED = 2,
+    REPLOG_JOB_PARKED = 3
+} replog_job_state;
+typedef struct replog_job_info {
+    uint64_t seq;
+    uint64_t time_us; /* of its append, in microseconds since 1970 */
+    replog_job_state state;
+    uint32_t attempts; /* leases so far */
+} replog_job_info;
+
+/* Returns the open and parked jobs in the order of their seqs, in an array that the caller frees
+ * with free(). */
+replog_status replog_list_jobs(replog_client *client, const char *consumer, uint32_t timeout_ms,
+                               replog_job_info **jobs, size_t *n, replog_error *err);
+/* Lets a parked job begin again with its first attempt; all parked jobs if `seq` is 0. Returns
+ * their number in *n_retried (may be NULL). That can be too low if the library had to repeat the
+ * call. NOT_FOUND: there is no such job. FAILED_PRECONDITION: it is not parked. */
+replog_status replog_retry_jobs(replog_client *client, const char *consumer, uint64_t seq,
+                                uint32_t timeout_ms, uint64_t *n_retried, replog_error *err);
+/* Ends an open or parked job without a worker. NOT_FOUND: there is no such job. */
+replog_status replog_skip_job(replog_client *client, const char *consumer, uint64_t seq,
+                              uint32_t timeout_ms, replog_error *err);
 
 /* ---- Named logs: each has its own records, keys, consumers and retention
  *

@@ -17,6 +17,13 @@
 #define REPLOG_MAX_LOGS          16384u /* named logs of a cluster */
 #define REPLOG_MAX_LOG_CONSUMERS 32768u /* of all named logs together */
 
+#define REPLOG_MAX_SHARED_CONSUMERS 1024u  /* of all logs together */
+#define REPLOG_MAX_OPEN_JOBS        1024u  /* of one shared consumer; further records wait */
+#define REPLOG_MAX_PARKED_JOBS      16384u /* likewise */
+#define REPLOG_MIN_LEASE_MS         100u
+#define REPLOG_MAX_LEASE_MS         43200000u /* 12 hours */
+#define REPLOG_MAX_ATTEMPTS         1000000u
+
 /* The type of a record. PUT and DELETE are written by users, all others are control records of
  * replog. The numbers are part of the formats on disk and on the wire. */
 typedef enum replog_op {
@@ -31,9 +38,10 @@ typedef enum replog_op {
                                   one */
     REPLOG_OP_CONSUMER = 21,   /* creates, moves or deletes a consumer */
     REPLOG_OP_REJECTED = 22,   /* takes the place of an append whose condition did not hold */
-    REPLOG_OP_LOG = 23, /* creates, changes, trims or deletes a named log; no read returns it */
-    REPLOG_OP_CARRY =
-        24 /* moves old records of the default log into the store; no read returns it */
+    REPLOG_OP_LOG = 23,    /* creates, changes, trims or deletes a named log; no read returns it */
+    REPLOG_OP_CARRY = 24,  /* moves old records of the default log into the store; likewise */
+    REPLOG_OP_WORK = 25,   /* leases, ends or parks jobs of a shared consumer; likewise */
+    REPLOG_OP_ARCHIVE = 26 /* enables the archive, or adds or removes its objects; likewise */
 } replog_op;
 
 /* Returns the name of an operation: "PUT", "DELETE", "COMMIT", ...; "?" for any other number. */

@@ -307,16 +307,36 @@ void access_find_caller(struct server *s, const struct rpc_call *call, struct sl
     make_printable(caller->name);
 }
 
+static bool is_owner(const struct access_caller *caller, const char *consumer) {
+    if (caller->role >= ROLE_APPEND) return true;
+    static const char token[] = "token:";
+    const char *name = caller->name;
+    if (strncmp(name, token, sizeof token - 1) == 0) name += sizeof token - 1;
+    size_t n = strlen(name);
+    return n > 0 && strncmp(consumer, name, n) == 0 && (!consumer[n] || consumer[n] == '/');
+}
+
 bool access_owns(struct server *s, const struct rpc_call *call, struct slice log,
                  const char *consumer) {
     struct access_caller caller;
     access_find_caller(s, call, log, &caller);
-    if (caller.role >= ROLE_APPEND) return true;
-    static const char token[] = "token:";
-    const char *name = caller.name;
-    if (strncmp(name, token, sizeof token - 1) == 0) name += sizeof token - 1;
-    size_t n = strlen(name);
-    return n > 0 && strncmp(consumer, name, n) == 0 && (!consumer[n] || consumer[n] == '/');
+    return is_owner(&caller, consumer);
+}
+
+replog_status access_check_worker(struct server *s, const struct rpc_call *call, struct slice log,
+                                  const char *consumer, replog_error *err) {
+    struct access_caller caller;
+    replog_error why;
+    if (!s->access) return REPLOG_OK;
+    access_find_caller(s, call, log, &caller);
+    if (caller.role >= ROLE_READ && is_owner(&caller, consumer)) return REPLOG_OK;
+    (void)error_set(&why, REPLOG_PERMISSION_DENIED,
+                    "the jobs of consumer %s need the %s append for its log, or read if the "
+                    "consumer has the caller's name; \"%s\" has %s",
+                    consumer, log.size_bytes ? "grant" : "role", caller.name,
+                    role_name(caller.role));
+    log_denial(s, call, why.text);
+    return error_set(err, why.status, "%s", why.text);
 }
 
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path,

@@ -60,6 +60,10 @@ void access_find_caller(struct server *s, const struct rpc_call *call, struct sl
  * it and a slash. Others could otherwise have records dropped that a program still needs. */
 bool access_owns(struct server *s, const struct rpc_call *call, struct slice log,
                  const char *consumer);
+/* Checks that the caller may lease, finish, retry and skip the jobs of a consumer: it may read the
+ * log, and owns the consumer. Returns PERMISSION_DENIED otherwise. */
+replog_status access_check_worker(struct server *s, const struct rpc_call *call, struct slice log,
+                                  const char *consumer, replog_error *err);
 /* Logs an administrative call with its caller, when it begins. `request` describes its arguments;
  * NULL: it has none. */
 void access_log_call(struct server *s, const struct rpc_call *call, const char *path,

@@ -78,6 +78,19 @@ void server_refuse_request(struct rpc_call *call, const char *text) {
     server_fail(call, &why, forward_needs_leader(call));
 }
 
+bool server_refuses_cluster(struct rpc_call *call, uint64_t cluster_id, const char *what) {
+    struct server *s = rpc_call_user(call);
+    uint64_t own_id = cluster_id ? wal_identity(replica_log(s->replica)).cluster_id : 0;
+    char text[160];
+    /* A member with a new disk has no cluster yet. Its core sends the caller elsewhere. */
+    if (own_id == 0 || cluster_id == own_id) return false;
+    (void)snprintf(text, sizeof text,
+                   "the %s is one in cluster %016" PRIx64 ", and this is cluster %016" PRIx64, what,
+                   cluster_id, own_id);
+    server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    return true;
+}
+
 void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected) {
     char text[APPEND_REJECTION_BYTES], seq[24];
     (void)snprintf(seq, sizeof seq, "%" PRIu64, rejected->actual_seq);
@@ -86,6 +99,6 @@ void server_refuse_condition(struct rpc_call *call, const struct rejected_record
     const struct failure why = {.status = status,
                                 .text = text,
                                 .outcome = REPLOG_OUTCOME_NOT_APPLIED,
-                                .actual_seq = status == REPLOG_ABORTED ? seq : NULL};
+                                .actual_seq = rejected->condition < REJECTED_NO_LOG ? seq : NULL};
     server_fail(call, &why, true);
 }

@@ -41,6 +41,9 @@ void server_refuse(struct server *s, struct rpc_call *call, replog_status status
                    uint64_t leader);
 /* Ends a call whose request is invalid. */
 void server_refuse_request(struct rpc_call *call, const char *text);
+/* Returns true, after ending the call, if its position or lease is one of another cluster.
+ * cluster_id 0: unknown. */
+bool server_refuses_cluster(struct rpc_call *call, uint64_t cluster_id, const char *what);
 /* Ends an append that has become a REJECTED record. */
 void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected);
 

@@ -13,6 +13,7 @@
 #include "server/call/needs.h"
 #include "server/call/scope.h"
 #include "wire/request.h"
+#include "wire/work.h"
 
 replog_status forwards_start(struct server *s, replog_error *err) {
     s->forwards = calloc(1, sizeof *s->forwards);
@@ -100,6 +101,8 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     p->call = call;
     p->may_forward = stores;
     p->is_brief = e->is_read || (choice && strcmp(choice, "brief") == 0);
+    p->is_idle_worker =
+        (e->method->flags & METHOD_WORKS) && work_may_wait((struct slice){bytes, size_bytes});
     p->can_continue = choice != NULL;
     p->text[0] = '\0';
     p->size_bytes = stores ? size_bytes : 0;
@@ -141,11 +144,13 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     if (log.size_bytes > 0) memcpy(p->log, log.data, log.size_bytes);
     p->log[log.size_bytes] = '\0';
     rpc_call_attach(call, p); /* before the check, so that scope_review cannot miss the call */
-    p->is_refused = checks_scope && scope_permit(call, log, &err) != REPLOG_OK;
+    p->is_refused = checks_scope && scope_permit(call, request, log, &err) != REPLOG_OK;
     if (p->is_refused) {
         refuse(call, &err);
         return;
     }
+    p->is_refused = p->is_idle_worker && !rpc_call_may_last(call);
+    if (p->is_refused) return;
     if (e->is_administrative) log_call(e, call, request);
     p->is_refused = !(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP);
     if (p->is_refused) return;

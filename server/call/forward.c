@@ -517,8 +517,17 @@ void forward_tick(struct server *s) {
     }
 }
 
+static void end_idle_worker(void *user, struct rpc_call *call) {
+    const struct passage *p = rpc_call_attached(call);
+    struct failure why = relay_stopping;
+    (void)user;
+    why.outcome = REPLOG_OUTCOME_UNKNOWN;
+    if (p && p->is_idle_worker) server_fail(call, &why, true);
+}
+
 void forward_drain(struct server *s) {
     struct forwards *f = s->forwards;
+    rpc_server_each_call(s->rpc, end_idle_worker, NULL);
     mutex_lock(&f->lock);
     for (struct passage *p = f->passages, *next; p; p = next) {
         next = p->next;

@@ -40,7 +40,8 @@ struct server *forward_server(const struct rpc_call *call);
 /* Looks for the leader, and sends the calls that wait for it. Called in a turn of the replica's
  * loop, about every 15 ms. */
 void forward_tick(struct server *s);
-/* Ends the forwarded streams, each after the replies to the requests that were sent. */
+/* Ends the forwarded streams, each after the replies to the requests that were sent. Also ends the
+ * calls of workers that wait for a job. */
 void forward_drain(struct server *s);
 
 #endif

@@ -72,6 +72,7 @@ struct passage {
     bool may_forward;      /* the client permits it, and the request is stored */
     bool is_refused;       /* the call has ended before the method has seen it */
     bool can_continue;     /* it has the header replog-forward, as the calls of the libraries do */
+    bool is_idle_worker;   /* it waits for a job, and ends when this member stops */
     atomic_bool is_detour; /* a read that the handlers of this member do not serve */
     atomic_uint n_in_writable; /* not 0: the handlers' object of a read may be in use */
     bool is_held;    /* the handlers keep their object during the detour, until `closed` */

@@ -35,7 +35,9 @@ enum method_flag {
     /* It concerns sessions, which serve all logs. A grant for any log can replace the role. */
     METHOD_OF_SESSIONS = 1 << 12,
     /* Its handler needs the grants of the caller, also after forwarding. */
-    METHOD_LISTS_LOGS = 1 << 13
+    METHOD_LISTS_LOGS = 1 << 13,
+    METHOD_CREATES_CONSUMER = 1 << 14, /* its request is a CreateConsumerRequest */
+    METHOD_WORKS = 1 << 15             /* its request is a WorkRequest, which may wait for long */
 };
 
 struct method {

@@ -2,33 +2,59 @@
 
 #include "base/error.h"
 #include "server/call/forward_impl.h"
+#include "wire/append.h"
+#include "wire/consumer.h"
 #include "wire/request.h"
 
 static struct passage *passage_of(const struct rpc_call *call) {
     return rpc_call_attached(call);
 }
 
+static bool concerns_jobs(const struct entry *e, struct slice request) {
+    struct consumer_record record;
+    if (e->is_append)
+        return append_find_job(request, &(struct block_job){0}, NULL) != REPLOG_NOT_FOUND;
+    return (e->method->flags & METHOD_CREATES_CONSUMER) &&
+           create_consumer_decode_request(request.data, request.size_bytes, &record) &&
+           record.consumer.is_shared;
+}
+
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err) {
     if (e->named_type) return request_check(e->named_type, request, log, err);
     *log = (struct slice){0};
+    if (concerns_jobs(e, request))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
     return request_has_reserved(request)
                ? error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT)
                : REPLOG_OK;
 }
 
-replog_status scope_permit(const struct rpc_call *call, struct slice log, replog_error *err) {
+/* Checks the right to the job that an append finishes, which may be one of another log. */
+static replog_status permit_job(struct server *s, const struct rpc_call *call, struct slice request,
+                                replog_error *err) {
+    struct block_job job;
+    char consumer[REPLOG_MAX_NAME_BYTES + 1] = "";
+    replog_status status = s->access ? append_find_job(request, &job, err) : REPLOG_NOT_FOUND;
+    if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    memcpy(consumer, job.consumer.data, job.consumer.size_bytes);
+    return access_check_worker(s, call, job.log, consumer, err);
+}
+
+replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
+                           replog_error *err) {
     struct passage *p = passage_of(call);
     const struct method *method = p->entry->method;
     /* For other methods, the role decides alone, and access_permit has checked it. */
     if (!(method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS))) return REPLOG_OK;
-    return access_check(p->entry->s, call, method, log, &p->ticket, err);
+    replog_status status = access_check(p->entry->s, call, method, log, &p->ticket, err);
+    return status || !p->entry->is_append ? status : permit_job(p->entry->s, call, request, err);
 }
 
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,
                           replog_error *err) {
     replog_status status = scope_find_log(passage_of(call)->entry, request, log, err);
-    return status == REPLOG_OK ? scope_permit(call, *log, err) : status;
+    return status == REPLOG_OK ? scope_permit(call, request, *log, err) : status;
 }
 
 void scope_bind(struct rpc_call *call, uint64_t log_id) {

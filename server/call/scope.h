@@ -11,12 +11,13 @@
 struct entry;
 
 /* Sets *log to the name in a request; empty: the default log. INVALID_ARGUMENT: the request has a
- * name outside of the service Logs, or request_check refuses it. */
+ * name or concerns jobs outside of the service Logs, or request_check refuses it. */
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err);
-/* Checks the right to the log of a request, and fails like access_check. This and the functions
- * below need the passage of the call. */
-replog_status scope_permit(const struct rpc_call *call, struct slice log, replog_error *err);
+/* Checks the right to the log of a request, and to its job. Fails like access_check. This and the
+ * functions below need the passage of the call. */
+replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
+                           replog_error *err);
 /* Does both. A handler with METHOD_APPENDS calls it itself for the service Logs, so that errors
  * keep the order of the replies. */
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,

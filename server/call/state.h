@@ -15,6 +15,7 @@
 
 struct access;
 struct appends;
+struct archiver;
 struct forwards;
 struct reads;
 struct scans;
@@ -46,6 +47,7 @@ struct server {
     struct rpc_server *rpc;
     struct access *access; /* NULL: no TLS, and all calls are permitted */
     struct appends *appends;
+    struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
     struct reads *reads;
     struct scans *scans;

@@ -26,7 +26,7 @@ struct unary *unary_new(struct rpc_call *call, struct slice key,
         return NULL;
     }
     uint8_t *copy = (uint8_t *)(u + 1);
-    if (key.size_bytes > 0) memcpy(copy, key.data, key.size_bytes);
+    if (key.data && key.size_bytes > 0) memcpy(copy, key.data, key.size_bytes);
     u->key = (struct slice){copy, key.size_bytes};
     u->request.done = done;
     u->s = s;

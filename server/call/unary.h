@@ -17,8 +17,8 @@ struct unary {
     struct consumer_record consumer; /* for requests that change a consumer */
 };
 
-/* Creates the object, with a copy of `key`. `done` gets the reply of the replica. If out of memory,
- * ends the call and returns NULL. */
+/* Creates the object, with a copy of `key`, or with zeros if its `data` is NULL. `done` gets the
+ * reply of the replica. If out of memory, ends the call and returns NULL. */
 struct unary *unary_new(struct rpc_call *call, struct slice key,
                         void (*done)(struct replica_request *request,
                                      const struct replica_reply *reply));

@@ -100,6 +100,15 @@ static const struct spec specs[] = {
      "                              both in a directory of version 0.1 or 0.2"},
     {"absent_limit", KIND_SIZE, AT(absent_limit), 0, 0, UINT64_MAX, "SIZE", "0",
      "release an absent member that holds back more log than this; 0: never"},
+    {"archive", KIND_PATH, TEXT(archive), 0, 0, "LOCATION", NULL,
+     "place for the continuous backup and old records, the same for all members:\n"
+     "                              DIR, s3://BUCKET/PREFIX or https://HOST/BUCKET/PREFIX. Needs\n"
+     "                              'replog archive enable'"},
+    {"archive_credentials", KIND_PATH, TEXT(archive_credentials), 0, 0, "FILE", NULL,
+     "credentials for S3 in the format of AWS; read again when the file changes.\n"
+     "                              Default: the variables AWS_*, else ~/.aws/credentials"},
+    {"local_bytes", KIND_SIZE, AT(local_bytes), 0, MIB, UINT64_MAX, "SIZE", "16G",
+     "move the oldest records to the archive while all logs together are larger"},
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
      "use no features above this level, so that the previous version can be\n"
      "                              installed again; default: all that every member supports"},
@@ -149,12 +158,12 @@ static const struct spec specs[] = {
      "format of the messages on stderr"},
 };
 /* The options that options_update can change. The owner applies them (server/reload.c). */
-static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkpoint_ms",
-                                   "retain_bytes",  "retain_ms",         "absent_limit",
-                                   "stall_ms",      "tail_bytes",        "pending_bytes",
-                                   "reserve_bytes", "max_connections",   "max_calls",
-                                   "max_readers",   "max_message_bytes", "max_metadata_bytes",
-                                   "log_level",     "retain_beyond",     "leader_priority"};
+static const char *const live[] = {
+    "insecure",      "checkpoint_bytes",  "checkpoint_ms",      "retain_bytes",
+    "retain_ms",     "absent_limit",      "stall_ms",           "tail_bytes",
+    "pending_bytes", "reserve_bytes",     "max_connections",    "max_calls",
+    "max_readers",   "max_message_bytes", "max_metadata_bytes", "log_level",
+    "retain_beyond", "leader_priority",   "local_bytes"};
 /* Below these values, a number without a unit has probably another one in the user's mind. */
 static const struct {
     const char *name;

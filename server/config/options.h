@@ -38,10 +38,11 @@ struct options {
     /* Names of PEM files, see rpc/tls.h; all empty: no TLS */
     char tls_cert[OPTIONS_PATH_BYTES], tls_key[OPTIONS_PATH_BYTES], tls_ca[OPTIONS_PATH_BYTES];
     char access[OPTIONS_PATH_BYTES]; /* file with roles (access_rules.h); empty: none */
+    char archive[OPTIONS_PATH_BYTES], archive_credentials[OPTIONS_PATH_BYTES]; /* empty: none */
     enum log_level log_level;
     enum log_format log_format;
     uint64_t segment_bytes, pool_segments;
-    uint64_t checkpoint_bytes, checkpoint_ms, retain_bytes, retain_ms, absent_limit;
+    uint64_t checkpoint_bytes, checkpoint_ms, retain_bytes, retain_ms, absent_limit, local_bytes;
     enum retain_beyond retain_beyond;
     uint64_t feature_level; /* 0: all levels of this program */
     uint64_t heartbeat_ms, election_ms, stall_ms;

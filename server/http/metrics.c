@@ -1,6 +1,8 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
 
+#include "replica/archive_link.h"
+#include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 #include "server/http/http.h"
@@ -208,6 +210,49 @@ static void put_named_logs(struct buffer *out, struct server *s) {
     put_logs_one_by_one(out, &f, s->options.http_log_names);
 }
 
+static void put_job_labels(struct buffer *out, const struct consumer_figures *c, bool with_names) {
+    buffer_printf(out, "{log_id=\"%" PRIu64 "\",consumer_id=\"%" PRIu64 "\"", c->log_id, c->id);
+    if (with_names && c->log_id) buffer_printf(out, ",log=\"%s\"", c->log);
+    if (consumer_figures_show_name(c, with_names)) buffer_printf(out, ",consumer=\"%s\"", c->name);
+    buffer_u8(out, '}');
+}
+
+static void put_jobs_one_by_one(struct buffer *out, const struct job_figures *f, bool with_names) {
+    static const struct {
+        const char *name, *help;
+    } families[] = {
+        {"consumer_jobs_waiting",
+         "Waiting jobs, for 32 shared consumers: those with most parked jobs, or the oldest ones."},
+        {"consumer_jobs_open", "Open jobs of each of those consumers."},
+        {"consumer_jobs_parked", "Its parked jobs."},
+        {"consumer_jobs_oldest_seconds", "Age of its oldest job that is waiting or open."},
+        {"consumer_jobs_at_limit", "1 if it opens no further jobs: too many are open or parked."},
+    };
+    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
+        head(out, families[i].name, "gauge", families[i].help);
+        for (const struct consumer_figures *c = f->consumers; c < f->consumers + f->n; c++) {
+            const double values[] = {(double)c->jobs.waiting, (double)c->jobs.open,
+                                     (double)c->jobs.parked, (double)c->jobs.oldest_ms / 1000,
+                                     c->is_at_limit ? 1.0 : 0.0};
+            buffer_printf(out, "replog_%s", families[i].name);
+            put_job_labels(out, c, with_names);
+            buffer_printf(out, " %.15g\n", values[i]);
+        }
+    }
+}
+
+static void put_jobs(struct buffer *out, struct server *s) {
+    struct job_figures f;
+    replica_job_figures(s->replica, &f);
+    gauge(out, "shared_consumers", "Shared consumers of all logs.", f.n_consumers);
+    gauge(out, "jobs_waiting", "Their records that have not become open jobs.", f.jobs.waiting);
+    gauge(out, "jobs_open", "Their jobs that are leased, or pending.", f.jobs.open);
+    gauge(out, "jobs_parked", "Their jobs that have had their last attempt.", f.jobs.parked);
+    head(out, "jobs_oldest_seconds", "gauge", "Age of the oldest job that is waiting or open.");
+    buffer_printf(out, "replog_jobs_oldest_seconds %.3f\n", (double)f.jobs.oldest_ms / 1000);
+    put_jobs_one_by_one(out, &f, s->options.http_log_names);
+}
+
 static void put_log(struct buffer *out, struct server *s) {
     const struct replica_stats *t = replica_stats(s->replica);
     const struct wal *log = replica_log(s->replica);
@@ -304,6 +349,26 @@ static void put_traffic(struct buffer *out, struct server *s) {
             r.protocol_errors);
 }
 
+static void put_archive(struct buffer *out, struct server *s, bool leads) {
+    struct archive_status status;
+    archive_link_status(replica_archive(s->replica), &status);
+    const struct archive_figures *f = &status.figures;
+    head(out, "archive_condition", "gauge", "1 for the condition of the archive on this member.");
+    for (uint32_t i = 0; i < ARCHIVE_CONDITIONS; i++)
+        buffer_printf(out, "replog_archive_condition{condition=\"%s\"} %d\n",
+                      archive_condition_name(i), f->condition == i);
+    counter(out, "archive_requests_total", "Requests to the archive, including repeated ones.",
+            s->io.archive ? atomic_load(&s->io.archive->n_requests) : 0);
+    if (!leads) return;
+    head(out, "archive_lag_seconds", "gauge",
+         "Time of appends that the backup in the archive lacks.");
+    buffer_printf(out, "replog_archive_lag_seconds %.3f\n", (double)f->lag_ms / 1000);
+    gauge(out, "archive_bytes", "Records of all logs that are only in the archive.",
+          f->archived_bytes);
+    gauge(out, "archive_local_bytes", "Records that count for the option local_bytes.",
+          f->local_bytes);
+}
+
 void metrics_render(struct server *s, struct buffer *out) {
     struct replica_view view;
     replica_view(s->replica, &view);
@@ -314,6 +379,8 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_holders(out, s, &view);
     put_consumers(out, s);
     put_named_logs(out, s);
+    put_jobs(out, s);
+    put_archive(out, s, view.role == RAFT_LEADER);
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);

@@ -1,9 +1,10 @@
 /* The methods for consumers, and for sessions with a name. Each sends one request to the
  * replica. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "record/levels.h"
+#include "replica/job_reader.h"
 #include "server/methods/services.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
@@ -22,10 +23,11 @@ static void changed(struct replica_request *request, const struct replica_reply 
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     struct buffer out = {0};
-    replog_consumer consumer;
-    consumer_from_record(&reply->consumer, &consumer);
+    replog_consumer_v2 consumer;
+    consumer_describe(&reply->consumer, &consumer);
     if (!u->log[0])
-        consumer.lost = consumer_is_lost(replica_default_bounds(u->s->replica), &reply->consumer);
+        consumer.base.lost =
+            consumer_is_lost(replica_default_bounds(u->s->replica), &reply->consumer);
     if (u->consumer.change != CONSUMER_DELETE) consumer_encode_reply(&out, &consumer);
     unary_answer(u, &out);
 }
@@ -35,7 +37,7 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
                    const struct consumer_record *record, bool keeps_holds, uint64_t as_of_seq) {
     struct unary *u =
         unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
-    if (!u) return;
+    if (!u || (record->consumer.is_shared && logs_lack_space(u, "shared consumer"))) return;
     u->consumer = *record;
     unary_ask(u, &(struct core_event){.type = CORE_EV_CONSUMER,
                                       .consumer = {&u->consumer, keeps_holds, as_of_seq, u->log}});
@@ -47,6 +49,11 @@ static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         server_refuse_request(call, "a consumer needs a name: " NAME_RULES);
         return;
     }
+    replog_error err;
+    if (create_consumer_check(&record.consumer, &err) != REPLOG_OK) {
+        server_refuse_request(call, err.text);
+        return;
+    }
     if (record.consumer.holds) forward_log_call(call, bytes, size_bytes);
     change(call, bytes, size_bytes, &record, false, 0);
 }
@@ -55,19 +62,10 @@ static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     struct consumer_record record;
     struct server *s = rpc_call_user(call);
     struct position_origin origin;
-    uint64_t own_id = wal_identity(replica_log(s->replica)).cluster_id;
     if (!commit_position_decode_request(bytes, size_bytes, &record, &origin)) {
         server_refuse_request(
             call, "a position needs `name` and `next_seq`, a seq from 1 on: " NAME_RULES);
-    } else if (origin.cluster_id && origin.cluster_id != own_id) {
-        char text[160];
-        (void)snprintf(text, sizeof text,
-                       "the position is one in cluster %016" PRIx64
-                       ", and this is cluster %016" PRIx64,
-                       origin.cluster_id, own_id);
-        server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, text, 0,
-                            REPLOG_OUTCOME_NOT_APPLIED);
-    } else {
+    } else if (!server_refuses_cluster(call, origin.cluster_id, "position")) {
         if (record.change == CONSUMER_SEEK) forward_log_call(call, bytes, size_bytes);
         bool owns = access_owns(s, call, request_log(bytes, size_bytes), record.consumer.name);
         change(call, bytes, size_bytes, &record, !owns, origin.as_of_seq);
@@ -88,71 +86,82 @@ const struct rpc_handlers create_consumer_handlers = {.message = create_message}
 const struct rpc_handlers commit_position_handlers = {.message = commit_message};
 const struct rpc_handlers delete_consumer_handlers = {.message = delete_message};
 
-/* Counts the lags of the consumers of a named log. `items` has its state, and then the
- * consumers. */
-static void count_lags(struct task *task) {
+/* `items` of a call of ListConsumers. */
+struct listing {
+    struct log_state log; /* id 0: the default log, and the next two fields are set */
+    struct log_bounds bounds;
+    uint64_t last_data_seq;
+    struct consumer consumers[];
+};
+
+static replog_status describe(struct server *s, const struct listing *l,
+                              const struct consumer *consumer, replog_consumer_v2 *one,
+                              replog_error *err) {
+    const struct log_state *log = l->log.id ? &l->log : NULL;
+    consumer_describe(consumer, one);
+    one->base.lost = log ? log_has_lost(log, consumer) : consumer_is_lost(l->bounds, consumer);
+    one->lag = consumer_lag(consumer, l->last_data_seq);
+    replog_status status =
+        log ? replica_count_from(s->replica, log, consumer->next_seq, &one->lag, err) : REPLOG_OK;
+    if (status != REPLOG_OK || !consumer->is_shared) return status;
+    return replica_count_jobs(s->replica, log, consumer, &one->jobs, err);
+}
+
+/* Reads the store for a named log, and for shared consumers. */
+static void answer_list(struct task *task) {
     struct unary *u = unary_of_task(task);
-    const struct log_state *log = (const struct log_state *)(const void *)u->items.data;
-    const struct consumer *consumers = (const struct consumer *)(const void *)(log + 1);
-    size_t n = (u->items.size_bytes - sizeof *log) / sizeof *consumers;
+    const struct listing *l = (const void *)u->items.data;
+    size_t n = (u->items.size_bytes - sizeof *l) / sizeof *l->consumers;
     struct buffer out = {0};
     replog_error err;
     for (size_t i = 0; i < n; i++) {
         replog_consumer_v2 one;
-        if (replica_count_from(u->s->replica, log, consumers[i].next_seq, &one.lag, &err) !=
-            REPLOG_OK) {
+        if (describe(u->s, l, &l->consumers[i], &one, &err) != REPLOG_OK) {
             buffer_free(&out);
             unary_refuse(u, err.status, err.text);
             return;
         }
-        consumer_from_record(&consumers[i], &one.base);
-        one.base.lost = log_has_lost(log, &consumers[i]);
         list_consumers_encode(&out, &one);
     }
     unary_answer(u, &out);
-}
-
-static void list_named(struct unary *u, const struct log_table *logs) {
-    const struct named_log *log = log_table_find(logs, slice_of_text(u->log));
-    const struct consumer *consumer;
-    char text[240];
-    if (!log) {
-        (void)snprintf(text, sizeof text, HISTORY_NO_LOG, (int)strlen(u->log), u->log);
-        unary_refuse(u, REPLOG_NOT_FOUND, text);
-        return;
-    }
-    buffer_append(&u->items, &log->state, sizeof log->state);
-    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
-        buffer_append(&u->items, consumer, sizeof *consumer);
-    unary_read_store(u, count_lags);
 }
 
 static void consumers_listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
-    if (u->log[0]) {
-        list_named(u, reply->read_index.logs);
+    const struct named_log *log = log_table_find(reply->read_index.logs, slice_of_text(u->log));
+    const struct consumer *consumer;
+    char text[240];
+    if (u->log[0] && !log) {
+        (void)snprintf(text, sizeof text, HISTORY_NO_LOG, (int)strlen(u->log), u->log);
+        unary_refuse(u, REPLOG_NOT_FOUND, text);
         return;
     }
-    struct buffer out = {0};
-    struct log_bounds bounds = replica_default_bounds(u->s->replica);
-    const struct consumer *consumer;
-    for (size_t i = 0; (consumer = consumer_table_at(reply->read_index.consumers, i)); i++) {
-        replog_consumer_v2 one = {.lag = consumer_lag(consumer, reply->read_index.last_data_seq)};
-        consumer_from_record(consumer, &one.base);
-        one.base.lost = consumer_is_lost(bounds, consumer);
-        list_consumers_encode(&out, &one);
+    struct listing l = {.bounds = replica_default_bounds(u->s->replica),
+                        .last_data_seq = reply->read_index.last_data_seq};
+    const struct consumer_table *table = log ? log->consumers : reply->read_index.consumers;
+    bool needs_store = log;
+    if (log) l.log = log->state;
+    buffer_append(&u->items, &l, sizeof l);
+    for (size_t i = 0; (consumer = consumer_table_at(table, i)); i++) {
+        buffer_append(&u->items, consumer, sizeof *consumer);
+        needs_store |= consumer->is_shared;
     }
-    unary_answer(u, &out);
+    if (needs_store || u->items.failed)
+        unary_read_store(u, answer_list);
+    else
+        answer_list(&u->task);
 }
 
 static void list_consumers_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct unary *u =
         unary_take_log(unary_new(call, (struct slice){0}, consumers_listed), bytes, size_bytes);
-    if (u && unary_requires(u, u->log[0] ? NEED_STORE : NEED_LOG))
+    if (!u) return;
+    bool needs_store = u->log[0] || wal_level(replica_log(u->s->replica)) >= LEVEL_WORK;
+    if (unary_requires(u, needs_store ? NEED_STORE : NEED_LOG))
         unary_ask(u, &(struct core_event){
                          .type = CORE_EV_READ_INDEX,
-                         .read_index = {.needs_names = true, .wait_applied = u->log[0]}});
+                         .read_index = {.needs_names = true, .wait_applied = needs_store}});
 }
 
 const struct rpc_handlers list_consumers_handlers = {.message = list_consumers_message};

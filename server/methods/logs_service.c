@@ -16,8 +16,7 @@
  * in the WAL and in the store for a while. */
 enum { FIRST_LOG_SPACE_TIMES = 3 };
 
-/* Returns true, after ending the call, if this member lacks the disk space for the first log. */
-static bool lacks_space(struct unary *u) {
+bool logs_lack_space(struct unary *u, const char *what) {
     const struct wal *wal = replica_log(u->s->replica);
     const struct replica_stats *stats = replica_stats(u->s->replica);
     uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_size_bytes(wal),
@@ -28,10 +27,10 @@ static bool lacks_space(struct unary *u) {
         return false;
     (void)snprintf(
         text, sizeof text,
-        "the first named log needs %" PRIu64
+        "the first %s needs %" PRIu64
         " MiB of free disk space, %d times the size of the default log, and the leader has %" PRIu64
         " MiB: truncate the default log, or enlarge the disks",
-        (needed_bytes >> 20) + 1, FIRST_LOG_SPACE_TIMES, free_bytes >> 20);
+        what, (needed_bytes >> 20) + 1, FIRST_LOG_SPACE_TIMES, free_bytes >> 20);
     unary_refuse(u, REPLOG_FAILED_PRECONDITION, text);
     return true;
 }
@@ -60,7 +59,7 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     else if (!u->log[0])
         unary_refuse(u, REPLOG_INVALID_ARGUMENT,
                      "give the name of the log in the field `log`: " NAME_RULES);
-    else if (what != LOG_CREATE || !lacks_space(u))
+    else if (what != LOG_CREATE || !logs_lack_space(u, "named log"))
         unary_ask(
             u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, is_forced}});
 }

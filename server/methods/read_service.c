@@ -13,7 +13,7 @@
 #include "server/call/scope.h"
 #include "server/methods/live_reads.h"
 #include "server/methods/log_watchers.h"
-#include "server/methods/read_source.h"
+#include "replica/read_source.h"
 #include "server/methods/services.h"
 
 enum {
@@ -38,6 +38,7 @@ struct read {
     struct server *s;
     struct live_reader live;
     struct log_watcher watcher;
+    struct cold_waiter waiter;
     struct read *next, **at;                  /* in reads.all, under its lock */
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
     char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
@@ -124,6 +125,10 @@ static void handed_back(struct live_reader *reader) {
 
 static void wake_watcher(struct log_watcher *watcher) {
     wake((struct read *)(void *)((char *)watcher - offsetof(struct read, watcher)));
+}
+
+static void wake_waiter(struct cold_waiter *waiter) {
+    wake((struct read *)(void *)((char *)waiter - offsetof(struct read, waiter)));
 }
 
 void reads_log_changed(struct server *s, uint64_t id) {
@@ -213,6 +218,7 @@ static void leave(struct read *r) {
     mutex_unlock(&all->lock);
     atomic_fetch_sub(&r->s->stats.reads_open, 1);
     if (r->watcher.id && r->live.out.ask.follow) replica_follow_logs(r->s->replica, -1);
+    cold_cache_forget(replica_cold_cache(r->s->replica), &r->waiter);
     log_watchers_remove(&all->watchers, &r->watcher);
     read_source_close(&r->source);
 }
@@ -267,6 +273,11 @@ static bool check_consumer(struct read *r) {
     if (!r->position.name[0]) {
         (void)snprintf(text, sizeof text, "there is no consumer %s: create it first", r->consumer);
         (void)finish(r, REPLOG_NOT_FOUND, text);
+        return false;
+    }
+    if (r->position.is_shared) {
+        (void)snprintf(text, sizeof text, CONSUMER_HAS_NO_POSITION, r->consumer);
+        (void)finish(r, REPLOG_FAILED_PRECONDITION, text);
         return false;
     }
     if (!consumer_is_lost(r->source.bounds, &r->position)) return true;
@@ -340,7 +351,8 @@ static bool start(struct read *r) {
 struct run {
     size_t share_bytes; /* size of a reply */
     size_t searched_bytes;
-    bool is_full; /* the client has to receive a reply that ended at a gap */
+    bool is_full;    /* the client has to receive a reply that ended at a gap */
+    bool is_pending; /* the next block is on its way from the archive */
 };
 
 /* With markers, the C client of 0.3 accepts a gap in the default log only if a position has
@@ -376,6 +388,10 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
     pass_gap(r, h->first_seq - 1);
     if (o->next_seq > o->to_seq) return;
     announce_gap(r, run);
+    if (run->is_full) { /* a parked read may lose its chunk, so it reads this block again */
+        read_source_close(&r->source);
+        return;
+    }
     (void)read_encode_block(&r->chunk, b->bytes, h, &o->ask, o->next_seq, o->to_seq);
     o->next_seq = (b->last_seq < o->to_seq ? b->last_seq : o->to_seq) + 1; /* that may lie inside */
 }
@@ -391,7 +407,8 @@ static replog_status gather(struct read *r, uint64_t readable, struct run *run, 
     while (!b.is_end && !run->is_full && o->next_seq <= o->to_seq &&
            r->chunk.size_bytes < run->share_bytes && run->searched_bytes < SEARCHED_BYTES) {
         st = read_source_next(&r->source, o->next_seq, readable, &b, err);
-        if (st != REPLOG_OK) break;
+        run->is_pending = b.is_pending;
+        if (st != REPLOG_OK || b.is_pending) break;
         run->searched_bytes += b.header.length;
         o->known_seq = r->source.stored_seq;
         if (b.bytes)
@@ -501,6 +518,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
         if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
         if (is_end) return caught_up(r);
         if (st != REPLOG_OK) return failed(r, st, &err);
+        if (run.is_pending) return RUN_PARK;
     }
     return RUN_AGAIN;
 }
@@ -623,6 +641,8 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     if (ask->consumer.size_bytes) /* at most REPLOG_MAX_NAME_BYTES */
         memcpy(r->consumer, ask->consumer.data, ask->consumer.size_bytes);
     r->source.replica = s->replica;
+    r->source.waiter = &r->waiter;
+    r->waiter.wake = wake_waiter;
     if (ask->log.size_bytes) memcpy(r->source.log.name, ask->log.data, ask->log.size_bytes);
     r->live.out.ask.log = slice_of_text(r->source.log.name);
     mutex_init(&r->lock);

@@ -49,6 +49,15 @@ bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer)
 
 extern const struct rpc_handlers create_log_handlers, set_log_handlers, delete_log_handlers,
     list_logs_handlers;
+struct unary;
+/* Returns true, after ending the call, if this member lacks the disk space for the first named log
+ * or shared consumer. `what` names it. */
+bool logs_lack_space(struct unary *u, const char *what);
+
+/* ---- work_service.c */
+
+extern const struct rpc_handlers work_handlers, list_jobs_handlers, retry_jobs_handlers,
+    skip_job_handlers;
 
 /* ---- read_service.c */
 
@@ -75,6 +84,10 @@ replog_status scans_start(struct server *s, replog_error *err);
 /* Ends scans whose clients have stopped reading. Called about once a second. */
 void scans_idle(struct server *s);
 extern const struct rpc_handlers scan_handlers;
+
+/* ---- archive_service.c */
+
+extern const struct rpc_handlers archive_handlers;
 
 /* ---- backup_service.c */
 

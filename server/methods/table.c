@@ -38,6 +38,8 @@ static const struct method table[] = {
     BOTH("AppendStream", ROLE_APPEND,
          METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS,
          &append_stream_handlers, append_is_repeatable),
+    {LOGS "Work", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_WORKS,
+     &work_handlers, NULL},
     BOTH("Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
          NULL),
     BOTH("Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL),
@@ -46,8 +48,9 @@ static const struct method table[] = {
          &commit_position_handlers, NULL),
     BOTH("ListConsumers", ROLE_READ, METHOD_READS, &list_consumers_handlers, NULL),
     /* ROLE_READ is not enough, because a consumer may hold back truncation. */
-    BOTH("CreateConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
-         &create_consumer_handlers, NULL),
+    BOTH("CreateConsumer", ROLE_APPEND,
+         METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_CREATES_CONSUMER, &create_consumer_handlers,
+         NULL),
     BOTH("DeleteConsumer", ROLE_APPEND, METHOD_LEADER | METHOD_NAMES_CALLER,
          &delete_consumer_handlers, NULL),
     {LOG "OpenSession", ROLE_APPEND, METHOD_LEADER | METHOD_OPENS_SESSION | METHOD_OF_SESSIONS,
@@ -65,6 +68,11 @@ static const struct method table[] = {
      &delete_log_handlers, NULL},
     {LOGS "ListLogs", ROLE_LOGS, METHOD_READS | METHOD_OF_LOGS | METHOD_LISTS_LOGS,
      &list_logs_handlers, NULL},
+    {LOGS "ListJobs", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_jobs_handlers, NULL},
+    {LOGS "RetryJobs", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS,
+     &retry_jobs_handlers, NULL},
+    {LOGS "SkipJob", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS,
+     &skip_job_handlers, NULL},
 
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,
@@ -74,6 +82,7 @@ static const struct method table[] = {
     {ADMIN "Verify", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &verify_handlers, always},
     {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED | METHOD_READS,
      &backup_handlers, NULL},
+    {ADMIN "Archive", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &archive_handlers, always},
     {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED | METHOD_ALWAYS, &log_level_handlers, NULL},
 
     /* The replica and rpc provide the remaining methods. Their rows only control the access. */

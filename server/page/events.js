@@ -19,12 +19,20 @@ const NOTABLE = {
   disk_space_low: "has only {free_mib} MiB of disk space left",
   disk_space_recovered: "has enough disk space again",
   disk_space_shrinks: "will run out of disk space in about {minutes_left} min",
+  job_parked: "parked a job of consumer {consumer}",
+  jobs_unreadable: "could not read the jobs of consumer {consumer}",
   leader_found: "has a leader again: member {leader}",
   leader_missing: "has had no leader for {for_s} s",
   leadership_transferred: "asked member {to} to lead",
   logs_diverged: "has committed records that member {peer} lacks",
   majority_lost: "cannot reach a majority (silent: {silent})",
   member_away: "reports that member {peer} is away",
+  archive_base_written: "wrote a base to the archive, as of seq {seq}",
+  archive_damaged: "found damage in the archive",
+  archive_failed: "cannot use the archive",
+  archive_gap: "has a gap in its backup, which begins again",
+  archive_hold_ended: "no longer keeps the WAL for the backup in the archive",
+  archive_resumed: "can use the archive again",
   member_back: "reports that member {peer} is back after {after_s} s",
   member_released: "stopped keeping the log for member {peer}",
   members_changed: "changed the list of members to {members}",
@@ -70,7 +78,7 @@ function roleChange({ role, leader }) {
 
 // Adds `sentence` and `isNotable` to an event. Those without a template appear under their name.
 function describe(event, members) {
-  const fields = parseFields(event.fields);
+  const fields = { consumer: "(name hidden)", ...parseFields(event.fields) };
   const name = event.event === "role_changed" ? roleChange(fields) : event.event;
   const words = (NOTABLE[name] ?? ROUTINE[name])?.replace(/{(\w+)}/g, (_, f) => fields[f] ?? "?");
   const sentence = words ? `Member ${event.member} ${words}`

@@ -34,6 +34,16 @@ function consumers({ consumers: all = [], consumer_count: total }) {
       prose(`${count(rest)} more, none further behind: see 'replog consumer list'.`)));
 }
 
+function archive({ archive: a, time_ms: nowMs }) {
+  return a && el("div", { class: "truncation", "data-key": "archive" },
+    el("h3", {}, "Archive"),
+    facts(
+      ["Condition", a.condition],
+      ["Backup lacks the last", a.first_time_ms && `${(a.lag_ms / 1000).toFixed(1)} s`],
+      ["Backup reaches back", a.first_time_ms && duration(Math.max(0, nowMs - a.first_time_ms))],
+      ["Records only in the archive", bytes(a.archived_bytes)]));
+}
+
 export function showLog(status) {
   const source = status.members.find((m) => m.id === (status.leader || status.answered_by));
   const isShared = status.named_logs?.count || status.carried_bytes;
@@ -48,5 +58,6 @@ export function showLog(status) {
       ["Retention", retention(status)],
       ["Election term", count(status.term)]),
     el("div", { class: "truncation" }, truncation(status)),
+    archive(status),
     consumers(status));
 }

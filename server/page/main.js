@@ -3,6 +3,7 @@ import { addSample, showCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import { showEvents } from "./events.js";
 import { showHealth, showNoAnswer } from "./health.js";
+import { showJobs } from "./jobs.js";
 import { showLog } from "./log.js";
 import { showLogs } from "./logs.js";
 import { showMembers } from "./members.js";
@@ -23,6 +24,7 @@ function showCluster() {
   byId("cluster").hidden = false;
   showMembers(status, isStale);
   showCharts(Number(chosen("span")));
+  showJobs(status);
   showLogs(status);
   showLog(status);
   showEvents(status, chosen("filter") === "all");

@@ -9,6 +9,7 @@ const FINDINGS = {
   damaged: ["critical", "Log damaged"],
   disk_stalled: ["critical", "Disk stalled"],
   superseded: ["critical", "Cluster replaced"],
+  archive_damaged: ["critical", "Archive damaged"],
   stuck: ["warning", "Stuck"],
   removed: ["warning", "Removed"],
   cut_off: ["warning", "Cut off from leader"],
@@ -16,10 +17,14 @@ const FINDINGS = {
   disk_low: ["warning", "Disk nearly full"],
   store_lagging: ["warning", "Store lags"],
   access_file: ["warning", "Invalid access file"],
+  archive_failing: ["warning", "Archive fails"],
+  archive_suspended: ["warning", "Backup suspended"],
+  archive_lagging: ["warning", "Backup lags"],
   starting: ["info", "Waits for data"],
   seeding: ["info", "Seeding"],
   lagging: ["info", "Catching up"],
   expires: ["warning", "Renew certificate"],
+  archive_beginning: ["info", "Backup begins"],
 };
 
 // Returns the level and the name of a member's worst condition.

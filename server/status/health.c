@@ -21,6 +21,7 @@ enum finding {
     FULL,
     DAMAGED,
     STALLED,
+    ARCHIVE_DAMAGED,
     STUCK,
     AWAY,
     REMOVED,
@@ -29,10 +30,14 @@ enum finding {
     LOW,
     STORE_LAGS,
     ACCESS_INVALID,
+    ARCHIVE_FAILING,
+    ARCHIVE_SUSPENDED,
+    ARCHIVE_LAGGING,
     STARTING,
     SEEDING,
     LAGGING,
     EXPIRES,
+    ARCHIVE_BEGINNING,
     N_FINDINGS
 };
 
@@ -91,7 +96,31 @@ static const struct {
     [EXPIRES] = {"expires", "certificate", "warning", "has a certificate that expires soon",
                  "have certificates that expire soon",
                  "Renew certificates with 'replog tls init'."},
+    [ARCHIVE_DAMAGED] = {"archive_damaged", "archive", "critical",
+                         "has found damage in the archive", "have found damage in the archive",
+                         "Objects are missing or damaged. 'replog archive check' lists them."},
+    [ARCHIVE_FAILING] = {"archive_failing", "archive", "warning", "cannot use the archive",
+                         "cannot use the archive",
+                         "The log line archive_failed has the reason; for the leader, so has "
+                         "'replog archive status'. Appends go on while the disks have space."},
+    [ARCHIVE_SUSPENDED] =
+        {"archive_suspended", "archive", "warning", "writes no backup to the archive",
+         "write no backup to the archive",
+         "This cluster was restored or recovered. Unless it is a trial, 'replog archive enable' continues the backup."},
+    [ARCHIVE_LAGGING] = {"archive_lagging", "archive", "warning", "has a backup that lags",
+                         "have backups that lag",
+                         "The archive lacks more than the last 10 seconds. Check the way to it."},
+    [ARCHIVE_BEGINNING] =
+        {"archive_beginning", "archive", "info", "is beginning the backup in the archive",
+         "are beginning the backup in the archive",
+         "The newest records cannot be restored yet. 'replog archive status' shows the progress."},
 };
+static const enum finding of_archive[ARCHIVE_CONDITIONS] = {[ARCHIVE_BEGINS] = ARCHIVE_BEGINNING,
+                                                            [ARCHIVE_LAGS] = ARCHIVE_LAGGING,
+                                                            [ARCHIVE_IS_SUSPENDED] =
+                                                                ARCHIVE_SUSPENDED,
+                                                            [ARCHIVE_FAILS] = ARCHIVE_FAILING,
+                                                            [ARCHIVE_IS_DAMAGED] = ARCHIVE_DAMAGED};
 
 /* Sets of members: bit i stands for config->members[i]. */
 struct sets {
@@ -175,6 +204,8 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
+    if (r->archive.condition > ARCHIVE_IS_OK && r->archive.condition < ARCHIVE_CONDITIONS)
+        with[of_archive[r->archive.condition]] |= bit;
     if (health_expires_soon(expires_s, now_s)) with[expires_s <= now_s ? EXPIRED : EXPIRES] |= bit;
 }
 

@@ -74,7 +74,8 @@ static void ask_member(struct status_op *op, unsigned index) {
     ask->call.done = member_answered;
     ask->op = op;
     ask->index = index;
-    struct inspect_request request = {op->chain_seq, op->extra == STATUS_EVENTS};
+    struct inspect_request request = {.chain_seq = op->chain_seq,
+                                      .with_events = op->extra == STATUS_EVENTS};
     (void)atomic_fetch_add(&op->waiting, 1);
     if (inspect_member(op->s->replica, op->members.members[index].incarnation, request, ASK_MS,
                        &ask->call))

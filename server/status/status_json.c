@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "server/status/health.h"
 #include "server/status/status.h"
@@ -24,16 +25,27 @@ static struct status_details details_of(const replog_member_status *m, const str
         .finding = health_finding(survey, index)};
 }
 
-/* Removes the field `log` from the text of an event. A name has no spaces. */
-static void hide_log_name(char *text) {
-    char *field = strstr(text, " log=");
+/* Removes a field whose value has no spaces, such as a name. */
+static void remove_field(char *text, const char *prefix) {
+    char *field = strstr(text, prefix);
     if (!field) return;
     const char *rest = field + 1 + strcspn(field + 1, " ");
     memmove(field, rest, strlen(rest) + 1);
 }
 
+/* Removes the names of a named log and of its consumer from the text of an event. Its error, which
+ * is the last field, may contain them, too. */
+static void hide_names(char *text) {
+    char *error = strstr(text, " error=");
+    if (strstr(text, " log=") && !strstr(text, " log=\"\"")) {
+        if (error) *error = '\0';
+        remove_field(text, " consumer=");
+    }
+    remove_field(text, " log=");
+}
+
 static void put_event(struct buffer *b, uint64_t member, struct log_recent event, bool with_names) {
-    if (!with_names) hide_log_name(event.text);
+    if (!with_names) hide_names(event.text);
     char *fields = event.text + strcspn(event.text, " ");
     if (*fields) *fields++ = '\0';
     json_number_member(b, "time_ms", event.time_us / 1000);
@@ -114,6 +126,48 @@ static void put_named_logs(struct buffer *b, struct replica *replica, bool with_
     buffer_printf(b, "]}");
 }
 
+static void put_job_counts(struct buffer *b, const replog_job_counts *jobs) {
+    json_number_member(b, "waiting", jobs->waiting);
+    json_number_member(b, "open", jobs->open);
+    json_number_member(b, "parked", jobs->parked);
+    json_number_member(b, "oldest_ms", jobs->oldest_ms);
+}
+
+static void put_jobs(struct buffer *b, struct replica *replica, bool with_names) {
+    struct job_figures f;
+    replica_job_figures(replica, &f);
+    json_member(b, "jobs");
+    buffer_u8(b, '{');
+    json_number_member(b, "count", f.n_consumers);
+    put_job_counts(b, &f.jobs);
+    json_member(b, "consumers");
+    buffer_u8(b, '[');
+    for (const struct consumer_figures *c = f.consumers; c < f.consumers + f.n; c++) {
+        buffer_printf(b, "%s{", c > f.consumers ? "," : "");
+        json_number_member(b, "id", c->id);
+        json_number_member(b, "log_id", c->log_id);
+        if (consumer_figures_show_name(c, with_names)) json_text_member(b, "name", c->name);
+        if (with_names && c->log_id) json_text_member(b, "log", c->log);
+        put_job_counts(b, &c->jobs);
+        json_member(b, "at_limit");
+        buffer_printf(b, "%s}", c->is_at_limit ? "true" : "false");
+    }
+    buffer_printf(b, "]}");
+}
+
+static void put_archive(struct buffer *b, const struct member_report *leader) {
+    if (!leader || leader->archive.condition == ARCHIVE_IS_OFF) return;
+    const struct archive_figures *f = &leader->archive;
+    json_member(b, "archive");
+    buffer_u8(b, '{');
+    json_text_member(b, "condition", archive_condition_name(f->condition));
+    json_number_member(b, "lag_ms", f->lag_ms);
+    json_number_member(b, "first_time_ms", f->first_time_us / 1000);
+    json_number_member(b, "archived_bytes", f->archived_bytes);
+    json_number_member(b, "local_bytes", f->local_bytes);
+    buffer_u8(b, '}');
+}
+
 void status_json(struct buffer *b, const struct server *s, const struct status_reply *reply,
                  const struct survey *survey) {
     const replog_cluster_status *c = &reply->cluster;
@@ -129,6 +183,8 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     json_text_member(b, "retain_beyond", atomic_load(&s->retains_until_both) ? "both" : "either");
     put_consumers(b, s->replica);
     put_named_logs(b, s->replica, s->options.http_log_names);
+    put_jobs(b, s->replica, s->options.http_log_names);
+    put_archive(b, survey_leader(survey));
     put_events(b, survey, s->options.http_log_names);
     buffer_printf(b, "}\n");
 }

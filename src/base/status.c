@@ -48,6 +48,10 @@ const char *replog_op_name(replog_op op) {
         return "LOG";
     case REPLOG_OP_CARRY:
         return "CARRY";
+    case REPLOG_OP_WORK:
+        return "WORK";
+    case REPLOG_OP_ARCHIVE:
+        return "ARCHIVE";
     }
     return "?";
 }

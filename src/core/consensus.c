@@ -20,10 +20,12 @@
 #include "core/log/replay.h"
 #include "core/log/replication.h"
 #include "core/requests/admission.h"
+#include "core/requests/archive.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
 #include "core/requests/logs.h"
 #include "core/requests/reads.h"
+#include "core/requests/work.h"
 #include "core/retention/checkpoint.h"
 
 /* Lists the two newest CONFIGs, for the start of the raft core. Returns their number. */
@@ -107,6 +109,8 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     admission_fail_all(c, fx);
     consumers_leader_lost(c, fx);
     logs_leader_lost(c, fx);
+    archive_leader_lost(c, fx);
+    work_leader_lost(c, fx);
     reads_leader_lost(c, fx);
     checkpoint_leader_lost(c, fx);
     changes_leader_lost(c, fx);
@@ -114,17 +118,23 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     for (unsigned i = 0; i < c->n_peers; i++) replication_reset(&c->peers[i]);
 }
 
+static void change_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
+    logs_committed(c, seq, verdict);
+    archive_committed(c, seq, verdict);
+}
+
 static void commit(struct core *c, uint64_t seq, struct core_effects *fx) {
-    static const struct commit_listeners listeners = {consumers_committed, logs_committed};
+    static const struct commit_listeners listeners = {consumers_committed, change_committed};
     uint64_t bytes;
     bool has_records = local_log_commit(c, seq, &listeners, &bytes);
     replay_committed(c, bytes);
     c->publish = true;
     admission_settle(c, fx);
-    reads_settle(c, fx);
     if (!has_records) return;
     if (c->consumers.n_waits > 0) consumers_settle(c, fx);
     logs_settle(c, fx);
+    archive_advance(c, fx);
+    work_settle(c, 0, fx);
     checkpoint_advance(c, fx);
 }
 
@@ -174,6 +184,7 @@ static void carry_out(struct core *c, const struct raft_effect *e, const struct 
     case RAFT_FX_READ_OK:
         reads_known(c, e->read_ok.context, true, e->read_ok.seq, fx);
         consumers_confirmed(c, e->read_ok.context, fx);
+        work_settle(c, e->read_ok.context, fx);
         break;
     case RAFT_FX_READ_FAIL:
         reads_known(c, e->read_fail.context, false, 0, fx);

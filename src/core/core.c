@@ -28,10 +28,14 @@
 #include "core/log/replication.h"
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
+#include "core/requests/archive.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
+#include "core/requests/job_queues.h"
 #include "core/requests/logs.h"
 #include "core/requests/reads.h"
+#include "core/requests/work.h"
+#include "core/retention/archiving.h"
 #include "core/retention/carry.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/holds.h"
@@ -49,6 +53,7 @@ static void set_defaults(struct core_options *o) {
     o->election_ms = (uint32_t)or_default(o->election_ms, 500);
     o->stall_ms = (uint32_t)or_default(o->stall_ms, 2000);
     o->session_use_ms = (uint32_t)or_default(o->session_use_ms, 10000);
+    o->max_open_jobs = (uint32_t)or_default(o->max_open_jobs, REPLOG_MAX_OPEN_JOBS);
     o->priority = (uint32_t)or_default(o->priority, 50 + 1);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
@@ -56,6 +61,7 @@ static void set_defaults(struct core_options *o) {
     o->pending_bytes = or_default(o->pending_bytes, 16u << 20);
     o->checkpoint_bytes = or_default(o->checkpoint_bytes, 64u << 20);
     o->checkpoint_ms = or_default(o->checkpoint_ms, 60000);
+    o->local_bytes = or_default(o->local_bytes, UINT64_C(16) << 30);
 }
 
 void core_set_limits(struct core_options *options, const struct core_limits *limits) {
@@ -69,6 +75,7 @@ void core_set_limits(struct core_options *options, const struct core_limits *lim
     options->retain_ms = limits->retain_ms;
     options->retention_needs_both = limits->retention_needs_both;
     options->absent_limit_bytes = limits->absent_limit_bytes;
+    options->local_bytes = limits->local_bytes;
 }
 
 static replog_status load(struct core *c, const struct applier *applier, replog_error *err) {
@@ -115,6 +122,7 @@ void core_close(struct core *c) {
     conditions_free(c);
     consumers_free(c);
     logs_free(c);
+    work_free(c);
     carry_free(c);
     reads_free(c);
     free(c);
@@ -138,8 +146,11 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     conditions_tick(c, fx);
     consumers_tick(c, fx);
     logs_tick(c, fx);
+    work_tick(c, fx);
     reads_tick(c, fx);
     holds_tick(c);
+    archiving_tick(c);
+    archive_advance(c, fx);
     keeper_tick(c, fx);
     carry_tick(c, fx);
     checkpoint_tick(c, fx);
@@ -181,7 +192,6 @@ static void on_applied(struct core *c, uint64_t seq, uint64_t bytes, struct core
     replay_applied(c, seq);
     checkpoint_applied(c, bytes);
     c->publish = true;
-    reads_settle(c, fx);
     conditions_applied(c, fx);
     checkpoint_advance(c, fx);
 }
@@ -262,8 +272,14 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_GATHERED:
         carry_gathered(c, fx);
         break;
+    case CORE_EV_FETCHED:
+        job_queues_fetched(c, event->fetched);
+        break;
     case CORE_EV_FED:
         replication_fed(c, event, fx);
+        break;
+    case CORE_EV_UPLOADED:
+        archiving_uploaded(c, event, fx);
         break;
     case CORE_EV_READS_WAIT:
         vitals_reads_wait(c, event->waited_ms);
@@ -282,6 +298,12 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_LOG:
         logs_request(c, event, fx);
+        break;
+    case CORE_EV_WORK:
+        work_request(c, event, fx);
+        break;
+    case CORE_EV_ARCHIVE:
+        archive_request(c, event, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);
@@ -319,9 +341,11 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
 void core_pump(struct core *c, struct core_effects *fx) {
     if (c->fatal) return;
     if (c->raft) {
+        if (c->jobs.n > 0) work_pump(c, fx);
         reads_pump(c, fx);
         replication_pump(c, fx); /* before the write, so that all disks write at the same time */
         local_log_write(c, fx);
+        reads_settle(c, fx);
         uint64_t commit = raft_commit(c->raft), durable = raft_persisted(c->raft);
         uint64_t safe_seq = commit < durable ? commit : durable;
         replay_pump(c, safe_seq, fx);
@@ -490,6 +514,14 @@ static void view_absent_holders(struct core *c, struct replica_view *out) {
 
 const struct log_table *core_logs(const struct core *c) {
     return c->catalog.table;
+}
+
+void core_archive_view(const struct core *c, struct archive_view *out) {
+    archiving_view(c, out);
+}
+
+const struct consumer_table *core_consumers(const struct core *c) {
+    return c->log.consumers;
 }
 
 void core_view(const struct core *c, struct replica_view *out) {

@@ -27,10 +27,11 @@ static bool is_slow(const struct raft *r, uint64_t save_ms) {
 /* Gives an election more time if this member's disk is slow: each vote waits for a disk, and the
  * others are probably as slow. They began to save their votes at about the same time, so they need
  * little more. Without this, the members would begin a new term before the votes of the last one
- * arrive, and never elect a leader. Disks of usual speed change nothing. */
+ * arrive, and never elect a leader. Disks of usual speed change nothing. A member that has not
+ * voted does not wait: it may be the only one that can win. */
 static void allow_for_disk(struct raft *r) {
     uint64_t save_ms = r->vote_save_ms, limit_ms = MAX_SAVE_TIMES * (uint64_t)r->config.election_ms;
-    if (!is_slow(r, save_ms)) return;
+    if (r->vote == 0 || !is_slow(r, save_ms)) return;
     if (save_ms > limit_ms) save_ms = limit_ms;
     uint64_t due_ms = r->now_ms + rng_between(&r->rng, save_ms, 2 * save_ms);
     if (r->election_due_ms < due_ms) r->election_due_ms = due_ms;

@@ -24,7 +24,7 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL | BLOCK_LOG,
+    ALL_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL | BLOCK_LOG | BLOCK_JOB,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
 };
 
@@ -149,6 +149,23 @@ void block_add_control(struct block_builder *b, replog_op op, struct slice value
     if (!put_record(b, (uint8_t)op, (struct slice){0}, value)) b->failed = true;
 }
 
+void block_set_job(struct block_builder *b, const struct block_job *job) {
+    size_t names_bytes = job->consumer.size_bytes + job->log.size_bytes;
+    b->failed = !reserve(b, BLOCK_JOB_BYTES + names_bytes);
+    if (b->failed) return;
+    uint8_t *at = b->blob->data + b->blob->size_bytes;
+    put_u64(at, job->seq);
+    put_u64(at + 8, job->token);
+    at += 16;
+    memcpy(at, job->consumer.data, job->consumer.size_bytes);
+    if (job->log.size_bytes)
+        memcpy(at + job->consumer.size_bytes, job->log.data, job->log.size_bytes);
+    at[names_bytes] = (uint8_t)job->consumer.size_bytes;
+    at[names_bytes + 1] = (uint8_t)job->log.size_bytes;
+    b->blob->size_bytes += BLOCK_JOB_BYTES + names_bytes;
+    b->flags |= BLOCK_JOB;
+}
+
 void block_set_log(struct block_builder *b, struct slice name) {
     b->failed = !reserve(b, name.size_bytes + 1);
     if (b->failed) return;
@@ -257,6 +274,29 @@ static replog_status malformed(replog_error *err, uint32_t index, const struct b
                      is_later ? ", or written by a later version of replog" : "");
 }
 
+struct block_job block_job_of(const uint8_t *bytes, size_t length, uint16_t flags) {
+    const uint8_t *end = flags & BLOCK_LOG ? block_log_name(bytes, length).data : bytes + length;
+    struct block_job job = {.consumer.size_bytes = end[-2], .log.size_bytes = end[-1]};
+    job.log.data = end - 2 - job.log.size_bytes;
+    job.consumer.data = job.log.data - job.consumer.size_bytes;
+    job.seq = get_u64(job.consumer.data - 16);
+    job.token = get_u64(job.consumer.data - 8);
+    return job;
+}
+
+/* Returns true if a job follows the records, and passes it. */
+static bool take_job(struct cursor *c, uint16_t flags) {
+    size_t rest = c->size_bytes - c->offset;
+    size_t after = flags & BLOCK_LOG ? (size_t)c->data[c->size_bytes - 1] + 1 : 0;
+    if (rest < BLOCK_JOB_BYTES + after) return false;
+    const uint8_t *end = c->data + c->size_bytes - after;
+    if (rest - after != (size_t)BLOCK_JOB_BYTES + end[-2] + end[-1]) return false;
+    struct block_job job = block_job_of(c->data, c->size_bytes, flags);
+    c->offset += rest - after;
+    return job.seq && name_is_valid(job.consumer) &&
+           (job.log.size_bytes == 0 || name_is_valid(job.log));
+}
+
 /* Returns true if the rest of a block is the name of a log, or an empty one, and its length. */
 static bool take_log_name(struct cursor *c) {
     size_t rest = c->size_bytes - c->offset;
@@ -283,6 +323,11 @@ static replog_status check_records(const uint8_t *bytes, const struct block_head
                              "COMMIT is record %" PRIu32 " of %" PRIu32 ", expected last", i + 1,
                              h->n_records);
         flags |= flags_of(op, key_bytes);
+    }
+    if (h->flags & BLOCK_JOB) {
+        if ((flags & BLOCK_CONTROL) || !take_job(&c, h->flags))
+            return error_set(err, REPLOG_DATA_LOSS, "the job of the block is malformed");
+        flags |= BLOCK_JOB;
     }
     if (h->flags & BLOCK_LOG) {
         if (!take_log_name(&c))

@@ -7,7 +7,7 @@
  *              the hashes form a chain
  *     8     4  magic "RLB1"
  *    12     2  format version, 1
- *    14     2  flags: BLOCK_BATCH, BLOCK_KEYED, BLOCK_CONTROL, BLOCK_LOG; other bits are zero
+ *    14     2  flags: enum block_flag; other bits are zero
  *    16     4  length in bytes, including this header
  *    20     4  number of records, including control records; at least 1
  *    24     8  first seq
@@ -20,11 +20,16 @@
  *              up to and including this block, 0: none
  *    72     8  chain: hash of the previous block, 0 in the first block
  *    80        records. Each: op (1), key length (3), value length (4), key, value
+ *              with BLOCK_JOB: seq (8), token (8), the names of the consumer and of its log, and
+ *              their lengths (1 each)
  *              with BLOCK_LOG: the name of a log, and its length (1)
  *
  * A block without BLOCK_LOG belongs to the default log. With it, it belongs to the log that has the
  * name at this place, or to none if the name is empty. The bytes of an append therefore follow from
  * its request alone, and a retry can be compared with them after its log was deleted.
+ *
+ * A block with BLOCK_JOB finishes a job of a shared consumer. That takes no seq, and readers do not
+ * see it.
  *
  * All integers are little-endian.
  *
@@ -46,9 +51,11 @@ enum {
     BLOCK_HEADER_BYTES = 80,
     BLOCK_RECORD_HEADER_BYTES = 8,
     BLOCK_CHAIN_OFFSET = 72, /* of the previous block's hash */
-    /* the largest block of an append: a full batch, its COMMIT, and the name of its log */
+    BLOCK_JOB_BYTES = 18,    /* without the names */
+    /* the largest block of an append: a full batch, its COMMIT, a job, and the name of its log */
     BLOCK_MAX_APPEND_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES +
-                             BLOCK_RECORD_HEADER_BYTES + (int)REPLOG_MAX_NAME_BYTES + 1,
+                             BLOCK_RECORD_HEADER_BYTES + BLOCK_JOB_BYTES +
+                             3 * (int)REPLOG_MAX_NAME_BYTES + 1,
     BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 256 /* has room for a CARRY of such a block */
 };
 
@@ -56,7 +63,14 @@ enum block_flag {
     BLOCK_BATCH = 1,   /* ends with a COMMIT */
     BLOCK_KEYED = 2,   /* has a PUT or DELETE with a key, which changes the store */
     BLOCK_CONTROL = 4, /* has a control record other than COMMIT, which concerns the replica */
-    BLOCK_LOG = 8      /* does not belong to the default log */
+    BLOCK_LOG = 8,     /* does not belong to the default log */
+    BLOCK_JOB = 16     /* its records are the results of a job; never with BLOCK_CONTROL */
+};
+
+/* The lease with which a block finishes a job. */
+struct block_job {
+    uint64_t seq, token;
+    struct slice consumer, log; /* valid names; an empty `log` means the default log */
 };
 
 struct block_header {
@@ -106,8 +120,10 @@ replog_status block_add(struct block_builder *b, replog_op op, struct slice key,
 /* Adds a control record. Does not check limits. COMMIT sets BLOCK_BATCH. If out of memory,
  * block_finish returns NULL. */
 void block_add_control(struct block_builder *b, replog_op op, struct slice value);
-/* Sets BLOCK_LOG, after the last record. `name` is valid or empty. If out of memory, block_finish
- * returns NULL. */
+/* Sets BLOCK_JOB, after the last record. If out of memory, block_finish returns NULL. */
+void block_set_job(struct block_builder *b, const struct block_job *job);
+/* Sets BLOCK_LOG, after the records and the job. `name` is valid or empty. If out of memory,
+ * block_finish returns NULL. */
 void block_set_log(struct block_builder *b, struct slice name);
 /* Returns the block as a blob whose header is still empty, and stores the values for that header in
  * *n_records and *flags. Returns NULL if out of memory. The builder must have a record, and is
@@ -132,6 +148,8 @@ static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
     size_t name_bytes = bytes[length - 1];
     return (struct slice){bytes + length - 1 - name_bytes, name_bytes};
 }
+/* Returns the job of a block, sealed or not, whose flags have BLOCK_JOB. */
+struct block_job block_job_of(const uint8_t *bytes, size_t length, uint16_t flags);
 /* Returns the type of the first record. */
 static inline replog_op block_first_op(const uint8_t *bytes) {
     return (replog_op)bytes[BLOCK_HEADER_BYTES];

@@ -74,25 +74,45 @@ replog_status session_record_decode(struct slice value, struct session_record *r
     return malformed(err, REPLOG_OP_SESSION, value);
 }
 
+uint8_t consumer_flags(const struct consumer *c) {
+    return (uint8_t)(c->holds * CONSUMER_HOLDS | c->is_shared * CONSUMER_SHARED |
+                     c->is_ordered * CONSUMER_ORDERED);
+}
+
+uint64_t consumer_limits(const struct consumer *c) {
+    return c->is_shared ? c->lease_ms | (uint64_t)c->attempts << 32 : c->hold_limit_bytes;
+}
+
+void consumer_set(struct consumer *c, uint8_t flags, uint64_t limits) {
+    c->holds = flags & CONSUMER_HOLDS;
+    c->is_given_up = flags & CONSUMER_GIVEN_UP;
+    c->is_shared = flags & CONSUMER_SHARED;
+    c->is_ordered = flags & CONSUMER_ORDERED;
+    c->hold_limit_bytes = c->is_shared ? 0 : limits;
+    c->lease_ms = c->is_shared ? (uint32_t)limits : 0;
+    c->attempts = c->is_shared ? (uint32_t)(limits >> 32) : 0;
+}
+
 void consumer_record_encode(const struct consumer_record *record, struct buffer *out) {
     const struct consumer *consumer = &record->consumer;
     buffer_u8(out, (uint8_t)record->change);
-    buffer_u8(out, consumer->holds);
+    buffer_u8(out, consumer_flags(consumer));
     buffer_u64(out, consumer->next_seq);
-    buffer_u64(out, consumer->hold_limit_bytes);
+    buffer_u64(out, consumer_limits(consumer));
     buffer_append(out, consumer->name, strlen(consumer->name));
 }
 
 replog_status consumer_record_decode(struct slice value, struct consumer_record *record,
                                      replog_error *err) {
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
-    uint8_t change = cursor_u8(&c), holds = cursor_u8(&c);
+    uint8_t change = cursor_u8(&c), flags = cursor_u8(&c);
     *record = (struct consumer_record){.change = (enum consumer_change)change};
     struct consumer *consumer = &record->consumer;
     consumer->next_seq = cursor_u64(&c);
-    consumer->hold_limit_bytes = cursor_u64(&c);
-    consumer->holds = holds != 0;
-    if (c.failed || change < CONSUMER_CREATE || change > CONSUMER_GIVE_UP || holds > 1)
+    consumer_set(consumer, flags, cursor_u64(&c));
+    bool has_known_flags = flags <= CONSUMER_HOLDS ||
+                           (flags & ~CONSUMER_ORDERED) == (CONSUMER_SHARED | CONSUMER_HOLDS);
+    if (c.failed || change < CONSUMER_CREATE || change > CONSUMER_GIVE_UP || !has_known_flags)
         return malformed(err, REPLOG_OP_CONSUMER, value);
     struct slice name = {value.data + c.offset, value.size_bytes - c.offset};
     if (!name_is_valid(name)) return malformed(err, REPLOG_OP_CONSUMER, value);
@@ -115,7 +135,7 @@ replog_status rejected_record_decode(struct slice value, struct rejected_record 
     record->content = has_content ? cursor_u64(&c) : 0;
     uint32_t n = record->condition;
     bool is_known =
-        (n > 0 && n <= REPLOG_MAX_CONDITIONS) || n == REJECTED_NO_LOG || n == REJECTED_NO_KV;
+        (n > 0 && n <= REPLOG_MAX_CONDITIONS) || (n >= REJECTED_NO_LOG && n <= REJECTED_NO_LEASE);
     bool is_sound =
         !c.failed && c.offset == c.size_bytes && is_known && (record->content || !has_content);
     return is_sound ? REPLOG_OK : malformed(err, REPLOG_OP_REJECTED, value);

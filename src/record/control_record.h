@@ -9,12 +9,13 @@
  *                 closes a session: 2 (1), its id (8)
  *                 opens a session with an owner, from LEVEL_LOGS on: 3 (1), owner (16), name or
  *                 nothing. The records of such a session are in internal blocks (block.h)
- *   CONSUMER      enum consumer_change (1), 1 if it holds the log, else 0 (1), next_seq (8),
- *                 hold_limit_bytes (8), name
+ *   CONSUMER      enum consumer_change (1), enum consumer_flag (1), next_seq (8), limits (8), name.
+ *                 The limits are hold_limit_bytes, or if it is shared: lease_ms (4), attempts (4)
  *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
  *                 LEVEL_PROOFS on a hash of the append (8). The header of its block has the session
  *                 and the number of the append
  *   LOG, CARRY    see log_record.h
+ *   WORK          see work_record.h
  *
  * All integers are little-endian. */
 #ifndef RECORD_CONTROL_RECORD_H
@@ -71,13 +72,28 @@ struct consumer {
     uint64_t hold_limit_bytes; /* it is given up when it holds back more log than this; 0: never */
     bool holds;                /* truncation waits for it */
     bool is_given_up;          /* truncation does not wait for it any more */
+    /* From LEVEL_WORK on. A shared consumer holds without a limit, and next_seq is its first
+     * unfinished job. */
+    bool is_shared, is_ordered;
+    uint32_t lease_ms, attempts; /* in a CREATE, 0 means the default, or any if it exists */
     /* Of the record that has created it, or of its last seek; 0: unknown. Not in the value of a
      * record: whoever applies one sets it. */
     uint64_t placed_seq;
 };
+enum consumer_flag {
+    CONSUMER_HOLDS = 1,
+    CONSUMER_GIVEN_UP = 2, /* only in the store */
+    CONSUMER_SHARED = 4,
+    CONSUMER_ORDERED = 8
+};
+/* Converts the settings of a consumer to their form in records and in the store, or back. */
+uint8_t consumer_flags(const struct consumer *c);
+uint64_t consumer_limits(const struct consumer *c);
+void consumer_set(struct consumer *c, uint8_t flags, uint64_t limits);
+
 enum consumer_change {
     CONSUMER_CREATE = 1, /* next_seq 0: at the first record in the log */
-    CONSUMER_MOVE = 2,   /* forward only */
+    CONSUMER_MOVE = 2,   /* forward only. Of a shared consumer only with is_shared: by the leader */
     CONSUMER_SEEK = 3,   /* in any direction */
     CONSUMER_DELETE = 4,
     CONSUMER_GIVE_UP = 5 /* by the leader: it holds back too much */
@@ -93,8 +109,9 @@ replog_status consumer_record_decode(struct slice value, struct consumer_record 
 
 /* Other reasons for a REJECTED record, from LEVEL_LOGS on. They take the place of a condition. */
 enum {
-    REJECTED_NO_LOG = 1000, /* the log of the append does not exist */
-    REJECTED_NO_KV = 1001   /* a condition has a key, and the log keeps no keys */
+    REJECTED_NO_LOG = 1000,  /* the log of the append does not exist */
+    REJECTED_NO_KV = 1001,   /* a condition has a key, and the log keeps no keys */
+    REJECTED_NO_LEASE = 1002 /* from LEVEL_WORK on: the lease of its job has ended */
 };
 struct rejected_record {
     uint32_t condition; /* the first one that did not hold, from 1 */

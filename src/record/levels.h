@@ -32,11 +32,13 @@ enum {
                           of them, and those in use are not evicted. The store keeps the seq
                           of the last seek of each consumer */
     LEVEL_LOGS = 4,    /* named logs. It is raised when the first one is created */
-    LEVEL_LAST = LEVEL_LOGS,
+    LEVEL_WORK = 5,    /* shared consumers; likewise */
+    LEVEL_ARCHIVE = 6, /* the archive; when it is enabled */
+    LEVEL_LAST = LEVEL_ARCHIVE,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
-enum { LEVEL_TEST_OP = REPLOG_OP_CARRY + 1 }; /* the record type that LEVEL_TEST permits */
+enum { LEVEL_TEST_OP = REPLOG_OP_ARCHIVE + 1 }; /* the record type that LEVEL_TEST permits */
 
 enum { SESSION_MAX = 1024, SESSION_MAX_LARGE = 32768 }; /* `max_sessions` below and at level 3 */
 

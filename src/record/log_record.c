@@ -49,13 +49,17 @@ static bool add_up_blocks(struct carry_record *r) {
     return last_seq <= r->upto_seq;
 }
 
+void carry_record_peek(struct slice value, struct carry_record *r) {
+    *r = (struct carry_record){
+        .after_seq = get_u64(value.data),
+        .upto_seq = get_u64(value.data + 8),
+        .data_seq = get_u64(value.data + 16),
+        .blocks = {value.data + CARRY_HEADER_BYTES, value.size_bytes - CARRY_HEADER_BYTES}};
+}
+
 replog_status carry_record_decode(struct slice value, struct carry_record *r, replog_error *err) {
     if (value.size_bytes >= CARRY_HEADER_BYTES) {
-        *r = (struct carry_record){
-            .after_seq = get_u64(value.data),
-            .upto_seq = get_u64(value.data + 8),
-            .data_seq = get_u64(value.data + 16),
-            .blocks = {value.data + CARRY_HEADER_BYTES, value.size_bytes - CARRY_HEADER_BYTES}};
+        carry_record_peek(value, r);
         if (r->data_seq <= r->after_seq && r->after_seq < r->upto_seq && add_up_blocks(r))
             return REPLOG_OK;
     }

@@ -63,6 +63,8 @@ struct carry_record {
 enum { CARRY_HEADER_BYTES = 24 };
 /* Writes the bytes that precede the blocks. */
 void carry_record_encode(const struct carry_record *record, uint8_t out[CARRY_HEADER_BYTES]);
+/* Decodes a value that is known to be valid, except for `part`. */
+void carry_record_peek(struct slice value, struct carry_record *record);
 /* Returns DATA_LOSS if the value is malformed, or has a block that is invalid, out of order or of
  * another log. */
 replog_status carry_record_decode(struct slice value, struct carry_record *record,

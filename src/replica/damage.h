@@ -1,5 +1,6 @@
 /* damage.h: what a member does with a log or a store that cannot be opened any more, because it is
- * damaged. Damage in a log that could be opened is repaired in place (repair.h).
+ * damaged. That includes damage among the records that the store lacks at the start. Other damage
+ * of the log is repaired in place (repair.h).
  *
  * A damaged store is set aside. It is built again from the log, or filled by the leader. With
  * named logs, one that can be opened is kept while no other member has a complete one.

@@ -90,7 +90,7 @@ static bool ask_next(struct repair *r) {
         struct buffer request = {0};
         log_encode_request(&request, wal_repair_pos(r->segment).seq + 1,
                            wal_repair_to(r->segment).seq);
-        intake_start(r->intake, channel, "/replog.v1.Peer/Log",
+        intake_start(r->intake, channel, "/replog.v1.Peer/Log", NULL,
                      (struct slice){request.data, request.size_bytes});
         buffer_free(&request);
         r->asks = true;

@@ -8,7 +8,9 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/workers/age_file.h"
+#include "replica/cold_cache.h"
 #include "replica/damage.h"
+#include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/replica_impl.h"
 #include "replica/scrub_worker.h"
@@ -70,7 +72,10 @@ static void idle(void *user) {
     mutex_lock(&r->view_lock);
     core_consumer_lags(r->core, &r->lags);
     mutex_unlock(&r->view_lock);
+    cold_cache_sweep(r->cold);
     log_meter_update(r->meter, core_logs(r->core), &r->view, clock_mono_ms());
+    job_meter_update(r->job_meter, core_consumers(r->core), core_logs(r->core), &r->view,
+                     clock_mono_ms());
     if (wal_damaged_seq(r->wal)) atomic_store(&r->damaged, true);
     if (replica_is_damaged(r) || !scrub_worker_is_clean(r->scrub)) scrub_worker_wake(r->scrub);
     r->owner.idle(r->owner.user);
@@ -78,6 +83,7 @@ static void idle(void *user) {
 
 static void tick(void *user) {
     const struct replica *r = user;
+    archive_link_tick(r->archive, r->core);
     if (r->owner.tick) r->owner.tick(r->owner.user);
 }
 
@@ -174,16 +180,16 @@ void replica_help(void *replica) {
 
 /* ---- Opening */
 
-/* Replaces a log that cannot be opened by an empty one, which takes the place of the old one in the
+/* Closes a damaged log and sets it aside. The next one is empty, and takes its place in the
  * cluster. The store is of no use without the log. */
-static replog_status begin_anew(struct replica *r, const struct wal_options *options,
-                                const char *cause, replog_error *err) {
-    char store[PATH_BYTES];
-    (void)snprintf(store, sizeof store, "%s/store", r->options.dir);
-    replog_status status = damage_set_store_aside(r->io, store, "it belongs to a damaged log", err);
-    if (status == REPLOG_OK) status = damage_set_log_aside(r->io, options->dir, cause, err);
-    if (status == REPLOG_OK) status = wal_open(options, &r->wal, err);
-    return status;
+static replog_status give_up_log(struct replica *r, const char *cause, replog_error *err) {
+    char path[PATH_BYTES];
+    wal_close(r->wal);
+    r->wal = NULL;
+    (void)snprintf(path, sizeof path, "%s/store", r->options.dir);
+    replog_status status = damage_set_store_aside(r->io, path, "it belongs to a damaged log", err);
+    (void)snprintf(path, sizeof path, "%s/wal", r->options.dir);
+    return status ? status : damage_set_log_aside(r->io, path, cause, err);
 }
 
 static replog_status open_log(struct replica *r, replog_error *err) {
@@ -212,9 +218,8 @@ static replog_status open_log(struct replica *r, replog_error *err) {
         status = lineage_load(disk, path, wal_identity(r->wal).cluster_id, &r->options.core.lineage,
                               &why);
     if (status == REPLOG_DATA_LOSS && damage_is_repairable(r->io, o)) {
-        wal_close(r->wal);
-        r->wal = NULL;
-        status = begin_anew(r, &options, why.text, err);
+        status = give_up_log(r, why.text, err);
+        if (status == REPLOG_OK) status = wal_open(&options, &r->wal, err);
         if (status != REPLOG_OK) return status;
     }
     if (status != REPLOG_OK) return error_set(err, status, "%s", why.text);
@@ -270,6 +275,13 @@ static replog_status try_store(struct replica *r, const char *path, replog_error
     return status;
 }
 
+static void close_store(struct replica *r) {
+    apply_close(r->applier);
+    r->applier = NULL;
+    if (r->store) r->io->close_store(r->io->ctx, r->store);
+    r->store = NULL;
+}
+
 /* Opens the store. If it is damaged, begins with an empty one, unless nobody could fill that. A
  * store that is ahead of the log is not damaged: then the log has lost records. */
 static replog_status open_store(struct replica *r, replog_error *err) {
@@ -279,8 +291,7 @@ static replog_status open_store(struct replica *r, replog_error *err) {
     replog_status status = try_store(r, path, &why);
     bool is_ahead = r->store && r->store->ops->applied(r->store) > wal_tail(r->wal).seq;
     if (status == REPLOG_DATA_LOSS && !is_ahead && can_fill(r)) {
-        if (r->store) r->io->close_store(r->io->ctx, r->store);
-        r->store = NULL;
+        close_store(r);
         status = damage_set_store_aside(r->io, path, why.text, err);
         if (status == REPLOG_OK) status = try_store(r, path, err);
     } else if (status != REPLOG_OK) {
@@ -298,6 +309,10 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     options.log = r->io->log;
     options.acks_are_durable = r->options.sync != REPLOG_SYNC_NONE;
     struct ages ages = {0};
+    uint64_t free_bytes;
+    if (!options.disk_bytes)
+        (void)r->io->disk->free_bytes(r->io->disk->ctx, wal_dir(r->wal), &free_bytes,
+                                      &options.disk_bytes, NULL);
     r->ages = age_file_new(r->io->disk, r->options.dir);
     if (!r->ages) return error_no_memory(err, "the ages of the records");
     if (age_file_load(r->ages, &ages, clock_mono_ms())) options.ages = &ages;
@@ -311,6 +326,27 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     (void)age_file_save(r->ages, true);
     atomic_store(&r->is_seeding, r->view.is_seeding);
     return status;
+}
+
+static replog_status open_state(struct replica *r, replog_error *err) {
+    replog_status status = open_store(r, err);
+    return status ? status : open_core(r, err);
+}
+
+/* The core reads all records that the store lacks, and a repair needs the core. So damage among
+ * these records costs the log, like damage that prevents opening it. */
+static replog_status open_state_or_begin_anew(struct replica *r, replog_error *err) {
+    replog_error why;
+    replog_status status = open_state(r, &why);
+    if (status == REPLOG_DATA_LOSS && wal_damaged_seq(r->wal)) {
+        close_store(r);
+        if (damage_is_repairable(r->io, &r->options)) {
+            status = give_up_log(r, why.text, &why);
+            if (status == REPLOG_OK) status = open_log(r, &why);
+            if (status == REPLOG_OK) status = open_state(r, &why);
+        }
+    }
+    return status ? error_set(err, status, "%s", why.text) : REPLOG_OK;
 }
 
 static void wake_store_worker(void *user) {
@@ -354,11 +390,16 @@ static bool make_workers(struct replica *r) {
                                                                   .store_damaged = store_damaged,
                                                                   .reopen = reopen_store});
     for (int kind = 0; kind < READ_KINDS; kind++) {
-        r->readers[kind] = read_workers_new(r->io, kind == READ_BULK ? sweep : NULL, r);
+        r->readers[kind] =
+            read_workers_new(r->io, (enum read_kind)kind, kind == READ_BULK ? sweep : NULL, r);
         if (!r->readers[kind]) return false;
     }
+    r->archive = archive_link_new(r->io, r->readers[READ_ARCHIVE]);
+    r->cold = cold_cache_new(r->archive, r->readers[READ_ARCHIVE]);
+    if (!r->archive || !r->cold) return false;
     r->meter = log_meter_new(r);
-    if (!r->writer || !r->applying || !r->meter) return false;
+    r->job_meter = job_meter_new(r);
+    if (!r->writer || !r->applying || !r->meter || !r->job_meter) return false;
     r->feeds = feed_worker_new(r->wal, r->readers[READ_FEEDS], &r->inbox, &r->stats, &r->damaged);
     if (!r->feeds) return false;
     r->keeper = (struct keeper_worker){.workers = r->readers[READ_BULK],
@@ -368,6 +409,7 @@ static bool make_workers(struct replica *r) {
                                        .log_damaged = report_log_damage,
                                        .store_damaged = report_store_damage,
                                        .user = r};
+    r->jobs = (struct job_reader){.replica = r, .inbox = &r->inbox};
     r->lookups = (struct lookup_worker){.workers = r->readers[READ_KEYS],
                                         .inbox = &r->inbox,
                                         .store = r->store,
@@ -406,6 +448,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .feeds = r->feeds,
                                                     .lookups = &r->lookups,
                                                     .keeper = &r->keeper,
+                                                    .jobs = &r->jobs,
                                                     .n_followers = &r->n_followers,
                                                     .seed = r->seed,
                                                     .streams = r->streams,
@@ -426,8 +469,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
 }
 
 replog_status replica_load(struct replica *r, replog_error *err) {
-    replog_status status = open_store(r, err);
-    if (status == REPLOG_OK) status = open_core(r, err);
+    replog_status status = open_state_or_begin_anew(r, err);
     if (status == REPLOG_OK && !make_workers(r)) status = error_no_memory(err, "the workers");
     if (status == REPLOG_OK) status = make_loop(r, err);
     return status;
@@ -488,6 +530,7 @@ static bool stop_readers(struct replica *r, uint64_t timeout_ms) {
 }
 
 bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
+    if (r->io->archive) atomic_store(&r->io->archive->is_stopping, true);
     bool all = watchdog_stop(r->watchdog, timeout_ms);
     all &= run_loop_stop(r->loop, timeout_ms);
     if (!all)
@@ -534,7 +577,10 @@ void replica_free(struct replica *r) {
     store_worker_free(r->applying);
     seed_target_free(r->seed);
     feed_worker_free(r->feeds);
+    cold_cache_free(r->cold);
+    archive_link_free(r->archive);
     log_meter_free(r->meter);
+    job_meter_free(r->job_meter);
     for (int kind = 0; kind < READ_KINDS; kind++) read_workers_free(r->readers[kind]);
     core_close(r->core);
     apply_close(r->applier);
@@ -600,4 +646,8 @@ void replica_end_hold(struct replica *r, uint64_t id, bool may_continue) {
     struct core_event event = {.type = CORE_EV_MOVE_HOLD, .hold = {.id = id}};
     if (may_continue) event.hold.is_over = true;
     inbox_post(&r->inbox, &event);
+}
+
+void replica_uploaded(struct replica *r, uint64_t term, uint64_t seq) {
+    inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_UPLOADED, .uploaded = {seq, term}});
 }

@@ -18,6 +18,9 @@
 #include "replog/wal.h"
 #include "rpc/rpc.h"
 
+struct archive_link;
+struct cold_cache;
+struct job_figures;
 struct log_figures;
 struct replica;
 
@@ -81,8 +84,8 @@ replog_status replica_open(const struct replica_options *options, const struct r
                            const struct replica_owner *owner,
                            const struct replica_observer *observer, struct replica **replica,
                            replog_error *err);
-/* Opens the store and the protocol core. From then on requests are accepted, and wait until
- * replica_run. */
+/* Opens the store and the protocol core, and may replace a damaged log (damage.h). From then on
+ * requests are accepted, and wait until replica_run. */
 replog_status replica_load(struct replica *r, replog_error *err);
 /* Starts the workers, and connects to the other members. */
 replog_status replica_run(struct replica *r, replog_error *err);
@@ -131,6 +134,9 @@ void replica_set_limits(struct replica *r, const struct core_limits *limits,
 void replica_move_hold(struct replica *r, uint64_t id, uint64_t seq);
 /* Ends a hold. If the reader may continue at another member, keeps it for a while. */
 void replica_end_hold(struct replica *r, uint64_t id, bool may_continue);
+
+/* Reports how far the backup in the archive reaches (CORE_EV_UPLOADED). */
+void replica_uploaded(struct replica *r, uint64_t term, uint64_t seq);
 
 /* ---- State */
 
@@ -199,6 +205,8 @@ void replica_follow_logs(struct replica *r, int change);
 /* Returns the store for reading; NULL after replica_stop, or while it is being filled. */
 struct store *replica_store(struct replica *r);
 struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind);
+struct archive_link *replica_archive(struct replica *r);
+struct cold_cache *replica_cold_cache(struct replica *r);
 struct snapshots *replica_snapshots(struct replica *r);
 struct seed_shelf *replica_seeds(struct replica *r);
 struct logger *replica_logger(const struct replica *r);
@@ -219,6 +227,8 @@ unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_M
 void replica_consumer_lags(struct replica *r, struct replica_lags *out);
 /* Copies the figures of the named logs (log_figures.h), which are about a second old. */
 void replica_log_figures(struct replica *r, struct log_figures *out);
+/* Does the same for the shared consumers (job_figures.h). */
+void replica_job_figures(struct replica *r, struct job_figures *out);
 /* Returns the user of the handlers of Peer.Exchange. */
 struct streams *replica_streams(struct replica *r);
 /* The handlers of Peer.Introduce; their user is the replica. */

@@ -28,7 +28,11 @@ struct replica {
     struct feed_worker *feeds;
     struct lookup_worker lookups;
     struct keeper_worker keeper;
+    struct job_reader jobs;
+    struct archive_link *archive;
+    struct cold_cache *cold;
     struct log_meter *meter;
+    struct job_meter *job_meter;
     atomic_uint n_followers; /* see replica_follow_logs */
     struct seed_target *seed;
     struct snapshots *snapshots;

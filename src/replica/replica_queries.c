@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/inside.h"
+#include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/replica_impl.h"
 
@@ -148,6 +149,14 @@ struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind
     return r->readers[kind];
 }
 
+struct archive_link *replica_archive(struct replica *r) {
+    return r->archive;
+}
+
+struct cold_cache *replica_cold_cache(struct replica *r) {
+    return r->cold;
+}
+
 struct logger *replica_logger(const struct replica *r) {
     return r->io->log;
 }
@@ -195,6 +204,10 @@ void replica_consumer_lags(struct replica *r, struct replica_lags *out) {
 
 void replica_log_figures(struct replica *r, struct log_figures *out) {
     log_meter_read(r->meter, out);
+}
+
+void replica_job_figures(struct replica *r, struct job_figures *out) {
+    job_meter_read(r->job_meter, out);
 }
 
 static void describe(struct replica *r, struct peer_hello *hello) {

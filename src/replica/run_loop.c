@@ -107,6 +107,9 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
     case CORE_FX_GATHER:
         keeper_worker_start(parts->keeper, fx);
         break;
+    case CORE_FX_FETCH:
+        job_reader_start(parts->jobs, fx);
+        break;
     case CORE_FX_APPLY:
         store_worker_apply(parts->store, fx);
         break;

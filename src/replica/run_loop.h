@@ -7,6 +7,7 @@
 #ifndef REPLICA_RUN_LOOP_H
 #define REPLICA_RUN_LOOP_H
 
+#include "replica/job_reader.h"
 #include "replica/workers/feed_worker.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/keeper_worker.h"
@@ -27,6 +28,7 @@ struct run_loop_parts {
     struct feed_worker *feeds;
     struct lookup_worker *lookups;
     struct keeper_worker *keeper;
+    struct job_reader *jobs;
     const atomic_uint *n_followers; /* clients that wait for new records of named logs */
     struct seed_target *seed;
     struct streams *streams;

@@ -33,6 +33,7 @@ static void look_at_loop(struct watchdog *w) {
 static void look_at_readers(struct watchdog *w) {
     unsigned most = 0;
     for (int kind = 0; kind < READ_KINDS; kind++) {
+        if (kind == READ_ARCHIVE) continue; /* a slow archive is no fault of this member */
         unsigned n = read_workers_look(w->options.readers[kind], LOOK_MS);
         if (n > most) most = n;
     }

@@ -73,14 +73,14 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
 /* ---- On the caller's thread */
 
 void intake_start(struct intake *in, struct rpc_channel *channel, const char *path,
-                  struct slice request) {
+                  const struct rpc_header *header, struct slice request) {
     static const struct rpc_handlers handlers = {.message = on_message, .closed = on_closed};
     mutex_lock(&in->lock);
     in->is_active = true;
     in->has_ended = in->is_paused = false;
     in->received_bytes = 0;
     /* Under the lock: the call may end at once, and then intake_end needs it. */
-    struct rpc_call *call = rpc_start(channel, path, 0, &handlers, in);
+    struct rpc_call *call = rpc_start_with(channel, path, 0, &handlers, in, header, header != NULL);
     in->call = call;
     if (!call) {
         in->has_ended = true;

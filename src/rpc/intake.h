@@ -13,10 +13,11 @@ struct intake;
 /* Calls wake(user) on a thread of rpc/ after each message, and at the end of a call. Returns
  * NULL if out of memory. */
 struct intake *intake_new(void (*wake)(void *user), void *user);
-/* Starts a call and sends the request. No other call may be active. If that is impossible, the call
- * ends at once with RESOURCE_EXHAUSTED. */
+/* Starts a call, with one entry of metadata unless `header` is NULL, and sends the request. No
+ * other call may be active. If that is impossible, the call ends at once with
+ * RESOURCE_EXHAUSTED. */
 void intake_start(struct intake *in, struct rpc_channel *channel, const char *path,
-                  struct slice request);
+                  const struct rpc_header *header, struct slice request);
 
 enum intake_state {
     INTAKE_IDLE,    /* there is no call */

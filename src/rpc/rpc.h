@@ -92,6 +92,9 @@ struct rpc_identity {
 const struct rpc_identity *rpc_call_identity(const struct rpc_call *call);
 /* Returns true if the call's connection uses TLS. */
 bool rpc_call_is_encrypted(const struct rpc_call *call);
+/* Applies the limit of `is_reader` (struct rpc_permission) to a server's call. Returns false, after
+ * ending the call, if it is reached. Only in the first callback. */
+bool rpc_call_may_last(struct rpc_call *call);
 /* Attaches memory from malloc to a server's call, which frees it when the last reference to the
  * call is released. Only in the first callback, and only once. */
 void rpc_call_attach(struct rpc_call *call, void *memory);

@@ -191,6 +191,14 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
     return false;
 }
 
+bool rpc_call_may_last(struct rpc_call *call) {
+    struct rpc_conn *conn = call->conn;
+    mutex_lock(&conn->mu);
+    bool may = atomic_load(&call->open) && find_place(conn->server, call, ADMISSION_READER);
+    mutex_unlock(&conn->mu);
+    return may;
+}
+
 void server_conn_idle(struct rpc_server *server, struct rpc_conn *conn) {
     if (!conn->has_place) return;
     conn->has_place = false;

@@ -155,13 +155,23 @@ static void *poll_main(void *unused) {
     return NULL;
 }
 
-/* Starts the polling threads at the first call. Returns false if none could be started. */
+/* nng initializes itself at its first use, and then sets a flag that other threads read without a
+ * barrier. So the first use is made here, with poller.mu held. */
+static bool start_nng(void) {
+    nng_aio *aio;
+    if (nng_aio_alloc(&aio, NULL, NULL) != 0) return false;
+    nng_aio_free(aio);
+    return true;
+}
+
+/* Starts nng and the polling threads at the first call. Returns false if that is impossible. */
 static bool start_polling(void) {
     mutex_lock(&poller.mu);
     fork_delay();
     if (poller.epoll < 0) poller.epoll = epoll_create1(EPOLL_CLOEXEC);
     fork_permit();
-    while (poller.epoll >= 0 && poller.n_threads < POLL_THREADS) {
+    bool can_poll = poller.epoll >= 0 && (poller.n_threads > 0 || is_nng_lost || start_nng());
+    while (can_poll && poller.n_threads < POLL_THREADS) {
         struct thread thread;
         if (thread_start(&thread, "rpc poll", poll_main, NULL, NULL) != REPLOG_OK) break;
         thread_detach(thread);

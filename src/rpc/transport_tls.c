@@ -330,8 +330,10 @@ static ssize_t shake_hands(struct tls_stream *s) {
     int done = SSL_do_handshake(s->ssl);
     bool waits = done != 1 && SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ;
     if (done != 1 && !waits) return fail_handshake(s);
-    status = flush(s);
-    if (waits || status) return status ? status : STREAM_AGAIN;
+    if (flush(s) == STREAM_FAILED) return STREAM_FAILED;
+    if (waits) return STREAM_AGAIN;
+    /* The stream opens even if ciphertext still waits in `out`. OpenSSL reads no more bytes for the
+     * handshake, so the inner stream would otherwise be reported as readable without end. */
     const X509 *cert = SSL_get0_peer_certificate(s->ssl);
     if (cert) {
         rpc_tls_identify(cert, &s->identity);

@@ -17,6 +17,7 @@
 #include "record/levels.h"
 #include "state/apply_logs.h"
 #include "state/history.h"
+#include "state/job_store.h"
 
 #define SESSION_PREFIX   "session/"
 #define CHECKPOINT_ENTRY "checkpoint"
@@ -40,7 +41,8 @@ struct applier {
     struct checkpoint_record checkpoint;
     struct apply_config config;
     uint64_t applied, applied_bytes, read_bytes;
-    uint64_t cost; /* see apply_cost */
+    uint64_t cost;                        /* see apply_cost */
+    uint64_t n_records, n_stored_records; /* of the default log (job_store.h); in the store */
     struct wal_reader *reader;
     uint64_t reader_seq;                      /* the next seq that the reader returns */
     struct blob_slice given[APPLY_MAX_GIVEN]; /* a ring; the first element may already be applied */
@@ -145,6 +147,10 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
     if (status == REPLOG_OK && a->applied > 0)
         status = a->store->ops->meta_each(a->store, load_entry, &load, err);
     if (status == REPLOG_OK) status = load.status;
+    a->n_stored_records = 0;
+    if (status == REPLOG_OK && a->config.config.level >= LEVEL_WORK)
+        status = job_store_get_count(a->store, &a->n_stored_records, err);
+    a->n_records = a->n_stored_records;
     if (status == REPLOG_OK) status = load_logs(a, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {
@@ -202,17 +208,51 @@ static void push_consumer(struct applier *a, const struct consumer *c, bool is_d
         buffer_append(store_batch_value(&a->batch), value, consumer_encode_stored(c, value));
 }
 
-static replog_status apply_consumer_record(struct applier *a, uint64_t seq, struct slice value,
-                                           replog_error *err) {
+static const struct consumer *find_consumer(const struct applier *a, struct slice log,
+                                            const char *name) {
+    return log_table_find_consumer(a->logs.table, a->consumers, log, name);
+}
+
+static enum consumer_verdict change_consumer(struct applier *a, struct slice log,
+                                             const struct consumer_record *record,
+                                             struct consumer *result) {
+    if (log.size_bytes) return apply_logs_consumer(&a->logs, log, record, result);
+    enum consumer_verdict verdict = consumer_table_apply(a->consumers, record, result);
+    if (verdict == CONSUMER_DONE) push_consumer(a, result, record->change == CONSUMER_DELETE);
+    return verdict;
+}
+
+static replog_status apply_consumer_record(struct applier *a, struct slice log, uint64_t seq,
+                                           struct slice value, replog_error *err) {
     struct consumer_record record;
     struct consumer result;
     replog_status status = consumer_record_decode(value, &record, err);
     if (status != REPLOG_OK) return status;
-    record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS ? seq : 0;
-    enum consumer_verdict verdict = consumer_table_apply(a->consumers, &record, &result);
-    if (verdict == CONSUMER_NO_MEMORY) return no_memory(err);
-    if (verdict == CONSUMER_DONE) push_consumer(a, &result, record.change == CONSUMER_DELETE);
+    record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS || log.size_bytes ? seq : 0;
+    const struct consumer *present = find_consumer(a, log, record.consumer.name);
+    const struct consumer before = present ? *present : (struct consumer){0};
+    enum consumer_verdict verdict = change_consumer(a, log, &record, &result);
+    if (verdict != CONSUMER_DONE) return verdict == CONSUMER_NO_MEMORY ? no_memory(err) : REPLOG_OK;
+    bool is_placed = result.placed_seq == seq;
+    if (is_placed || record.change == CONSUMER_DELETE) job_store_forget(&a->batch, &before);
+    if (is_placed) job_store_place(&a->batch, &result, log.size_bytes ? NULL : &a->n_records);
     return REPLOG_OK;
+}
+
+static replog_status apply_work_record(struct applier *a, struct slice log, struct slice value,
+                                       replog_error *err) {
+    struct work_record record;
+    struct consumer result;
+    replog_status status = work_record_decode(value, &record, err);
+    if (status == REPLOG_OK && change_consumer(a, log, &record.move, &result) == CONSUMER_DONE)
+        job_store_apply(&a->batch, &result, &record);
+    return status;
+}
+
+static void end_job(struct applier *a, struct block_job job) {
+    char name[REPLOG_MAX_NAME_BYTES + 1] = "";
+    memcpy(name, job.consumer.data, job.consumer.size_bytes);
+    job_store_end_job(&a->batch, find_consumer(a, job.log, name), job.seq);
 }
 
 static replog_status apply_checkpoint_record(struct applier *a, struct slice value,
@@ -235,8 +275,6 @@ static replog_status apply_record(struct applier *a, const replog_record *r, rep
         a->checkpoint_touched = true;
         a->checkpoint_seq = r->seq;
         return apply_checkpoint_record(a, value, err);
-    case REPLOG_OP_CONSUMER:
-        return apply_consumer_record(a, r->seq, value, err);
     case REPLOG_OP_CONFIG:
         a->config_touched = true;
         a->config.seq = r->seq;
@@ -271,6 +309,7 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
     replog_status status = is_named ? apply_logs_block(&a->logs, h, bytes, err) : REPLOG_OK;
     if (h->flags & (is_named ? BLOCK_CONTROL : BLOCK_KEYED | BLOCK_CONTROL)) {
         struct block_walk walk = {0};
+        struct slice log = is_named ? block_log_name(bytes, h->length) : (struct slice){0};
         replog_record record;
         while (status == REPLOG_OK && block_next(bytes, h, &walk, &record)) {
             struct slice value = {record.value, record.value_bytes};
@@ -279,11 +318,19 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
                 status = apply_session_record(a, &record, err);
             else if (record.op == REPLOG_OP_REJECTED)
                 status = rejected_record_decode(value, &rejected, err);
+            else if (record.op == REPLOG_OP_CONSUMER)
+                status = apply_consumer_record(a, log, record.seq, value, err);
+            else if (record.op == REPLOG_OP_WORK)
+                status = apply_work_record(a, log, value, err);
             else if (!is_named)
                 status = apply_record(a, &record, err);
         }
     }
     if (status != REPLOG_OK) return status;
+    if (a->config.config.level >= LEVEL_WORK) {
+        if (!is_named) a->n_records += block_data_count(h);
+        if (h->flags & BLOCK_JOB) end_job(a, block_job_of(bytes, h->length, h->flags));
+    }
     if (h->session == 0) return REPLOG_OK;
     if (session_append(a->sessions, h, is_rejected ? &rejected : NULL) != REPLOG_OK ||
         !touch(a, h->session))
@@ -326,6 +373,8 @@ static replog_status write_batch(struct applier *a, uint64_t applied, replog_err
         buffer_u64(value, a->config.seq);
         config_encode(&a->config.config, value);
     }
+    if (a->n_records != a->n_stored_records) job_store_put_count(&a->batch, a->n_records);
+    a->n_stored_records = a->n_records; /* after an error, both are loaded again */
     apply_logs_finish(&a->logs);
     replog_status status = store_batch_write(&a->batch, a->store, applied, err);
     a->store_failed = status != REPLOG_OK;

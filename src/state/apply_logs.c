@@ -3,7 +3,9 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "base/error.h"
+#include "state/archived.h"
 #include "state/history.h"
+#include "state/job_store.h"
 
 static void touch(struct log_applier *a, struct named_log *log) {
     if (log->notes.is_touched) return;
@@ -62,12 +64,13 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
     touch(a, log);
 }
 
-/* Deletes the blocks from the beginning in `before` up to a new one. So no two ranges overlap. */
+/* Deletes the blocks from the beginning of the local part in `before` up to a new one. So no two
+ * ranges overlap. */
 static void delete_blocks(struct store_batch *b, const struct log_state *before, uint64_t first_seq,
                           uint64_t dropped_bytes) {
-    if (dropped_bytes == before->dropped.bytes || first_seq <= before->first_seq) return;
-    history_put_block_key(store_batch_key(b, STORE_LOG_DELETE_RANGE, 0), before->id,
-                          before->first_seq);
+    uint64_t local_seq = log_state_local_seq(before);
+    if (dropped_bytes <= log_state_local_mark(before).bytes || first_seq <= local_seq) return;
+    history_put_block_key(store_batch_key(b, STORE_LOG_DELETE_RANGE, 0), before->id, local_seq);
     history_put_block_key(store_batch_value(b), before->id, first_seq);
 }
 
@@ -97,8 +100,10 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     const struct log_state *s = &log->state;
     const struct consumer *consumer;
     history_put_name(store_batch_key(a->batch, STORE_LOG_DELETE, 0), name, NULL);
-    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
         history_put_name(store_batch_key(a->batch, STORE_LOG_DELETE, 0), name, consumer->name);
+        job_store_forget(a->batch, consumer);
+    }
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
@@ -128,24 +133,52 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     return REPLOG_OK;
 }
 
-static replog_status change_consumer(struct log_applier *a, struct slice name, uint64_t seq,
-                                     struct slice value, replog_error *err) {
-    struct consumer_record r;
-    struct consumer result;
-    uint8_t stored[CONSUMER_STORED_BYTES];
-    replog_status status = consumer_record_decode(value, &r, err);
+/* The leader has judged from a store that may not have known the log yet. */
+static void retire(struct log_applier *a, uint64_t seq, const struct archive_range *range) {
+    const struct named_log *log = log_table_find_id(a->table, range->log_id);
+    if (log && log->state.first_seq <= range->last_seq) return;
+    archived_delete_pieces(a->batch, range);
+    archived_put_garbage(a->batch, range->object, seq);
+}
+
+static replog_status change_archive(struct log_applier *a, struct slice name, uint64_t seq,
+                                    struct slice value, replog_error *err) {
+    struct archive_record r;
+    struct log_mark mark;
+    replog_status status = archive_record_decode(value, &r, err);
     if (status != REPLOG_OK) return status;
-    r.consumer.placed_seq = seq;
-    enum consumer_verdict verdict =
-        log_table_apply_consumer(a->table, log_table_find(a->table, name), &r, &result);
-    if (verdict == CONSUMER_NO_MEMORY) return error_no_memory(err, "a consumer");
-    if (verdict != CONSUMER_DONE) return REPLOG_OK;
-    bool is_deleted = r.change == CONSUMER_DELETE;
-    history_put_name(store_batch_key(a->batch, is_deleted ? STORE_LOG_DELETE : STORE_LOG_PUT, 0),
-                     name, result.name);
-    if (!is_deleted)
-        buffer_append(store_batch_value(a->batch), stored, consumer_encode_stored(&result, stored));
+    struct named_log *log =
+        name.size_bytes ? log_table_find(a->table, name) : log_table_default(a->table);
+    const struct log_state before = log ? log->state : (struct log_state){0};
+    enum log_verdict verdict = log_table_apply_archive(a->table, name, seq, &r, &mark);
+    archived_put_state(a->batch, log_table_archive(a->table));
+    if (r.change == ARCHIVE_PLAN)
+        archived_put_garbage(a->batch, (struct archive_object){seq, r.plan.hash}, seq);
+    for (size_t i = 0; i < r.n; i++) {
+        if (r.change == ARCHIVE_RETIRE) retire(a, seq, &r.retired[i]);
+        if (r.change == ARCHIVE_FORGET) archived_delete_garbage(a->batch, r.forgotten[i]);
+    }
+    if (r.change != ARCHIVE_ADD || verdict != LOG_DONE || !log) return REPLOG_OK;
+    archived_add(a->batch, &r, mark);
+    delete_blocks(a->batch, &before, log_state_local_seq(&log->state),
+                  min_u64(log_state_local_mark(&log->state).bytes, before.end.bytes));
+    touch(a, log);
     return REPLOG_OK;
+}
+
+enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice name,
+                                          const struct consumer_record *r,
+                                          struct consumer *result) {
+    uint8_t stored[CONSUMER_STORED_BYTES];
+    enum consumer_verdict verdict =
+        log_table_apply_consumer(a->table, log_table_find(a->table, name), r, result);
+    if (verdict != CONSUMER_DONE) return verdict;
+    bool is_deleted = r->change == CONSUMER_DELETE;
+    history_put_name(store_batch_key(a->batch, is_deleted ? STORE_LOG_DELETE : STORE_LOG_PUT, 0),
+                     name, result->name);
+    if (!is_deleted)
+        buffer_append(store_batch_value(a->batch), stored, consumer_encode_stored(result, stored));
+    return verdict;
 }
 
 replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
@@ -162,7 +195,7 @@ replog_status apply_logs_block(struct log_applier *a, const struct block_header 
         struct slice value = {r.value, r.value_bytes};
         if (r.op == REPLOG_OP_CARRY) status = carry(a, r.seq, value, err);
         if (r.op == REPLOG_OP_LOG) status = change_log(a, name, r.seq, value, err);
-        if (r.op == REPLOG_OP_CONSUMER) status = change_consumer(a, name, r.seq, value, err);
+        if (r.op == REPLOG_OP_ARCHIVE) status = change_archive(a, name, r.seq, value, err);
     }
     return status;
 }

@@ -17,10 +17,13 @@ struct log_applier {
     size_t n_touched, capacity;
 };
 
-/* Applies a block with BLOCK_LOG, except for its effect on the sessions. After an error, the table
- * may be ahead of the store. */
+/* Applies a block with BLOCK_LOG, except for its effect on sessions and consumers. After an error,
+ * the table may be ahead of the store. */
 replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
                                const uint8_t *bytes, replog_error *err);
+/* Applies a CONSUMER record of the log with that name, like consumer_table_apply. */
+enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice name,
+                                          const struct consumer_record *r, struct consumer *result);
 /* Adds the states of the touched logs to the batch, before it is written. */
 void apply_logs_finish(struct log_applier *a);
 /* Forgets the touched logs, when the batch is emptied. */

@@ -7,6 +7,8 @@
 #include "base/array.h"
 #include "base/error.h"
 
+enum { DEFAULT_LEASE_MS = 30000, DEFAULT_ATTEMPTS = 5 }; /* part of the format */
+
 struct consumer_table {
     struct consumer *items;
     size_t n, capacity;
@@ -110,6 +112,8 @@ static enum consumer_verdict create(struct consumer_table *t, const struct consu
     struct consumer fresh = *wanted;
     if (fresh.next_seq == 0) fresh.next_seq = t->dropped_seq + 1;
     fresh.is_given_up = false;
+    if (fresh.is_shared && !fresh.lease_ms) fresh.lease_ms = DEFAULT_LEASE_MS;
+    if (fresh.is_shared && !fresh.attempts) fresh.attempts = DEFAULT_ATTEMPTS;
     *result = fresh;
     if (fresh.next_seq <= t->dropped_seq) return CONSUMER_IS_DROPPED;
     if (t->n >= REPLOG_MAX_NAMES) return CONSUMER_TOO_MANY;
@@ -125,6 +129,12 @@ static enum consumer_verdict move(const struct consumer_table *t, struct consume
     return CONSUMER_DONE;
 }
 
+static bool is_shared_as(const struct consumer *c, const struct consumer *wanted) {
+    return c->is_shared == wanted->is_shared && c->is_ordered >= wanted->is_ordered &&
+           (!wanted->lease_ms || wanted->lease_ms == c->lease_ms) &&
+           (!wanted->attempts || wanted->attempts == c->attempts);
+}
+
 enum consumer_verdict consumer_table_apply(struct consumer_table *t,
                                            const struct consumer_record *record,
                                            struct consumer *result) {
@@ -133,6 +143,12 @@ enum consumer_verdict consumer_table_apply(struct consumer_table *t,
     *result = record->consumer;
     if (!c && record->change != CONSUMER_CREATE) return CONSUMER_UNKNOWN;
     if (!c) return create(t, &record->consumer, result);
+    if (record->change == CONSUMER_CREATE && !is_shared_as(c, &record->consumer)) {
+        *result = *c;
+        return CONSUMER_DIFFERS;
+    }
+    if (record->change == CONSUMER_MOVE && c->is_shared && !record->consumer.is_shared)
+        return CONSUMER_IS_SHARED;
     if (record->change == CONSUMER_MOVE || record->change == CONSUMER_SEEK)
         verdict = move(t, c, record->consumer.next_seq, record->change == CONSUMER_SEEK);
     if (verdict != CONSUMER_DONE) return verdict;
@@ -166,8 +182,8 @@ enum { UNPLACED_BYTES = CONSUMER_STORED_BYTES - 8 };
 
 size_t consumer_encode_stored(const struct consumer *c, uint8_t out[CONSUMER_STORED_BYTES]) {
     put_u64(out, c->next_seq);
-    put_u64(out + 8, c->hold_limit_bytes);
-    out[16] = (uint8_t)(c->holds + 2 * c->is_given_up);
+    put_u64(out + 8, consumer_limits(c));
+    out[16] = (uint8_t)(consumer_flags(c) | c->is_given_up * CONSUMER_GIVEN_UP);
     put_u64(out + UNPLACED_BYTES, c->placed_seq);
     return c->placed_seq ? CONSUMER_STORED_BYTES : UNPLACED_BYTES;
 }
@@ -180,9 +196,7 @@ replog_status consumer_table_load_stored(struct consumer_table *t, struct slice 
         return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
     memcpy(consumer.name, name.data, name.size_bytes);
     consumer.next_seq = get_u64(value.data);
-    consumer.hold_limit_bytes = get_u64(value.data + 8);
-    consumer.holds = value.data[16] & 1;
-    consumer.is_given_up = value.data[16] & 2;
+    consumer_set(&consumer, value.data[16], get_u64(value.data + 8));
     if (is_placed) consumer.placed_seq = get_u64(value.data + UNPLACED_BYTES);
     return consumer_table_load(t, &consumer) ? REPLOG_OK : error_no_memory(err, "a consumer");
 }

@@ -1,5 +1,5 @@
 /* consumer_table.h: the consumers of a log, and how far the log may be dropped with regard to
- * them. CONSUMER and CHECKPOINT records change the table, and nothing else does. So it is the same
+ * them. Only CONSUMER, WORK and CHECKPOINT records change the table. So it is the same
  * on every member after the same record.
  *
  * The log may be dropped up to the lowest of three positions: the safe seq, the requested end of
@@ -15,6 +15,11 @@
 
 #include "record/control_record.h"
 
+/* The text of errors about a position of a shared consumer. Takes its name. */
+#define CONSUMER_HAS_NO_POSITION                                                                   \
+    "consumer %.128s is shared, and has jobs instead of a read position: use a worker, such as "   \
+    "'replog work'"
+
 struct consumer_table;
 
 /* Both return NULL if out of memory. */
@@ -29,6 +34,8 @@ enum consumer_verdict {
     CONSUMER_TOO_MANY,   /* there are REPLOG_MAX_NAMES */
     CONSUMER_LOGS_FULL,  /* the named logs have REPLOG_MAX_LOG_CONSUMERS; only from log_table.h */
     CONSUMER_NO_LOG,     /* its named log does not exist; likewise */
+    CONSUMER_DIFFERS,    /* CREATE: it exists, and is shared in another way or not at all */
+    CONSUMER_IS_SHARED,  /* MOVE: only its jobs move it */
     CONSUMER_NO_MEMORY   /* the table is unchanged, and differs from that of other members */
 };
 /* Applies a CONSUMER record. Sets *result to the consumer after it; after DELETE, to the deleted
@@ -42,8 +49,8 @@ void consumer_table_checkpoint(struct consumer_table *t,
 /* Adds a consumer from the store. Returns false if out of memory. */
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
 
-/* The form in the store: next_seq (8), hold_limit_bytes (8), 1 if it holds the log, plus 2 if it
- * was given up (1), and placed_seq (8) unless it is 0. */
+/* The form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h, and
+ * placed_seq (8) unless it is 0. */
 enum { CONSUMER_STORED_BYTES = 25 };
 /* Returns the size that it has written. */
 size_t consumer_encode_stored(const struct consumer *consumer, uint8_t out[CONSUMER_STORED_BYTES]);

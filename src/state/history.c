@@ -1,6 +1,7 @@
 #include "state/history.h"
 
 #include "base/error.h"
+#include "state/archived.h"
 
 enum { CATALOG = 'c' };
 
@@ -53,12 +54,17 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
 #define STATE_NUMBERS(X) X(id) X(retain_ms) X(retain_bytes) X(drop_upto) X(first_seq) X(last_seq) \
     X(dropped.data_seq) X(dropped.bytes) X(dropped.records) \
     X(end.data_seq) X(end.bytes) X(end.records) X(carried_at)
+#define ARCHIVED_NUMBERS(X) X(archived_seq) X(archived.data_seq) X(archived.bytes) \
+    X(archived.records)
 // clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
     buffer_u8(out, state->no_kv);
 #define PUT(field) buffer_u64(out, state->field);
     STATE_NUMBERS(PUT)
+    if (state->archived_seq) {
+        ARCHIVED_NUMBERS(PUT)
+    }
 #undef PUT
 }
 
@@ -70,6 +76,9 @@ static replog_status decode_state(struct slice name, struct slice value, struct 
     if (name.size_bytes) memcpy(state->name, name.data, name.size_bytes);
 #define GET(field) state->field = cursor_u64(&c);
     STATE_NUMBERS(GET)
+    if (c.offset < c.size_bytes) {
+        ARCHIVED_NUMBERS(GET)
+    }
 #undef GET
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
 }
@@ -136,7 +145,8 @@ replog_status history_load(struct store *store, struct log_table *table, replog_
         status = load_entry(table, &entry, &last, err);
     store->ops->scan_close(scan);
     log_table_loaded(table);
-    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    if (status != REPLOG_NOT_FOUND) return status;
+    return archived_get_state(store, log_table_archive(table), err);
 }
 
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
@@ -237,54 +247,85 @@ void history_close(struct history_cursor *c) {
     c->scan = NULL;
 }
 
-/* Finds the first block that ends at `seq` or later, without its bytes. NOT_FOUND: there is none up
- * to the end in `state`. */
+/* A block without its bytes, or a piece in the archive. */
+struct unit {
+    struct log_mark before;
+    struct archive_piece piece; /* without a hash */
+};
+
+/* Finds the first one that ends at `seq` or later. NOT_FOUND: there is none up to the end in
+ * `state`. The pieces are read last, because blocks may move there at any time. */
 static replog_status probe(struct store *store, const struct log_state *state, uint64_t seq,
-                           struct history_block *block, replog_error *err) {
+                           struct unit *unit, replog_error *err) {
     struct history_cursor c;
+    struct history_block b = {0};
+    struct archived_piece p;
     replog_status status = history_open(&c, store, state->id, seq, err);
-    if (status == REPLOG_OK) status = history_next(&c, block, err);
+    if (status == REPLOG_OK) status = history_next(&c, &b, err);
     history_close(&c);
-    block->bytes = NULL;
-    return status == REPLOG_OK && block->header.first_seq > state->last_seq ? REPLOG_NOT_FOUND
-                                                                            : status;
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+    const struct block_header *h = &b.header;
+    *unit = (struct unit){b.before,
+                          {h->first_seq, block_last_seq(h), h->timestamp_us, 0, log_mark_of(h)}};
+    replog_status found = archived_find(store, state->id, seq, &p, err);
+    if (found == REPLOG_OK) *unit = (struct unit){p.before, p.piece};
+    if (found != REPLOG_NOT_FOUND) status = found;
+    return status == REPLOG_OK && unit->piece.first_seq > state->last_seq ? REPLOG_NOT_FOUND
+                                                                          : status;
 }
 
-static uint64_t measure(const struct history_block *b, enum history_measure by) {
-    if (by == HISTORY_BY_TIME) return b->header.timestamp_us;
-    if (by == HISTORY_BY_BYTES) return b->before.bytes + b->header.length;
-    return b->header.flags & BLOCK_LOG ? block_data_seq(&b->header) : block_last_seq(&b->header);
+static uint64_t measure(const struct log_state *state, const struct unit *u,
+                        enum history_measure by) {
+    if (by == HISTORY_BY_TIME) return u->piece.last_us;
+    if (by == HISTORY_BY_BYTES) return u->before.bytes + u->piece.part.bytes;
+    return state->id ? u->piece.part.data_seq : u->piece.last_seq;
 }
 
 /* Bisects the seqs. All blocks that end below `low` are within the limit. */
-replog_status history_find(struct store *store, const struct log_state *state,
-                           enum history_measure by, uint64_t limit, struct history_place *place,
-                           replog_error *err) {
+static replog_status find_unit(struct store *store, const struct log_state *state,
+                               enum history_measure by, uint64_t limit, struct unit *found,
+                               replog_error *err) {
     uint64_t low = state->first_seq, high = state->last_seq + 1;
-    *place = (struct history_place){high, state->end};
+    *found = (struct unit){.before = state->end, .piece.first_seq = high};
     if (by == HISTORY_BY_SEQ && limit >= low) low = limit < high ? limit + 1 : high;
     while (low < high) {
-        struct history_block b = {0};
+        struct unit u = {0};
         uint64_t middle = by == HISTORY_BY_SEQ ? low : low + (high - low) / 2;
-        replog_status status = probe(store, state, middle, &b, err);
+        replog_status status = probe(store, state, middle, &u, err);
         if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
-        if (status == REPLOG_OK && measure(&b, by) <= limit) {
-            low = block_last_seq(&b.header) + 1;
+        if (status == REPLOG_OK && measure(state, &u, by) <= limit) {
+            low = u.piece.last_seq + 1;
             continue;
         }
-        if (status == REPLOG_OK) *place = (struct history_place){b.header.first_seq, b.before};
+        if (status == REPLOG_OK) *found = u;
         high = middle;
     }
     return REPLOG_OK;
 }
 
+replog_status history_find(struct store *store, const struct log_state *state,
+                           enum history_measure by, uint64_t limit, struct history_place *place,
+                           replog_error *err) {
+    struct unit u;
+    replog_status status = find_unit(store, state, by, limit, &u, err);
+    bool is_cut = u.before.bytes < state->dropped.bytes; /* a TRIM has preceded the ADD */
+    *place = is_cut ? (struct history_place){state->first_seq, state->dropped}
+                    : (struct history_place){u.piece.first_seq, u.before};
+    return status;
+}
+
 replog_status history_count_from(struct store *store, const struct log_state *state, uint64_t seq,
                                  uint64_t *n, replog_error *err) {
-    struct history_place place;
+    struct unit u;
     *n = 0;
     if (seq > state->end.data_seq) return REPLOG_OK;
-    replog_status status = history_find(store, state, HISTORY_BY_SEQ, seq - 1, &place, err);
-    uint64_t within = seq > place.seq ? seq - place.seq : 0;
-    if (status == REPLOG_OK) *n = state->end.records - place.before.records - within;
-    return status;
+    replog_status status = find_unit(store, state, HISTORY_BY_SEQ, seq - 1, &u, err);
+    const struct archive_piece *p = &u.piece;
+    if (status != REPLOG_OK) return status;
+    /* A block has no gaps between its records. */
+    uint64_t within = seq > p->first_seq ? (seq - p->first_seq) * p->part.records /
+                                               (p->part.data_seq + 1 - p->first_seq)
+                                         : 0;
+    *n = state->end.records - max_u64(u.before.records + within, state->dropped.records);
+    return REPLOG_OK;
 }

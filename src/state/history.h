@@ -3,11 +3,14 @@
  * entries. Numbers in keys are big-endian, and all have 8 bytes.
  *
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
- *                        first_seq, last_seq, dropped, end, carried_at
+ *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
+ *                        archived, unless these are zero
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
  *                        records), and the unchanged block. Named logs keep only those with data
+ *
+ * job_store.h and archived.h have further entries.
  *
  * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
  * errors of the store, and return DATA_LOSS for a malformed entry. */
@@ -17,10 +20,7 @@
 #include "state/log_table.h"
 #include "store/store.h"
 
-/* The text of errors about a log that does not exist. Takes the length of its name, and the
- * name. */
-#define HISTORY_NO_LOG "there is no log %.*s: create it with 'replog log create'"
-/* The same for a log that keeps no keys. */
+/* The text of errors about a log that keeps no keys, with the arguments of HISTORY_NO_LOG. */
 #define HISTORY_NO_KV "log %.*s was created with no_kv, and keeps no keys: read its records instead"
 
 /* ---- The form. Each function appends to `out`. */
@@ -70,7 +70,7 @@ struct history_block {
     const uint8_t *bytes; /* checked; valid until the next call for the cursor */
 };
 /* Opens a cursor at the first block that ends at `seq` or later. It does not notice missing blocks:
- * call history_refresh afterwards, and compare the log's beginning. */
+ * call history_refresh afterwards, and compare the beginning of the log and of its local part. */
 replog_status history_open(struct history_cursor *c, struct store *store, uint64_t id, uint64_t seq,
                            replog_error *err);
 /* Returns the next block. NOT_FOUND: there is none, without an error text. */
@@ -89,11 +89,13 @@ enum history_measure {
     HISTORY_BY_TIME   /* its timestamp */
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
- * log in `state`, and returns that end if there is none. */
+ * log in `state`, and returns that end if there is none. A piece in the archive counts as one
+ * block. */
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
                            replog_error *err);
-/* Counts the PUT and DELETE records of a named log from `seq` on, up to the end in `state`. */
+/* Counts the PUT and DELETE records of a named log from `seq` on, up to the end in `state`. Within
+ * a piece in the archive, that is an estimate. */
 replog_status history_count_from(struct store *store, const struct log_state *state, uint64_t seq,
                                  uint64_t *n, replog_error *err);
 

@@ -1,6 +1,7 @@
 #include "state/keeping.h"
 
 #include "base/error.h"
+#include "state/archived.h"
 
 enum { SEARCHED_BYTES = 16 << 20 };
 
@@ -19,20 +20,37 @@ static replog_status find_size_seq(struct store *store, const struct log_state *
     return status;
 }
 
+/* Finds the bytes of the log that its consumers do not need. It is unknown how far they are within
+ * a piece in the archive, so all of it counts: none is given up for records that it has read. */
+static replog_status find_unheld_bytes(struct store *store, const struct log_state *stored,
+                                       struct log_cut *cut, uint64_t *bytes) {
+    struct history_place held;
+    struct archived_piece p;
+    replog_status status =
+        history_find(store, stored, HISTORY_BY_SEQ, cut->hold_seq, &held, &cut->error);
+    *bytes = held.before.bytes;
+    if (status != REPLOG_OK) return status;
+    status = archived_find(store, stored->id, cut->hold_seq + 1, &p, &cut->error);
+    if (status == REPLOG_OK && p.piece.first_seq <= cut->hold_seq)
+        *bytes = max_u64(*bytes, p.before.bytes + p.piece.part.bytes);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 static replog_status find_places(struct store *store, const struct log_state *stored,
                                  struct log_cut *cut) {
-    struct history_place wanted, held;
+    struct history_place wanted;
+    uint64_t unheld_bytes;
     uint64_t seq = cut->wanted_seq < cut->hold_seq ? cut->wanted_seq : cut->hold_seq;
     replog_status status =
         history_find(store, stored, HISTORY_BY_SEQ, seq < cut->limit_seq ? seq : cut->limit_seq,
                      &cut->place, &cut->error);
     cut->held_bytes = 0;
     if (status != REPLOG_OK || cut->wanted_seq <= cut->hold_seq) return status;
-    status = history_find(store, stored, HISTORY_BY_SEQ, cut->hold_seq, &held, &cut->error);
+    status = find_unheld_bytes(store, stored, cut, &unheld_bytes);
     if (status == REPLOG_OK)
         status = history_find(store, stored, HISTORY_BY_SEQ, cut->wanted_seq, &wanted, &cut->error);
-    if (status == REPLOG_OK && wanted.before.bytes > held.before.bytes)
-        cut->held_bytes = wanted.before.bytes - held.before.bytes;
+    if (status == REPLOG_OK && wanted.before.bytes > unheld_bytes)
+        cut->held_bytes = wanted.before.bytes - unheld_bytes;
     return status;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/error.h"
 #include "base/hash.h"
 
 struct slot {
@@ -16,6 +17,7 @@ struct log_table {
     size_t n, names_capacity, hashes_capacity;
     size_t n_consumers; /* of all logs */
     struct named_log carried;
+    struct archive_state archive;
 };
 
 struct log_table *log_table_new(void) {
@@ -112,12 +114,49 @@ struct named_log *log_table_default(const struct log_table *t) {
     return (struct named_log *)&t->carried;
 }
 
+struct named_log *log_table_find_id(const struct log_table *t, uint64_t id) {
+    for (size_t i = 0; id && i < t->n; i++)
+        if (t->by_name[i].log->state.id == id) return t->by_name[i].log;
+    return id ? NULL : log_table_default(t);
+}
+
+struct archive_state *log_table_archive(const struct log_table *t) {
+    return (struct archive_state *)&t->archive;
+}
+
 size_t log_table_count(const struct log_table *t) {
     return t->n;
 }
 
 struct named_log *log_table_at(const struct log_table *t, size_t i) {
     return i < t->n ? t->by_name[i].log : NULL;
+}
+
+const struct consumer *log_table_find_consumer(const struct log_table *t,
+                                               const struct consumer_table *of_default,
+                                               struct slice log, const char *name) {
+    if (log.size_bytes == 0) return consumer_table_find(of_default, name);
+    const struct named_log *found = log_table_find(t, log);
+    return found ? consumer_table_find(found->consumers, name) : NULL;
+}
+
+replog_status log_table_find_shared(const struct log_table *t,
+                                    const struct consumer_table *of_default, const char *log,
+                                    const char *name, const struct consumer **consumer,
+                                    replog_error *err) {
+    *consumer = log_table_find_consumer(t, of_default, slice_of_text(log), name);
+    if (*consumer && (*consumer)->is_shared) return REPLOG_OK;
+    if (*consumer)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "consumer %s is not shared, and has no jobs: create another one with "
+                         "--shared",
+                         name);
+    if (log[0] && !log_table_find(t, slice_of_text(log)))
+        return error_set(err, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
+    return error_set(err, REPLOG_NOT_FOUND,
+                     "there is no consumer %s in %s%s: check the log, or create it with 'replog "
+                     "consumer create --shared'",
+                     name, log[0] ? "log " : "the default log", log);
 }
 
 /* ---- Adding and removing logs */
@@ -170,6 +209,7 @@ struct log_table *log_table_copy(const struct log_table *t) {
     struct log_table *copy = log_table_new();
     if (!copy) return NULL;
     copy->carried.state = t->carried.state;
+    copy->archive = t->archive;
     for (size_t i = 0; i < t->n; i++) {
         const struct named_log *log = t->by_name[i].log;
         if (insert(copy, &log->state, consumer_table_copy(log->consumers), i, i)) continue;
@@ -287,4 +327,71 @@ enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named
     enum consumer_verdict verdict = consumer_table_apply(log->consumers, &placed, result);
     t->n_consumers += consumer_table_count(log->consumers);
     return verdict;
+}
+
+/* ---- The archive */
+
+static bool has_archived_blocks(const struct log_table *t) {
+    for (size_t i = 0; i < t->n; i++)
+        if (log_state_archived_bytes(&t->by_name[i].log->state)) return true;
+    return log_state_archived_bytes(&t->carried.state) > 0;
+}
+
+static enum log_verdict enable(struct log_table *t, const struct archive_record *r) {
+    struct archive_state *a = &t->archive;
+    if (!has_archived_blocks(t)) {
+        a->n_inherited = 0;
+    } else if (a->cluster_id != r->enable.cluster_id) {
+        if (a->n_inherited == ARCHIVE_MAX_INHERITED) return LOG_TOO_MANY;
+        memmove(a->inherited + 1, a->inherited, a->n_inherited++ * sizeof *a->inherited);
+        a->inherited[0] = a->cluster_id;
+    }
+    a->cluster_id = r->enable.cluster_id;
+    a->marker = r->enable.marker;
+    a->keep_ms = r->enable.keep_ms;
+    a->planned_id = 0;
+    return LOG_DONE;
+}
+
+/* The object must have the first block that is still local. Blocks before that may have been
+ * trimmed since the upload began. */
+static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
+                       const struct archive_record *r, struct log_mark *before) {
+    struct carry_record carry = {
+        r->add.after_seq, r->add.upto_seq, r->add.before.data_seq, {0}, {0}};
+    uint64_t local_seq = log_state_local_seq(s);
+    for (size_t i = 0; i < r->n; i++) log_mark_add(&carry.part, r->pieces[i].part);
+    *before = r->add.before;
+    if (r->add.is_from_wal) {
+        bool continues = carry.after_seq == s->last_seq;
+        if (continues) *before = s->end;
+        if ((continues && log_state_local_bytes(s)) || !log_table_carry(t, seq, &carry))
+            return false;
+        if (!continues) *before = s->dropped;
+    } else if (carry.after_seq < s->archived_seq || carry.after_seq >= local_seq ||
+               carry.upto_seq < local_seq || carry.upto_seq > s->last_seq) {
+        return false;
+    }
+    if (r->n == 0) return true;
+    s->archived_seq = carry.upto_seq;
+    s->archived = *before;
+    log_mark_add(&s->archived, carry.part);
+    return true;
+}
+
+enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name, uint64_t seq,
+                                         const struct archive_record *r, struct log_mark *before) {
+    struct archive_state *a = &t->archive;
+    if (r->change == ARCHIVE_ENABLE) return enable(t, r);
+    if (r->change == ARCHIVE_PLAN) a->planned_id = seq;
+    if (r->change == ARCHIVE_ADOPTED) a->n_inherited = 0;
+    if (r->change == ARCHIVE_CHECKED) a->checked_seq = seq;
+    if (r->change == ARCHIVE_CHECKED) a->n_faults = r->checked.n_faults;
+    if (r->change != ARCHIVE_ADD) return LOG_DONE;
+    struct named_log *log = name.size_bytes ? log_table_find(t, name) : &t->carried;
+    if (r->n > 0 && (!a->planned_id || r->add.object.id != a->planned_id)) return LOG_UNCHANGED;
+    a->planned_id = 0;
+    return log && log->state.id == r->add.log_id && add_object(t, &log->state, seq, r, before)
+               ? LOG_DONE
+               : LOG_UNCHANGED;
 }

@@ -5,6 +5,8 @@
  * The table also describes the part of the default log that CARRY records have moved into the
  * store, as a log with the id 0 and an empty name. It has no consumers here.
  *
+ * The oldest blocks of each log may be in the archive instead (archived.h).
+ *
  * A replica has two tables: one as of the last committed record, and one as of the last applied
  * record, which is saved in the store.
  *
@@ -12,10 +14,15 @@
 #ifndef STATE_LOG_TABLE_H
 #define STATE_LOG_TABLE_H
 
+#include "record/archive_record.h"
 #include "record/log_record.h"
 #include "record/types.h"
 #include "replog/client.h"
 #include "state/consumer_table.h"
+
+/* The text of errors about a log that does not exist. Takes the length of its name, and the
+ * name. */
+#define HISTORY_NO_LOG "there is no log %.*s: create it with 'replog log create'"
 
 struct log_state {
     char name[REPLOG_MAX_NAME_BYTES + 1];
@@ -23,11 +30,45 @@ struct log_state {
     uint64_t id;                      /* the seq of its CREATE */
     uint64_t retain_ms, retain_bytes; /* 0: no limit */
     uint64_t drop_upto;               /* the highest seq of a TRUNCATE */
-    /* The store has all its blocks in this range. Of a named log, last_seq is the end of its last
-     * block, or its id. Of the default log, it is the end of the last CARRY, or 0. */
+    /* The store or the archive has all its blocks in this range. Of a named log, last_seq is the
+     * end of its last block, or its id. Of the default log, it is the end of the last CARRY or ADD
+     * from the WAL, or 0. */
     uint64_t first_seq, last_seq;
     struct log_mark dropped, end; /* the places before first_seq, and after last_seq */
-    uint64_t carried_at;          /* the default log only: the seq of the last CARRY */
+    uint64_t carried_at;          /* the default log only: the seq of that record */
+    uint64_t archived_seq;        /* the blocks up to here have left the store; 0: none has */
+    struct log_mark archived;     /* the place after them */
+};
+
+/* Returns true if the block at `seq`, or the next one, has to be read from the archive. */
+static inline bool log_state_is_archived(const struct log_state *s, uint64_t seq) {
+    return max_u64(seq, s->first_seq) <= s->archived_seq;
+}
+/* Returns the first seq of the part that is in the store, and the place before it. */
+static inline uint64_t log_state_local_seq(const struct log_state *s) {
+    return max_u64(s->first_seq, s->archived_seq + 1);
+}
+static inline struct log_mark log_state_local_mark(const struct log_state *s) {
+    return log_state_is_archived(s, 0) ? s->archived : s->dropped;
+}
+static inline uint64_t log_state_local_bytes(const struct log_state *s) {
+    return s->end.bytes - log_state_local_mark(s).bytes;
+}
+static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
+    return log_state_local_mark(s).bytes - s->dropped.bytes;
+}
+
+enum { ARCHIVE_MAX_INHERITED = 15 };
+struct archive_state {
+    /* The cluster that has enabled the archive, and whose folder has the objects; 0: none has. A
+     * restore or a recovery makes another cluster, which only reads them until it enables it. */
+    uint64_t cluster_id;
+    uint64_t marker, keep_ms;
+    uint64_t planned_id;            /* the object that may still be added; 0: none */
+    uint64_t checked_seq, n_faults; /* of the last CHECKED; 0: there was none */
+    /* Earlier clusters, the latest first, in whose folders some objects may still lie. */
+    uint64_t inherited[ARCHIVE_MAX_INHERITED];
+    unsigned n_inherited;
 };
 
 /* Returns where the log begins. Positions up to its id belong to an earlier log with this name. */
@@ -91,11 +132,25 @@ uint64_t log_name_hash(struct slice name);
 struct named_log *log_table_find(const struct log_table *t, struct slice name);
 struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash);
 struct named_log *log_table_default(const struct log_table *t);
+/* Searches all logs. The id 0 means the default log. */
+struct named_log *log_table_find_id(const struct log_table *t, uint64_t id);
+struct archive_state *log_table_archive(const struct log_table *t);
 size_t log_table_count(const struct log_table *t);
 /* Returns the named log with that number, in the order of the names. */
 struct named_log *log_table_at(const struct log_table *t, size_t i);
 /* Returns the number of the first log whose name is not lower. */
 size_t log_table_lower_bound(const struct log_table *t, struct slice name);
+
+/* Finds a consumer of a log. An empty name means the default log, which has `of_default`. */
+const struct consumer *log_table_find_consumer(const struct log_table *t,
+                                               const struct consumer_table *of_default,
+                                               struct slice log, const char *name);
+/* Does the same for a shared one. NOT_FOUND: the log or the consumer does not exist.
+ * FAILED_PRECONDITION: it is not shared. */
+replog_status log_table_find_shared(const struct log_table *t,
+                                    const struct consumer_table *of_default, const char *log,
+                                    const char *name, const struct consumer **consumer,
+                                    replog_error *err);
 
 /* ---- Changes */
 
@@ -118,6 +173,12 @@ enum log_verdict {
 /* Applies the LOG record at `seq`. */
 enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
                                  const struct log_record *record);
+/* Applies the ARCHIVE record at `seq`. LOG_UNCHANGED: an ADD is outdated. LOG_TOO_MANY: an ENABLE
+ * would exceed ARCHIVE_MAX_INHERITED. For an ADD that is done, sets *before to the place at which
+ * its pieces begin. */
+enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name, uint64_t seq,
+                                         const struct archive_record *record,
+                                         struct log_mark *before);
 /* Applies a CONSUMER record of a log, which may be NULL, like consumer_table_apply. */
 enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named_log *log,
                                                const struct consumer_record *record,

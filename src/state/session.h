@@ -85,7 +85,8 @@ enum session_verdict {
     SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
     SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
     SESSION_ABOVE,   /* not about a session: the position of a consumer is not committed here */
-    SESSION_NO_LOG   /* likewise: the named log of a request does not exist here */
+    SESSION_NO_LOG,  /* likewise: the named log of a request does not exist here */
+    SESSION_NO_LEASE /* likewise: an append has a job, and there are no shared consumers */
 };
 /* Returns how to handle an append with that number. */
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,

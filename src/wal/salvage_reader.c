@@ -283,12 +283,21 @@ static replog_status list_parts(struct salvage_reader *r, replog_error *err) {
     }
 }
 
+static bool read_seal(struct salvage_reader *r, const struct segment_file *f,
+                      struct segment_seal *seal) {
+    size_t got = 0;
+    if (r->disk->read(r->file, r->seal, sizeof r->seal, SEGMENT_SEAL_OFFSET, &got, NULL) ||
+        got != sizeof r->seal)
+        return false;
+    return f->has_header ? segment_seal_decode(r->seal, &f->header, seal, NULL, NULL)
+                         : segment_seal_peek(r->seal, f->number, seal);
+}
+
 /* Finds the end of the segment from the manifest, its seal, or the next segment. */
 static void find_end(struct salvage_reader *r, const struct segment_file *f) {
     const struct manifest_truncation *truncation = &r->manifest.truncation;
     const struct segment_file *next = r->next_file < r->n_files ? &r->files[r->next_file] : NULL;
     struct segment_seal seal;
-    size_t got = 0;
     uint64_t data_end = f->file_bytes;
     r->end = (struct wal_pos){.seq = UINT64_MAX};
     r->is_complete = next != NULL;
@@ -296,10 +305,7 @@ static void find_end(struct salvage_reader *r, const struct segment_file *f) {
         r->end = truncation->last;
         data_end = truncation->end_offset;
         r->is_complete = true;
-    } else if (f->has_header &&
-               !r->disk->read(r->file, r->seal, sizeof r->seal, SEGMENT_SEAL_OFFSET, &got, NULL) &&
-               got == sizeof r->seal &&
-               segment_seal_decode(r->seal, &f->header, &seal, NULL, NULL)) {
+    } else if (read_seal(r, f, &seal)) {
         r->end = seal.last;
         data_end = seal.data_end;
         r->is_complete = true;

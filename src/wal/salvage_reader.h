@@ -10,6 +10,9 @@
  * recovery.c, they count only if a later durable mark or the file END proves that blocks are
  * missing.
  *
+ * A truncated tail stays in its file. The manifest records the last truncation, and the seal and
+ * the header of the next segment record each one. If all of these are lost, the tail is returned.
+ *
  * Not thread-safe. No process may write to the log during the calls. */
 #ifndef WAL_SALVAGE_READER_H
 #define WAL_SALVAGE_READER_H

@@ -170,23 +170,32 @@ static bool runs_rise(const struct segment_header *header, const struct segment_
     return term == seal->last.term;
 }
 
+bool segment_seal_peek(const uint8_t slot[SEGMENT_SEAL_BYTES], uint64_t number,
+                       struct segment_seal *seal) {
+    if (memcmp(slot + 8, seal_magic, 4) != 0 || get_u16(slot + 12) != 1) return false;
+    if (get_u64(slot + 16) != number) return false;
+    if (get_u64(slot) != hash64(slot + 8, SEGMENT_SEAL_BYTES - 8)) return false;
+    *seal =
+        (struct segment_seal){.data_end = get_u64(slot + 32),
+                              .last = {get_u64(slot + 40), get_u64(slot + 48), get_u64(slot + 56)},
+                              .last_us = get_u64(slot + 64),
+                              .runs_incomplete = get_u16(slot + 14) & RUNS_INCOMPLETE,
+                              .n_runs = get_u32(slot + 76)};
+    seal->mix = (struct segment_mix){get_u64(slot + AT_MIX), get_u64(slot + AT_MIX + 8),
+                                     get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24),
+                                     get_u64(slot + AT_MIX + 32)};
+    return seal->data_end >= SEGMENT_DATA_OFFSET;
+}
+
 bool segment_seal_decode(const uint8_t slot[SEGMENT_SEAL_BYTES],
                          const struct segment_header *header, struct segment_seal *seal,
                          struct segment_index *index, struct term_run *runs) {
-    if (memcmp(slot + 8, seal_magic, 4) != 0 || get_u16(slot + 12) != 1) return false;
-    if (get_u64(slot + 16) != header->number || get_u64(slot + 24) != header->hash) return false;
-    if (get_u64(slot) != hash64(slot + 8, SEGMENT_SEAL_BYTES - 8)) return false;
-    struct segment_seal s = {.data_end = get_u64(slot + 32),
-                             .last = {get_u64(slot + 40), get_u64(slot + 48), get_u64(slot + 56)},
-                             .last_us = get_u64(slot + 64),
-                             .runs_incomplete = get_u16(slot + 14) & RUNS_INCOMPLETE,
-                             .n_runs = get_u32(slot + 76)};
-    s.mix = (struct segment_mix){get_u64(slot + AT_MIX), get_u64(slot + AT_MIX + 8),
-                                 get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24),
-                                 get_u64(slot + AT_MIX + 32)};
+    struct segment_seal s;
+    if (get_u64(slot + 24) != header->hash || !segment_seal_peek(slot, header->number, &s))
+        return false;
     uint32_t n_entries = get_u32(slot + 72);
     if (n_entries > SEGMENT_MAX_ENTRIES || s.n_runs > SEGMENT_MAX_RUNS) return false;
-    if (s.data_end < SEGMENT_DATA_OFFSET || s.last.seq + 1 < header->first_seq) return false;
+    if (s.last.seq + 1 < header->first_seq) return false;
     const uint8_t *at = slot + SEAL_HEADER_BYTES;
     if (!get_entries(at, n_entries, s.data_end, index)) return false;
     if (index) {

@@ -133,5 +133,9 @@ void segment_seal_encode(const struct segment_header *header, const struct segme
 bool segment_seal_decode(const uint8_t slot[SEGMENT_SEAL_BYTES],
                          const struct segment_header *header, struct segment_seal *seal,
                          struct segment_index *index, struct term_run *runs);
+/* Reads the seal of a segment whose header page is damaged. Checks only its own hash and its
+ * number. That excludes the old seal of a recycled file, which has a lower number. */
+bool segment_seal_peek(const uint8_t slot[SEGMENT_SEAL_BYTES], uint64_t number,
+                       struct segment_seal *seal);
 
 #endif

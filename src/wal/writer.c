@@ -279,7 +279,8 @@ static replog_status trim_head(struct wal_writer *w, const struct wal_job *job, 
     uint64_t upto = job->trim_head.upto;
     replog_status status = wal_trim_head(w->options.wal, upto, job->trim_head.config, err);
     if (status != REPLOG_OK) return status;
-    if (w->is_space_low) wal_drop_spares(w->options.wal); /* the store may need the space */
+    /* The store may need the space. */
+    if (w->is_space_low || job->trim_head.drops_spares) wal_drop_spares(w->options.wal);
     w->space_ms = 0;
     report(w, &(struct wal_result){.type = WAL_RESULT_HEAD_TRIMMED,
                                    .trim_head = {upto, wal_base(w->options.wal)}});

@@ -66,6 +66,7 @@ struct wal_job {
         struct {
             uint64_t upto;
             struct config *config; /* as above */
+            bool drops_spares;     /* even if the log itself has enough space */
         } trim_head;
         struct {
             struct wal_repair *repair; /* NULL: seal the segment that grows */

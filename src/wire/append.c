@@ -7,6 +7,7 @@
 #include "base/protobuf.h"
 #include "replog.fields.h"
 #include "record/control_record.h"
+#include "wire/consumer.h"
 #include "wire/request.h"
 
 /* ---- AppendRequest: encoding */
@@ -38,7 +39,36 @@ void append_encode_condition(struct buffer *out, struct slice key, uint64_t seq)
     pb_end(out, condition);
 }
 
+void append_encode_job(struct buffer *out, const struct block_job *job) {
+    size_t content = pb_begin(out, PB_APPEND_REQUEST_JOB);
+    pb_put_varint(out, PB_JOB_LEASE_SEQ, job->seq);
+    pb_put_varint(out, PB_JOB_LEASE_TOKEN, job->token);
+    pb_put_bytes(out, PB_JOB_LEASE_CONSUMER, job->consumer.data, job->consumer.size_bytes);
+    if (job->log.size_bytes)
+        pb_put_bytes(out, PB_JOB_LEASE_LOG, job->log.data, job->log.size_bytes);
+    pb_end(out, content);
+}
+
 /* ---- AppendRequest: decoding */
+
+replog_status append_find_job(struct slice request, struct block_job *job, replog_error *err) {
+    struct pb_field f;
+    if (!request_find(request, PB_APPEND_REQUEST_JOB, &f)) return REPLOG_NOT_FOUND;
+    struct pb_reader r = pb_read(f.bytes.data, f.bytes.size_bytes);
+    bool ok = f.wire_type == PB_BYTES;
+    *job = (struct block_job){0};
+    while (ok && pb_next(&r, &f)) {
+        if (f.number == PB_JOB_LEASE_SEQ) ok = pb_get_u64(&f, &job->seq);
+        if (f.number == PB_JOB_LEASE_TOKEN) ok = pb_get_u64(&f, &job->token);
+        if (f.number == PB_JOB_LEASE_CONSUMER) ok = pb_get_bytes(&f, &job->consumer);
+        if (f.number == PB_JOB_LEASE_LOG) ok = pb_get_bytes(&f, &job->log);
+    }
+    if (ok && !r.failed && job->seq && job->token && name_is_valid(job->consumer) &&
+        (job->log.size_bytes == 0 || name_is_valid(job->log)))
+        return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "`job` needs its seq, its token and the name of its consumer: " NAME_RULES);
+}
 
 static replog_status malformed(replog_error *err, const char *message, uint32_t number) {
     return error_set(err, REPLOG_INVALID_ARGUMENT, "malformed %s: field %u has the wrong type",
@@ -118,6 +148,9 @@ static bool take_field(const struct pb_field *f, struct append_request *request,
         return pb_get_bool(f, &request->batch);
     case PB_APPEND_REQUEST_CLUSTER_ID:
         return pb_get_u64(f, &request->cluster_id);
+    case PB_APPEND_REQUEST_JOB:
+        request->has_job = true;
+        return true;
     case REQUEST_RESERVED_FIELD:
         return false;
     default:
@@ -178,6 +211,10 @@ static replog_status check(const struct append_request *request, const struct bl
                          ": either both are given (sequences begin at 1) or neither",
                          request->session, request->sequence);
     }
+    if (request->has_job && request->ack == REPLOG_ACK_LEADER)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "an append that finishes a job needs ack QUORUM or ALL: with LEADER, it "
+                         "may be lost");
     if (request->n_conditions > 0 && request->ack == REPLOG_ACK_LEADER) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "conditions need ack QUORUM or ALL: with LEADER, an append that was "
@@ -203,7 +240,11 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
      * too low only for very short records; the block then grows. */
     block_begin_sized(&b, size_bytes + size_bytes / 8 + 64, spare);
     replog_status status = decode_fields(&r, log != NULL, &b, request, err);
+    struct block_job job;
     if (status == REPLOG_OK) status = check(request, &b, err);
+    if (status == REPLOG_OK && request->has_job)
+        status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)
+                     : error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
     if (status != REPLOG_OK) {
         block_builder_free(&b);
         return status;
@@ -211,6 +252,7 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     if (request->batch || b.n_records > 1) {
         block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
     }
+    if (request->has_job) block_set_job(&b, &job);
     if (log && log->size_bytes) block_set_log(&b, *log);
     block->blob = block_finish(&b, &block->n_records, &block->flags);
     if (!block->blob) return error_no_memory(err, "a block");
@@ -219,18 +261,28 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
 
 /* ---- AppendReply */
 
+/* The reasons from REJECTED_NO_LOG on. */
+static const struct {
+    uint32_t field;
+    replog_status status;
+    const char *text;
+} reasons[] = {{PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND,
+                "there is no log with this name: create it with 'replog log create'"},
+               {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION,
+                "the log was created with no_kv, so a condition cannot have a key"},
+               {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED,
+                "the lease of the job has ended, and another worker may have it"}};
+
 static bool has_no_seqs(uint32_t condition) {
-    return condition == REJECTED_NO_LOG || condition == REJECTED_NO_KV;
+    return condition >= REJECTED_NO_LOG && condition <= REJECTED_NO_LEASE;
 }
 
 replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
                                         char text[APPEND_REJECTION_BYTES]) {
     if (has_no_seqs(condition)) {
         (void)snprintf(text, APPEND_REJECTION_BYTES, "%s; nothing was appended",
-                       condition == REJECTED_NO_LOG
-                           ? "there is no log with this name: create it with 'replog log create'"
-                           : "the log was created with no_kv, so a condition cannot have a key");
-        return condition == REJECTED_NO_LOG ? REPLOG_NOT_FOUND : REPLOG_FAILED_PRECONDITION;
+                       reasons[condition - REJECTED_NO_LOG].text);
+        return reasons[condition - REJECTED_NO_LOG].status;
     }
     if (actual_seq)
         (void)snprintf(text, APPEND_REJECTION_BYTES,
@@ -249,10 +301,7 @@ void append_encode_reply(struct buffer *out, const struct append_reply *reply) {
     const replog_append_result *r = &reply->result;
     if (has_no_seqs(reply->failed_condition)) {
         pb_put_varint(out, PB_APPEND_REPLY_SEQUENCE, reply->sequence);
-        pb_put_varint(out,
-                      reply->failed_condition == REJECTED_NO_LOG ? PB_APPEND_REPLY_NO_LOG
-                                                                 : PB_APPEND_REPLY_NO_KV,
-                      true);
+        pb_put_varint(out, reasons[reply->failed_condition - REJECTED_NO_LOG].field, true);
         return;
     }
     pb_put_varint(out, PB_APPEND_REPLY_FIRST_SEQ, r->first_seq);
@@ -284,9 +333,9 @@ static bool take_reply_field(const struct pb_field *f, struct append_reply *repl
         return pb_get_u64(f, &reply->actual_seq);
     case PB_APPEND_REPLY_NO_LOG:
     case PB_APPEND_REPLY_NO_KV:
-        if (f->value)
-            reply->failed_condition =
-                f->number == PB_APPEND_REPLY_NO_LOG ? REJECTED_NO_LOG : REJECTED_NO_KV;
+    case PB_APPEND_REPLY_NO_LEASE:
+        for (uint32_t i = 0; f->value && has_no_seqs(REJECTED_NO_LOG + i); i++)
+            if (reasons[i].field == f->number) reply->failed_condition = REJECTED_NO_LOG + i;
         return f->wire_type == PB_VARINT;
     default:
         return true; /* unknown field: from a later version */

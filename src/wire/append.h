@@ -7,6 +7,7 @@
 #define WIRE_APPEND_H
 
 #include "base/bytes.h"
+#include "record/block.h"
 #include "replog/client.h"
 
 /* ---- AppendRequest. Its records and conditions are encoded and decoded separately. */
@@ -16,7 +17,8 @@ struct append_request {
     uint64_t cluster_id;                     /* 0: not given */
     replog_ack ack;
     bool batch;            /* add a COMMIT record even if there is a single record */
-    uint32_t n_conditions; /* only set by the decoder */
+    uint32_t n_conditions; /* only set by the decoder, like the next one */
+    bool has_job;
 };
 
 void append_encode_request(struct buffer *out, const struct append_request *request);
@@ -34,6 +36,12 @@ struct append_condition {
 void append_decode_conditions(const uint8_t *bytes, size_t size_bytes,
                               struct append_condition *conditions);
 
+/* Appends the job that the append finishes. */
+void append_encode_job(struct buffer *out, const struct block_job *job);
+/* Finds the job of any request, whose names point into it. NOT_FOUND: it has none, without an error
+ * text. INVALID_ARGUMENT: it is malformed or incomplete. */
+replog_status append_find_job(struct slice request, struct block_job *job, replog_error *err);
+
 /* The records of a request and their COMMIT, as a block without a position in the log. */
 struct append_block {
     struct blob *blob; /* one reference, owned by the caller; the header is empty, see block_finish
@@ -50,7 +58,7 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
                                     replog_error *err);
 
 /* Does the same for a request of the service Logs, in which request_check has found the name `log`.
- * If that is NULL, a name is an error. */
+ * If that is NULL, a name or a job is an error. */
 replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
                                   struct blob *spare, struct append_request *request,
                                   struct append_block *block, replog_error *err);
@@ -64,8 +72,8 @@ struct append_reply {
     replog_append_result result;
     uint64_t sequence; /* of the request */
     /* The first condition that did not hold, from 1, and the seq that it would have needed. 0: the
-     * batch was appended. REJECTED_NO_LOG and REJECTED_NO_KV (record/control_record.h) stand for
-     * the fields no_log and no_kv, and the reply has no seqs then. */
+     * batch was appended. REJECTED_NO_LOG and the other reasons of record/control_record.h stand
+     * for the fields no_log, no_kv and no_lease, and the reply has no seqs then. */
     uint32_t failed_condition;
     uint64_t actual_seq;
 };

@@ -1,5 +1,8 @@
 #include "wire/consumer.h"
 
+#include <inttypes.h>
+
+#include "base/error.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "wire/message.h"
@@ -15,47 +18,66 @@ void consumer_from_record(const struct consumer *consumer, replog_consumer *out)
     (void)snprintf(out->name, sizeof out->name, "%s", consumer->name);
 }
 
-static void encode_with_lag(struct buffer *out, uint32_t number, const replog_consumer *consumer,
-                            uint64_t lag) {
+void consumer_describe(const struct consumer *consumer, replog_consumer_v2 *out) {
+    *out = (replog_consumer_v2){.sharing = {consumer->is_shared, consumer->is_ordered,
+                                            consumer->lease_ms, consumer->attempts}};
+    consumer_from_record(consumer, &out->base);
+}
+
+static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v2 *consumer,
+                         bool has_jobs) {
+    const replog_consumer *base = &consumer->base;
+    const replog_sharing *sharing = &consumer->sharing;
+    const replog_job_counts *n = &consumer->jobs;
+    Replog__V1__JobCounts jobs = MESSAGE(job_counts, .waiting = n->waiting, .open = n->open,
+                                         .parked = n->parked, .oldest_ms = n->oldest_ms);
     Replog__V1__Consumer m =
-        MESSAGE(consumer, .name = (char *)consumer->name, .next_seq = consumer->next_seq,
-                .hold = consumer->hold, .hold_limit_bytes = consumer->hold_limit_bytes,
-                .lost = consumer->lost, .deleted = consumer->deleted, .lag = lag);
+        MESSAGE(consumer, .name = (char *)base->name, .next_seq = base->next_seq,
+                .hold = base->hold, .hold_limit_bytes = base->hold_limit_bytes, .lost = base->lost,
+                .deleted = base->deleted, .lag = consumer->lag, .shared = sharing->shared,
+                .ordered = sharing->ordered, .lease_ms = sharing->lease_ms,
+                .attempts = sharing->attempts, .jobs = has_jobs ? &jobs : NULL);
     message_pack_field(out, number, &m.base);
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    encode_with_lag(out, number, consumer, 0);
+    encode_whole(out, number, &(replog_consumer_v2){.base = *consumer}, false);
 }
 
-static void take_consumer(replog_consumer *consumer, const Replog__V1__Consumer *m) {
-    *consumer = (replog_consumer){.next_seq = m->next_seq,
-                                  .hold = m->hold,
-                                  .hold_limit_bytes = m->hold_limit_bytes,
-                                  .lost = m->lost,
-                                  .deleted = m->deleted};
-    MESSAGE_TEXT(consumer->name, m->name);
+static void take_consumer(replog_consumer_v2 *consumer, const Replog__V1__Consumer *m) {
+    *consumer = (replog_consumer_v2){.base = {.next_seq = m->next_seq,
+                                              .hold = m->hold,
+                                              .hold_limit_bytes = m->hold_limit_bytes,
+                                              .lost = m->lost,
+                                              .deleted = m->deleted},
+                                     .lag = m->lag,
+                                     .sharing = {m->shared, m->ordered, m->lease_ms, m->attempts}};
+    MESSAGE_TEXT(consumer->base.name, m->name);
+    if (m->jobs)
+        consumer->jobs = (replog_job_counts){m->jobs->waiting, m->jobs->open, m->jobs->parked,
+                                             m->jobs->oldest_ms};
 }
 
-static bool decode_with_lag(const struct pb_field *field, replog_consumer *consumer,
-                            uint64_t *lag) {
+static bool decode_whole(const struct pb_field *field, replog_consumer_v2 *consumer) {
     struct unpacked u = {0};
-    const Replog__V1__Consumer *m =
-        MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes);
-    take_consumer(consumer, m);
-    *lag = m->lag;
+    take_consumer(consumer,
+                  MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
     return message_finish(&u) && field->wire_type == PB_BYTES;
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
-    uint64_t lag;
-    return decode_with_lag(field, consumer, &lag);
+    replog_consumer_v2 whole;
+    bool ok = decode_whole(field, &whole);
+    *consumer = whole.base;
+    return ok;
 }
 
 /* ---- Requests */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer) {
-    consumer_encode(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER, consumer);
+void create_consumer_encode_request(struct buffer *out, const replog_consumer_v2 *consumer) {
+    encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER,
+                 &(replog_consumer_v2){.base = consumer->base, .sharing = consumer->sharing},
+                 false);
 }
 
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
@@ -67,10 +89,33 @@ bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
     if (m->consumer) {
         MESSAGE_TEXT(record->consumer.name, m->consumer->name);
         record->consumer.next_seq = m->consumer->next_seq;
-        record->consumer.holds = m->consumer->hold;
+        record->consumer.holds = m->consumer->hold || m->consumer->shared;
+        record->consumer.is_shared = m->consumer->shared;
+        record->consumer.is_ordered = m->consumer->ordered;
+        record->consumer.lease_ms = m->consumer->lease_ms;
+        record->consumer.attempts = m->consumer->attempts;
         record->consumer.hold_limit_bytes = m->consumer->hold_limit_bytes;
     }
     return message_finish(&u) && record->consumer.name[0];
+}
+
+replog_status create_consumer_check(const struct consumer *c, replog_error *err) {
+    if (!c->is_shared && (c->is_ordered || c->lease_ms || c->attempts))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "ordered, lease_ms and attempts are settings of a shared consumer: set "
+                         "shared, too");
+    if (c->is_shared && c->hold_limit_bytes)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a shared consumer keeps all unfinished jobs: remove the hold limit");
+    if (c->lease_ms && (c->lease_ms < REPLOG_MIN_LEASE_MS || c->lease_ms > REPLOG_MAX_LEASE_MS))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "lease_ms is %" PRIu32 ": use %u to %u. A worker renews the lease of a "
+                         "long job",
+                         c->lease_ms, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS);
+    if (c->attempts > REPLOG_MAX_ATTEMPTS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "attempts is %" PRIu32 ", limit %u",
+                         c->attempts, REPLOG_MAX_ATTEMPTS);
+    return REPLOG_OK;
 }
 
 void commit_position_encode_request(struct buffer *out, const char *name, uint64_t next_seq,
@@ -112,17 +157,17 @@ bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
 _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_COMMIT_POSITION_REPLY_CONSUMER,
                "CreateConsumerReply and CommitPositionReply are alike");
 
-void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer) {
-    consumer_encode(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer);
+void consumer_encode_reply(struct buffer *out, const replog_consumer_v2 *consumer) {
+    encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, false);
 }
 
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer) {
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v2 *consumer) {
     struct unpacked u = {0};
     const Replog__V1__CreateConsumerReply *m =
         MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
-    *consumer = (replog_consumer){0};
+    *consumer = (replog_consumer_v2){0};
     if (m->consumer) take_consumer(consumer, m->consumer);
-    return message_finish(&u) && consumer->name[0];
+    return message_finish(&u) && consumer->base.name[0];
 }
 
 /* ---- Lists. Their elements are unpacked one by one, so the budget does not limit their number. */
@@ -134,13 +179,13 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
 }
 
 void list_consumers_encode(struct buffer *out, const replog_consumer_v2 *consumer) {
-    encode_with_lag(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &consumer->base, consumer->lag);
+    encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, consumer->sharing.shared);
 }
 
 bool list_consumers_decode(struct pb_reader *at, replog_consumer_v2 *consumer) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
-    at->failed = !decode_with_lag(&f, &consumer->base, &consumer->lag);
+    at->failed = !decode_whole(&f, consumer);
     return !at->failed;
 }
 

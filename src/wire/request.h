@@ -11,6 +11,9 @@
 enum { REQUEST_RESERVED_FIELD = 15 };
 #define REQUEST_RESERVED_TEXT                                                                      \
     "the request has field 15, which is reserved for the name of a log: remove the field, or call the service replog.v1.Logs"
+/* The same holds for shared consumers and jobs. */
+#define REQUEST_JOBS_TEXT                                                                          \
+    "shared consumers and jobs need the service replog.v1.Logs, because older members would ignore them here"
 
 /* Returns true if the message has the field, and sets *field to its last occurrence. Accepts any
  * bytes, and ignores those after a malformed field. */

@@ -21,7 +21,9 @@
 #define REPORT(N, T) N(id) N(term) N(leader) N(first_seq) N(last_seq) N(durable_seq) \
     N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
-    N(priority) N(default_first_seq) T(state) T(problem) T(client_address)
+    N(priority) N(default_first_seq) T(state) T(problem) T(client_address) N(archive_marker) \
+    T(archive_error)
+#define ARCHIVE(X) X(condition) X(lag_ms) X(first_time_us) X(archived_bytes) X(local_bytes)
 /* clang-format on */
 
 /* PUT copies such fields from the struct `from` to the message `to`, which then points into the
@@ -155,19 +157,21 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
 
 void inspect_encode_request(struct buffer *out, struct inspect_request request) {
     MESSAGE_PACK(out, inspect_request, .chain_seq = request.chain_seq,
-                 .events = request.with_events);
+                 .events = request.with_events, .archive_marker = request.archive_marker);
 }
 
 bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
                             struct inspect_request *request) {
     struct unpacked u = {0};
     const Replog__V1__InspectRequest *m = MESSAGE_UNPACK(&u, inspect_request, bytes, size_bytes);
-    *request = (struct inspect_request){m->chain_seq, m->events};
+    *request = (struct inspect_request){m->chain_seq, m->events, m->archive_marker};
     return message_finish(&u);
 }
 
 static void put_report(Replog__V1__InspectReply *to, const struct member_report *from) {
     PUT(REPORT);
+#define PUT_ARCHIVE(name) to->archive_##name = from->archive.name;
+    ARCHIVE(PUT_ARCHIVE)
     PUT_LIST(held_by, n_held_by);
     PUT_LIST(reached, n_reached);
     PUT_LIST(round_trips_us, n_reached);
@@ -234,6 +238,8 @@ bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member
     struct member_report *to = report;
     *to = (struct member_report){.is_seeding = from->seeding, .is_lagging = from->lagging};
     TAKE(REPORT);
+#define TAKE_ARCHIVE(name) to->archive.name = from->archive_##name;
+    ARCHIVE(TAKE_ARCHIVE)
     TAKE_LIST(held_by, n_held_by);
     TAKE_LIST(round_trips_us, n_reached);
     TAKE_LIST(reached, n_reached);

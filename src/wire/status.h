@@ -10,6 +10,7 @@
 #include "base/logger.h"
 #include "raft/raft.h"
 #include "replog/client.h"
+#include "wire/archive.h"
 
 /* ---- StatusReply */
 
@@ -37,6 +38,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
 struct inspect_request {
     uint64_t chain_seq; /* requests the chain value at this seq; 0: none */
     bool with_events;
+    uint64_t archive_marker; /* requests that this marker be read from the archive; 0: none */
 };
 void inspect_encode_request(struct buffer *out, struct inspect_request request);
 bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
@@ -73,6 +75,9 @@ struct member_report {
     uint32_t n_reached, n_views, n_held_by;
     struct member_view views[RAFT_MAX_MEMBERS];
     uint64_t held_by[RAFT_MAX_MEMBERS]; /* ids of the members that truncation waits for */
+    struct archive_figures archive;
+    uint64_t archive_marker; /* that of the request, if it was read */
+    char archive_error[400]; /* otherwise the reason; empty: from an older version */
 };
 void inspect_encode_reply(struct buffer *out, const struct member_report *report);
 bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member_report *report);

@@ -22,7 +22,6 @@ from systems import NODES, WINDOW_64, Nats, check_figures
 GIB = 1 << 30
 # A load repeats one value. Records of this size share no block of the store, so none is compressed.
 BULK = ["--size", "16384", "--inflight", "64", "--warmup", "0"]
-BEGIN, END = "<!-- logs.sh: begin -->", "<!-- logs.sh: end -->"
 
 Row = tuple[str, str, str, bool]  # what, goal, measured, met
 
@@ -59,9 +58,19 @@ class Logs(Cluster):
             time.sleep(1)
         return int(n)
 
-    def written_bytes(self) -> int:
+    def io_bytes(self, counter: str) -> int:
         with open(f"/proc/{self.nodes[1].pid}/io") as f:
-            return next(int(line.split()[1]) for line in f if line.startswith("wchar:"))
+            return next(int(line.split()[1]) for line in f if line.startswith(f"{counter}:"))
+
+    def written_bytes(self) -> int:
+        return self.io_bytes("wchar")
+
+    def gets(self, keys: int, seconds: float) -> tuple[float, float]:
+        """Returns the median rate of three rounds, and the bytes from the disk for each get."""
+        before = self.io_bytes("read_bytes")
+        rates = [self.load("keys", seconds, "--get", keys)["records_per_s"] for _ in range(3)]
+        read = self.io_bytes("read_bytes") - before
+        return statistics.median(rates), read / (sum(rates) * math.ceil(seconds))
 
     def rest(self) -> float:
         """Waits until the store has ended its compactions, and returns the time of that."""
@@ -81,8 +90,8 @@ class Logs(Cluster):
 
 
 @contextlib.contextmanager
-def cluster_of(o: argparse.Namespace, ids: tuple[int, ...]) -> Iterator[Any]:
-    c = Logs(os.path.join(o.data, "logs"), o.bin)
+def cluster_of(o: argparse.Namespace, ids: tuple[int, ...], *flags: str) -> Iterator[Any]:
+    c = Logs(os.path.join(o.data, "logs"), o.bin, *flags)
     c.use_nodes(ids)
     try:
         settle()
@@ -165,7 +174,7 @@ def jetstream(o: argparse.Namespace) -> Iterator[Row]:
             other = nats.run(WINDOW_64)["records_per_s"]
         finally:
             nats.stop()
-        yield (f"{n} named logs against as many streams of JetStream, 64 in flight, {seconds:g} s",
+        yield (f"named logs against streams of JetStream, {n} of each, 64 in flight, {seconds:g} s",
                "over 100 %", ratio(own, other, "/s"), own > other)
 
 
@@ -246,9 +255,11 @@ def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
     began = time.monotonic()
     figures["busy"] = c.load("keys", seconds / 5, "--get", keys)["records_per_s"]
     figures["rest"] = c.rest() - began
-    for key, log, args in (("gets", "keys", (seconds, "--get", keys)),
-                           ("appends", "bulk", (seconds / 2, "--logs", 100))):
-        figures[key] = statistics.median(c.load(log, *args)["records_per_s"] for _ in range(3))
+    figures["gets"], figures["gets read"] = c.gets(keys, seconds)
+    subprocess.run(c.program("--log", "keys", "scan"), stdout=subprocess.DEVNULL, check=True)
+    figures["cached"], figures["cached read"] = c.gets(keys, seconds)
+    figures["appends"] = statistics.median(
+        c.load("bulk", seconds / 2, "--logs", 100)["records_per_s"] for _ in range(3))
     return figures | {"memory": c.memory_bytes(1) / MIB}
 
 
@@ -260,7 +271,11 @@ def large(o: argparse.Namespace) -> Iterator[Row]:
     written = f"; {big['written']:.1f} against {small['written']:.1f} bytes written for each"
     busy = (f"; {big['busy']:,.0f} against {small['busy']:,.0f}/s during the {big['rest']:.0f} and "
             f"{small['rest']:.0f} s of compactions before")
-    for key, name, unit, more in (("appends", "appends", "/s", ""), ("gets", "gets", "/s", busy),
+    read = {key: f"; each reads {big[key + ' read']:,.0f} against {small[key + ' read']:,.0f} "
+            "bytes from the disk" for key in ("gets", "cached")}
+    for key, name, unit, more in (("appends", "appends", "/s", ""),
+                                  ("gets", "gets after filling it", "/s", read["gets"] + busy),
+                                  ("cached", "gets after a scan of the keys", "/s", read["cached"]),
                                   ("filling", "filling it", " MiB/s", written)):
         yield (f"{what}: {name}", "70 %", ratio(big[key], small[key], unit) + more,
                big[key] >= 0.7 * small[key])
@@ -269,11 +284,12 @@ def large(o: argparse.Namespace) -> Iterator[Row]:
 
 
 GROUPS = {f.__name__: f for f in (idle, spread, jetstream, neighbour, retention, large)}
+Groups = dict[str, Callable[[argparse.Namespace], Iterator[Row]]]
 
 
-def parse() -> argparse.Namespace:
-    p = argparse.ArgumentParser(prog="tests/bench/logs.sh", description=__doc__)
-    p.add_argument("--only", default=",".join(GROUPS), help="groups, of %(default)s")
+def parse(script: str, description: str, groups: Groups) -> argparse.Namespace:
+    p = argparse.ArgumentParser(prog=f"tests/bench/{script}.sh", description=description)
+    p.add_argument("--only", default=",".join(groups), help="groups, of %(default)s")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times; checks the script")
     p.add_argument("--dir", default="/var/tmp", help="where the data go (default %(default)s)")
     p.add_argument("--bin", help="programs that are built already")
@@ -282,38 +298,40 @@ def parse() -> argparse.Namespace:
     p.add_argument("--skip-install", action="store_true")
     p.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
     o = p.parse_args()
-    if set(o.only.split(",")) - set(GROUPS) or (o.write and o.scale != 1):
-        p.error(f"--only takes some of {', '.join(GROUPS)}; --write needs the full scale")
+    if set(o.only.split(",")) - set(groups) or (o.write and o.scale != 1):
+        p.error(f"--only takes some of {', '.join(groups)}; --write needs the full scale")
     return o
 
 
-def main() -> int:
-    o, has_failed = parse(), False
+def main(script: str, description: str, groups: Groups) -> int:
+    """Runs the groups that the command line chooses, and prints their table."""
+    o, has_failed = parse(script, description, groups), False
     end_on_signals()
-    o.bin = os.path.abspath(o.bin or build_release("logs.sh"))
+    o.bin = os.path.abspath(o.bin or build_release(f"{script}.sh"))
     os.makedirs(o.build, exist_ok=True)
-    path, rows = os.path.join(o.build, f"logs-{o.scale:g}.json"), {}
+    path, rows = os.path.join(o.build, f"{script}-{o.scale:g}.json"), {}
     with contextlib.suppress(FileNotFoundError), open(path) as f:
         rows = json.load(f)  # other groups keep their last figures
     for name in o.only.split(","):
         with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
             try:
-                rows[name] = list(GROUPS[name](o))
+                rows[name] = list(groups[name](o))
                 say(f"{name}: {rows[name]}")
             except Failed as error:
                 say(f"{name}: FAILED: {error}")
                 has_failed = True
         with open(path, "w") as f:
             json.dump(rows, f)
-    table = [[*row[:3], "yes" if row[3] else "**no**"] for name in GROUPS for row in rows.get(name,
+    table = [[*row[:3], "yes" if row[3] else "**no**"] for name in groups for row in rows.get(name,
                                                                                               [])]
     text = (f"{report.machine_line(report.machine(o.dir))}\n\n"
             f"{report.markdown([['what', 'goal', 'measured', 'met'], *table])}")
     print(text)
     if o.write and not has_failed:
-        report.write_between(os.path.join(ROOT, "docs", "performance.md"), BEGIN, END, text)
+        report.write_between(os.path.join(ROOT, "docs", "performance.md"),
+                             f"<!-- {script}.sh: begin -->", f"<!-- {script}.sh: end -->", text)
     return int(has_failed)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main("logs", __doc__, GROUPS))

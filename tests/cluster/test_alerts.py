@@ -5,15 +5,18 @@ scenarios run concurrently without threads."""
 
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
 import time
 
+from archives import await_backup, check_is_sound, place
 from certificates import Certificates
 from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
+from jobs import Jobs
 from named_logs import Logs
 from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
@@ -65,6 +68,15 @@ def stop_a_consumer_of_a_named_log(t, c, alerts):
     yield from alerts.fires("ReplogNamedLogLags", log_id=log_id)
     logs("Truncate", log="orders", upto=seq)
     yield from alerts.fires("ReplogNamedLogConsumerLost")
+
+
+def park_a_job(t, c, alerts):
+    logs = Logs(t, channel=tls_channel(Certificates(t, f"keys-{alerts.cluster}"), c[1], "client"))
+    jobs = Jobs(logs, "").create(attempts=1, ordered=True)
+    jobs.work(release=[jobs.one()])
+    yield from alerts.fires("ReplogJobsParked", log_id=0, consumer=jobs.name)
+    list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 1100)))
+    yield from repeating(jobs.take, alerts.fires("ReplogJobsAtLimit", consumer=jobs.name))
 
 
 def lose_the_majority(t, c, alerts):
@@ -137,10 +149,26 @@ def shorten_a_certificate(t, c, alerts):
     yield from alerts.fires("ReplogCertificateExpiresSoon")
 
 
+def lose_the_archive(t, c, alerts):
+    c[1].kill()
+    c[1].extra += (where := place(t))
+    c[1].start()
+    c.cli("archive", "enable").ok()
+    await_backup(c)
+    next(pathlib.Path(where[1]).glob("*/bases/[0-9a-f]*")).unlink()
+    c.cli("archive", "check").fails()
+    yield from alerts.fires("ReplogArchiveDamaged")
+    check_is_sound(c)
+    os.rename(where[1], f"{where[1]}-away")
+    c.append("k", "v")
+    yield from alerts.fires("ReplogArchiveFails", condition="failing")
+    yield from alerts.fires("ReplogArchiveLags")
+
+
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
-             stop_a_consumer_of_a_named_log: 1}
+             stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1}
 
 
 def new_cluster(t, keys, name, size):

@@ -1,6 +1,7 @@
 """Tests backups, restored clusters, and clusters that are made from one surviving directory."""
 
 import glob
+import json
 import os
 import random
 import shlex
@@ -19,6 +20,15 @@ def at_work(c, path, *options):
                  stdout=open(path + ".out", "wb"), stderr=open(path + ".err", "wb"))
 
 
+def wait_for_copy(t, path, seq):
+    """Waits until a followed backup has the store, and the log up to a seq."""
+    def has_all():
+        out = t.run(t.replog, "--json", "backup", "verify", path).out
+        found = json.loads(out) if out else {}
+        return found.get("store_seq") and found["last_seq"] >= seq
+    wait(has_all, 60, "the first copy")
+
+
 def end_backup(process, path):
     process.send_signal(signal.SIGINT)
     rc = process.wait(60)
@@ -34,8 +44,8 @@ def check_same(c, everything, last_seq, what):
     """Compares the log and some keys with the records up to last_seq."""
     records = [r for r in everything if r[0] <= last_seq]
     equal(user_records(c, last_seq), records, f"the records {what}")
-    values = {key: value for _, _, key, value in records}
-    later = {key for seq, _, key, _ in everything if seq > last_seq} - set(values)
+    values = {key: value for _, _, key, value in records if key}
+    later = {key for seq, _, key, _ in everything if key and seq > last_seq} - set(values)
     for key in random.sample(sorted(values), min(5, len(values))):
         equal(c.cli("get", key).ok().json[0]["value"], values[key], f"key {key} {what}")
     for key in random.sample(sorted(later), min(5, len(later))):
@@ -265,8 +275,9 @@ def test_a_member_with_any_damaged_file_becomes_whole_again(t):
         node.start()
         c.append("while", what)
 
-        def whole():
-            return c.cli("verify", call_ms=20000).rc == 0 and c.status()["members"][0]["online"]
+        def whole(n=node):  # `replog verify` does not read the files of the log
+            return (c.cli("verify", call_ms=20000).rc == 0 and c.member(n.id)["online"]
+                    and t.verify(n).rc == 0)
 
         wait(whole, 60, f"member {node.id} is whole after damage to {what}")
         wait(lambda n=node: not glob.glob(os.path.join(n.dir, "*.damaged")), 20, "nothing is left")
@@ -301,7 +312,7 @@ def test_a_backup_never_replaces_the_wrong_file(t):
     c.append("k", "v")
     path = os.path.join(t.dir, "followed")
     backup = at_work(c, path)
-    wait(lambda: t.run(t.replog, "backup", "verify", path).out.count(b"seq"), 10, "the first copy")
+    wait_for_copy(t, path, 1)
     c.cli("backup", path).fails("FAILED_PRECONDITION", "another backup writes")
     end_backup(backup, path)
     note = os.path.join(t.dir, "note")
@@ -328,7 +339,7 @@ def test_clients_and_backups_notice_a_restored_cluster(t):
     path = os.path.join(t.dir, "backup")
     backup = at_work(c, path)
     last = c.append("k", "last")["last_seq"]
-    time.sleep(1)
+    wait_for_copy(t, path, last)
     end_backup(backup, path)
     check(t.run(t.replog, "--json", "backup", "verify", path).ok().json[0]["last_seq"] >= last,
           "the backup has everything")

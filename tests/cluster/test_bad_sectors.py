@@ -3,6 +3,7 @@
 import glob
 import os
 import pathlib
+import shutil
 
 from faulty_system import FaultySystem
 from harness import check, checkpoint_of, equal, wait
@@ -62,6 +63,27 @@ def test_an_unreadable_end_of_the_log_is_no_torn_write(t):
     node.start()
     wait(lambda: "damaged_log_set_aside" in node.log(), 20, "the log is set aside")
     check_whole(c, node)
+
+
+def test_damage_among_records_that_the_store_lacks_does_not_prevent_the_start(t):
+    c, node = filled(t, 3)
+    break_sector(node, "wal/*.seg", 1200)
+    shutil.rmtree(os.path.join(node.dir, "store"))
+    node.start()
+    wait(lambda: "damaged_log_set_aside" in node.log(), 20, "the log is set aside")
+    check_whole(c, node)
+    wait(lambda: not glob.glob(os.path.join(node.dir, "*.damaged*")), 20, "nothing is left")
+
+
+def test_the_only_member_keeps_a_log_that_it_cannot_replay(t):
+    _, node = filled(t, 1)
+    break_sector(node, "wal/*.seg", 1200)
+    shutil.rmtree(os.path.join(node.dir, "store"))
+    t.nodes_may_end = True
+    node.start()
+    wait(lambda: not node.alive(), 20, "the member ends")
+    check("start_failed" in node.log() and "Input/output error" in node.log(), "it names the cause")
+    equal(glob.glob(os.path.join(node.dir, "*.damaged*")), [], "what is set aside")
 
 
 def test_the_scrub_replaces_a_store_with_an_unreadable_sector(t):

@@ -4,6 +4,7 @@ import collections
 import os
 import re
 
+from archives import await_backup, place
 from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
 from operations import join, waits_at
@@ -70,6 +71,11 @@ def records(c, run):
     run("log-level", "info")
     for line in ("create a", "set a --retain-ms 1d", "list", "delete a"):
         run("log", *line.split())
+    run("consumer", "create", "w", "--shared", "--attempts", "1")
+    c.cli("work", "w", "--until-empty", "--", "false").ok()
+    seq = c.cli("consumer", "jobs", "w").ok().json[0]["seq"]
+    for line in ("list", "jobs w", f"skip w {seq}", "retry w", "delete w"):
+        run("consumer", *line.split())
 
 
 def members(t, c, run):
@@ -84,7 +90,7 @@ def members(t, c, run):
 
 
 def test_every_command_prints_the_fields_of_its_help(t):
-    c, comparison = t.cluster(1), Comparison(t)
+    c, comparison = t.cluster(1, place(t)), Comparison(t)
     backup, certificates = f"{t.dir}/backup", f"{t.dir}/tls"
     short = ["--seconds", "1", "--warmup", "0", "--dir", os.path.dirname(t.replog)]  # no tmpfs
 
@@ -94,6 +100,10 @@ def test_every_command_prints_the_fields_of_its_help(t):
 
     records(c, run)
     members(t, c, run)
+    run("archive", "enable")
+    await_backup(c)
+    run("archive", "status")
+    run("archive", "check")
     run("backup", backup, at=c[1])
     run("backup", "verify", backup)
     run("restore", backup, "--dir", f"{t.dir}/restored", "--id", "1")
@@ -101,8 +111,9 @@ def test_every_command_prints_the_fields_of_its_help(t):
     c[1].stop()
     run("wal bench", *short)
     run("wal", "verify", c[1].dir)
-    comparison.add("read", "dump",  # a sentence describes the fields for named logs
-                   [r for r in c.cli("wal", "dump", c[1].dir).ok().json if "log" not in r])
+    comparison.add("read", "dump",  # a sentence describes the fields for named logs and jobs
+                   [r for r in c.cli("wal", "dump", c[1].dir).ok().json
+                    if "log" not in r and r["op"] not in ("WORK", "ARCHIVE")])
     run("wal", "salvage", c[1].dir, f"{t.dir}/salvaged")
     run("moved", c[1].dir)
     run("recover", c[1].dir)

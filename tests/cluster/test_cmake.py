@@ -125,7 +125,7 @@ def test_fetch_content_gives_the_client_without_the_libraries_of_the_server(t):
     text = blocks_of(PAGE, "cmake")[0].replace("URL_OF_REPLOG", repository(t))
     app = Project(t, "app", text + plugin("replog::replog"))
     app.configure().ok()
-    equal(re.findall("(?i)rocksdb|microhttpd|jansson|cmocka|python3",
+    equal(re.findall("(?i)rocksdb|microhttpd|jansson|curl|expat|cmocka|python3",
                      (app.out / "CMakeCache.txt").read_text()), [], "libraries that it looked for")
     app.build()
     app.check_first()
@@ -155,7 +155,7 @@ def test_a_requested_part_lists_all_that_it_lacks(t):
     text = refusal(app.configure(*WITHOUT_CLIENT, "-DREPLOG_CLIENT=ON"))
     check("nng, libnghttp2, libprotobuf-c, OpenSSL 3." in text, text)
     text = refusal(app.configure("-DREPLOG_CLIENT=AUTO", "-DREPLOG_PROGRAMS=ON"))
-    check("OpenSSL 3, libmicrohttpd, jansson, zlib." in text, text)
+    check("OpenSSL 3, libmicrohttpd, jansson, libcurl>=7.88, expat, zlib." in text, text)
 
 
 def test_find_package_gives_the_libraries_of_the_default_build(t):

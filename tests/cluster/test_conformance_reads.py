@@ -108,8 +108,9 @@ def a_read_by_time_warns_of_truncated_records(t, connect):
         return next_keys(client, 5), client.value("truncated")[0]
 
     _, last = client.append(("put", b"old", b"v"))
-    put(client, b"kept")
-    seq = put(client, b"new")
+    for key in (b"kept", b"new"):
+        time.sleep(0.005)  # appends within one millisecond have the same time
+        seq = put(client, key)
     old_us, kept_us, new_us = (record["time_us"] for record in c.read()[-3:])
     equal(read_since(old_us), ([b"old", b"kept", b"new"], 0), "before the truncation")
     checkpoint_of(c, seq)

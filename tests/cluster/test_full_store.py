@@ -53,7 +53,12 @@ def test_deletes_free_a_disk_that_the_store_has_filled(t):
     c.cli("append", "--file", "-", "--format", "json", stdin=deletes).ok()
     wait(lambda: free_mib(c[1].dir) > before_mib + 10, 20, "the deletes free space")
     wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
-    check(not any("store_disk_full" in node.log() for node in c.nodes), "no store has failed")
+    # Appends go on until a second member lacks room, so the first one may run out of space.
+    failed = [node for node in c.nodes if "store_disk_full" in node.log()]
+    check(len(failed) <= 1, "the stores of a majority have not failed")
+    seq = c.status()["commit_seq"]
+    wait(lambda: all(m.applied_seq >= seq for m in Logs(t, c.leader()).status().members), 20,
+         "all stores have all records")
 
 
 def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
@@ -72,6 +77,7 @@ def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
         wait(lambda b=before_mib: free_mib(c[1].dir) > b + 10, 30, "space is freed")
         wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
     equal([r.value for r in logs.read("", key_prefix=b"old")], [b"record"], "the default log")
+    check("store_disk_full" not in c[1].log(), "appends are refused before the store fails")
 
 
 def test_dense_records_of_the_default_log_do_not_keep_a_full_wal(t):

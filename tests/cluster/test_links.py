@@ -61,6 +61,14 @@ def test_a_member_that_is_behind_forwards_reads(t):
     reply = next(s.Read(s.pb.ReadRequest(from_seq=seq, follow=True), timeout=T))
     equal(reply.records[0].value, b"new", "the record for grpcio")
     equal(c.cli("get", "key", "--stale", at=node).ok().json[0]["value"], "old", "its own value")
+    # With a second endpoint, long streams avoid the link, on which they would take two minutes.
+    both = f"{node.address},{leader.address}"
+    backup = c.cli("-e", both, "backup", os.path.join(t.dir, "backup"), timeout=60).ok().json[0]
+    check(backup["last_seq"] >= seq, "the end of the backup")
+    for _ in range(4):  # a client begins with a random endpoint
+        client = Driver(t, "c", both, fixed=1)
+        client.call("open", **{"from": seq - 10000})
+        equal(len(client.rows("next", 9000)), 9000, "the records")
     check(c.member(node.id)["match_seq"] < seq, "the member is still behind")
 
 
@@ -174,6 +182,17 @@ def test_a_large_batch_on_slow_links_does_not_discredit_the_leader(t):
     result = " ".join(map(str, client.rows("results")[0]))
     check("not answered within" in result and "does not answer" not in result, result)
     c.append("after", "the large block", call_ms=60000)
+    equal(c.status(at=leader)["term"], term, "the term")
+
+
+def test_a_large_forwarded_batch_does_not_depose_the_leader(t):
+    c, links = linked_cluster(t)
+    leader, term = c.leader(), c.status()["term"]
+    follower, absent = c.others(leader)
+    absent.kill()  # the leader now needs the answers that share a link with the batch
+    links.join(leader.id, MEMBERS, mbit=4)
+    s = Stub(t, follower)
+    s.Append(s.batch([(b"large", b"v" * 1000000)] * 2), timeout=60)
     equal(c.status(at=leader)["term"], term, "the term")
 
 

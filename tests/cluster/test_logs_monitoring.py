@@ -1,4 +1,4 @@
-"""Tests what /metrics, /status.json and the page show about named logs."""
+"""Tests what /metrics, /status.json and the page show about named logs and jobs."""
 
 import json
 from typing import Any
@@ -6,6 +6,7 @@ from typing import Any
 from browser import browser
 from harness import Node, Test, check, equal, wait
 from http_port import fetch, metric, scrape
+from jobs import Jobs
 from many_logs import carry
 from named_logs import SMALL_WAL, Logs
 from prometheus import program
@@ -22,6 +23,18 @@ def lagging_log(logs: Logs, name: str, **consumer: Any) -> int:
     logs("CreateConsumer", log=name,
          consumer=logs.pb.Consumer(name="mailer", next_seq=seqs[1], **consumer))
     return log_id
+
+
+def park_one(logs: Logs, log: str, name: str, n_records: int, **settings: Any) -> Jobs:
+    """Creates a shared consumer, appends records with one key, and parks the first one."""
+    jobs: Jobs = Jobs(logs, log, name).create(attempts=1, **settings)
+    list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * n_records, log=log)))
+    jobs.work(release=[jobs.one()])
+    return jobs
+
+
+def counts(jobs: Any) -> tuple[int, int, int]:
+    return jobs["waiting"], jobs["open"], jobs["parked"]
 
 
 def test_the_figures_have_the_logs_that_matter_and_totals_of_all(t: Test) -> None:
@@ -49,6 +62,60 @@ def test_the_figures_have_the_logs_that_matter_and_totals_of_all(t: Test) -> Non
     equal(result.out + result.err, b"", "remarks of promtool")
     logs("DeleteLog", log="small")
     wait(lambda: b"small" not in fetch(follower, "/metrics"), 10, "a deleted log has no series")
+
+
+def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> None:
+    c = t.cluster(2, ["--http-log-names", "on"], http=True, calm=True)
+    logs, (follower,) = Logs(t, c.leader()), c.others(c.leader())
+    log_id = logs.create("q").id
+    for name in ("idle", "slow"):
+        logs.create(name)
+    for i in range(40):
+        Jobs(logs, "idle", f"w{i}").create()
+    Jobs(logs, "slow", "unused").create()
+    logs.put("slow", b"")
+    park_one(logs, "", "parks", 4).one()  # the default log has one record already
+    park_one(logs, "q", "full", 1100, ordered=True).take()
+    wait(lambda: counts(document(follower)["jobs"]) == (79, 1025, 2), 10, "the totals")
+    shown, values = document(follower)["jobs"], scrape(follower)
+    equal([(j.get("log"), j["name"], counts(j), j["at_limit"]) for j in shown["consumers"][:3]],
+          [("q", "full", (75, 1024, 1), True), (None, "parks", (3, 1, 1), False),
+           ("slow", "unused", (1, 0, 0), False)], "the first consumers")
+    equal((shown["count"], len(shown["consumers"]), sum("consumer_id=" in s for s in values)),
+          (43, 32, 32 * 5), "consumers and series")
+    equal([values[f"replog_{name}"] for name in ("shared_consumers", "jobs_waiting", "jobs_open",
+                                                 "jobs_parked")], [43, 79, 1025, 2], "the metrics")
+    consumer_id = shown["consumers"][0]["id"]
+    labels = f'log_id="{log_id}",consumer_id="{consumer_id}",log="q",consumer="full"'
+    equal([values[f"replog_consumer_jobs_{name}{{{labels}}}"]
+           for name in ("waiting", "open", "parked", "at_limit")], [75, 1024, 1, 1], "its series")
+
+    ages = ["replog_jobs_oldest_seconds", f"replog_consumer_jobs_oldest_seconds{{{labels}}}"]
+    wait(lambda: all(scrape(follower)[age] > values[age] + 0.2 for age in ages), 10,
+         "the ages grow without appends")
+    equal(document(follower)["jobs"]["consumers"][-1]["oldest_ms"], 0, "the age without a job")
+    for name in ("q", "idle", "slow"):
+        logs("DeleteLog", log=name, force=True)
+    c.cli("consumer", "delete", "parks").ok()
+    wait(lambda: document(follower)["jobs"] == dict(count=0, waiting=0, open=0, parked=0,
+                                                    oldest_ms=0, consumers=[]), 10, "no consumers")
+
+
+def test_the_port_hides_the_consumers_of_named_logs_by_default(t: Test) -> None:
+    c = t.cluster(1, http=True)
+    logs = Logs(t, c[1])
+    log_id = logs.create("secret").id
+    for log, name in (("", "public"), ("secret", "secret=a"), ("secret", "secret" + "b" * 122)):
+        park_one(logs, log, name, 1)
+    wait(lambda: document(c[1])["jobs"]["parked"] == 3, 10, "the parked jobs")
+    shown = document(c[1])
+    equal({(j["log_id"], j.get("name")) for j in shown["jobs"]["consumers"]},
+          {(0, "public"), (log_id, None)}, "the consumers")
+    equal([e["fields"] for e in shown["events"] if e["event"] == "job_parked"],
+          ["parked=1", "parked=1", "consumer=public parked=1"], "the events")
+    equal(sum(s.startswith("replog_consumer_jobs_parked{") for s in scrape(c[1])), 3, "series")
+    for path in ("/metrics", "/status.json"):
+        check(b"secret" not in fetch(c[1], path), f"{path} has a name")
 
 
 def test_the_port_hides_the_names_of_logs_by_default(t: Test) -> None:
@@ -102,3 +169,14 @@ def test_the_page_has_a_table_of_named_logs(t: Test) -> None:
         cells = page.text(f'#logs [data-key="{log_id}"]').split("\t")
         equal((cells[0], cells[2], cells[-1]), ("orders", "3", "2"), "name, records and lag")
         page.check_layout("named-logs")
+
+        check("Jobs" not in page.text("main"), "a cluster without shared consumers has no table")
+        odd = "@a.b-c_d:/+=#" + "W" * 115
+        Jobs(logs, "orders", "senders").create().one()
+        park_one(logs, "", "thumbnails", 1)
+        park_one(logs, "tenant/1", odd, 1100, ordered=True).take()
+        page.shows("#jobs tbody tr", "opens no further jobs")
+        equal(page.text("#jobs tbody tr").split()[:3], [odd, "log", "tenant/1"], "the first row")
+        equal(page.text("#jobs tfoot").split("\t")[:4], ["All 3", "78", "1,025", "2"], "totals")
+        page.shows("#events", "parked a job of consumer thumbnails")
+        page.check_layout("jobs")

@@ -75,6 +75,24 @@ def use_consumers(call, seq):
     wait(lambda: not positions(), T, "the consumer is deleted")
 
 
+def use_jobs(call):
+    """The log has two records."""
+    def jobs():
+        return [(j.seq, j.state) for j in call("ListJobs", consumer="workers").jobs]
+
+    call("CreateConsumer", consumer=call.pb.Consumer(name="workers", shared=True, attempts=1))
+    taken = [j for _ in range(2)
+             for j in call("Work", consumer="workers", take=1, wait_ms=5000).jobs]
+    leases = [call.pb.Lease(seq=j.record.seq, token=j.token) for j in taken]
+    equal([j.record.key for j in taken], [b"a", b"b"], "Work")
+    call("Work", consumer="workers", release=leases)
+    wait(lambda: jobs() == [(x.seq, call.pb.PARKED) for x in leases], T, "the jobs are parked")
+    call("SkipJob", consumer="workers", seq=leases[0].seq)
+    equal(call("RetryJobs", consumer="workers").retried, 1, "RetryJobs")
+    wait(lambda: jobs() == [(leases[1].seq, call.pb.PENDING)], T, "one job waits")
+    call("DeleteConsumer", name="workers")
+
+
 def check_hashes(reply, n_members):
     equal([m.error for m in reply.members], [""] * n_members, "errors of Verify")
     equal(len({(m.chain, m.store) for m in reply.members}), 1, "different hashes")
@@ -85,6 +103,7 @@ def administer(t, c, call, seq):
     check_hashes(call("Verify"), 3)
     check(call.stream("Backup"), "Backup has replies")
     call("SetLogLevel", level="info")
+    equal(call("Archive").condition, 0, "the archive is off")
     call("MoveLeader", id=call("Status").leader)
     check(call("Checkpoint").seq > seq, "Checkpoint appends a record")
     equal(call("Truncate", upto=seq).requested, seq, "Truncate")
@@ -113,6 +132,7 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     call("CreateLog")
     seq = use_records(call)
     use_consumers(call, seq)
+    use_jobs(call)
     call("SetLog", retain_bytes=1 << 30)
     equal([(x.name, x.retain_bytes) for x in call("ListLogs").logs], [("orders", 1 << 30)], "logs")
     call("Truncate", upto=seq)

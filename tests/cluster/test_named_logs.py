@@ -1,9 +1,11 @@
 """Named logs, through grpcio."""
 
+import time
+
 from faulty_system import FaultySystem
 from harness import SLOW, check, equal, wait
 from named_logs import SMALL_WAL, Logs
-from stock_grpc import fails, trailers_of
+from stock_grpc import fails, grpc, trailers_of
 
 T = 20 * SLOW
 
@@ -37,6 +39,21 @@ def test_logs_have_their_own_records_keys_and_conditions(t):
     equal(markers, {logs.pb.PUT, logs.pb.REJECTED}, "the records in the default log")
     equal(len([r for r in logs.read("", markers=True) if r.op == logs.pb.REJECTED]), 2, "REJECTED")
     c.cli("verify").ok()
+
+
+def test_a_reader_with_markers_that_pauses_at_a_gap_misses_nothing(t):
+    c, logs = alone(t)
+    logs.create("a")
+    seqs = []
+    for _ in range(60):
+        seqs.append(logs.put("", b"", bytes(100_000)))
+        logs.put("a", b"")
+    small_window = grpc.insecure_channel(c[1].address, options=[("grpc.http2.bdp_probe", 0)])
+    replies = Logs(t, channel=small_window).open("Read", log="", from_seq=seqs[0], markers=True)
+    records = list(next(replies).records)
+    time.sleep(7)  # a member frees the buffers of a reader that has been idle for 5 s
+    records += [r for reply in replies for r in reply.records]
+    equal([r.seq for r in records if r.op == logs.pb.PUT], seqs, "the records")
 
 
 def test_a_new_log_has_nothing_of_a_deleted_one(t):

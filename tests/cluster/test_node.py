@@ -47,6 +47,7 @@ def test_types(t):
     wrong = program(t, "wrong.mts", """import { Client } from "replog";
         // @ts-expect-error: a seq is a bigint
         new Client("a:1").read({ fromSeq: 1 });
+        export const worker: import("replog").Worker = new Client("a:1").work("w");
         export const logs: import("replog").Log[] = [new Client("a:1"), new Client("a:1").log("a")];
         """)
     required = program(t, "required.cts", pathlib.Path(wrong).read_text("utf-8"))
@@ -98,7 +99,8 @@ def test_import_and_require_share_their_classes(t: Test) -> None:
         import * as imported from "replog";
         const required = createRequire(import.meta.url)("replog");
         assert.deepEqual(Object.keys(required).sort(),
-          ["Client", "ConditionFailed", "ReplogError", "SessionTakenOver", "del", "put"]);
+          ["Client", "ConditionFailed", "LeaseLost", "ReplogError", "SessionTakenOver", "del",
+            "put"]);
         for (const name in required) assert.equal(imported[name], required[name]);""")).ok()
 
 

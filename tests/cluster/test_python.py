@@ -3,7 +3,6 @@
 REPLOG_TEST_PYTHON names another interpreter for the module, for example with a newer grpcio.
 """
 
-import json
 import os
 import re
 import signal
@@ -13,10 +12,13 @@ from pathlib import Path
 from client_driver import Driver
 from documents import ROOT, blocks_of, text_of
 from harness import check, checkpoint_of, equal, free_port, needs, spawn, wait
+from jobs import Jobs
+from named_logs import Logs
 from npm import CLIENTS
 from python_client import MODULE, PYTHON
 
 JOB_QUEUE = f"{ROOT}/docs/examples/job_queue.py"
+FORKING = ["env", "-u", "GRPC_ENABLE_FORK_SUPPORT", *PYTHON, f"{CLIENTS}/python_fork.py"]
 
 
 def test_generated_files_and_version_are_current(t):
@@ -57,9 +59,14 @@ def test_threads_futures_and_readers(t):
 
 
 def test_tasks_and_their_cancellation(t):
-    ended = t.run(*PYTHON, f"{CLIENTS}/python_aio.py", t.cluster(1).endpoints,
-                  f"127.0.0.1:{free_port()}", timeout=55).ok()
-    check(not re.search("Traceback|never|destroyed", ended.text), ended)
+    program, endpoints = Path(CLIENTS, "python_aio.py"), t.cluster(1).endpoints
+    names = re.findall(r"def (test_\w+)", program.read_text(encoding="utf-8"))
+    check(names, "the program has tests")
+    # Each has its own process: grpc.aio logs an error if a call of an earlier event loop ends.
+    for name in names:
+        ended = t.run(*PYTHON, str(program), endpoints, f"127.0.0.1:{free_port()}", f"Aio.{name}",
+                      timeout=55).ok()
+        check(not re.search("Traceback|never|destroyed", ended.text), ended)
 
 
 def test_a_truncated_time_is_a_warning_at_the_line_of_the_program(t):
@@ -103,48 +110,60 @@ def test_no_interruption_skips_a_record(t):
 def test_forked_children_work_or_fail_at_once(t):
     for scenario in ("inherited", "reconnecting", "unused", "closed", "pool", "other_library"):
         endpoints = t.cluster(1, name=scenario).endpoints
-        t.run(*PYTHON, f"{CLIENTS}/python_fork.py", endpoints, scenario).ok()
+        t.run(*FORKING, endpoints, scenario).ok()
+
+
+def test_a_fork_does_not_wait_for_busy_clients(t):
+    t.run(*FORKING, t.cluster(1).endpoints, "busy").ok()
 
 
 def test_job_queue_survives_leaders_and_workers(t):
     cluster = t.cluster()
-    queue = [*PYTHON, JOB_QUEUE, cluster.endpoints]
-    jobs = {"a": " ".join(["long"] * 60), "b": "two words"}
+    queue, gate = [JOB_QUEUE, cluster.endpoints], Path(t.dir, "gate")
+    cluster.cli("log", "create", "jobs").ok()
+    t.run(*PYTHON, "-c", f"""import replog
+replog.Client("{cluster.endpoints}").log("jobs").create_consumer("workers", shared=True,
+                                                                 lease_ms=700, attempts=4)""").ok()
+    wanted = {}
+
+    def output(name):
+        return Path(t.dir, f"{name}.out").read_text()
 
     def start(name):
+        """Returns a worker once it has begun the long job."""
         with open(f"{t.dir}/{name}.out", "wb") as out:
-            return spawn([*queue, "work", name, "0.7"], stdout=out)
+            worker = spawn([*PYTHON, f"{CLIENTS}/python_slow_jobs.py", gate, *queue, "work"],
+                           stdout=out, stderr=out)
+        wait(lambda: "begun" in output(name), 20, f"{name} works")
+        return worker
 
-    def wait_for_claims(name):
-        """Waits for a renewal, which proves that the worker has received its token."""
-        wait(lambda: sum(f'"{name}"' in r["value"] for r in cluster.read()
-                         if r["key"] == "jobs/open/a" and r.get("value")) > 1, 15, f"{name} works")
+    def add(text):
+        seq = int(t.run(*PYTHON, *queue, "add", f'{{"text": "{text}"}}').ok().out)
+        wanted[str(seq)] = text.upper()
+        return seq
 
-    t.run(*queue, "add", "a", jobs["a"]).ok()
-    killed = start("killed")
-    wait_for_claims("killed")
-    killed.kill()
+    def results():
+        return sorted((r["key"], r["value"]) for r in cluster.read("--log", "results"))
+
+    long = add("a long job")
+    start("killed").kill()
     paused = start("paused")
-    wait_for_claims("paused")
     paused.send_signal(signal.SIGSTOP)
     heir = start("heir")
-    wait_for_claims("heir")
     cluster.leader().kill()
-    t.run(*queue, "add", "b", jobs["b"]).ok()
-    wait(lambda: cluster.cli("get", "jobs/done/a").rc == 0, 20, "the heir completes the job", 0.1)
+    add("two words")
+    gate.touch()
+    wait(lambda: len(results()) >= len(wanted), 20, "the heir completes the jobs", 0.1)
+    bad = int(t.run(*PYTHON, *queue, "add", "malformed").ok().out)
     paused.send_signal(signal.SIGCONT)
-    heir.kill()
-    t.run(*queue, "add", "c", jobs.setdefault("c", "for the resumed worker")).ok()
-    wait(lambda: len(cluster.read("--prefix", "jobs/done/")) >= len(jobs), 20, "all jobs are done")
-    equal(t.run(*queue, "results").ok().out.decode().splitlines(),
-          [f"{job} {text.upper()}" for job, text in jobs.items()], "results")
-    equal(t.run(*queue, "add", "a", "again").ok().out, b"exists a\n", "adding a completed job")
-    paused.kill()
-
-    records = cluster.read()
-    done = [r for r in records if r["key"].startswith("jobs/done/")]
-    equal(sorted(r["key"][-1] for r in done), list(jobs), "jobs with a result in the log")
-    result = next(r for r in done if r["key"] == "jobs/done/a")
-    equal(json.loads(result["value"])["worker"], "heir", "worker of the contested job")
-    equal([r for r in records if r["key"] == "jobs/open/a" and r["seq"] > result["seq"]], [],
-          "writes of the fenced worker")
+    wait(lambda: f"job {long}, attempt 2: LeaseLost" in output("paused"), 20, "the refusal")
+    wait(lambda: f"job {bad}, attempt 4" in output("paused") + output("heir"), 60, "all attempts")
+    heir.terminate()
+    equal(heir.wait(20), 0, "the exit status after SIGTERM")
+    add("for the resumed worker")
+    wait(lambda: len(results()) >= len(wanted), 20, "all jobs are done", 0.1)
+    paused.terminate()
+    equal(paused.wait(20), 0, "the exit status after SIGTERM")
+    equal(results(), sorted(wanted.items()), "the results")
+    equal(Jobs(Logs(t, cluster.leader()), "jobs", "workers").listed(), [(bad, "PARKED", 4)],
+          "the remaining jobs")

@@ -6,6 +6,7 @@ import queue
 
 from certificates import Certificates
 from harness import check, equal, needs, wait
+from jobs import Jobs
 from links import Links, address_of
 from named_logs import Logs
 from stock_grpc import T, fails, grpc, outcome, tls_channel, trailers_of
@@ -24,8 +25,10 @@ REQUESTS = {
     "CommitPosition": {"name": "mailer", "next_seq": 1, "seek": True},
     "DeleteConsumer": {"name": "mailer"}, "Truncate": {"upto": 1}, "Checkpoint": {},
     "CreateLog": {}, "SetLog": {"retain_ms": 1 << 40}, "DeleteLog": {"force": True},
+    "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
+    "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
-    "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"},
+    "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {},
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions"}
@@ -190,6 +193,28 @@ def test_a_grant_permits_the_methods_of_its_level(t):
         equal((ann.names(), writer.names()), ((["shared"], False), ([], False)), "their logs")
     lines = [line for line in shop.leader.log().splitlines() if "=DeleteLog caller=ann" in line]
     check(len(lines) == 2 and f"forwarded_by={shop.follower.id}" in lines[1], f"logged: {lines}")
+
+
+def test_a_worker_needs_the_rights_to_its_jobs_and_to_its_results(t):
+    shop = Shop(t)
+    shop.fill("shared", "ann/1", "bob/1")
+    for node in (shop.leader, shop.follower):
+        ann, bob = shop.caller("ann", node), shop.caller("bob", node)
+        foreign, common, own = (Jobs(shop.admin, log, f"{name}{node.id}").create() for log, name in
+                                (("bob/1", "ann/"), ("shared", "all"), ("shared", "ann/")))
+        leases = [jobs.lease(jobs.one()) for jobs in (foreign, common, own)]
+        for lease in leases[:2]:
+            fails(lambda: ann.put("ann/1", b"r", job=lease), DENIED, "the jobs of consumer")
+            requests = [ann.stub.batch([(b"r", b"v")], log="ann/1", **fields)
+                        for fields in ({}, {"job": lease})]
+            fails(lambda: ann.stream("AppendStream", *requests), DENIED, "the jobs of consumer")
+        hers = Jobs(ann, "shared", common.name)
+        for call in (hers.take, lambda: hers("RetryJobs"), lambda: hers("SkipJob", seq=1)):
+            fails(call, DENIED, "grant append")
+        equal([len(hers.listed()), len(foreign.listed())], [1, 1], "the jobs after the refusals")
+        fails(lambda: ann.put("bob/1", b"r", job=leases[2]), DENIED, '"append bob/1"')
+        equal(Jobs(ann, "shared", own.name).take(), [], "her own consumer")
+        check(ann.put("ann/1", b"r", job=leases[2]) and bob.put("bob/1", b"r", job=leases[1]), "ok")
 
 
 def test_a_name_with_the_same_hash_reaches_no_other_log(t):

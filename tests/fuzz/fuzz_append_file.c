@@ -40,7 +40,7 @@ static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_
     CHECK(single == (e->batch_records == 1));
     e->short_batch = n < e->batch_records;
     e->records += n;
-    struct blob *bytes = client_batch_encode(batch, "", NULL);
+    struct blob *bytes = client_batch_encode(batch, "", NULL, NULL);
     struct append_request request;
     struct append_block block;
     CHECK(bytes && append_decode_request(bytes->data, bytes->size_bytes, NULL, &request, &block,
@@ -59,7 +59,7 @@ static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_
 }
 
 static bool record_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
-    struct blob *bytes = client_batch_encode(batch, "", NULL);
+    struct blob *bytes = client_batch_encode(batch, "", NULL, NULL);
     CHECK(bytes && replog_batch_count(batch) > 0 && (!single || replog_batch_count(batch) == 1));
     buffer_u64(user, last_line);
     buffer_append(user, bytes->data, bytes->size_bytes);

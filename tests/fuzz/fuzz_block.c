@@ -26,7 +26,12 @@ static void rebuild(const uint8_t *bytes, const struct block_header *h) {
         else
             block_add_control(&b, r.op, value);
     }
-    CHECK(n == h->n_records && at.offset == h->length);
+    CHECK(n == h->n_records && at.offset <= h->length);
+    if (h->flags & BLOCK_JOB) {
+        struct block_job job = block_job_of(bytes, h->length, h->flags);
+        block_set_job(&b, &job);
+    }
+    if (h->flags & BLOCK_LOG) block_set_log(&b, block_log_name(bytes, h->length));
     struct block_header again = *h;
     struct blob *blob = block_finish(&b, &again.n_records, &again.flags);
     CHECK(blob && blob->size_bytes == h->length && again.n_records == h->n_records);

@@ -64,8 +64,10 @@ static void appends(struct fuzz *f) {
         const replog_append_result *r = &ring[before].reply.result;
         CHECK(ring[before].done);
         CHECK(r->n_durable_on <= 16);
-        if (ring[before].status == REPLOG_OK || ring[before].status == REPLOG_ABORTED)
-            CHECK(r->first_seq > 0 && r->last_seq >= r->first_seq);
+        bool has_seqs = ring[before].status == REPLOG_OK ||
+                        (ring[before].status == REPLOG_ABORTED &&
+                         ring[before].reply.failed_condition != REJECTED_NO_LEASE);
+        if (has_seqs) CHECK(r->first_seq > 0 && r->last_seq >= r->first_seq);
     }
     cond_destroy(&c.work);
     cond_destroy(&c.room);
@@ -202,10 +204,10 @@ static void print_consumer(const replog_consumer *consumer) {
 static void names(struct fuzz *f) {
     struct slice bytes = fuzz_bytes(f, f->left);
     uint8_t *exact = fuzz_exact(bytes.data, bytes.size_bytes);
-    replog_consumer consumer;
+    replog_consumer_v2 consumer;
     replog_session session;
     struct open_session_reply opened;
-    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer);
+    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer.base);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
     for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
         print_consumer(&listed.base);

@@ -121,7 +121,7 @@ static void same_record(const struct consumer_record *record) {
     CHECK(!consumer_record_decode((struct slice){value.data, value.size_bytes}, &again, NULL));
     CHECK(again.change == record->change && strcmp(a->name, b->name) == 0);
     CHECK(a->next_seq == b->next_seq && a->hold_limit_bytes == b->hold_limit_bytes);
-    CHECK(a->holds == b->holds);
+    CHECK(consumer_flags(a) == consumer_flags(b) && consumer_limits(a) == consumer_limits(b));
     buffer_free(&value);
 }
 
@@ -138,13 +138,15 @@ static void create_consumer_bytes(const uint8_t *bytes, size_t n) {
     struct consumer_record record;
     if (!create_consumer_decode_request(bytes, n, &record)) return;
     const struct consumer *c = &record.consumer;
+    if (create_consumer_check(c, NULL) != REPLOG_OK) return;
     same_record(&record);
     if (!occurs_once(bytes, n, PB_CREATE_CONSUMER_REQUEST_CONSUMER)) return;
     Replog__V1__CreateConsumerRequest *q =
         replog__v1__create_consumer_request__unpack(NULL, n, bytes);
     if (!q) return;
     CHECK(strcmp(q->consumer->name, c->name) == 0 && q->consumer->next_seq == c->next_seq);
-    CHECK(q->consumer->hold_limit_bytes == c->hold_limit_bytes && !!q->consumer->hold == c->holds);
+    CHECK(q->consumer->hold_limit_bytes == c->hold_limit_bytes);
+    CHECK((q->consumer->hold || q->consumer->shared) == c->holds);
     replog__v1__create_consumer_request__free_unpacked(q, NULL);
 }
 

@@ -1,5 +1,6 @@
 /* Tests the parsers of small texts: addresses and lists of them on client and server, sizes, gRPC
- * timeouts and percent-encoded messages. Each parser gets the whole input. */
+ * timeouts and percent-encoded messages, the location of an archive, and the replies of S3.
+ * Each parser gets the whole input. */
 #include "base/time_text.h"
 #include "fuzz.h"
 #include "client/lib/client_impl.h"
@@ -7,6 +8,8 @@
 #include "rpc/rpc.h"
 #include "base/number.h"
 #include "server/config/options.h"
+#include "server/objects/location.h"
+#include "server/objects/s3_xml.h"
 
 static void endpoints(const char *text) {
     replog_client *c = calloc(1, sizeof *c);
@@ -105,6 +108,19 @@ static void grpc(const uint8_t *bytes, size_t n, const char *text) {
     free(decoded);
 }
 
+static void take_element(void *user, const char *name, const char *text) {
+    (void)user;
+    CHECK(name[0] && strlen(text) < S3_XML_TEXT_BYTES);
+}
+
+/* Opening makes no request. */
+static void archive(const uint8_t *bytes, size_t size_bytes, const char *text) {
+    struct objects *objects;
+    replog_error err;
+    (void)s3_xml_read((struct slice){bytes, size_bytes}, "Error", take_element, NULL);
+    if (location_open(text, "", &objects, &err) == REPLOG_OK) objects->ops->close(objects);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     char *text = fuzz_text(data, size_bytes);
     uint8_t *bytes = fuzz_exact(data, size_bytes);
@@ -113,6 +129,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     addresses(text);
     clusters(text);
     grpc(bytes, size_bytes, text);
+    archive(bytes, size_bytes, text);
     free(bytes);
     free(text);
     return 0;

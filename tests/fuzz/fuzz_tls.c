@@ -191,7 +191,11 @@ static void run(struct peer *p, uint8_t flags, struct fuzz *f) {
     size_t skipped = flags & TO_CLIENT ? 24 : 0; /* a server sends SETTINGS only */
     if (flags & HAS_ROOM) transport_mem_set_room(p->stream, SIZE_MAX);
     if (!(flags & RAW)) (void)SSL_do_handshake(p->ssl);
-    if (!(flags & RAW) && flags & SHAKES_HANDS) talk(p);
+    if (!(flags & RAW) && flags & SHAKES_HANDS) {
+        one_thread_run(); /* a client writes its first message, which has waited for room */
+        talk(p);
+        CHECK(!p->is_honest || SSL_is_init_finished(p->ssl));
+    }
     if (flags & GREETS) send_data(p, greeting + skipped, sizeof greeting - 1 - skipped);
     while (f->left > 0 && !is_closed(p)) step(p, f, flags & RAW);
     if (!is_closed(p)) talk(p);

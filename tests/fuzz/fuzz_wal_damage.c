@@ -38,6 +38,9 @@ static void reopen(struct world *w, struct fuzz *f) {
     settle(w, true);
 }
 
+static uint64_t truncated[MAX_OPS]; /* numbers of the segments whose tail was truncated */
+static size_t n_truncated;
+
 static void live_once(struct world *w, struct fuzz *f, uint64_t *term) {
     size_t from = world_index(w, wal_first_seq(w->wal)), to;
     uint8_t arg = fuzz_u8(f);
@@ -53,6 +56,7 @@ static void live_once(struct world *w, struct fuzz *f, uint64_t *term) {
     case 2:
         to = w->n - arg / 8 % (w->n - from + 1);
         world_ok(w, wal_truncate_tail(w->wal, world_pos(w, to).seq, &w->err));
+        truncated[n_truncated++] = w->wal->manifest.truncation.segment;
         world_forget(w, to);
         w->n_durable = to;
         break;
@@ -428,6 +432,17 @@ static void check_lost(struct world *w, const struct wal_salvage *s) {
     w->wal = NULL;
 }
 
+/* Returns true if nothing records a truncation any more (salvage_reader.h). */
+static bool hides_truncation(const struct image *im) {
+    for (const struct file *f = im->files; f + 1 < im->files + im->n_files; f++) {
+        if (f->gone || !f->seal_hurt || !f[1].header_hurt) continue;
+        for (size_t i = 0; i < n_truncated; i++)
+            if (f->header.number == truncated[i] && truncated[i] != im->manifest.truncation.segment)
+                return true;
+    }
+    return false;
+}
+
 /* Without the manifest, blocks that were truncated may appear again. */
 static void check_salvage(const struct image *im, struct world *w) {
     struct wal_salvage s = {.disk = w->options.disk,
@@ -439,6 +454,7 @@ static void check_salvage(const struct image *im, struct world *w) {
     struct wal *copy = NULL;
     for (size_t i = 0; i < im->n_files; i++)
         if (strcmp(im->files[i].path, "log/MANIFEST") == 0 && im->files[i].hurt) return;
+    if (hides_truncation(im)) return;
     replog_status status = wal_salvage(&s, &w->err);
     expect(!status, "salvage fails", w, status);
     world_ok(w, wal_open(&options, &copy, &w->err));
@@ -502,6 +518,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     struct world *w = world_new();
     uint64_t term = 1;
+    n_truncated = 0;
     world_ok(w, world_open(w));
     uint8_t n_ops = fuzz_u8(&f) % MAX_OPS, n_damages = 1 + fuzz_u8(&f) % MAX_DAMAGES;
     for (uint8_t i = 0; i < n_ops && f.left; i++) live_once(w, &f, &term);

@@ -22,6 +22,8 @@ import time
 SLOW = float(os.environ.get("REPLOG_TEST_SLOW", "1"))  # sanitizers need more time
 # Multiplies all time limits, because the machine may be busy. This costs time only if a test fails.
 PATIENCE = 4
+# Otherwise grpcio makes the fork in `spawn` wait for the calls of all other threads.
+os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 
 class Failure(Exception):
@@ -151,8 +153,9 @@ class Result:
         return self.err.decode(errors="replace")
 
     def __str__(self):
+        err = f"\n{self.text[:8000]}" if "Sanitizer: " in self.text else repr(self.err[-600:])
         return (f"{' '.join(map(str, self.argv))[:300]} -> {self.rc}\n"
-                f"stdout: {self.out[-400:]!r}\nstderr: {self.err[-600:]!r}")
+                f"stdout: {self.out[-400:]!r}\nstderr: {err}")
 
     def ok(self):
         check(self.rc == 0, f"status 0 wanted: {self}")

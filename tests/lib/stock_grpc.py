@@ -9,7 +9,6 @@ import sys
 from documents import ROOT
 from harness import SLOW, check, equal, needs
 
-os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")  # else a fork waits for all calls
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # else it logs each refused certificate
 try:
     import grpc
@@ -19,6 +18,8 @@ except ImportError:
 T = 10 * SLOW
 # Field 15 as a number, as zero, and as a string.
 RESERVED = (b"\x78\x07", b"\x78\x00", b"\x7a\x03log")
+# Otherwise a new channel shares the connection of an older one, even if a restart has broken it.
+OWN_CONNECTION = [("grpc.use_local_subchannel_pool", 1)]
 
 
 def messages_of(t, name):
@@ -40,7 +41,7 @@ def tls_channel(keys, node, name=None, authority=None):
     certificates, whose authority must have signed that of the node."""
     own = (keys.read(f"{name}.key"), keys.read(f"{name}.crt")) if name else (None, None)
     credentials = grpc.ssl_channel_credentials((authority or keys).read("ca.crt"), *own)
-    return grpc.secure_channel(node.address, credentials)
+    return grpc.secure_channel(node.address, credentials, OWN_CONNECTION)
 
 
 class Stub:
@@ -49,7 +50,7 @@ class Stub:
     def __init__(self, t, node=None, channel=None):
         replog_pb2, health_pb2 = messages_of(t, "replog"), messages_of(t, "health")
         self.pb, self.health_pb = replog_pb2, health_pb2
-        self.channel = channel or grpc.insecure_channel(node.address)
+        self.channel = channel or grpc.insecure_channel(node.address, OWN_CONNECTION)
         log, health = "/replog.v1.Log/", "/grpc.health.v1.Health/"
         unary = self.channel.unary_unary
         for name in ("OpenSession", "Append", "Get", "Checkpoint", "Truncate", "Status"):

@@ -56,7 +56,8 @@ def machines(t, count):
     check(os.path.exists(ARCHIVE), f"{ARCHIVE} is missing: run deploy/image.sh")
     programs = os.path.join(t.dir, "bin")
     small_disk(programs, 1)  # also keeps the mounts of podman private
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as run:  # podman limits this path's length
+    # podman limits the length of this path, and may still write there after a container's end.
+    with tempfile.TemporaryDirectory(dir="/var/tmp", ignore_cleanup_errors=True) as run:
         with open(os.path.join(programs, "podman"), "w") as f:
             f.write(WRAPPER.format(podman=shutil.which("podman"), dir=t.dir, run=run))
             os.fchmod(f.fileno(), 0o755)

@@ -70,7 +70,8 @@ class Kubernetes:
         top = self.dir / volume["name"]
         version = top / f"..{next(self.serial)}"
         version.mkdir(parents=True)
-        for name, text in self.files[source.get("secretName") or source["name"]].items():
+        files = {source.get("secretName"): {}} if source.get("optional") else {}
+        for name, text in (files | self.files)[source.get("secretName") or source["name"]].items():
             (version / name).write_text(text)
             (version / name).chmod(source.get("defaultMode", 0o644))
             os.chown(version / name, 0, self.pod["securityContext"]["fsGroup"])

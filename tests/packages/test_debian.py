@@ -9,11 +9,12 @@ import shutil
 from documents import blocks_of, commands_of, text_of
 from harness import check, equal, needs, wait
 from machines import Machines, package
+from s3_site import lose_all_machines
 
 NAMES = ("replog", "libreplog0", "libreplog-dev")
 PAGE = "docs/operate/install.md"
 LINKING = "docs/use/linking.md"
-HEADERS = [f"replog/{name}.h" for name in ("client", "limits", "status", "wal")]
+HEADERS = [f"replog/{name}.h" for name in ("client", "limits", "status", "wal", "worker")]
 
 
 def test_lintian_finds_no_errors_and_no_warnings(t):
@@ -201,5 +202,5 @@ def test_a_cluster_from_the_packages_survives_upgrade_and_removal(t):
     with Machines(t) as machines:  # one test, because the systems take long to create
         site = Site(machines)
         for step in (start_cluster, check_sandbox, build_programs, upgrade,
-                     upgrade_from_a_dynamic_user, remove):
+                     upgrade_from_a_dynamic_user, remove, lose_all_machines):
             step(site)

@@ -11,7 +11,7 @@ add_library(sim_world OBJECT ${next_level_sources} sim_sched.c sim_thread.c sim_
             sim_rpc_channel.c sim_rpc_service.c sim_disk.c sim_io.c sim_node.c sim_watch.c
             sim_watch_store.c sim_watch_repair.c sim_watch_lives.c sim_watch_progress.c
             sim_watch_space.c sim_watch_versions.c sim_watch_end.c sim_witness.c sim_reuse.c
-            sim_health.c sim_watch_sessions.c)
+            sim_health.c sim_watch_sessions.c sim_watch_time.c sim_objects.c)
 target_link_libraries(sim_world PUBLIC replog_server replog_replica test_support PRIVATE replog_options)
 target_include_directories(sim_world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
 
@@ -22,7 +22,10 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                ${CMAKE_SOURCE_DIR}/client/cli/files/backup_stream.c
                sim_oracle.c sim_oracle_content.c sim_oracle_read.c sim_oracle_names.c
                sim_oracle_logs.c sim_oracle_logs_read.c sim_names.c
-               sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c)
+               sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c
+               sim_oracle_jobs.c sim_oracle_jobs_read.c sim_jobs.c sim_jobs_work.c
+               sim_jobs_library.c sim_restore.c sim_oracle_archive.c sim_archive.c
+               sim_archive_requests.c)
 target_link_libraries(replog-sim PRIVATE sim_world replog_client replog_options)
 
 # Tests of the oracle alone.

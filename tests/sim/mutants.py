@@ -27,7 +27,9 @@ from mutant_build import ROOT, build, read_list
 # A change of the traffic gives other runs to the same seeds. A bug that one run in 30 finds then
 # escapes all of these with a chance below one in a million. A rarer bug needs a scenario.
 SEEDS = 500
-SEED_SECONDS = 60  # real time for one seed or scenario: far more than any takes
+SCENARIO_CPU_SECONDS = 60  # far more than any takes
+SEED_SECONDS = 1200  # real time for one seed or scenario, also with the lowest priority
+HUNT_SECONDS = 30000
 SHRINK_SECONDS = 300
 CRASHES = CHECKED, ENDED, ALARM = "[crash: CHECK]", "[crash: other end]", "[crash: alarm]"
 
@@ -53,14 +55,17 @@ def manner(what, out):
 def play(directory, mutant, scenario):
     """Runs a scenario without and with the bug. Returns the same as Simulator.hunt, with
     "scenario" for the seed."""
+    command = ["prlimit", f"--cpu={SCENARIO_CPU_SECONDS}:", directory / scenario.program]
     try:
-        sound, broken = (run([directory / scenario.program], SEED_SECONDS, REPLOG_MUTANT=bug,
+        sound, broken = (run(command, SEED_SECONDS, REPLOG_MUTANT=bug,
                              REPLOG_SCENARIO=scenario.test, CMOCKA_MESSAGE_OUTPUT="stdout")
                          for bug in ("", mutant))
     except subprocess.TimeoutExpired:
         return None, "", f"{scenario.test} takes more than {SEED_SECONDS} s"
     if sound.returncode != 0 or re.findall(r"OK \] (\w+)", sound.stdout) != [scenario.test]:
         return None, "", f"{scenario.test} does not pass without the bug: {sound.stdout[-300:]}"
+    if broken.returncode == -signal.SIGXCPU:
+        return None, "", f"{scenario.test} computes for more than {SCENARIO_CPU_SECONDS} s"
     if broken.returncode == 0:
         return None, "", f"{scenario.test} passes with the bug"
     rule = re.search(r"^seed \d+: (\[.*)", broken.stdout, re.M)  # from replica_world.c
@@ -97,9 +102,9 @@ class Simulator:
         count)"""
         try:
             out = self.run("--seeds", f"1..{SEEDS}", "--max-failures", "1",
-                           seconds=SEEDS * SEED_SECONDS, mutant=mutant).stdout
+                           seconds=HUNT_SECONDS, mutant=mutant).stdout
         except subprocess.TimeoutExpired:
-            return None, "", f"{SEEDS} seeds take more than {SEEDS * SEED_SECONDS} s"
+            return None, "", f"{SEEDS} seeds take more than {HUNT_SECONDS} s"
         failure = re.search(r"^FAILED seed (\d+) ?(?:at [\d.]+ s)?: (.*)", out, re.M)
         if not failure:
             return None, "", f"not found by {SEEDS} seeds" if " seeds passed" in out else out[-300:]

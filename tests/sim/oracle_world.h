@@ -80,6 +80,14 @@ bool sim_is_ahead(struct sim *sim) {
     (void)sim;
     return false;
 }
+struct sim_moment sim_moment_now(struct sim *sim) {
+    (void)sim;
+    return (struct sim_moment){{0}};
+}
+struct sim_moment sim_moment_written(struct sim *sim, uint64_t seq) {
+    (void)seq;
+    return sim_moment_now(sim);
+}
 bool sim_must_progress(const struct sim *sim) {
     (void)sim;
     return true;

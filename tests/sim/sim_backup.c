@@ -4,18 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "backup/restore.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/cli/files/backup_stream.h"
 #include "client/cli/common/cli.h"
-#include "state/apply.h"
 #include "sim_oracle.h"
+#include "sim_restore.h"
 #include "sim_rpc.h"
 #include "sim_watch_impl.h"
-#include "store_mem.h"
 
-enum { MEMBER = 9, CLUSTER = 77, INCARNATION = 78, RESTORES = 3 };
+enum { RESTORES = 3 };
 
 static struct {
     struct sim_client *client; /* that backs up now; NULL: none */
@@ -104,14 +102,22 @@ static struct backup_reader *resume(struct sim *sim) {
     return reader;
 }
 
-/* Checks that the backup begins where the member's log begins. */
+/* Checks that the backup begins where a member's log begins. The call may have been forwarded. */
 static void check_begin(struct sim *sim, uint64_t id, const struct backup_summary *s) {
-    const struct sim_member *m = sim_member(sim, id);
-    if (m->running && wal_base(m->wal).seq < s->base.seq)
-        sim_fail(sim,
-                 "[backup] a backup of member %" PRIu64 " begins after seq %" PRIu64
-                 ", but its log after seq %" PRIu64,
-                 id, s->base.seq, wal_base(m->wal).seq);
+    for (uint64_t other = 1; other <= sim_n_nodes(sim); other++) {
+        const struct sim_member *m = sim_member(sim, other);
+        if (!m->running || wal_base(m->wal).seq >= s->base.seq) return;
+    }
+    sim_fail(sim,
+             "[backup] a backup of member %" PRIu64 " begins after seq %" PRIu64
+             ", but its log after seq %" PRIu64,
+             id, s->base.seq, wal_base(sim_member(sim, id)->wal).seq);
+}
+
+/* `replog backup` lets a member forward if it has no other endpoint. Nothing could then help it
+ * past a slow link, which begins when the faults end and lasts. */
+static bool may_forward(const struct sim_client *c) {
+    return sim_now_us(c->sim) < sim_quiet_us(c->sim) && rng_between(&backup.rng, 0, 1);
 }
 
 static void begin_again(struct backup_reader **reader) {
@@ -132,7 +138,7 @@ static bool copy(struct sim_client *c, struct backup_reader *reader) {
     if (continues) request.cluster_id = s->cluster_id;
     CHECK(backup_stream_start(backup.stream,
                               &(struct rpc_channel_options){.address = sim_rpc_client_address(id)},
-                              &request, &err) == REPLOG_OK);
+                              &request, may_forward(c), &err) == REPLOG_OK);
     struct backup_item item;
     replog_status status;
     note_progress(id, s);
@@ -170,7 +176,7 @@ static void copy_once(const struct sim_client *c) {
     CHECK(reader);
     CHECK(backup_stream_start(backup.stream,
                               &(struct rpc_channel_options){.address = sim_rpc_client_address(id)},
-                              &request, &err) == REPLOG_OK);
+                              &request, may_forward(c), &err) == REPLOG_OK);
     do note_progress(id, backup_reader_summary(reader));
     while (backup_next(reader, &item, &err) == REPLOG_OK);
     backup.asked = 0;
@@ -217,89 +223,17 @@ static void check_block(struct sim *sim, const struct block_header *h) {
         sim_fail(sim, "[backup] seq %" PRIu64 " of the backup was never committed", h->first_seq);
 }
 
-static replog_status open_store(void *ctx, const char *dir, struct store **store,
-                                replog_error *err) {
-    struct store **kept = ctx;
-    (void)dir;
-    (void)err;
-    *kept = *store = store_mem_new();
-    CHECK(*store);
-    return REPLOG_OK;
-}
-
-static void close_store(void *ctx, struct store *store) { /* it is used again */
-    (void)ctx;
-    (void)store;
-}
-
-/* Replays the rest of the log, and returns the hash of everything in the store. */
-static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
-    struct applier *applier;
-    replog_error err = {.text = ""};
-    uint64_t end_seq = wal_tail(wal).seq, applied_seq = 0, seq;
-    replog_status status = apply_open(wal, store, sim->max_sessions, &applier, &err);
-    while (status == REPLOG_OK && applied_seq < end_seq)
-        status = apply_run(applier, end_seq, 1 << 20, &applied_seq, &err);
-    if (status != REPLOG_OK) sim_fail(sim, "[restore] a restored log has no replay: %s", err.text);
-    apply_close(applier);
-    struct store_scan *scan;
-    struct store_op entry;
-    struct seed_sum sum = {0};
-    struct buffer bytes = {0};
-    CHECK(store->ops->scan_open(store, NULL, &scan, &seq, &err) == REPLOG_OK);
-    while (store->ops->scan_next(scan, &entry, &err) == REPLOG_OK) {
-        if (entry.seq > end_seq)
-            sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " has one of seq %" PRIu64,
-                     end_seq, entry.seq);
-        buffer_clear(&bytes);
-        seed_add_entry(&bytes, &entry, &sum);
-    }
-    store->ops->scan_close(scan);
-    buffer_free(&bytes);
-    return sum.hash;
-}
-
-static void check_restore(struct sim *sim, const struct backup_summary *s, uint64_t to_seq) {
-    struct disk_mem *mem = disk_mem_new(0);
-    struct store *store = NULL, *fresh = store_mem_new();
-    struct restore r = {.disk = disk_mem_table(mem),
-                        .dir = "r",
-                        .member_id = MEMBER,
-                        .cluster_id = CLUSTER,
-                        .incarnation = INCARNATION,
-                        .to_seq = to_seq,
-                        .to_us = UINT64_MAX,
-                        .open_store = open_store,
-                        .close_store = close_store,
-                        .ctx = &store,
-                        .read = read_source};
-    replog_error err = {.text = ""};
+static replog_status restore_file(struct restore *r, replog_error *err) {
     backup.at = 0;
-    replog_status status = restore_run(&r, &err);
-    if (status != REPLOG_OK)
+    r->read = read_source;
+    return restore_run(r, err);
+}
+
+static void check_restore(struct sim *sim, uint64_t to_seq) {
+    struct sim_restore r = {.run = restore_file, .to_seq = to_seq, .to_us = UINT64_MAX};
+    if (sim_restore(sim, &r) != REPLOG_OK)
         sim_fail(sim, "[restore] the backup cannot be restored to seq %" PRIu64 ": %s", to_seq,
-                 err.text);
-    struct wal *wal = NULL;
-    struct wal_options options = {.disk = r.disk, .dir = "r/wal", .member_id = MEMBER};
-    if (wal_open(&options, &wal, &err))
-        sim_fail(sim, "[restore] a restored log cannot be opened: %s", err.text);
-    if (wal_identity(wal).cluster_id != CLUSTER || wal_adopted_seq(wal) != wal_tail(wal).seq)
-        sim_fail(sim, "[restore] the restored log still belongs to the old cluster");
-    if (wal_tail(wal).seq > to_seq || wal_tail(wal).seq != r.last.seq)
-        sim_fail(sim, "[restore] a log restored to seq %" PRIu64 " ends at %" PRIu64, to_seq,
-                 wal_tail(wal).seq);
-    uint64_t hash = store ? replay(sim, wal, store) : 0;
-    if (hash && s->base.seq == 0 && replay(sim, wal, fresh) != hash)
-        sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " differs from its log", to_seq);
-    uint64_t rest = 0;
-    size_t at = watch_truth_find(sim->watch, r.last.seq);
-    if (store && at < sim->watch->n_truth &&
-        watch_logs_content(store, &rest) != sim->watch->truth[at].logs)
-        sim_fail(sim, "[restore] the named logs restored to seq %" PRIu64 " differ", to_seq);
-    wal_close(wal);
-    store_close(store);
-    store_close(fresh);
-    disk_mem_free(mem);
+                 r.error.text);
 }
 
 void sim_backup_finish(struct sim *sim) {
@@ -320,5 +254,5 @@ void sim_backup_finish(struct sim *sim) {
     backup_reader_free(reader);
     uint64_t first_us, first = backup_first_target(&s, &first_us);
     for (int i = 0; i < RESTORES && first != UINT64_MAX; i++)
-        check_restore(sim, &s, i ? rng_between(&backup.rng, first, s.last.seq) : s.last.seq);
+        check_restore(sim, i ? rng_between(&backup.rng, first, s.last.seq) : s.last.seq);
 }

@@ -7,15 +7,17 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "sim_archive.h"
 #include "sim_impl.h"
 #include "sim_intruder.h"
-#include "sim_logs.h"
+#include "sim_jobs.h"
 #include "sim_names.h"
 #include "sim_rpc.h"
 #include "sim_scan.h"
 
 enum {
-    MAX_CLIENTS = 6,
+    MAX_WRITERS = 4,
+    MAX_CLIENTS = MAX_WRITERS + 4,
     LOOK_US = 5000,       /* how often a main thread checks whether its tasks have ended */
     DEAD_US = 2000000000, /* the clock of a killed process jumps ahead by this, which ends all its
                              waits */
@@ -80,6 +82,12 @@ static void draw_style(struct sim_client *c) {
 
 bool sim_client_goes_on(const struct sim_client *c) {
     return !c->leaving && !c->process.dead && sim_now_us(c->sim) < sim_last_call_us(c->sim);
+}
+
+bool sim_client_others_append(const struct sim_client *c, uint64_t since_us) {
+    for (unsigned i = 0; i < all.n; i++)
+        if (all.clients[i] != c && all.clients[i]->answered_us >= since_us) return true;
+    return false;
 }
 
 uint32_t sim_client_timeout_ms(const struct sim_client *c) {
@@ -249,7 +257,7 @@ void sim_clients_start(struct sim *sim) {
     sim_names_begin(sim);
     struct sim_client *verifier = client_new(sim, true);
     sim_thread_start(&verifier->process, verifier_main, verifier);
-    uint64_t n = pick(verifier, 1, MAX_CLIENTS - 2);
+    uint64_t n = pick(verifier, 1, MAX_WRITERS);
     for (uint64_t i = 0; i < n; i++) {
         struct sim_client *c = client_new(sim, false);
         sim_thread_start(&c->process, client_main, c);
@@ -257,6 +265,16 @@ void sim_clients_start(struct sim *sim) {
     if (sim->has_logs) {
         struct sim_client *c = client_new(sim, false);
         sim_thread_start(&c->process, sim_logs_main, c);
+    }
+    if (sim->has_jobs) {
+        struct sim_client *c = client_new(sim, false);
+        sim_oracle_jobs_begin(sim, sim->core_options.max_open_jobs);
+        sim_thread_start(&c->process, sim_jobs_main, c);
+    }
+    if (sim->objects) {
+        struct sim_client *c = client_new(sim, false);
+        sim_archive_begin(sim);
+        sim_thread_start(&c->process, sim_archive_main, c);
     }
     sim_intruder_start(sim);
 }

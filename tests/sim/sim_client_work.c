@@ -15,6 +15,7 @@
 #include "sim_rpc.h"
 #include "sim_names.h"
 #include "sim_scan.h"
+#include "sim_watch.h"
 
 enum {
     US_PER_BYTE = 3, /* longer pauses after large appends */
@@ -62,7 +63,12 @@ static bool must_succeed(const struct sim_client *c, uint64_t asked_us, uint64_t
            timeout_ms >= sim_sure_ms(c->sim) && sim_must_progress(c->sim);
 }
 
-static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms,
+/* With fixed endpoints, a member that is behind forwards calls over its slow link. */
+static bool may_crawl(const struct sim_client *c) {
+    return sim_ailing_has_slow_link() && c->style.options.fixed_endpoints;
+}
+
+static void check_progress(struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms,
                            const char *what, replog_status status, const char *text) {
     if (status == REPLOG_OK || !must_succeed(c, asked_us, timeout_ms)) return;
     /* an append may be too large for this run */
@@ -74,6 +80,14 @@ static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64
     bool evicts = sim_counters(c->sim)->evicted > 0 || (few && sim_has_lost(c->sim));
     if (evicts && status == REPLOG_FAILED_PRECONDITION && strcmp(what, "append") == 0)
         return; /* evicted by the sessions of others */
+    if (evicts && status == REPLOG_DEADLINE_EXCEEDED && strcmp(what, "append") == 0 && may_crawl(c))
+        return; /* each new session is evicted while its answer waits for that link */
+    if (few &&
+        (strstr(text, "sessions were used within") || strstr(text, "sessions in use hold")) &&
+        sim_client_others_append(c, asked_us + timeout_ms * 1000 / 2)) {
+        c->was_crowded_out = true;
+        return; /* others still use all places for sessions, or for their results */
+    }
     sim_fail(c->sim, "[progress] the faults have ended, but client %u cannot %s: %s: %s",
              c->process.who, what, replog_status_name(status), text);
 }
@@ -151,6 +165,7 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     struct sim_client *c = t->client;
     const char *text = status ? error->text : "";
     if (t->lost) return;
+    c->answered_us = sim_now_us(c->sim);
     if (status == REPLOG_OK) {
         sim_trace(c->sim, c->process.who,
                   "append %" PRIu32 ": %" PRIu64 "..%" PRIu64 " of term %" PRIu64, t->append,
@@ -162,7 +177,10 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     if (status == REPLOG_ABORTED) sim_oracle_append_rejected(c->sim, t->append, error->actual_seq);
     sim_oracle_append_answered(c->sim, t->append, status, result, text,
                                status ? error->outcome : REPLOG_OUTCOME_UNKNOWN);
-    bool all_there = t->ack != REPLOG_ACK_ALL || sim_n_destroyed(c->sim) == 0;
+    /* A named session has one order for all acknowledgements, and they share a small window. */
+    bool is_shared = c->style.options.session_name || c->style.options.window <= 16;
+    bool needs_all = t->ack == REPLOG_ACK_ALL || (is_shared && c->style.percent_all);
+    bool all_there = !needs_all || sim_n_destroyed(c->sim) == 0;
     /* without a session, an append that was interrupted is not repeated */
     bool is_other = status == REPLOG_ABORTED ||
                     (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)) ||
@@ -501,9 +519,9 @@ void sim_operator(void *arg) {
 /* ---- Checks at the end */
 
 /* Returns true if no time is left for another call, because earlier calls waited for members that
- * could not answer. */
+ * could not answer, or for a session. */
 static bool gives_up(const struct sim_client *c) {
-    return !sim_must_progress(c->sim) &&
+    return (!sim_must_progress(c->sim) || c->was_crowded_out) &&
            sim_end_us(c->sim) - sim_now_us(c->sim) <= 2 * (uint64_t)SIM_LAST_MS * 1000;
 }
 
@@ -519,13 +537,19 @@ static void verify_append(struct sim_client *c, enum replog_ack ack) {
     replog_batch_free(batch);
 }
 
+/* Returns the deadline of a step that a slow link can stretch beyond the end of the run. */
+static uint64_t half_time_us(const struct sim_client *c) {
+    return (sim_now_us(c->sim) + sim_end_us(c->sim)) / 2;
+}
+
 /* Appends more than a slow link carries in the time that a client may have to wait. */
 static void make_backlog(struct sim_client *c) {
     struct sim_style *s = &c->style;
     replog_batch *batch = replog_batch_new();
     CHECK(batch != NULL);
     s->value_min = s->value_max = 3000;
-    for (int i = 0; i < 150; i++) {
+    uint64_t until_us = half_time_us(c); /* the quorum may need that link */
+    for (int i = 0; i < 150 && sim_now_us(c->sim) < until_us; i++) {
         replog_batch_clear(batch);
         append_sync(c, 0, batch);
     }
@@ -543,7 +567,8 @@ static void verify_log(struct sim_client *c) {
     uint64_t asked_us = sim_now_us(c->sim);
     uint32_t timeout_ms = sim_client_timeout_ms(c);
     CHECK(replog_reader_open(c->lib, &options, &reader, &err) == REPLOG_OK);
-    replog_status status = read_all(c, reader, &read, timeout_ms, UINT64_MAX, &err);
+    replog_status status = REPLOG_OK;
+    while (status == REPLOG_OK) status = read_all(c, reader, &read, timeout_ms, 1, &err);
     if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     /* another client may truncate the log meanwhile, and damage may be found */
     bool allowed = status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS;
@@ -606,14 +631,17 @@ static void verify_truncation(struct sim_client *c, uint64_t upto) {
     if (due) check_progress(c, asked_us, timeout_ms, "truncate", status, "");
     for (int i = 0; due && i < TRUNCATES_MS / 50 && !sim_oracle_is_truncated(c->sim, upto); i++)
         sim_thread_sleep(50000);
-    if (due && !sim_oracle_is_truncated(c->sim, upto) && !sim_backup_may_hold(c->sim))
+    if (due && !sim_oracle_is_truncated(c->sim, upto) && !sim_backup_may_hold(c->sim) &&
+        !sim_watch_scan_lingers(c->sim, upto))
         sim_fail(c->sim,
                  "[progress] the faults have ended, but the log is not truncated up to %" PRIu64,
                  upto);
 }
 
 static void verify_gets(struct sim_client *c) {
-    for (unsigned key = 0; key < sim_oracle_n_keys(c->sim) && !gives_up(c); key++)
+    uint64_t until_us = may_crawl(c) ? half_time_us(c) : UINT64_MAX;
+    for (unsigned key = 0;
+         key < sim_oracle_n_keys(c->sim) && !gives_up(c) && sim_now_us(c->sim) < until_us; key++)
         get_one(c, key, false, sim_client_timeout_ms(c));
 }
 
@@ -670,7 +698,7 @@ void sim_verify(struct sim_client *c) {
     c->doing = "verifying: truncate";
     if (!gives_up(c)) verify_truncation(c, safe_seq);
     c->doing = "verifying: append to all";
-    if (sim_n_destroyed(c->sim) == 0) verify_append(c, REPLOG_ACK_ALL);
+    if (sim_n_destroyed(c->sim) == 0 && !gives_up(c)) verify_append(c, REPLOG_ACK_ALL);
     c->doing = "verifying: health";
     if (!sim_has_slow_disk(c->sim)) verify_health(c); /* that member may answer late */
 }

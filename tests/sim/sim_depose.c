@@ -51,8 +51,7 @@ static void keep_clients(struct sim *sim, const struct sim_depose *u, uint64_t u
 
 static void resume(struct sim *sim, void *arg, uint64_t life) {
     struct sim_member *m = arg;
-    (void)sim;
-    if (m->life == life) sim_member_resume(m);
+    if (m->life == life && !sim->quiet) sim_member_resume(m);
 }
 
 static void pause_it(struct sim *sim, void *arg, uint64_t us) {

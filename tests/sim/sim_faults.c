@@ -332,8 +332,7 @@ static bool end_and_start(struct fault *f, struct sim_member *m, enum sim_death 
 
 static void resume(struct sim *sim, void *arg, uint64_t life) {
     struct sim_member *m = arg;
-    (void)sim;
-    if (m->life == life) sim_member_resume(m);
+    if (m->life == life && !sim->quiet) sim_member_resume(m);
 }
 
 static bool pause_member(struct sim *sim, struct fault *f, struct sim_member *m) {

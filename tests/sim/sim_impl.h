@@ -8,6 +8,7 @@
 
 struct sim_net;
 struct sim_member;
+struct sim_objects;
 struct sim_watch;
 struct sim_faults;
 struct sim_witness;
@@ -40,11 +41,15 @@ struct sim {
     struct sim_witness *witness;             /* may be NULL */
     const struct sim_logs_model *logs_model; /* likewise */
 
-    bool wants_logs;   /* a client has asked for a named log */
-    bool no_init;      /* nobody runs `replog init` when members start */
-    bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
+    struct sim_objects *objects; /* NULL: the members have no archive */
+
+    bool wants_logs;    /* a client has asked for a named log */
+    bool wants_jobs;    /* or for a shared consumer */
+    bool wants_archive; /* or for the archive */
+    bool no_init;       /* nobody runs `replog init` when members start */
+    bool unchecked;     /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
-    char refused[240]; /* the text of the last refused stream */
+    char refused[240];  /* the text of the last refused stream */
     void (*on_new_leader)(struct sim *sim, uint64_t id); /* may be NULL */
     /* Called for answers to sim_node_post that are not the watcher's; may be NULL. */
     void (*on_reply)(struct sim *sim, uint64_t id, const struct replica_reply *reply);
@@ -62,6 +67,8 @@ struct sim {
     uint64_t scrub_ms; /* when the log is scrubbed first; 0: never */
     bool has_versions; /* members may have an older or a newer program */
     bool has_logs;     /* a client uses named logs */
+    bool has_jobs;     /* another one uses shared consumers */
+    uint64_t keep_ms;  /* of the archive; 0: the members have none */
 };
 
 /* Returns true if members drop records without a request. */

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "replica/damage.h"
 #include "sim_node.h"
+#include "sim_objects.h"
 #include "sim_watch.h"
 #include "wal/offline/hidden_log.h"
 
@@ -79,7 +80,7 @@ static void run(struct sim *sim, void *arg, uint64_t generation) {
     w->runs = false;
     sim_member_leave(scope);
     after_step(w, wait_ms);
-    if (w->kind == WORKER_WRITE) sim_watch_written(m);
+    if (w->kind == WORKER_WRITE && wait_ms > 0) sim_watch_written(m); /* 0: it has more jobs */
     if (w->kind == WORKER_WRITE) sim_watch_space_written(m);
     sim_member_settle(m);
 }
@@ -117,7 +118,8 @@ static bool join(void *ctx, struct worker *w, uint64_t timeout_ms) {
     struct sim_member *m = ctx;
     (void)timeout_ms;
     CHECK(!w->runs);
-    for (unsigned i = 0; i < JOIN_STEPS && !w->ended && !m->dying; i++)
+    for (unsigned i = 0; i < JOIN_STEPS && !w->ended && (!m->dying || w->kind == WORKER_ARCHIVE);
+         i++)
         w->ended = w->step(w->user) == WORKER_ENDS;
     if (w->ended) w->generation++;
     return w->ended;
@@ -148,10 +150,25 @@ static bool is_there(const struct disk *disk, const char *path) {
     return true;
 }
 
+/* Copies what can be read of a small file: this disk renames only within a directory. */
+static void copy_file(const struct disk *disk, const char *dir, const char *name, const char *to) {
+    static uint8_t content[1 << 16];
+    struct disk_file *file = NULL;
+    char from[100];
+    size_t n = 0;
+    snprintf(from, sizeof from, "%s/%s", dir, name);
+    if (disk->open(disk->ctx, from, DISK_READ, &file, NULL) != REPLOG_OK) return;
+    replog_status status = disk->read(file, content, sizeof content, 0, &n, NULL);
+    disk->close(file);
+    bool renamed = false;
+    if (status == REPLOG_OK)
+        (void)disk_replace(disk, to, name, &(struct buffer){.data = content, .size_bytes = n},
+                           &renamed, NULL);
+}
+
 /* Keeps only the files that tell whose directory it was. */
 static void keep_identity(const struct disk *disk, const char *dir) {
-    static const char *const names[] = {"MANIFEST", "VOTE"};
-    char aside[100], from[100], to[140];
+    char aside[100], to[140];
     replog_error ignored;
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
         damage_aside_path(aside, sizeof aside, dir, n);
@@ -159,12 +176,9 @@ static void keep_identity(const struct disk *disk, const char *dir) {
         if (!is_there(disk, to)) break;
     }
     (void)disk->make_dir(disk->ctx, aside, &ignored);
-    for (int i = 0; i < 2; i++) {
-        snprintf(from, sizeof from, "%s/%s", dir, names[i]);
-        snprintf(to, sizeof to, "%s/%s", aside, names[i]);
-        (void)disk->rename(disk->ctx, from, to, &ignored);
-    }
-    (void)disk->sync_dir(disk->ctx, aside, &ignored);
+    (void)disk_sync_name(disk, aside, &ignored);
+    copy_file(disk, dir, "MANIFEST", aside);
+    copy_file(disk, dir, "VOTE", aside);
 }
 
 static void drop_aside(void *ctx, const char *path) {
@@ -198,6 +212,7 @@ void sim_io_init(struct sim_member *m) {
     m->log = (struct logger){.member = m->id};
     m->io = (struct replica_io){.ctx = m,
                                 .disk = disk_mem_table(m->disk.mem),
+                                .archive = sim_objects_of(m),
                                 .log = &m->log,
                                 .open_store = open_store,
                                 .close_store = close_store,

@@ -48,7 +48,7 @@ replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buf
     return sim_call_finish(&t->caller);
 }
 
-static void init_tenant(struct sim_tenant *t, struct sim_client *c) {
+void sim_tenant_init(struct sim_tenant *t, struct sim_client *c) {
     *t = (struct sim_tenant){
         .client = c, .sim = c->sim, .rng = rng_next(&c->rng), .number = c->n_tasks};
     sim_caller_init(&t->caller, c->sim, c->process.who);
@@ -65,11 +65,11 @@ static void work(void *arg) {
     free(t);
 }
 
-static void start(struct sim_client *c, void (*step)(struct sim_tenant *t), uint64_t pause_us) {
+void sim_tenant_start(struct sim_client *c, void (*step)(struct sim_tenant *t), uint64_t pause_us) {
     struct sim_tenant *t = malloc(sizeof *t);
     CHECK(t);
     c->n_tasks++;
-    init_tenant(t, c);
+    sim_tenant_init(t, c);
     t->step = step;
     t->scans = sim_tenant_one_in(t, 4);
     t->pause_us = rng_between(&c->rng, pause_us / 4, pause_us);
@@ -155,8 +155,7 @@ static void manage(struct sim_tenant *t) {
 
 /* ---- The end of a run */
 
-/* Returns true if nothing may hold back retention for good. */
-static bool must_settle(const struct sim *sim) {
+bool sim_logs_must_settle(const struct sim *sim) {
     return !sim->must_go_on && sim_n_destroyed(sim) == 0 && !sim_has_lost(sim);
 }
 
@@ -174,15 +173,15 @@ static uint64_t find_long_wal(struct sim *sim) {
     return 0;
 }
 
-static void put_off_end(struct sim *sim, uint64_t us) {
+void sim_logs_put_off_end(struct sim *sim, uint64_t us) {
     if (sim->end_us < sim->now_us + us + LOOK_US) sim->end_us = sim->now_us + us + LOOK_US;
 }
 
 /* Fills a WAL with one named log, when no other client truncates it any more. */
 static void fill_wal(struct sim_tenant *t) {
     if (!sim_oracle_log(t->sim, 1).id) return;
-    for (unsigned i = 0; i < FILL_APPENDS && must_settle(t->sim); i++) {
-        put_off_end(t->sim, MOST_TIMEOUT_MS * 1000);
+    for (unsigned i = 0; i < FILL_APPENDS && sim_logs_must_settle(t->sim); i++) {
+        sim_logs_put_off_end(t->sim, (uint64_t)MOST_TIMEOUT_MS * 1000);
         if (sim_logs_append_one(t, 1, FILL_BYTES) && find_long_wal(t->sim)) return;
     }
 }
@@ -190,11 +189,13 @@ static void fill_wal(struct sim_tenant *t) {
 /* Waits until the logs and the WALs are as short as they should be. */
 static void verify_retention(struct sim *sim) {
     uint64_t until_us = sim->now_us + SETTLES_US, least_bytes = UINT64_MAX;
-    while (must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
+    while (sim_logs_must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
         uint64_t id = find_long_wal(sim);
         uint64_t bytes = id ? sim_oracle_named_bytes(sim, wal_base(sim_node_wal(sim, id)).seq) : 0;
-        if (bytes < least_bytes) until_us = sim->now_us + SETTLES_US; /* a long WAL takes longer */
-        if (bytes < least_bytes) least_bytes = bytes;
+        if (id && bytes < least_bytes) { /* a long WAL takes longer */
+            until_us = sim->now_us + SETTLES_US;
+            least_bytes = bytes;
+        }
         bool is_late = sim->now_us > until_us;
         if (is_late && sim_oracle_untrimmed_log(sim))
             sim_fail(sim, "[retention] the faults have ended, but log '%s' is not trimmed",
@@ -204,7 +205,7 @@ static void verify_retention(struct sim *sim) {
                      "[retention] the faults have ended, but named logs fill the WAL of member "
                      "%" PRIu64,
                      id);
-        put_off_end(sim, LOOK_US);
+        sim_logs_put_off_end(sim, LOOK_US);
         sim_thread_sleep(LOOK_US);
     }
 }
@@ -216,15 +217,15 @@ void sim_logs_main(void *arg) {
     /* The first log needs all members, which is more likely before the faults. */
     if (rng_between(&c->rng, 1, 4) == 1)
         sim_thread_sleep(rng_between(&c->rng, 0, sim->quiet_us - sim->now_us));
-    start(c, manage, 400000);
-    start(c, sim_logs_append, 400000);
-    start(c, sim_logs_append, 400000);
-    start(c, sim_logs_read, 200000);
-    start(c, sim_logs_consume, 400000);
+    sim_tenant_start(c, manage, 400000);
+    sim_tenant_start(c, sim_logs_append, 400000);
+    sim_tenant_start(c, sim_logs_append, 400000);
+    sim_tenant_start(c, sim_logs_read, 200000);
+    sim_tenant_start(c, sim_logs_consume, 400000);
     sim_thread_sleep(sim->healed_us - sim->now_us);
     struct sim_tenant t;
-    init_tenant(&t, c);
-    if (must_settle(sim)) sim_logs_verify_follow(&t, 1);
+    sim_tenant_init(&t, c);
+    if (sim_logs_must_settle(sim)) sim_logs_verify_follow(&t, 1);
     while (c->n_tasks > 0) sim_thread_sleep(LOOK_US);
     fill_wal(&t);
     sim_caller_free(&t.caller);

@@ -13,7 +13,7 @@ void sim_logs_main(void *arg);
 /* Reads named logs with the library of another client. `task` is a struct sim_task. */
 void sim_logs_reader(void *task);
 
-/* ---- For sim_logs*.c */
+/* ---- For sim_logs*.c and sim_jobs*.c */
 
 #define SIM_LOGS(method) "/replog.v1.Logs/" method
 
@@ -31,6 +31,9 @@ struct sim_tenant {
     uint64_t session, sequence, n_sessions; /* session 0: none is open */
 };
 
+void sim_tenant_init(struct sim_tenant *t, struct sim_client *c);
+/* Starts a thread that repeats the step until the last call of the run. */
+void sim_tenant_start(struct sim_client *c, void (*step)(struct sim_tenant *t), uint64_t pause_us);
 uint64_t sim_tenant_pick(struct sim_tenant *t, uint64_t low, uint64_t high);
 bool sim_tenant_one_in(struct sim_tenant *t, uint64_t n);
 /* Begins a call at any member. */
@@ -46,7 +49,14 @@ void sim_logs_consume(struct sim_tenant *t);
 
 /* Appends one record without a session. Returns its seq, or 0 after an error. */
 uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_bytes);
+/* Appends a batch that finishes a job. Returns false if the job may still be leased. */
+bool sim_logs_append_results(struct sim_tenant *t, unsigned log, struct sim_job job);
 /* Checks that a reader at the end of a log receives the next append. */
 void sim_logs_verify_follow(struct sim_tenant *t, unsigned log);
+
+/* Returns true if no member is missing or ailing, so that nothing may stay behind for good. */
+bool sim_logs_must_settle(const struct sim *sim);
+/* Lets the run last for at least this time from now. */
+void sim_logs_put_off_end(struct sim *sim, uint64_t us);
 
 #endif

@@ -54,6 +54,10 @@ static void send_append(struct sim_tenant *t, const struct sim_append *a, uint32
                                     ? (struct slice){0}
                                     : sim_oracle_key(t->sim, a->condition_key),
                                 a->condition_seq);
+    if (a->job.seq)
+        append_encode_job(&request, &(struct block_job){a->job.seq, a->job.token,
+                                                        slice_of_text(SIM_SHARED_NAME),
+                                                        slice_of_text(sim_log_name(a->job.log))});
     sim_trace(t->sim, t->caller.who, "append %" PRIu32 " to log '%s', number %" PRIu64, append,
               sim_log_name(a->log), a->number);
     sim_call_send(&t->caller, &request, sim_log_name(a->log));
@@ -154,29 +158,49 @@ static bool attempt(struct sim_tenant *t, struct burst *b, unsigned from) {
     return status != REPLOG_FAILED_PRECONDITION && status != REPLOG_NOT_FOUND;
 }
 
+static void plan(struct sim_tenant *t, struct burst *b, unsigned i, struct sim_append a) {
+    a.numbered = true;
+    a.session = t->session;
+    a.number = ++t->sequence;
+    b->plans[i] = a;
+    b->appends[i] = sim_oracle_append(t->sim, &a);
+}
+
 /* Some bursts are sent again after their replies, as if these were lost. */
+static void send_burst(struct sim_tenant *t, struct burst *b) {
+    for (unsigned i = 0; attempt(t, b, b->n_answered) && b->n_answered < b->n; i++) {
+        if (i == MOST_ATTEMPTS || !sim_client_goes_on(t->client)) break;
+        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
+    }
+    if (b->n_answered < b->n) {
+        t->session = 0;
+    } else if (sim_tenant_one_in(t, 6) && sim_client_goes_on(t->client)) {
+        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
+        (void)attempt(t, b, 0);
+    }
+    for (unsigned i = b->n_answered; i < b->n; i++) sim_oracle_append_lost(t->sim, b->appends[i]);
+}
+
 static void append_burst(struct sim_tenant *t) {
     struct burst b = {.n = (unsigned)sim_tenant_pick(t, 1, MOST_IN_BURST)};
     unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
     for (unsigned i = 0; i < b.n; i++) {
         if (sim_tenant_one_in(t, 2)) log = (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS);
-        b.plans[i] = draw_append(t, log);
-        b.plans[i].numbered = true;
-        b.plans[i].session = t->session;
-        b.plans[i].number = ++t->sequence;
-        b.appends[i] = sim_oracle_append(t->sim, &b.plans[i]);
+        plan(t, &b, i, draw_append(t, log));
     }
-    for (unsigned i = 0; attempt(t, &b, b.n_answered) && b.n_answered < b.n; i++) {
-        if (i == MOST_ATTEMPTS || !sim_client_goes_on(t->client)) break;
-        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
-    }
-    if (b.n_answered < b.n) {
-        t->session = 0;
-    } else if (sim_tenant_one_in(t, 6) && sim_client_goes_on(t->client)) {
-        sim_thread_sleep(sim_tenant_pick(t, 0, RETRY_US));
-        (void)attempt(t, &b, 0);
-    }
-    for (unsigned i = b.n_answered; i < b.n; i++) sim_oracle_append_lost(t->sim, b.appends[i]);
+    send_burst(t, &b);
+}
+
+bool sim_logs_append_results(struct sim_tenant *t, unsigned log, struct sim_job job) {
+    struct burst b = {.n = 1};
+    bool has_session = !sim_tenant_one_in(t, 6) && (t->session || open_session(t));
+    struct sim_append a = draw_append(t, log);
+    a.job = job;
+    if (!has_session) return append_alone(t, &a) != 0;
+    plan(t, &b, 0, a);
+    send_burst(t, &b);
+    uint32_t reason = b.replies[0].failed_condition;
+    return b.n_answered && (reason == 0 || reason == REJECTED_NO_LEASE);
 }
 
 void sim_logs_append(struct sim_tenant *t) {

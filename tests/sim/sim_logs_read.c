@@ -182,7 +182,7 @@ void sim_logs_reader(void *arg) {
         read.markers = sim_tenant_one_in(&t, 2);
         read.from = draw_position(&t, read.log);
         read_with_library(c, &read);
-        sim_thread_sleep(sim_tenant_pick(&t, 1000, NEXT_MS * 1000));
+        sim_thread_sleep(sim_tenant_pick(&t, 1000, (uint64_t)NEXT_MS * 1000));
     }
     c->n_tasks--;
     free(task);
@@ -258,7 +258,7 @@ static void create_consumer(struct sim_tenant *t, unsigned log, const char *name
         wanted.hold_limit_bytes = sim_tenant_pick(t, 1000, 50000);
     if (sim_tenant_one_in(t, 3)) wanted.next_seq = draw_position(t, log);
     snprintf(wanted.name, sizeof wanted.name, "%s", name);
-    create_consumer_encode_request(&request, &wanted);
+    create_consumer_encode_request(&request, &(replog_consumer_v2){.base = wanted});
     (void)sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, log);
 }
 

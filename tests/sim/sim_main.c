@@ -17,6 +17,7 @@
 #include "sim_operator.h"
 #include "sim_rpc.h"
 #include "sim_node.h"
+#include "sim_objects.h"
 #include "sim_priority.h"
 #include "sim_watch.h"
 #include "sim_witness.h"
@@ -59,6 +60,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_threads_begin(sim);
     sim_rpc_begin(sim);
     sim_services_begin(sim);
+    sim->objects = sim->keep_ms ? sim_objects_new(sim) : NULL;
     sim->watch = sim_watch_new(sim);
     sim->witness = sim_witness_new(sim);
     for (uint64_t id = 1; id <= sim->n_nodes; id++) sim->members[id] = sim_member_new(sim, id);
@@ -98,6 +100,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_clients_free(sim);
     for (uint64_t id = 1; id <= sim->n_nodes; id++) sim_member_free(sim->members[id]);
     sim_net_free(sim->net);
+    sim_objects_free(sim->objects);
     sim_watch_free(sim->watch);
     sim_witness_free(sim->witness);
     sim_faults_free(sim->faults);
@@ -240,15 +243,15 @@ static bool serve_child(struct child *c, const struct sim_options *options, uint
     return true;
 }
 
-static int run_many(const struct sim_options *options, uint64_t from, uint64_t to, unsigned jobs,
-                    uint64_t max_failures) {
+static int run_many(const struct sim_options *options, uint64_t from, uint64_t to, uint64_t step,
+                    unsigned jobs, uint64_t max_failures) {
     struct total t = {0};
     struct child children[64];
     double start_s = now_s();
-    uint64_t n = to - from + 1;
+    uint64_t n = (to - from) / step + 1;
     if (jobs > n) jobs = (unsigned)n;
     for (unsigned i = 0; i < jobs; i++) {
-        children[i] = (struct child){.next = from + i, .step = jobs};
+        children[i] = (struct child){.next = from + i * step, .step = jobs * step};
         start_child(&children[i], options, to);
     }
     unsigned left = jobs;
@@ -281,11 +284,15 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            " events, %" PRIu64 " appends acknowledged, %" PRIu64 " unknown, %" PRIu64
            " reads, %" PRIu64 " gets, %" PRIu64 " truncations, %" PRIu64 " leaders, %" PRIu64
            " appends of evicted sessions refused, %" PRIu64 " appends to named logs, %" PRIu64
-           " TRIM, %" PRIu64 " CARRY; %.1f s, %.1f seeds a second\nfaults: ",
+           " TRIM, %" PRIu64 " CARRY, %" PRIu64 " leases, %" PRIu64 " jobs with results, %" PRIu64
+           " parked, %" PRIu64 " objects moved, %" PRIu64 " deleted, %" PRIu64
+           " restores; %.1f s, %.1f seeds a second\nfaults: ",
            t.runs, t.failed, t.virtual_us / 1000000, t.counters.events, t.counters.appends_acked,
            t.counters.appends_unknown, t.counters.reads, t.counters.gets, t.counters.truncations,
            t.counters.leaders, t.counters.evicted, t.counters.named_appends, t.counters.trims,
-           t.counters.carries, s, (double)(t.runs + t.failed) / s);
+           t.counters.carries, t.counters.leases, t.counters.results, t.counters.parked,
+           t.counters.moved, t.counters.expired, t.counters.restores, s,
+           (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("\n");
     return t.failed ? 1 : 0;
@@ -456,12 +463,13 @@ static int shrink(const struct sim_options *options) {
 
 static const char help[] =
     "usage: replog-sim --seed N [--trace] [--shrink]\n"
-    "       replog-sim --seeds A..B [--jobs N] [--max-failures N] [--results]\n"
+    "       replog-sim --seeds A..B [--step N] [--jobs N] [--max-failures N] [--results]\n"
     "Runs clusters of the real code in virtual time, with faults of every kind.\n"
     "  --nodes N    number of members, 1 to 7; default: random\n"
     "  --ms N       length of the time with faults, in virtual milliseconds; default: random\n"
     "  --stop-ms N  ends faults and load after this time, without changing the plan of faults\n"
     "  --only LIST  only these faults of the plan, by number (see --shrink), or none\n"
+    "  --step N     runs every Nth seed from A on\n"
     "  --trace      prints every event\n"
     "  --results    prints a line for each seed that passes\n"
     "  --shrink     finds fewer faults and a shorter run that break the same rule\n";
@@ -471,9 +479,9 @@ static void refuse(const char *option, const char *needs) {
     exit(2);
 }
 
-/* A range of seeds is run in steps of up to MAX_JOBS, which must not overflow. */
-enum { MAX_JOBS = 64, MAX_MS = 3600 * 1000 };
-#define MAX_SEED (UINT64_MAX - MAX_JOBS)
+/* A range of seeds is run in steps of up to MAX_JOBS * MAX_STEP, which must not overflow. */
+enum { MAX_JOBS = 64, MAX_STEP = 1000, MAX_MS = 3600 * 1000 };
+#define MAX_SEED (UINT64_MAX - (uint64_t)MAX_JOBS * MAX_STEP)
 
 /* Parses a decimal number of at most `most`. *rest is the text after it. */
 static uint64_t digits(const char *option, const char *text, uint64_t most, const char **rest) {
@@ -511,7 +519,7 @@ static void range(const char *text, uint64_t *from, uint64_t *to) {
 
 int main(int argc, char **argv) {
     struct sim_options options = {0};
-    uint64_t from = 1, to = 0, max_failures = UINT64_MAX;
+    uint64_t from = 1, to = 0, step = 1, max_failures = UINT64_MAX;
     unsigned jobs = 1;
     bool one = false, many = false, wants_shrink = false;
     program = argv[0];
@@ -528,6 +536,8 @@ int main(int argc, char **argv) {
         } else if (strcmp(arg, "--seeds") == 0) {
             range(value, &from, &to);
             many = true;
+        } else if (strcmp(arg, "--step") == 0) {
+            step = number(arg, value, 1, MAX_STEP);
         } else if (strcmp(arg, "--jobs") == 0) {
             jobs = (unsigned)number(arg, value, 1, MAX_JOBS);
         } else if (strcmp(arg, "--nodes") == 0) {
@@ -561,7 +571,7 @@ int main(int argc, char **argv) {
     if (one == many) refuse("the command", "either --seed or --seeds");
     if (many && wants_shrink) refuse("--shrink", "one --seed");
     sim_on_fail(report_failure);
-    if (many) return run_many(&options, from, to, jobs, max_failures);
+    if (many) return run_many(&options, from, to, step, jobs, max_failures);
     if (wants_shrink) return shrink(&options);
     struct result r;
     run_one(&options, &r);

@@ -38,6 +38,9 @@ void sim_net_block_for(struct sim *sim, unsigned from, unsigned to, enum sim_blo
 void sim_net_delay(struct sim *sim, unsigned from, unsigned to, uint64_t extra_us);
 /* Sets the rate of a direction for good. */
 void sim_net_limit(struct sim *sim, unsigned from, unsigned to, uint64_t bytes_per_s);
+/* Returns when the last message arrives that needs an election timeout on its link; 0: none did. It
+ * arrives in one piece, so unlike on a real network it is no sign of life meanwhile. */
+uint64_t sim_net_jammed_us(const struct sim *sim);
 /* Adds a delay to that of other faults. */
 void sim_net_delay_for(struct sim *sim, unsigned from, unsigned to, uint64_t extra_us,
                        uint64_t length_us);

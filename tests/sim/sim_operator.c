@@ -175,6 +175,7 @@ static struct core_limits draw_limits(uint64_t *rng, bool retains) {
 /* `arg` is not NULL if the run has a retention that drops records. Otherwise, none may begin. */
 static void change_settings(struct sim *sim, void *arg, uint64_t rng) {
     struct core_event ev = {.type = CORE_EV_LIMITS, .limits = draw_limits(&rng, arg != NULL)};
+    ev.limits.local_bytes = sim->core_options.local_bytes;
     sim_trace(sim, 0, "the settings change");
     sim_oracle_retention_set(sim, ev.limits.retain_bytes, ev.limits.retain_ms);
     core_set_limits(&sim->core_options, &ev.limits);

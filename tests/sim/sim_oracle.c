@@ -47,6 +47,7 @@ void sim_oracle_end(struct sim *sim) {
     free(o->expected);
     free(o->consumers);
     oracle_logs_free(o);
+    oracle_jobs_free(o);
     for (unsigned i = 0; i < ORACLE_MAX_KEYS; i++) free(o->keys[i].writes);
     memset(o, 0, sizeof *o);
 }
@@ -417,6 +418,7 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
                              .last_seq = block_last_seq(header),
                              .term = header->term,
                              .chain = header->hash,
+                             .time_us = header->timestamp_us,
                              .append = ORACLE_NO_APPEND,
                              .marker = first.op,
                              .data_seq = block_data_seq(header),
@@ -428,6 +430,7 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
         add_append(o, header, bytes, &first, log, &b);
         if (log) oracle_log_add(o, log, &b, header, bytes);
         if (!log) o->last_data_seq = b.data_seq;
+        oracle_jobs_add(o, &b, header);
     } else if (b.is_foreign) {
         oracle_note_foreign(o, header, bytes, &first);
     } else {

@@ -28,6 +28,12 @@ struct sim_lane {
     unsigned thread;
 };
 
+/* A lease of the shared consumer of a log (sim_oracle_jobs.h). */
+struct sim_job {
+    unsigned log;
+    uint64_t seq, token;
+};
+
 enum { SIM_ANY_KEY = UINT32_MAX >> 1 };
 struct sim_append {
     struct sim_lane lane;
@@ -41,6 +47,7 @@ struct sim_append {
     bool has_condition;
     unsigned condition_key;
     uint64_t condition_seq;
+    struct sim_job job; /* which it finishes; seq 0: none */
     uint32_t n_records;
     uint32_t value_min, value_max; /* bytes of a value; the first one has at least 16 */
     unsigned percent_keyed, percent_deletes;

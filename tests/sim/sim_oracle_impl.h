@@ -32,7 +32,7 @@ struct oracle_append {
 
 /* A block of the committed log. */
 struct oracle_block {
-    uint64_t first_seq, last_seq, term, chain;
+    uint64_t first_seq, last_seq, term, chain, time_us;
     uint32_t append; /* number of the append; or ORACLE_NO_APPEND, ORACLE_PROBE */
     replog_op marker;
     uint64_t data_seq; /* of its last PUT or DELETE; 0: it has none */
@@ -74,6 +74,7 @@ struct oracle_part {
     struct oracle_block block;
     uint64_t bytes, records; /* of its log, up to its end */
     uint64_t dropped_at;     /* the seq of the record that dropped it; UINT64_MAX: none */
+    uint64_t piece_seq;      /* the end of its piece in the archive; 0: it was not moved there */
 };
 
 /* A consumer of a named log, after the record at `seq`. */
@@ -95,6 +96,8 @@ struct oracle_log {
     uint64_t lost_seq;                 /* its last PUT or DELETE that was dropped, or its id */
     struct oracle_part *parts;
     size_t n, n_dropped, capacity;
+    size_t n_moved;     /* the parts before this one are dropped or in the archive */
+    uint64_t moved_seq; /* the end of the last object */
     struct oracle_move *moves;
     size_t n_moves, moves_capacity;
     struct oracle_key keys[ORACLE_MAX_KEYS];
@@ -158,6 +161,10 @@ struct oracle {
     uint64_t carried_seq;                         /* the end of the last CARRY */
     struct oracle_carry *carries;
     size_t n_carries, carries_capacity;
+    uint32_t level;                 /* the feature level */
+    uint64_t n_counted;             /* records of the default log since LEVEL_WORK */
+    struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */
+    struct oracle_archive *archive; /* NULL: it has no archive */
     struct oracle_node nodes[SIM_MAX_NODES + 1];
 };
 
@@ -188,6 +195,9 @@ const struct oracle_write *oracle_value_at(const struct oracle_key *k, uint64_t 
 
 /* ---- sim_oracle_logs.c */
 void oracle_logs_free(struct oracle *o);
+/* Returns the sim_entry_hash of an entry whose key consists of these three parts. */
+uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
+                           struct slice value);
 /* Returns the named log of a block with data, which must exist; NULL: the default log. */
 struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_header *h,
                                        const uint8_t *bytes);
@@ -196,7 +206,7 @@ void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracl
 /* Notes a block with BLOCK_LOG and a control record. */
 void oracle_note_foreign(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
                          const replog_record *r);
-/* Checks the reason in a REJECTED record with a session. */
+/* Checks the reason in a REJECTED record. */
 void oracle_log_rejected(struct oracle *o, const struct block_header *h, const replog_record *r);
 struct oracle_move oracle_log_consumer(const struct oracle_log *log, unsigned consumer,
                                        uint64_t as_of_seq);
@@ -205,12 +215,46 @@ void oracle_check_retention(const struct oracle *o, uint64_t drop_upto);
 /* Returns true if the stores have a carried block that ends at `upto` or before. */
 bool oracle_has_carried(const struct oracle *o, uint64_t upto);
 
+/* Returns the log that has the name now, or NULL. */
+struct oracle_log *oracle_find_log(const struct oracle *o, unsigned name);
+/* Notes that the record at `seq` carries the default log, if its range continues the last one.
+ * `blocks` may be NULL. Returns false if the record has no effect. */
+bool oracle_carry(struct oracle *o, uint64_t seq, uint64_t after_seq, uint64_t upto_seq,
+                  const struct slice *blocks);
+/* Takes the next part of a log out of the stores. */
+void oracle_move_part(struct oracle_log *log, uint64_t piece_seq);
+
+/* ---- sim_oracle_archive.c */
+void oracle_archive_free(struct oracle *o);
+void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *r);
+
+/* ---- sim_oracle_jobs.c. Records and blocks are those after end_seq. */
+void oracle_jobs_free(struct oracle *o);
+/* Returns the part of the shared consumers in the content of a store (sim_logs_model). */
+uint64_t oracle_jobs_content(const struct oracle *o);
+void oracle_need_work_level(const struct oracle *o, const char *what);
+/* Returns true if a CONSUMER record has no effect, because the consumer is shared. */
+bool oracle_jobs_ignore(const struct oracle *o, unsigned log, const struct consumer_record *r);
+/* Notes a CONSUMER record that has taken effect, with the position after it. */
+void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_record *r,
+                          uint64_t position);
+/* Notes that a log loses its shared consumer, if it has one. */
+void oracle_jobs_end(struct oracle *o, unsigned log);
+/* Checks a WORK record, and returns the position to which it moves its consumer. */
+uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r);
+/* Notes a block with data: the job that it finishes, and its records as new jobs. */
+void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struct block_header *h);
+bool oracle_lease_holds(const struct oracle *o, const struct sim_job *lease);
+
 /* ---- sim_oracle_names.c */
 
+/* Moves the shared consumer of the default log forward. */
+void oracle_move_shared(struct oracle *o, uint64_t next_seq);
 /* Notes a block with a control record. */
 void oracle_note_control(struct oracle *o, const struct block_header *h, const replog_record *r);
 
 /* ---- sim_oracle_read.c */
+bool oracle_any_rot(const struct oracle *o);
 /* Returns the seq of the next record of a user after `seq`, 0 if there is none. */
 uint64_t oracle_next_data(struct oracle *o, uint64_t seq);
 /* Returns NULL if some store that has applied at least `floor` may give this answer, otherwise the

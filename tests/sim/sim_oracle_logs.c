@@ -17,7 +17,7 @@ const char *sim_log_name(unsigned log) {
 }
 
 const char *sim_log_consumer_name(unsigned consumer) {
-    static const char *const names[SIM_LOG_CONSUMERS + 1] = {"", "b", "consumer-0"};
+    static const char *const names[SIM_SHARED + 1] = {"", "b", "consumer-0", SIM_SHARED_NAME};
     return names[consumer];
 }
 
@@ -27,8 +27,7 @@ static unsigned number_of(const struct oracle *o, struct slice name) {
     sim_fail(o->sim, "[log-name] the block after seq %" PRIu64 " names an unknown log", o->end_seq);
 }
 
-/* Returns the log that has the name now, or NULL. */
-static struct oracle_log *find_log(const struct oracle *o, unsigned name) {
+struct oracle_log *oracle_find_log(const struct oracle *o, unsigned name) {
     for (struct oracle_log *log = o->logs; log; log = log->earlier)
         if (log->name == name) return log->deleted_seq == UINT64_MAX ? log : NULL;
     return NULL;
@@ -48,11 +47,12 @@ void oracle_logs_free(struct oracle *o) {
     }
     free_parts(&o->carried);
     free(o->carries);
+    oracle_archive_free(o);
 }
 
 /* ---- The content of the stores */
 
-static uint64_t entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
+uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
                            struct slice value) {
     struct buffer key = {0};
     buffer_u8(&key, (uint8_t)kind);
@@ -68,12 +68,12 @@ static uint64_t block_content(const struct oracle_log *log, const struct oracle_
     uint8_t seq[8], chain[8];
     put_u64(seq, __builtin_bswap64(b->last_seq));
     put_u64(chain, b->chain);
-    return entry_hash('r', log->id, (struct slice){seq, 8}, 0, (struct slice){chain, 8});
+    return oracle_entry_hash('r', log->id, (struct slice){seq, 8}, 0, (struct slice){chain, 8});
 }
 
 static uint64_t content(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
-    uint64_t sum = o->carried.content;
+    uint64_t sum = o->carried.content + oracle_jobs_content(o);
     for (const struct oracle_log *log = o->logs; log; log = log->earlier)
         if (log->deleted_seq == UINT64_MAX) sum += log->content;
     return sum;
@@ -83,9 +83,22 @@ static void add_part(struct oracle_log *log, const struct oracle_block *b) {
     log->parts = oracle_grow(log->parts, log->n, &log->capacity, sizeof *log->parts);
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
-    log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX};
+    log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX, 0};
     log->content += block_content(log, b);
     if (b->data_seq) log->data_seq = b->data_seq;
+}
+
+void oracle_move_part(struct oracle_log *log, uint64_t piece_seq) {
+    struct oracle_part *p = &log->parts[log->n_moved++];
+    log->content -= block_content(log, &p->block);
+    p->piece_seq = piece_seq;
+}
+
+/* Returns the last part that must go together with the first one that is left. */
+static const struct oracle_part *first_unit(const struct oracle_log *log) {
+    const struct oracle_part *p = &log->parts[log->n_dropped];
+    while (p + 1 < log->parts + log->n && p[1].block.last_seq <= p->piece_seq) p++;
+    return p;
 }
 
 /* Drops the blocks that end before first_seq, by the record at `seq`. */
@@ -94,7 +107,7 @@ static void drop_parts(struct oracle_log *log, uint64_t first_seq, uint64_t seq)
         struct oracle_part *p = &log->parts[log->n_dropped];
         if (p->block.last_seq >= first_seq) break;
         p->dropped_at = seq;
-        log->content -= block_content(log, &p->block);
+        if (log->n_dropped == log->n_moved) oracle_move_part(log, 0);
         if (p->block.data_seq) log->lost_seq = p->block.data_seq;
     }
 }
@@ -105,7 +118,7 @@ struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_head
                                        const uint8_t *bytes) {
     if (!(h->flags & BLOCK_LOG)) return NULL;
     unsigned name = number_of(o, block_log_name(bytes, h->length));
-    struct oracle_log *log = find_log(o, name);
+    struct oracle_log *log = oracle_find_log(o, name);
     if (!log)
         sim_fail(o->sim, "[no-log] seq %" PRIu64 " is appended to log '%s', which does not exist",
                  h->first_seq, sim_log_name(name));
@@ -122,14 +135,14 @@ void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracl
         if (r.key_bytes == 0) continue;
         uint64_t *hash = &log->key_content[oracle_key_number(o, key)];
         log->content -= *hash;
-        *hash = r.op == REPLOG_OP_PUT ? entry_hash('k', log->id, key, r.seq, value) : 0;
+        *hash = r.op == REPLOG_OP_PUT ? oracle_entry_hash('k', log->id, key, r.seq, value) : 0;
         log->content += *hash;
     }
 }
 
 uint64_t sim_oracle_log_write(struct sim *sim, unsigned name, unsigned key) {
     if (name == 0) return sim_oracle_last_write(sim, key);
-    const struct oracle_log *log = find_log(oracle_of(sim), name);
+    const struct oracle_log *log = oracle_find_log(oracle_of(sim), name);
     if (!log || key == SIM_ANY_KEY) return log ? log->data_seq : 0;
     const struct oracle_key *k = &log->keys[key];
     return k->n > 0 && !k->writes[k->n - 1].deleted ? k->writes[k->n - 1].seq : 0;
@@ -139,11 +152,14 @@ uint64_t sim_oracle_log_write(struct sim *sim, unsigned name, unsigned key) {
 static const char *judge(struct oracle *o, const struct oracle_append *a,
                          const struct rejected_record *r) {
     const struct sim_append *p = &a->plan;
-    const struct oracle_log *log = find_log(o, p->log);
+    const struct oracle_log *log = oracle_find_log(o, p->log);
     /* The leader finds a new log only after its commit. */
     if (r->condition == REJECTED_NO_LOG)
         return p->log && (!log || log->id > a->after_seq) ? NULL : "its log exists";
     if (p->log && !log) return "its log does not exist";
+    bool lacks_lease = p->job.seq && !oracle_lease_holds(o, &p->job);
+    if (lacks_lease != (r->condition == REJECTED_NO_LEASE)) return "that contradicts its lease";
+    if (lacks_lease) return NULL;
     bool lacks_kv = log && log->no_kv && p->has_condition && p->condition_key != SIM_ANY_KEY;
     if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
     if (lacks_kv) return NULL;
@@ -157,6 +173,8 @@ void oracle_log_rejected(struct oracle *o, const struct block_header *h, const r
     struct rejected_record record;
     uint32_t i = o->n_appends;
     CHECK(!rejected_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
+    if (record.condition == REJECTED_NO_LEASE) oracle_need_work_level(o, "a lost lease");
+    if (!h->session) return;
     while (i > 0 && (o->appends[i - 1].plan.session != h->session ||
                      o->appends[i - 1].plan.number != h->session_seq))
         i--;
@@ -184,7 +202,7 @@ struct oracle_move oracle_log_consumer(const struct oracle_log *log, unsigned co
 /* Returns the first seq that a consumer holds; UINT64_MAX: none does. */
 static uint64_t held_seq(const struct oracle_log *log) {
     uint64_t seq = UINT64_MAX;
-    for (unsigned i = 1; i <= SIM_LOG_CONSUMERS; i++) {
+    for (unsigned i = 1; i <= SIM_SHARED; i++) {
         struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
         if (c.next_seq && c.holds && !c.is_given_up && c.next_seq < seq) seq = c.next_seq;
     }
@@ -248,16 +266,34 @@ static bool change_consumer(const struct oracle *o, const struct oracle_log *log
     }
 }
 
+static void add_move(struct oracle_log *log, struct oracle_move c, uint64_t seq) {
+    c.seq = seq;
+    log->moves = oracle_grow(log->moves, log->n_moves, &log->moves_capacity, sizeof *log->moves);
+    log->moves[log->n_moves++] = c;
+}
+
 static void note_consumer(struct oracle *o, struct oracle_log *log, const replog_record *r) {
     struct consumer_record record;
-    unsigned i = SIM_LOG_CONSUMERS;
+    unsigned i = SIM_SHARED;
     CHECK(!consumer_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
     while (i > 1 && strcmp(sim_log_consumer_name(i), record.consumer.name) != 0) i--;
     struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
-    if (!change_consumer(o, log, &record, &c)) return;
-    c.seq = r->seq;
-    log->moves = oracle_grow(log->moves, log->n_moves, &log->moves_capacity, sizeof *log->moves);
-    log->moves[log->n_moves++] = c;
+    if (oracle_jobs_ignore(o, log->name, &record) || !change_consumer(o, log, &record, &c)) return;
+    add_move(log, c, r->seq);
+    oracle_jobs_consumer(o, log->name, &record, c.next_seq);
+}
+
+static void note_work(struct oracle *o, unsigned name, const replog_record *r) {
+    uint64_t next_seq = oracle_jobs_work(o, name, r);
+    if (name == 0) {
+        oracle_move_shared(o, next_seq);
+        return;
+    }
+    struct oracle_log *log = oracle_find_log(o, name);
+    struct oracle_move c = oracle_log_consumer(log, SIM_SHARED, UINT64_MAX);
+    if (next_seq <= c.next_seq) return;
+    c.next_seq = next_seq;
+    add_move(log, c, r->seq);
 }
 
 /* ---- LOG records */
@@ -316,17 +352,18 @@ static void create(struct oracle *o, unsigned name, uint64_t seq, const struct l
     o->logs = log;
 }
 
-static void delete_log(const struct oracle *o, struct oracle_log *log, uint64_t seq) {
+static void delete_log(struct oracle *o, struct oracle_log *log, uint64_t seq) {
     if (!log->may_be_deleted || (!log->may_be_forced && held_seq(log) != UINT64_MAX))
         sim_fail(o->sim, "[delete] seq %" PRIu64 " deletes log '%s' with id %" PRIu64 ", but %s",
                  seq, sim_log_name(log->name), log->id,
                  log->may_be_deleted ? "a consumer holds it" : "no request has named that id");
     log->deleted_seq = seq;
+    oracle_jobs_end(o, log->name);
 }
 
 static void note_change(struct oracle *o, unsigned name, const replog_record *record) {
     struct log_record r;
-    struct oracle_log *log = find_log(o, name);
+    struct oracle_log *log = oracle_find_log(o, name);
     CHECK(!log_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
     if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
     if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
@@ -351,34 +388,40 @@ void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced) {
 
 /* ---- The default log */
 
-/* Checks that a CARRY continues the last one, and has exactly the blocks of its range. */
-static void note_carry(struct oracle *o, const replog_record *record) {
-    struct carry_record r;
-    struct block_header h;
+/* Checks that the range continues the last one, and that `blocks` has exactly its blocks. */
+bool oracle_carry(struct oracle *o, uint64_t at_seq, uint64_t after_seq, uint64_t upto_seq,
+                  const struct slice *blocks) {
+    struct block_header h = {0};
     size_t at = 0, hint = 0;
-    CHECK(!carry_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
-    if (r.after_seq < o->carried_seq) return;
-    if ((r.after_seq > o->carried_seq && r.after_seq > o->dropped_seq) || r.upto_seq > o->end_seq)
+    if (after_seq < o->carried_seq) return false;
+    if ((after_seq > o->carried_seq && after_seq > o->dropped_seq) || upto_seq > o->end_seq)
         sim_fail(o->sim,
-                 "[carry] the CARRY at %" PRIu64 " begins after %" PRIu64 ", but the default log "
+                 "[carry] the record at %" PRIu64 " carries after %" PRIu64 ", but the default log "
                  "is carried up to %" PRIu64 ", and dropped up to %" PRIu64,
-                 record->seq, r.after_seq, o->carried_seq, o->dropped_seq);
-    if (r.after_seq > o->carried_seq) drop_parts(&o->carried, r.after_seq + 1, record->seq);
-    for (uint64_t seq = r.after_seq + 1; seq <= r.upto_seq;) {
+                 at_seq, after_seq, o->carried_seq, o->dropped_seq);
+    if (after_seq > o->carried_seq) drop_parts(&o->carried, after_seq + 1, at_seq);
+    for (uint64_t seq = after_seq + 1; seq <= upto_seq;) {
         const struct oracle_block *b = oracle_block_at(o, seq, &hint);
         seq = b->last_seq + 1;
         if (b->is_foreign) continue;
-        if (block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) ||
-            h.hash != b->chain)
-            sim_fail(o->sim, "[carry] the CARRY at %" PRIu64 " lacks seq %" PRIu64, record->seq,
+        if (blocks && (block_peek(blocks->data + at, blocks->size_bytes - at, &h, NULL) ||
+                       h.hash != b->chain))
+            sim_fail(o->sim, "[carry] the CARRY at %" PRIu64 " lacks seq %" PRIu64, at_seq,
                      b->first_seq);
         at += h.length;
         add_part(&o->carried, b);
     }
     o->carries = oracle_grow(o->carries, o->n_carries, &o->carries_capacity, sizeof *o->carries);
-    o->carries[o->n_carries++] = (struct oracle_carry){record->seq, r.upto_seq};
-    o->carried_seq = r.upto_seq;
-    sim_counters(o->sim)->carries++;
+    o->carries[o->n_carries++] = (struct oracle_carry){at_seq, upto_seq};
+    o->carried_seq = upto_seq;
+    return true;
+}
+
+static void note_carry(struct oracle *o, const replog_record *record) {
+    struct carry_record r;
+    CHECK(!carry_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    sim_counters(o->sim)->carries +=
+        oracle_carry(o, record->seq, r.after_seq, r.upto_seq, &r.blocks);
 }
 
 void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms) {
@@ -414,15 +457,18 @@ void oracle_note_foreign(struct oracle *o, const struct block_header *h, const u
     unsigned name = number_of(o, block_log_name(bytes, h->length));
     if (r->op == REPLOG_OP_LOG) note_change(o, name, r);
     if (r->op == REPLOG_OP_CARRY) note_carry(o, r);
+    if (r->op == REPLOG_OP_ARCHIVE) oracle_note_archive(o, name, r);
+    if (r->op == REPLOG_OP_WORK) note_work(o, name, r);
     if (r->op == REPLOG_OP_REJECTED) oracle_note_control(o, h, r);
-    if (r->op == REPLOG_OP_CONSUMER && find_log(o, name)) note_consumer(o, find_log(o, name), r);
+    if (r->op == REPLOG_OP_CONSUMER && oracle_find_log(o, name))
+        note_consumer(o, oracle_find_log(o, name), r);
 }
 
 /* ---- Questions */
 
 struct sim_log sim_oracle_log(struct sim *sim, unsigned name) {
     const struct oracle *o = oracle_of(sim);
-    const struct oracle_log *log = find_log(o, name);
+    const struct oracle_log *log = oracle_find_log(o, name);
     struct sim_log found = {.id = log ? log->id : 0, .data_seq = log ? log->data_seq : 0};
     for (log = o->logs; log && !found.earlier_id; log = log->earlier)
         if (log->name == name && log->id != found.id) found.earlier_id = log->id;
@@ -452,14 +498,16 @@ const struct sim_logs_model sim_oracle_logs_model = {content, just_dropped, need
 
 bool oracle_has_carried(const struct oracle *o, uint64_t upto) {
     const struct oracle_log *log = &o->carried;
-    return log->n_dropped < log->n && log->parts[log->n_dropped].block.last_seq <= upto;
+    if (log->n_dropped == log->n) return false;
+    const struct oracle_part *p = &log->parts[log->n_dropped];
+    return max_u64(p->block.last_seq, p->piece_seq) <= upto;
 }
 
 const char *sim_oracle_untrimmed_log(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
     for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
         if (log->deleted_seq != UINT64_MAX || log->n_dropped == log->n) continue;
-        const struct oracle_part *first = &log->parts[log->n_dropped];
+        const struct oracle_part *first = first_unit(log);
         if (may_go(log, first) && first->block.data_seq < held_seq(log))
             return sim_log_name(log->name);
     }

@@ -13,11 +13,14 @@
 #include "sim_oracle.h"
 
 enum { SIM_N_LOGS = 3, SIM_LOG_CONSUMERS = 2 };
+/* A further consumer of each log, which is usually shared (sim_oracle_jobs.h). */
+enum { SIM_SHARED = SIM_LOG_CONSUMERS + 1 };
+#define SIM_SHARED_NAME "jobs"
 /* A retention time that is much longer than any run, even for a clock that is fast. */
 enum { SIM_LONG_RETENTION_MS = 3600 * 1000 };
 
 const char *sim_log_name(unsigned log);
-const char *sim_log_consumer_name(unsigned consumer); /* from 1 to SIM_LOG_CONSUMERS */
+const char *sim_log_consumer_name(unsigned consumer); /* from 1 to SIM_SHARED */
 
 /* ---- The committed state (sim_oracle_logs.c) */
 
@@ -39,7 +42,7 @@ const char *sim_oracle_untrimmed_log(struct sim *sim);
 
 /* The questions of sim_watch, which also works without the oracle. */
 struct sim_logs_model {
-    /* Returns the sum of sim_entry_hash over the keys and blocks that a store must have. */
+    /* Returns the sum of sim_entry_hash over the keys, blocks and jobs that a store must have. */
     uint64_t (*content)(struct sim *sim);
     /* Returns the last seq that the last block has dropped from a named log; 0: none. */
     uint64_t (*just_dropped)(struct sim *sim);
@@ -57,7 +60,7 @@ static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct sli
 
 /* ---- Requests. Call these before the request is sent. */
 
-void sim_oracle_create_asked(struct sim *sim);
+void sim_oracle_create_asked(struct sim *sim); /* also for the archive */
 void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced);
 /* Notes a retention of the default log that some member has, or may get. */
 void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms);

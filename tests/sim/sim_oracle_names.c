@@ -81,7 +81,8 @@ static void drop(struct oracle *o) {
     if (upto > o->dropped_seq) o->dropped_seq = upto;
 }
 
-static void create(struct oracle *o, const struct consumer *wanted) {
+static void create(struct oracle *o, const struct consumer_record *record) {
+    const struct consumer *wanted = &record->consumer;
     struct oracle_consumer fresh = {.next_seq = wanted->next_seq, .holds = wanted->holds};
     if (fresh.next_seq == 0) fresh.next_seq = o->dropped_seq + 1;
     if (fresh.next_seq <= o->dropped_seq) return;
@@ -89,6 +90,7 @@ static void create(struct oracle *o, const struct consumer *wanted) {
     o->consumers =
         oracle_grow(o->consumers, o->n_consumers, &o->consumers_capacity, sizeof *o->consumers);
     o->consumers[o->n_consumers++] = fresh;
+    oracle_jobs_consumer(o, 0, record, fresh.next_seq);
 }
 
 /* A consumer that reads its own moves must not make new ones for ever. */
@@ -99,7 +101,8 @@ static void check_move(const struct oracle *o, const struct oracle_consumer *c, 
     if (next_seq <= c->moved_seq) return;
     bool is_useful = o->last_data_seq >= c->next_seq || o->drop_upto >= c->next_seq ||
                      o->most_truncated >= c->next_seq || c->is_given_up;
-    if (!is_useful && !sim_has_lost(o->sim))
+    /* A member that starts with a damaged log may not know where the last data is. */
+    if (!is_useful && !sim_has_lost(o->sim) && !oracle_any_rot(o))
         sim_fail(o->sim,
                  "[idle-move] the record at %" PRIu64 " moves consumer %s from %" PRIu64
                  ", after which there were only control records",
@@ -112,8 +115,12 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
           REPLOG_OK);
     uint64_t next_seq = record.consumer.next_seq;
     struct oracle_consumer *c = find_consumer(o, record.consumer.name);
-    if (record.change == CONSUMER_CREATE && !c) create(o, &record.consumer);
+    if (oracle_jobs_ignore(o, 0, &record)) return;
+    if (record.change == CONSUMER_CREATE && !c) create(o, &record);
     if (!c) return;
+    if (record.change == CONSUMER_SEEK ? next_seq > o->dropped_seq
+                                       : record.change != CONSUMER_CREATE)
+        oracle_jobs_consumer(o, 0, &record, next_seq);
     switch (record.change) {
     case CONSUMER_CREATE:
         break;
@@ -137,6 +144,12 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
     drop(o);
 }
 
+void oracle_move_shared(struct oracle *o, uint64_t next_seq) {
+    struct oracle_consumer *c = find_consumer(o, SIM_SHARED_NAME);
+    if (next_seq > c->next_seq) c->next_seq = next_seq;
+    drop(o);
+}
+
 static void note_checkpoint(struct oracle *o, const replog_record *r) {
     struct checkpoint_record record;
     CHECK(checkpoint_decode((struct slice){r->value, r->value_bytes}, &record, NULL) == REPLOG_OK);
@@ -149,6 +162,7 @@ static void note_checkpoint(struct oracle *o, const replog_record *r) {
 static void note_config(struct oracle *o, const replog_record *r) {
     struct config config;
     CHECK(config_decode((struct slice){r->value, r->value_bytes}, &config, NULL) == REPLOG_OK);
+    o->level = config.level;
     if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
     for (uint32_t i = 0; i < config.n_members; i++)
         if (config.members[i].is_released) o->released_seq = UINT64_MAX;
@@ -157,7 +171,7 @@ static void note_config(struct oracle *o, const replog_record *r) {
 void oracle_note_control(struct oracle *o, const struct block_header *h, const replog_record *r) {
     if (r->op == REPLOG_OP_SESSION) note_session(o, r);
     if (r->op == REPLOG_OP_REJECTED && h->session) note_rejected(o, h);
-    if (r->op == REPLOG_OP_REJECTED && h->session) oracle_log_rejected(o, h, r);
+    if (r->op == REPLOG_OP_REJECTED) oracle_log_rejected(o, h, r);
     if (r->op == REPLOG_OP_CONSUMER) note_consumer(o, r);
     if (r->op == REPLOG_OP_CHECKPOINT) note_checkpoint(o, r);
     if (r->op == REPLOG_OP_CONFIG) note_config(o, r);

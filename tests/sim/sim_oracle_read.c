@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "sim_oracle_archive.h"
 #include "sim_oracle_impl.h"
 #include "wal/wal.h"
 
@@ -84,7 +85,7 @@ static void check_get(struct oracle *o, const struct sim_get *g, uint64_t hash) 
 
 /* ---- Answers that cannot be checked yet */
 
-static bool any_rot(const struct oracle *o) {
+bool oracle_any_rot(const struct oracle *o) {
     for (uint64_t id = 1; id <= sim_n_nodes(o->sim); id++)
         if (sim_node_damage(o->sim, id) & SIM_DISK_DAMAGED) return true;
     return false;
@@ -93,7 +94,7 @@ static bool any_rot(const struct oracle *o) {
 /* Checks that a seq in an answer is committed. Members report commits to sim_watch first, except
  * for those with a damaged log, which it cannot read. */
 static void check_committed(struct oracle *o, unsigned who, uint64_t seq) {
-    if (seq <= o->end_seq || any_rot(o)) return;
+    if (seq <= o->end_seq || oracle_any_rot(o)) return;
     sim_fail(o->sim,
              "[uncommitted] client %u got seq %" PRIu64 ", but only %" PRIu64 " is committed", who,
              seq, o->end_seq);
@@ -103,7 +104,7 @@ static void check_committed(struct oracle *o, unsigned who, uint64_t seq) {
  * may be more than sim_watch has reported. */
 static uint64_t max_commit(const struct oracle *o) {
     uint64_t most = 0;
-    for (uint64_t id = 1; any_rot(o) && id <= sim_n_nodes(o->sim); id++) {
+    for (uint64_t id = 1; oracle_any_rot(o) && id <= sim_n_nodes(o->sim); id++) {
         uint64_t seq = sim_node_running(o->sim, id) ? sim_node_commit(o->sim, id) : 0;
         if (seq > most) most = seq;
     }
@@ -183,14 +184,14 @@ void sim_oracle_get_served(struct sim *sim, const struct sim_get_served *g) {
                  " is committed",
                  g->node, g->seq, key, g->commit_seq);
     if (sim_has_lost(sim)) return;
-    if (g->found && g->seq > o->end_seq && !any_rot(o))
+    if (g->found && g->seq > o->end_seq && !oracle_any_rot(o))
         sim_fail(sim,
                  "[get] member %" PRIu64 " returns seq %" PRIu64 " of key %u, which nobody has "
                  "committed",
                  g->node, g->seq, key);
     if ((g->found && g->seq > o->end_seq) || n->served_seq > o->end_seq) return;
     /* the key may be deleted in blocks that sim_watch could not read */
-    if (!g->found && g->commit_seq > o->end_seq && any_rot(o)) return;
+    if (!g->found && g->commit_seq > o->end_seq && oracle_any_rot(o)) return;
     const char *why = oracle_impossible(&o->keys[key], g->found, g->seq, n->served_seq);
     if (why)
         sim_fail(sim,
@@ -307,7 +308,7 @@ void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actua
         sim_fail(sim, "[condition] append %" PRIu32 " was rejected, but its condition holds",
                  append);
     if (sim_has_lost(sim) || p->condition_key == SIM_ANY_KEY || p->log) return;
-    if (actual_seq > o->end_seq || (actual_seq == 0 && any_rot(o))) return;
+    if (actual_seq > o->end_seq || (actual_seq == 0 && oracle_any_rot(o))) return;
     const char *why =
         oracle_impossible(&o->keys[p->condition_key], actual_seq != 0, actual_seq, a->after_seq);
     if (why && !sim_is_ahead(sim))
@@ -484,7 +485,7 @@ void sim_oracle_read_ended(struct sim *sim, const struct sim_read *read, replog_
                      read->who, read->from, read->to, next, text, o->highest_first_seq,
                      read->floor);
     } else if (status == REPLOG_DATA_LOSS) {
-        if (!any_rot(o))
+        if (!oracle_any_rot(o) && !sim_oracle_blames_archive(sim, text))
             sim_fail(sim,
                      "[read] client %u got an error about damage, but no disk "
                      "is damaged: %s",

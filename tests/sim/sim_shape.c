@@ -43,7 +43,7 @@ static void draw_retention(struct sim *sim) {
     if (rng_between(&rng, 1, 100) > 40) return;
     sim->core_options.retain_bytes = 0;
     sim->core_options.retain_ms =
-        rng_between(&rng, SIM_LONG_RETENTION_MS, 40 * SIM_LONG_RETENTION_MS);
+        rng_between(&rng, SIM_LONG_RETENTION_MS, 40 * (uint64_t)SIM_LONG_RETENTION_MS);
 }
 
 static unsigned draw_n_nodes(uint64_t *rng) {
@@ -82,16 +82,35 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
-/* Lets every third run use named logs. With small segments, these often fill the WAL. They
- * must not count for the retention of the default log. */
+/* Lets every seventh run use shared consumers. Most of them have few open jobs. */
+static void draw_jobs(struct sim *sim) {
+    static const uint32_t windows[] = {1, 2, 4, 8, 8, 16, 64, REPLOG_MAX_OPEN_JOBS};
+    uint64_t rng = sim_fork_rng(sim, "jobs");
+    sim->has_jobs = sim->options.seed % 7 == 1;
+    if (sim->has_jobs) sim->core_options.max_open_jobs = windows[rng_between(&rng, 0, 7)];
+}
+
+/* Lets every third run use named logs, and two thirds of those with jobs. With small segments,
+ * these often fill the WAL. They must not count for the retention of the default log. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
-    sim->has_logs = sim->options.seed % 3 == 0;
+    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs;
     if (!sim->has_logs) return;
     if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
     if (rng_between(&rng, 1, 3) > 1) return;
     sim->core_options.retain_bytes = rng_between(&rng, 200000, 1000000);
     sim->core_options.retain_ms = 0;
+}
+
+/* Lets every fourth run use the archive. With a small disk, an outage leaves a gap. */
+static void draw_archive(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "archive");
+    if (sim->options.seed % 4 != 2) return;
+    sim->keep_ms = rng_between(&rng, 1000, 5000);
+    sim->core_options.local_bytes = rng_between(&rng, 40000, 150000);
+    if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
+    if (rng_between(&rng, 1, 4) == 1)
+        sim->core_options.disk_bytes = rng_between(&rng, 100000, 1000000);
 }
 
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
@@ -104,5 +123,7 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_scrub(sim);
     sim_versions_draw(sim);
     draw_retention(sim);
+    draw_jobs(sim);
     draw_logs(sim);
+    draw_archive(sim);
 }

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "replica/inside.h"
 #include "sim_net.h"
 #include "sim_oracle.h"
 #include "sim_watch_impl.h"
@@ -36,6 +37,7 @@ void sim_watch_free(struct sim_watch *w) {
     free(w->leaders);
     free(w->votes);
     free(w->model);
+    free(w->reaches);
     sim_reuse_free(&w->reuse);
     watch_sessions_free(w->sessions);
     free(w);
@@ -163,6 +165,8 @@ static void truth_add(struct sim_member *m, const struct block_header *h, const 
         w->truth = realloc(w->truth, w->capacity * sizeof *w->truth);
         CHECK(w->truth);
     }
+    /* a single member may have ended before it reported its bootstrap */
+    if (!w->cluster_id) w->cluster_id = wal_identity(m->wal).cluster_id;
     check_quorum(m, h);
     check_time(m, h);
     watch_model_apply(w, h, bytes);
@@ -233,6 +237,8 @@ static void read_on(struct sim_member *m, uint64_t upto) {
     struct sim *sim = m->sim;
     replog_error err = {0};
     unsigned tries = 0;
+    uint64_t trimmed_seq = wal_base(m->wal).seq; /* the damage may have gone with its segment */
+    if (trimmed_seq > r->read_seq && trimmed_seq <= truth_end(sim->watch)) r->blind = false;
     sim_member_observe(m, true);
     while (r->read_seq < upto && !r->blind) {
         replog_status st = REPLOG_OK;
@@ -327,7 +333,18 @@ static void check_hears(struct sim_member *m, const struct replica_view *s) {
                  m->id, s->term, t.n_new, t.new_voters, patience_ms);
 }
 
-void sim_watch_received(struct sim_member *m, uint64_t peer) {
+/* Returns the number that the CONFIG of `m` has for a directory; 0: none. */
+static uint64_t listed_id(const struct sim_member *m, uint64_t incarnation) {
+    struct replica_view s;
+    core_view(m->node, &s);
+    const struct config_member *c = config_find_directory(&s.config, incarnation);
+    return c ? c->id : 0;
+}
+
+void sim_watch_received(struct sim_member *m, uint64_t incarnation) {
+    uint64_t peer = sim_member_id(m->sim, incarnation);
+    /* The sender may have been wiped while its message was on the way. */
+    if (!peer && incarnation) peer = listed_id(m, incarnation);
     if (peer >= 1 && peer <= m->sim->n_nodes)
         watch_record(m)->received_ms[peer] = sim_member_mono_ms(m);
 }
@@ -484,7 +501,7 @@ static void check_hold(struct sim_member *m, uint64_t upto) {
 void sim_watch_effect(struct sim_member *m, const struct core_effect *fx) {
     if (m->sim->unchecked) return;
     if (fx->type == CORE_FX_TRIM_HEAD) check_hold(m, fx->trim_head.upto);
-    if (fx->type == CORE_FX_WRITE) watch_sessions_written(m->sim, fx->write.last_seq);
+    if (fx->type == CORE_FX_WRITE) watch_time_written(m->sim, fx->write.last_seq);
     if (fx->type == CORE_FX_SAVE_LEVEL) watch_check_level(m, fx->save_level);
     if (fx->type == CORE_FX_PUBLISH) watch_record(m)->changed = true;
     if (fx->type == CORE_FX_REFUSE) check_refusal(m, fx->refuse.text);
@@ -536,6 +553,7 @@ static void check_flush(struct sim_member *m) {
 void sim_watch_written(struct sim_member *m) {
     struct record *r = watch_record(m);
     if (m->sim->unchecked || m->dying || r->votes == 0) return;
+    if (queue_size_bytes(&replica_inbox(m->replica)->events) > 0) return; /* it may have a result */
     if (++r->vote_steps > MOST_VOTE_STEPS)
         sim_fail(m->sim,
                  "[vote-waits] the log's writer of member %" PRIu64 " has done %u steps without a "

@@ -19,12 +19,14 @@ void sim_watch_power_lost(struct sim_member *m);
 /* Returns true if the member refuses the others because it has committed more than they have. This
  * can happen only with --sync none. */
 bool sim_watch_is_apart(const struct sim_member *m);
+/* Returns true if a scan that has ended still holds the record at `seq` on some member. */
+bool sim_watch_scan_lingers(const struct sim *sim, uint64_t seq);
 /* Checks the member after each turn of its loop. */
 void sim_watch_turn(struct sim_member *m);
 /* Checks an effect just before it is carried out. */
 void sim_watch_effect(struct sim_member *m, const struct core_effect *fx);
-/* Notes that a message from `peer` was received. */
-void sim_watch_received(struct sim_member *m, uint64_t peer);
+/* Notes that a message was received from the directory with this incarnation. */
+void sim_watch_received(struct sim_member *m, uint64_t incarnation);
 /* Checks a result that a worker reports. */
 void sim_watch_event(struct sim_member *m, const struct core_event *ev);
 /* Checks the log after each step of the worker that writes it. */
@@ -34,6 +36,8 @@ void sim_watch_written(struct sim_member *m);
 void sim_watch_space_turn(struct sim_member *m);
 void sim_watch_space_effect(struct sim_member *m, const struct core_effect *fx);
 void sim_watch_space_event(struct sim_member *m, const struct core_event *ev);
+/* Notes an operator's request for a transfer, which replaces the leader's own attempt. */
+void sim_watch_space_request(struct sim_member *m);
 void sim_watch_space_written(struct sim_member *m);
 /* Notes that the log was wiped. Its promises no longer count. */
 void sim_watch_destroyed(struct sim_member *m);

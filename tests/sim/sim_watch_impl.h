@@ -27,6 +27,7 @@ struct space_record {
     uint64_t looked_ms, keeps_ms; /* time for which it leads without disk space */
     unsigned trims, trim_steps;   /* truncations that were ordered; steps of the log's writer since
                                      its last result */
+    uint64_t held_ms;             /* the look after which the archive held too much, or 0 */
 };
 
 struct record {
@@ -65,6 +66,11 @@ struct slot { /* An entry of the model of the store: the hash of a key, and that
     uint64_t key, content;
 };
 
+struct reach { /* When a log first reached a seq. */
+    uint64_t seq;
+    struct sim_moment moment;
+};
+
 struct sim_watch {
     struct truth *truth;
     size_t n_truth, capacity;
@@ -77,8 +83,11 @@ struct sim_watch {
     uint64_t content, rng;
     struct sim_reuse reuse;
     struct session_watch *sessions;
+    struct reach *reaches;
+    size_t n_reaches, reaches_capacity;
     uint64_t cluster_id;        /* of the run */
     bool lost;                  /* see sim_has_lost; the truth then contains only what is certain */
+    bool may_have_gap;          /* a leader has ended its hold of the WAL for the archive */
     uint64_t probes, probe_seq; /* number of appends by the checkers; the seq of the one that was
                                    acknowledged */
 };
@@ -107,10 +116,13 @@ void watch_check_same_stores(struct sim *sim);
 /* ---- sim_watch_sessions.c */
 
 void watch_sessions_free(struct session_watch *w);
-/* Notes that a member writes its log up to `seq`. */
-void watch_sessions_written(struct sim *sim, uint64_t seq);
 /* Checks that the next committed block evicts no session in use. */
 void watch_sessions_committed(struct sim *sim, const struct block_header *h, const uint8_t *bytes);
+
+/* ---- sim_watch_time.c */
+
+/* Notes that a member writes its log up to `seq`. */
+void watch_time_written(struct sim *sim, uint64_t seq);
 
 /* ---- sim_watch_versions.c */
 
@@ -119,7 +131,8 @@ void watch_check_readable(const struct sim_member *m, const struct peer_msg *msg
 /* Checks that the member's version can read the log with which it has started. */
 void watch_check_version(const struct sim_member *m);
 
-/* Checks that the level of named logs waits for their first use. */
+/* Checks that the levels of named logs, shared consumers and the archive wait for their first
+ * use. */
 void watch_check_level(const struct sim_member *m, uint32_t level);
 
 /* Checks that a stream was not refused because the cluster has excluded the version of a member. A

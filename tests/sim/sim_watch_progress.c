@@ -3,6 +3,8 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "core/common/state.h"
+#include "sim_net.h"
 #include "sim_watch_impl.h"
 #include "sim_witness.h"
 
@@ -10,7 +12,9 @@ enum {
     PROBE_TOKENS = 1 << 20,
     PROBE_EVERY_US = 150000,
     SETTLE_US = 100000,
-    SETTLE_NONE_US = 600000
+    SETTLE_NONE_US = 600000,
+    SETTLE_JAM_US = 3000000,
+    TRIAL_MS = 4000 /* longer than a write to a slow disk */
 };
 #define PROBE_TOKEN (UINT64_MAX - PROBE_TOKENS)
 
@@ -62,22 +66,59 @@ static void still_there(struct sim *sim, const char *when) {
     }
 }
 
+bool sim_watch_scan_lingers(const struct sim *sim, uint64_t seq) {
+    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
+        const struct sim_member *m = sim_member(sim, id);
+        for (unsigned i = 0; m->running && i < m->node->holds.n; i++) {
+            const struct hold *h = &m->node->holds.items[i];
+            if (h->is_scan && h->seq <= seq && h->until_ms >= m->node->now_ms) return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if a majority is neither damaged nor apart. */
 static bool is_majority_whole(const struct sim *sim) {
     return sim->must_go_on || sim->n_nodes - sim_n_destroyed(sim) > sim->n_nodes / 2;
 }
 
+/* Returns true if a preferred leader had given way, and has just taken over again after its rest.
+ * It needs some time to notice that its fault remains. */
+static bool is_on_trial(const struct sim_member *leader) {
+    const struct core *c = leader->node;
+    return leader->sim->priorities[leader->id] > 1 && c->handover_claim.rest_ms &&
+           c->now_ms - c->presence.leads_since_ms < TRIAL_MS;
+}
+
+/* Returns true if a preferred leader has had nothing to write but the first record of its term. It
+ * judges its disk by several writes. */
+static bool is_untried(const struct sim_member *leader) {
+    const struct raft *raft = leader->node->raft;
+    return leader->sim->priorities[leader->id] > 1 && raft_last(raft) > wal_base(leader->wal).seq &&
+           raft_term_at(raft, raft_last(raft) - 1) != raft_term(raft);
+}
+
 /* A slow disk would delay everybody who reads from the leader. */
 static void check_leaders_disk(struct sim *sim) {
     const struct sim_member *leader = sim_member_leader(sim);
-    if (leader && leader->is_useless)
+    if (leader && leader->is_useless && !is_on_trial(leader) && !is_untried(leader))
         sim_fail(sim,
                  "[slow-disk] member %" PRIu64 " still leads, although it is slow or cannot serve",
                  leader->id);
 }
 
+/* Returns when the members have recovered from the last message that jammed a link. */
+static uint64_t after_jam_us(const struct sim *sim) {
+    return sim_net_jammed_us(sim) + 4000 * (uint64_t)sim->core_options.election_ms;
+}
+
 void sim_watch_healed(struct sim *sim) {
     still_there(sim, "after the faults");
+    /* A leader may just be handing over to a member with a higher priority. */
+    for (int i = 0; i < 10 && !sim_member_leader(sim); i++) sim_run_until(sim, sim->now_us + 10000);
+    /* A forwarded batch jams its link again after each election, until its client gives up. */
+    while (!sim_member_leader(sim) && sim->now_us < after_jam_us(sim) && sim->now_us < sim->end_us)
+        sim_run_until(sim, sim->now_us + 10000);
     if (!sim_member_leader(sim) && is_majority_whole(sim))
         sim_fail(sim,
                  "[liveness] no progress: %" PRIu64 " ms after the last fault no leader is "
@@ -127,6 +168,7 @@ void sim_watch_finish(struct sim *sim) {
     /* not counting the newest blocks: members write checkpoints at any time, and with --sync none
      * the store waits for a sync in the background */
     uint64_t settle_us = sim->sync == SIM_SYNC_NONE ? SETTLE_NONE_US : SETTLE_US;
+    if (sim->now_us < after_jam_us(sim)) settle_us = SETTLE_JAM_US;
     size_t n = w->n_truth;
     while (n > 0 && w->truth[n - 1].reported_us + settle_us > sim->now_us) n--;
     uint64_t end = n ? w->truth[n - 1].end.seq : 0;

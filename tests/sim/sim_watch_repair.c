@@ -13,6 +13,7 @@ static uint64_t read_log(const struct sim_member *m) {
     uint64_t next_seq = wal_first_seq(m->wal);
     sim_member_observe(m, true);
     replog_status status = wal_reader_open(m->wal, next_seq, &reader, NULL);
+    if (status == REPLOG_OK) wal_reader_skip_caches(reader);
     while (status == REPLOG_OK) {
         status = wal_reader_next(reader, wal_durable(m->wal).seq, &h, &bytes, NULL);
         if (status == REPLOG_OK) next_seq = block_last_seq(&h) + 1;

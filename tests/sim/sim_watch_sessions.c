@@ -3,21 +3,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "base/check.h"
 #include "sim_watch_impl.h"
 #include "state/session.h"
 
-/* The clocks of all members when a log first reached a seq. */
-struct reach {
-    uint64_t seq, mono_ms[SIM_MAX_NODES + 1];
-};
-
 struct session_watch {
     struct session_table *table; /* as of the last committed block */
     uint32_t level;
-    struct reach *reaches;
-    size_t n_reaches, capacity;
 };
 
 static struct session_watch *watch_of(struct sim *sim) {
@@ -30,33 +22,7 @@ static struct session_watch *watch_of(struct sim *sim) {
 void watch_sessions_free(struct session_watch *w) {
     if (!w) return;
     session_table_free(w->table);
-    free(w->reaches);
     free(w);
-}
-
-void watch_sessions_written(struct sim *sim, uint64_t seq) {
-    if (!sim->max_sessions) return;
-    struct session_watch *w = watch_of(sim);
-    if (w->n_reaches > 0 && w->reaches[w->n_reaches - 1].seq >= seq) return;
-    CHECK(ARRAY_GROW(w->reaches, w->n_reaches, w->capacity));
-    struct reach *r = &w->reaches[w->n_reaches++];
-    r->seq = seq;
-    for (uint64_t id = 1; id <= sim->n_nodes; id++)
-        r->mono_ms[id] = sim_member_mono_ms(sim_member(sim, id));
-}
-
-/* Returns the age of a block by the fastest clock, because clocks drift and jump. */
-static uint64_t age_ms(struct sim *sim, uint64_t seq) {
-    const struct session_watch *w = watch_of(sim);
-    size_t i = w->n_reaches;
-    while (i > 0 && w->reaches[i - 1].seq >= seq) i--;
-    CHECK(i < w->n_reaches);
-    uint64_t most_ms = 0;
-    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
-        uint64_t ms = sim_member_mono_ms(sim_member(sim, id)) - w->reaches[i].mono_ms[id];
-        if (ms > most_ms) most_ms = ms;
-    }
-    return most_ms;
 }
 
 /* Checks a session that has ended, and is still in the table. */
@@ -70,7 +36,7 @@ static void check_ended(uint64_t session, void *user) {
         session_check(w->table, session, 0, 0, &unused, &ended_seq) != SESSION_UNKNOWN)
         return;
     CHECK(session_encode(w->table, session, &stored) && !stored.failed);
-    uint64_t used_seq = get_u64(stored.data + 8), ms = age_ms(sim, used_seq);
+    uint64_t used_seq = get_u64(stored.data + 8), ms = sim_age_ms(sim, used_seq);
     buffer_free(&stored);
     if (ms < sim->core_options.session_use_ms)
         sim_fail(sim,

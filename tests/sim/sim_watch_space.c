@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "core/common/state.h"
 #include "sim_watch_impl.h"
 
 enum {
@@ -40,10 +41,31 @@ static bool has_successor(const struct sim_member *m, const struct replica_view 
     return false;
 }
 
+/* Checks that the archive's hold of the WAL ends at a quarter of the disk. */
+static void check_archive_hold(const struct sim_member *m) {
+    const struct core *c = m->node;
+    const struct archiving *a = &c->archiving;
+    m->sim->watch->may_have_gap |= a->is_released;
+    if (a->looked_ms != c->now_ms || !a->uploaded_seq) return;
+    struct wal_shares s = wal_shares(m->wal, a->uploaded_seq, UINT64_MAX);
+    bool is_large = s.own_bytes + s.named_bytes + s.carried_bytes >
+                    c->options.disk_bytes / 4 + m->sim->segment_bytes;
+    /* The log may have grown just after the look, so the next one decides. */
+    struct space_record *r = space_of(m);
+    if (!is_large || a->is_released || !c->options.disk_bytes) {
+        r->held_ms = 0;
+        return;
+    }
+    if (r->held_ms <= a->moved_ms) r->held_ms = c->now_ms;
+    if (r->held_ms != c->now_ms)
+        sim_fail(m->sim, "[archive-hold] member %" PRIu64 " lets the archive fill its disk", m->id);
+}
+
 void sim_watch_space_turn(struct sim_member *m) {
     struct space_record *r = space_of(m);
     struct replica_view s;
     if (m->sim->unchecked) return;
+    check_archive_hold(m);
     uint64_t now_ms = m->sim->now_us / 1000, since_ms = now_ms - r->looked_ms;
     if (since_ms < TURN_MS / 2) return;
     r->looked_ms = now_ms;
@@ -69,6 +91,10 @@ void sim_watch_space_event(struct sim_member *m, const struct core_event *ev) {
     struct space_record *r = space_of(m);
     r->trim_steps = 0;
     if (ev->type == CORE_EV_HEAD_TRIMMED && r->trims > 0) r->trims--;
+}
+
+void sim_watch_space_request(struct sim_member *m) {
+    space_of(m)->keeps_ms = 0;
 }
 
 static bool has_reserve(struct sim_member *m) {

@@ -75,7 +75,8 @@ uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
             sum += sim_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
             e.value.size_bytes = 16;
         }
-        *(e.key.data[0] == 'k' ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
+        bool is_modelled = e.key.data[0] == 'k' || e.key.data[0] == 'j' || e.key.data[0] == 'n';
+        *(is_modelled ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
     }
     store->ops->scan_close(scan);
     return sum;
@@ -106,7 +107,7 @@ void watch_check_store(struct sim_member *m) {
                  m->id, applied, user.n);
     if (watch_logs_content(store, &meta.sum) != w->truth[at].logs && sim->logs_model)
         sim_fail(sim,
-                 "[store] the named logs or the carried blocks in the store of member %" PRIu64
+                 "[store] the named logs, carried blocks or jobs in the store of member %" PRIu64
                  " at seq %" PRIu64 " do not match the log",
                  m->id, applied);
     if (w->truth[at].meta && w->truth[at].meta != (meta.sum | 1))

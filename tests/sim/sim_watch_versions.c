@@ -10,6 +10,8 @@
 
 static uint32_t level_of_record(const replog_record *r) {
     if (r->op == (replog_op)LEVEL_TEST_OP) return LEVEL_TEST;
+    if (r->op == REPLOG_OP_ARCHIVE) return LEVEL_ARCHIVE;
+    if (r->op == REPLOG_OP_WORK) return LEVEL_WORK;
     bool has_name = r->op == REPLOG_OP_SESSION && r->value_bytes > 0;
     return has_name || r->op == REPLOG_OP_CONSUMER || r->op == REPLOG_OP_REJECTED ? LEVEL_NAMES
                                                                                   : LEVEL_MEMBERS;
@@ -21,6 +23,7 @@ static uint32_t level_of(const uint8_t *bytes, const struct block_header *h) {
     struct block_walk walk = {0};
     replog_record r;
     uint32_t level = h->flags & BLOCK_LOG ? LEVEL_LOGS : LEVEL_MEMBERS;
+    if (h->flags & BLOCK_JOB) level = LEVEL_WORK;
     if (config_find_in_block(bytes, h, &config) && config.level > level) level = config.level;
     while (h->flags & BLOCK_CONTROL && block_next(bytes, h, &walk, &r))
         if (level_of_record(&r) > level) level = level_of_record(&r);
@@ -33,7 +36,7 @@ void watch_check_readable(const struct sim_member *m, const struct peer_msg *msg
     if (!blocks->blob) return;
     for (size_t at = 0; at < blocks->size_bytes; at += h.length) {
         const uint8_t *bytes = blocks->blob->data + blocks->offset + at;
-        if (block_peek(bytes, blocks->size_bytes - at, &h, NULL) != REPLOG_OK) return;
+        if (block_check(bytes, blocks->size_bytes - at, &h, NULL) != REPLOG_OK) return;
         uint32_t needed = level_of(bytes, &h);
         if (needed > m->level)
             sim_fail(m->sim,
@@ -54,11 +57,16 @@ void watch_check_version(const struct sim_member *m) {
 }
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
-    if (level == LEVEL_LOGS && m->sim->logs_model && !m->sim->wants_logs)
+    const struct sim *sim = m->sim;
+    uint32_t wanted = sim->wants_archive ? LEVEL_ARCHIVE
+                      : sim->wants_jobs  ? LEVEL_WORK
+                      : sim->wants_logs  ? LEVEL_LOGS
+                                         : LEVEL_PROOFS;
+    if (level > wanted && level <= LEVEL_LAST && sim->logs_model)
         sim_fail(m->sim,
-                 "[version] member %" PRIu64 " stores the feature level of named logs, but nobody "
-                 "has asked for one",
-                 m->id);
+                 "[version] member %" PRIu64 " stores feature level %" PRIu32 ", but nobody "
+                 "has asked for its feature",
+                 m->id, level);
 }
 
 void watch_check_not_excluded(const struct sim_member *m, const char *text) {

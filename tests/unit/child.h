@@ -2,14 +2,41 @@
 #ifndef TESTS_UNIT_CHILD_H
 #define TESTS_UNIT_CHILD_H
 
+#include <glob.h>
 #include <signal.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 enum { CHILD_WAIT_MS = 20000 };
+
+static inline size_t child_n_busy_threads(void) {
+    glob_t threads = {0};
+    size_t n = 0;
+    (void)glob("/proc/self/task/*/stat", 0, NULL, &threads);
+    for (size_t i = 0; i < threads.gl_pathc; i++) {
+        FILE *file = fopen(threads.gl_pathv[i], "r");
+        char state = 0;
+        if (!file) continue;
+        n += fscanf(file, "%*s (%*[^)]) %c", &state) == 1 && state != 'S';
+        (void)fclose(file);
+    }
+    globfree(&threads);
+    return n;
+}
+
+/* Forks when all other threads sleep. The allocator of GCC 12's AddressSanitizer does not prepare
+ * for fork(): a child that allocates would wait for ever for a lock that another thread held. */
+static inline pid_t child_fork(void) {
+    for (int ms = 0, calm = 0; ms < CHILD_WAIT_MS && calm < 2; ms++) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        calm = child_n_busy_threads() > 1 ? 0 : calm + 1;
+    }
+    return fork();
+}
 
 /* Returns true if the child has ended within `ms`. *status is the one of waitpid. */
 static inline bool child_ends_within(pid_t child, int ms, int *status) {

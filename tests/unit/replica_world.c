@@ -9,7 +9,7 @@
 #include "replica/inside.h"
 #include "wire/peer.h"
 #include "sim_net.h"
-#include "sim_oracle.h"
+#include "sim_oracle_jobs.h"
 #include "sim_rpc.h"
 #include "sim_watch.h"
 
@@ -370,6 +370,10 @@ void sim_oracle_node_checkpoint(struct sim *sim, uint64_t id, const struct repli
     (void)sim;
     (void)id;
     (void)reply;
+}
+void sim_oracle_node_worked(struct sim *sim, uint64_t id) {
+    (void)sim;
+    (void)id;
 }
 void sim_oracle_get_served(struct sim *sim, const struct sim_get_served *served) {
     (void)sim;

@@ -23,7 +23,7 @@ static void test_batch_bytes(void **state) {
     assert_int_equal(replog_batch_put(b, NULL, 0, NULL, 0, NULL), REPLOG_OK);
     assert_int_equal(replog_batch_count(b), 3);
     assert_int_equal(replog_batch_bytes(b), 10 + 3 * 8);
-    struct blob *blob = client_batch_encode(b, "", NULL);
+    struct blob *blob = client_batch_encode(b, "", NULL, NULL);
     Replog__V1__AppendRequest *m =
         replog__v1__append_request__unpack(NULL, blob->size_bytes, blob->data);
     assert_non_null(m);

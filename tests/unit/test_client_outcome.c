@@ -100,6 +100,7 @@ static void *relay_main(void *arg) {
 static void *proxy_main(void *unused) {
     for (int fd; (fd = accept(proxy.listener, NULL, NULL)) >= 0;) {
         pthread_t id;
+        /* NOLINTNEXTLINE(performance-no-int-to-ptr): the argument of the thread is a number */
         if (pthread_create(&id, NULL, relay_main, (void *)(intptr_t)fd) == 0) pthread_detach(id);
     }
     return unused;

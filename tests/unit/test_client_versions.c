@@ -1,5 +1,6 @@
 /* Tests the client library with members of version 0.1, which ignore the fields that they do not
  * know. */
+#include "client/lib/features.h"
 #include "client_calls.h"
 
 enum { ALL_NODES = 7 };
@@ -161,11 +162,33 @@ static void a_filtered_read_after_the_last_record_is_empty(void **state) {
     assert_int_equal(n, 0);
 }
 
+/* Concurrent calls of a client can make it ask other members while it waits for the level. */
+static void failures_of_other_endpoints_do_not_hide_older_members(void **state) {
+    (void)state;
+    replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
+    struct client_call redirect = {.endpoint = 2, .status = REPLOG_UNAVAILABLE};
+    snprintf(redirect.leader, sizeof redirect.leader, "1 %s", fake_address(0));
+    mutex_lock(&c->mu);
+    client_note_failure_locked(c, 0, REPLOG_UNAVAILABLE, fake_low_level);
+    client_note_failure_locked(c, 1, REPLOG_UNAVAILABLE, "connection refused");
+    bool is_redirected = client_endpoint_failed_locked(c, &redirect);
+    bool is_kept = strstr(client_delay_text_locked(c), fake_low_level) != NULL;
+    client_level_found_locked(&c->lanes[0]);
+    client_note_failure_locked(c, 1, REPLOG_UNAVAILABLE, "connection refused");
+    bool is_replaced = strstr(client_delay_text_locked(c), "connection refused") != NULL;
+    mutex_unlock(&c->mu);
+    replog_client_close(c);
+    assert_true(is_redirected);
+    assert_true(is_kept);
+    assert_true(is_replaced);
+}
+
 int main(int argc, char **argv) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(conditions_are_refused_until_the_upgrade_is_finished),
         cmocka_unit_test(a_session_name_is_refused_until_the_upgrade_is_finished),
         cmocka_unit_test_setup(conditions_wait_for_a_leader_that_has_older_members, reset_fake),
+        cmocka_unit_test_setup(failures_of_other_endpoints_do_not_hide_older_members, reset_fake),
         cmocka_unit_test_setup(the_level_is_proved_once_and_only_for_conditions, reset_fake),
         cmocka_unit_test_setup(an_old_endpoint_does_not_hide_a_new_cluster, reset_fake),
         cmocka_unit_test_setup(filters_are_only_read_from_members_that_know_them, reset_fake),

@@ -754,8 +754,10 @@ static uint64_t elect_with_slow_disks(struct world *w, uint64_t save_ms, uint64_
 /* Every vote takes longer than an election. */
 static void slow_disks_elect_a_leader(void **state) {
     (void)state;
-    for (uint64_t seed = 1; seed <= 200; seed++) {
+    for (uint64_t seed = 1; seed <= 400; seed++) {
+        static const char *const logs[] = {"1", "1 1", "1 1 1", "1 1 1 1", "1 1 1 1 1"};
         struct world *w = world_new(seed % 2 ? 3 : 5, seed, false);
+        for (uint64_t id = 1; seed > 200 && id <= w->n; id++) log_of(w, id, 1, logs[id - 1]);
         uint64_t took_ms = elect_with_slow_disks(w, 6000, 60000);
 
         if (took_ms >= 60000) fail_msg("seed %d: no leader", (int)seed);
@@ -767,6 +769,23 @@ static void receive(struct world *w, enum raft_msg_type type, uint64_t from, uin
                     uint64_t term) {
     struct raft_msg m = {.type = type, .from = from, .to = to, .term = term};
     world_event(w, to, &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = &m});
+}
+
+/* Only 2 can win. Its disk stalls once, while it saves the term of a candidate that it rejects. */
+static void a_member_without_a_vote_does_not_wait_after_a_stall(void **state) {
+    (void)state;
+    struct world *w = world_new(3, 26, false);
+    log_of(w, 1, 1, "1");
+    log_of(w, 2, 1, "1 1");
+    crash(w, 3);
+    w->members[2].votes_held = true;
+    receive(w, RAFT_VOTE, 1, 2, 2);
+    run_ms(w, 20 * WORLD_ELECTION_MS);
+    assert_int_equal(only_leader(w), 0);
+    w->members[2].votes_held = false;
+    run_ms(w, 5 * WORLD_ELECTION_MS);
+    expect_leader(w, 2);
+    world_free(w);
 }
 
 /* 3 can send, but receives nothing, and has forgotten the elections that failed before. It asks for
@@ -817,6 +836,7 @@ int main(void) {
         cmocka_unit_test(log_ahead_of_the_vote),
         cmocka_unit_test(silence),
         cmocka_unit_test(slow_disks_elect_a_leader),
+        cmocka_unit_test(a_member_without_a_vote_does_not_wait_after_a_stall),
         cmocka_unit_test(a_deaf_member_does_not_prevent_elections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -243,6 +243,16 @@ static void truncation_waits_for_a_hold(void **state) {
     assert_true(world_snapshot(w, follower).first_seq > seq);
 }
 
+static void a_limit_that_new_settings_omit_has_its_default(void **state) {
+    (void)state;
+    sim_node_post(w->sim, leader, &(struct core_event){.type = CORE_EV_LIMITS});
+    world_run(w, 100);
+    uint64_t first = world_append(w, leader, "a", "", 1, ACK_QUORUM, 0, 0, 0);
+    uint64_t second = world_append(w, leader, "b", "", 1, ACK_QUORUM, 0, 0, 0);
+    succeeds(first);
+    succeeds(second);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
@@ -251,6 +261,7 @@ int main(void) {
         TEST(a_condition_sees_a_record_that_the_index_has_forgotten),
         TEST(a_scan_does_not_show_later_appends),
         TEST(truncation_waits_for_a_hold),
+        TEST(a_limit_that_new_settings_omit_has_its_default),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

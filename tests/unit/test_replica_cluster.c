@@ -11,6 +11,7 @@
 #include "replica/inside.h"
 #include "replica/peer/inspect.h"
 #include "replica_world.h"
+#include "sim_io.h"
 #include "sim_net.h"
 
 static struct world *bootstrapped(unsigned n, uint64_t seed, uint64_t *leader) {
@@ -652,6 +653,31 @@ static void over_a_long_way_nothing_waits_for_an_answer(void **state) {
     world_free(w);
 }
 
+/* The tables of the reply are read after the turn, so its commit seq must be the last one. */
+static void a_read_index_has_the_commit_seq_of_its_whole_turn(void **state) {
+    (void)state;
+    uint64_t leader;
+    struct world *w = bootstrapped(3, 61, &leader);
+    uint64_t id = other(w, leader, 0);
+    assert_true(world_settle(w, 3000));
+    world_mute(w, leader, id, true);
+    uint64_t read = world_ask(w, id, CORE_EV_READ_INDEX, 0, false);
+    world_run(w, 30);
+    uint64_t append = world_append(w, leader, "k", "v", 1, ACK_QUORUM, 0, 0, 0);
+    assert_int_equal(world_wait(w, append, 300), REPLOG_OK);
+    world_run(w, 150);
+    sim_member(w->sim, id)->held[WORKER_LOOP] = true;
+    world_mute(w, leader, id, false);
+    world_run(w, 30);
+    sim_member(w->sim, id)->held[WORKER_LOOP] = false;
+    sim_io_resume(sim_member(w->sim, id));
+    assert_int_equal(world_wait(w, read, 300), REPLOG_OK);
+    uint64_t last_seq = world_request(w, append)->reply.append.last_seq;
+    assert_true(world_request(w, read)->reply.read_index.seq < last_seq);
+    assert_int_equal(world_request(w, read)->reply.read_index.commit_seq, last_seq);
+    world_free(w);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_repeat_is_not_refused_for_want_of_room),
@@ -673,6 +699,7 @@ int main(void) {
         cmocka_unit_test(a_deposed_leader_denies_no_session),
         cmocka_unit_test(truncated_appends_are_missing_in_their_session),
         cmocka_unit_test(every_member_reports_the_size_of_its_log),
+        cmocka_unit_test(a_read_index_has_the_commit_seq_of_its_whole_turn),
         cmocka_unit_test(low_space_and_stalls),
         cmocka_unit_test(a_follower_with_a_full_disk_accepts_a_new_leader),
         cmocka_unit_test(a_leader_that_cannot_feed_a_follower_steps_down),

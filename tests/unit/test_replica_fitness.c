@@ -1,12 +1,12 @@
-/* Tests members that lack room for their store, have a damaged one, or were replaced by another
- * cluster, and the transfer of leadership on request. */
+/* Tests members that lack room for their store, have a damaged one, lag, or were replaced by
+ * another cluster, and the transfer of leadership on request. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
 
 #include "replica/fitness.h"
-#include "replica_world.h"
+#include "replica_liar.h"
 #include "wal/lineage.h"
 
 static struct world *w;
@@ -136,12 +136,34 @@ static void a_cluster_that_was_replaced_accepts_nothing(void **state) {
     assert_int_equal(replica_lacks(member(1)->replica, NEED_COPY), AILMENT_SUPERSEDED);
 }
 
+static void a_late_message_shows_the_lag_together_with_the_leader(void **state) {
+    (void)state;
+    start();
+    uint64_t id = leader % 3 + 1;
+    struct peer_msg msg =
+        liar_append(world_snapshot(w, id).term, wal_tail(member(id)->wal), 0, &(struct buffer){0});
+    sim_member_pause(member(leader));
+    sim_member_pause(member(id % 3 + 1));
+    world_run(w, 10);
+    msg.sent_ms = UINT64_C(1) << 40;
+    assert_true(liar_say(w, leader, id, msg));
+    for (int i = 0; i < 5000 && world_snapshot(w, id).leader; i++) world_run(w, 1);
+    assert_int_equal(world_snapshot(w, id).leader, 0);
+    msg.sent_ms++;
+    assert_true(liar_say(w, leader, id, msg));
+    for (int i = 0; i < 1000 && !world_snapshot(w, id).leader; i++)
+        sim_run_until(w->sim, sim_now_us(w->sim) + 10);
+    assert_int_equal(world_snapshot(w, id).leader, leader);
+    assert_true(world_snapshot(w, id).is_behind);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {TEST(stores_without_room_take_only_deletes),
                                        TEST(the_scrub_finds_a_damaged_store),
                                        TEST(a_loop_that_stands_still_fails_every_probe),
                                        TEST(a_member_that_only_sends_delays_no_checkpoint),
+                                       TEST(a_late_message_shows_the_lag_together_with_the_leader),
                                        TEST(leadership_moves_after_all_appends_are_answered),
                                        TEST(a_cluster_that_was_replaced_accepts_nothing)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -466,6 +466,20 @@ static void a_checkpoint_of_what_is_not_applied(void **state) {
     world_free(s.w);
 }
 
+/* A member whose log has diverged is refused again and again. Its hellos keep it online. */
+static void a_checkpoint_does_not_wait_for_a_refused_member(void **state) {
+    (void)state;
+    struct stage s;
+    set_stage(&s);
+    world_mute(s.w, s.leader, s.liar, true); /* it never receives the request to flush */
+    uint64_t t = world_ask(s.w, s.leader, CORE_EV_CHECKPOINT, 0, false);
+    assert_int_equal(world_wait(s.w, t, 100), REPLOG_UNKNOWN);
+    assert_true(liar_say(s.w, s.liar, s.leader, accepted(&s, s.tail.seq + 1)));
+    assert_int_equal(world_wait(s.w, t, 100), REPLOG_OK);
+    assert_true(world_request(s.w, t)->reply.checkpoint.safe_seq < s.tail.seq);
+    world_free(s.w);
+}
+
 /* ---- Truncation */
 
 static void a_checkpoint_record_above_the_commit(void **state) {
@@ -764,6 +778,7 @@ int main(int argc, char **argv) {
         cmocka_unit_test(terms_that_fall_at_the_edge_of_truncation),
         cmocka_unit_test(a_follower_that_holds_what_is_not_written),
         cmocka_unit_test(a_checkpoint_of_what_is_not_applied),
+        cmocka_unit_test(a_checkpoint_does_not_wait_for_a_refused_member),
         cmocka_unit_test(a_checkpoint_record_above_the_commit),
         cmocka_unit_test(a_read_index_from_somebody_else),
         cmocka_unit_test(a_window_that_is_not_honoured),

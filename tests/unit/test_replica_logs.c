@@ -1,5 +1,5 @@
-/* Tests clusters with named logs: TRIM, CARRY, the sessions of tenants, and reads. Each test is the
- * scenario of a deliberate bug in tests/sim/mutants.txt. */
+/* Tests clusters with named logs: TRIM, CARRY, the sessions of tenants, and reads. Most tests are
+ * the scenario of a deliberate bug in tests/sim/mutants.txt. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -127,6 +127,25 @@ static void a_scan_holds_named_logs(void **state) {
     }
 }
 
+static void nothing_is_trimmed_during_a_transfer(void **state) {
+    (void)state;
+    struct core_event transfer = {.type = CORE_EV_TRANSFER, .transfer.id = follower};
+    create("log", BIG_BYTES);
+    hold(leader, SCAN);
+    append("log", 3, BIG_BYTES);
+    flush_stores();
+    world_mute(w, leader, follower, true); /* it never learns that it should campaign */
+    sim_node_post(w->sim, leader, &transfer);
+    end_hold(leader);
+    for (int i = 0; i < 50; i++) {
+        world_run(w, 100);
+        sim_node_post(w->sim, leader, &transfer);
+    }
+    assert_false(is_trimmed("log"));
+    world_run(w, 10000);
+    assert_true(is_trimmed("log"));
+}
+
 enum { N_LOGS = 100, BIG_EVERY = 25 };
 
 static const char *name_of(unsigned i) {
@@ -208,6 +227,26 @@ static void carrying_slows_down_while_a_store_lags(void **state) {
     append("log", 1, 1);
     world_run(w, CORE_STORE_LAGS_MS + 300);
     assert_in_range(count_carries(800), 1, 5);
+}
+
+static void carried_markers_expire_in_few_steps(void **state) {
+    (void)state;
+    create("log", 0);
+    hold(leader, BACKUP);
+    for (unsigned i = 0; i < N_SEGMENTS; i++, world_run(w, 300)) {
+        succeeds(world_ask(w, leader, CORE_EV_CHECKPOINT, 0, false));
+        append("log", 3, BIG_BYTES);
+    }
+    flush_stores();
+    (void)count_carries(3000);
+    uint64_t carried_seq = stored("").last_seq;
+    assert_true(carried_seq > MOST_SEQS);
+    uint64_t before_seq = world_snapshot(w, leader).last_seq;
+    (void)world_post(w, leader,
+                     (struct core_event){.type = CORE_EV_LIMITS, .limits.retain_ms = 20000});
+    world_run(w, 60000);
+    assert_true(stored("").first_seq > carried_seq);
+    assert_in_range(world_snapshot(w, leader).last_seq - before_seq, 1, 10);
 }
 
 /* ---- Sessions */
@@ -301,10 +340,12 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(a_backup_holds_only_the_wal),
         TEST(a_scan_holds_named_logs),
+        TEST(nothing_is_trimmed_during_a_transfer),
         TEST(the_logs_with_the_largest_excess_are_trimmed_first),
         TEST(the_wal_shrinks_without_a_truncation),
         TEST(a_carry_waits_until_the_last_one_is_applied),
         TEST(carrying_slows_down_while_a_store_lags),
+        TEST(carried_markers_expire_in_few_steps),
         TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
         TEST(a_member_that_is_being_seeded_refuses_reads),
     };

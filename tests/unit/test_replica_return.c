@@ -13,14 +13,25 @@
 static struct world *w;
 static uint64_t leader, first, second; /* the first leader and its followers */
 
-static int start(void **state) {
-    (void)state;
+static int start_with(enum sim_sync sync) {
     w = world_new(3, 1);
+    w->sim->sync = sync;
+    w->options->acks_are_durable = sync != SIM_SYNC_NONE;
     world_start_all(w);
     leader = world_leader(w, 10000);
     first = leader % 3 + 1;
     second = first % 3 + 1;
     return leader && world_settle(w, 5000) ? 0 : -1;
+}
+
+static int start(void **state) {
+    (void)state;
+    return start_with(SIM_SYNC_ALWAYS);
+}
+
+static int start_without_sync(void **state) {
+    (void)state;
+    return start_with(SIM_SYNC_NONE);
 }
 
 static int finish(void **state) {
@@ -169,13 +180,14 @@ static void count_value(const replog_record *r, void *user) {
         r->value_bytes == strlen(d->value) && memcmp(r->value, d->value, r->value_bytes) == 0;
 }
 
-static void a_damaged_record_is_fetched_from_another_member(void **state) {
-    (void)state;
+/* Damages a record while its member is down, and expects it whole again after the start. */
+static void survives_a_damaged_record(bool loses_store) {
     struct damage d = {member(first)->disk.mem, "this value rots", 0};
     const struct disk *disk = disk_mem_table(d.mem);
     put("key", d.value);
     world_fill(w, 10, 30000); /* closes its segment */
     sim_member_end(member(first), SIM_STOP, DISK_LOSE_NONE);
+    if (loses_store) lose_store(first);
     assert_int_equal(disk->list(disk->ctx, SIM_LOG_DIR, damage_file, &d, NULL), REPLOG_OK);
     assert_int_equal(d.n_places, 1);
     sim_member_damaged(member(first), SIM_DISK_DAMAGED);
@@ -185,6 +197,16 @@ static void a_damaged_record_is_fetched_from_another_member(void **state) {
     d.n_places = 0;
     world_each_record(w, first, count_value, &d);
     assert_int_equal(d.n_places, 1);
+}
+
+static void a_damaged_record_is_fetched_from_another_member(void **state) {
+    (void)state;
+    survives_a_damaged_record(false);
+}
+
+static void a_log_that_cannot_be_replayed_is_replaced(void **state) {
+    (void)state;
+    survives_a_damaged_record(true);
 }
 
 /* The new leader becomes ready only with the acknowledgement of the released member. */
@@ -200,6 +222,26 @@ static void a_released_member_returns_to_an_unready_leader(void **state) {
     world_start(w, second);
     recovers();
     assert_int_equal(n_keys(second), 1);
+}
+
+/* A removal takes two CONFIG records. A member cannot go back by more than one. */
+static void a_member_with_a_lost_removal_has_diverged(void **state) {
+    (void)state;
+    world_run(w, 1000);
+    change(MEMBER_REMOVE, second);
+    for (int i = 0; i < 200 && world_snapshot(w, first).config.n_members == 3; i++) world_run(w, 1);
+    world_run(w, 5); /* written, but not synced */
+    assert_int_equal(world_snapshot(w, first).config.n_members, 2);
+    sim_member_end(member(first), SIM_KILL, DISK_LOSE_NONE);
+    sim_member_end(member(leader), SIM_POWER, DISK_LOSE_ALL);
+    sim_member_end(member(second), SIM_POWER, DISK_LOSE_ALL);
+    world_start(w, leader);
+    world_start(w, second);
+    put("key", "value");
+    world_start(w, first);
+    world_run(w, 3000);
+    assert_true(member(first)->running);
+    assert_true(world_snapshot(w, first).has_diverged);
 }
 
 /* ---- Directories */
@@ -259,7 +301,10 @@ int main(void) {
         TEST(a_copy_of_the_store_begins_again_after_a_crash),
         TEST(a_store_that_a_full_disk_has_broken_is_opened_again),
         TEST(a_damaged_record_is_fetched_from_another_member),
+        TEST(a_log_that_cannot_be_replayed_is_replaced),
         TEST(a_released_member_returns_to_an_unready_leader),
+        cmocka_unit_test_setup_teardown(a_member_with_a_lost_removal_has_diverged,
+                                        start_without_sync, finish),
         TEST(a_new_member_votes_only_when_it_has_the_log),
         TEST(a_restart_remembers_a_replacement),
     };

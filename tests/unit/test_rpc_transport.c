@@ -210,7 +210,7 @@ static void test_short_writes(void **state) {
     for (size_t i = 0; i < TOTAL; i++) bytes[i] = nth_byte(i);
     struct end *out = dialled(address), *in = accept_end();
     struct thread reader;
-    size_t at = 0, n_blocked = 0, n_short = 0;
+    size_t at = 0, n_blocked = 0, n_short = 0, n_early = 0;
     n_correct = 0;
     mutex_lock(&out->mu);
     while (at < TOTAL) {
@@ -224,11 +224,15 @@ static void test_short_writes(void **state) {
         }
         ssize_t written = out->stream->ops->writev(out->stream, iov, n);
         if (written == STREAM_AGAIN) {
-            if (n_blocked++ == 0) { /* no `ready`, because the peer does not read yet */
+            if (n_blocked == 0) { /* no `ready`, because the peer does not read yet */
                 out->stream->ops->wait(out->stream, STREAM_WRITABLE);
-                assert_false(await_event(out, STREAM_WRITABLE, 50));
+                if (await_event(out, STREAM_WRITABLE, 50)) { /* the kernel has found more room */
+                    assert_true(++n_early < 20);
+                    continue;
+                }
                 assert_int_equal(thread_start(&reader, "reader", read_all, in, NULL), REPLOG_OK);
             }
+            n_blocked++;
             wait_for(out, STREAM_WRITABLE);
             continue;
         }

@@ -283,7 +283,8 @@ static void limits_of_a_batch(void **state) {
     block_add_control(&b, REPLOG_OP_COMMIT, text(""));
     h = place();
     blob = seal(&b, &h);
-    assert_int_equal(blob->size_bytes, BLOCK_MAX_APPEND_BYTES - REPLOG_MAX_NAME_BYTES - 1);
+    assert_int_equal(blob->size_bytes,
+                     BLOCK_MAX_APPEND_BYTES - BLOCK_JOB_BYTES - 3 * REPLOG_MAX_NAME_BYTES - 1);
     assert_int_equal(block_check(blob->data, blob->size_bytes, &h, NULL), REPLOG_OK);
     blob_unref(blob);
     free((void *)value.data);

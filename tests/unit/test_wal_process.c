@@ -231,7 +231,7 @@ static void use_inherited(replog_wal *wal) {
 }
 
 static void assert_unusable_in_child(replog_wal *wal) {
-    pid_t child = fork();
+    pid_t child = child_fork();
     if (child == 0) {
         use_inherited(wal);
         _exit(0);
@@ -314,13 +314,13 @@ static void a_child_may_open_logs_itself(void **state) {
     skip(); /* ThreadSanitizer supports no new threads in a child of a program with threads */
 #endif
     replog_wal *wal = open_log("log", (replog_wal_options){0});
-    pid_t child = fork();
+    pid_t child = child_fork();
     if (child == 0) {
         replog_wal *own = NULL;
         MUST(replog_wal_open("log", NULL, &own, NULL) == REPLOG_FAILED_PRECONDITION);
         MUST(replog_wal_open("other", NULL, &own, NULL) == REPLOG_OK);
         MUST(append(own, NULL) == REPLOG_OK);
-        pid_t grandchild = fork();
+        pid_t grandchild = child_fork();
         if (grandchild == 0) {
             use_inherited(own);
             MUST(append(wal, NULL) == REPLOG_FAILED_PRECONDITION);
@@ -373,7 +373,7 @@ static void deleting_the_lock_file_admits_no_second_writer(void **state) {
     replog_error err;
     assert_int_equal(unlink("log/LOCK"), 0);
     assert_int_equal(replog_wal_open("log", NULL, &second, &err), REPLOG_FAILED_PRECONDITION);
-    pid_t child = fork();
+    pid_t child = child_fork();
     if (child == 0)
         _exit(replog_wal_open("log", NULL, &second, NULL) != REPLOG_FAILED_PRECONDITION);
     assert_int_equal(child_result(child), 0);

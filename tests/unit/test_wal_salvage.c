@@ -293,6 +293,31 @@ static void a_missing_segment_is_lost(void **state) {
     world_free(w);
 }
 
+/* The manifest has only the last truncation. The seal is the only proof of an earlier one. */
+static void a_truncated_tail_does_not_return_without_headers(void **state) {
+    (void)state;
+    for (size_t keep = 20; keep < 48; keep++) {
+        struct world *w = make_log();
+        for (size_t n = keep; n <= keep + 30; n += 30) {
+            world_ok(w, wal_truncate_tail(w->wal, world_pos(w, n).seq, &w->err));
+            world_forget(w, n);
+            world_fill(w, 2, 32, 4000);
+        }
+        close_log(w);
+        struct places *places = places_find(w);
+        uint64_t next = places->items[keep].segment;
+        char path[64];
+        size_t n_lost = 0;
+        for (size_t i = 0; i < w->n; i++) n_lost += places->items[i].segment == next;
+        spoil(w, places->items[keep - 1].segment, 0, WAL_PAGE_BYTES);
+        segment_file(next, path);
+        world_ok(w, w->options.disk->unlink(w->options.disk->ctx, path, &w->err));
+        assert_int_equal(salvage(w), n_lost);
+        free(places);
+        world_free(w);
+    }
+}
+
 static void a_missing_end_is_reported(void **state) {
     (void)state;
     struct world *w = make_log();
@@ -595,6 +620,7 @@ int main(void) {
         cmocka_unit_test(damaged_headers_of_groups_and_segments_lose_nothing),
         cmocka_unit_test(a_damaged_manifest_loses_nothing),
         cmocka_unit_test(a_missing_segment_is_lost),
+        cmocka_unit_test(a_truncated_tail_does_not_return_without_headers),
         cmocka_unit_test(a_missing_end_is_reported),
         cmocka_unit_test(random_damage_is_survived),
         cmocka_unit_test(unreadable_pages_count_as_damage),

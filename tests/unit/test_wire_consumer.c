@@ -33,7 +33,7 @@ static void create_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
     struct consumer_record record;
-    create_consumer_encode_request(&b, &audit);
+    create_consumer_encode_request(&b, &(replog_consumer_v2){.base = audit});
     Replog__V1__CreateConsumerRequest *q =
         reference_unpack(&replog__v1__create_consumer_request__descriptor, &b);
     assert_audit(q->consumer);
@@ -124,8 +124,8 @@ static void invalid_names_are_refused(void **state) {
 static void replies_with_one_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
-    replog_consumer got;
-    consumer_encode_reply(&b, &audit);
+    replog_consumer_v2 got;
+    consumer_encode_reply(&b, &(replog_consumer_v2){.base = audit});
     Replog__V1__CreateConsumerReply *created =
         reference_unpack(&replog__v1__create_consumer_reply__descriptor, &b);
     assert_audit(created->consumer);
@@ -135,7 +135,7 @@ static void replies_with_one_consumer(void **state) {
     assert_audit(moved->consumer);
     replog__v1__commit_position_reply__free_unpacked(moved, NULL);
     assert_true(consumer_decode_reply(b.data, b.size_bytes, &got));
-    assert_same(&got, &audit);
+    assert_same(&got.base, &audit);
     assert_false(consumer_decode_reply(b.data, b.size_bytes - 1, &got));
     assert_false(consumer_decode_reply(b.data, 0, &got));
     buffer_free(&b);
@@ -159,8 +159,8 @@ static void lists_of_consumers(void **state) {
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
     replog_consumer_v2 got;
-    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
-    list_consumers_encode(&b, &(replog_consumer_v2){other, 0});
+    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v2){.base = other, .lag = 0});
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -254,7 +254,6 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
     struct consumer_record record;
     struct close_session_request close;
     struct slice name;
-    replog_consumer consumer;
     replog_session session;
     struct position_origin origin;
     if (create_consumer_decode_request(bytes, size_bytes, &record))
@@ -267,7 +266,7 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
         assert_true(name.size_bytes <= size_bytes);
     if (close_session_decode_request(bytes, size_bytes, &close))
         assert_true(close.name.size_bytes <= size_bytes);
-    (void)consumer_decode_reply(bytes, size_bytes, &consumer);
+    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer_v2){0});
     struct pb_reader at = pb_read(bytes, size_bytes);
     for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
         assert_true(strlen(listed.base.name) <= REPLOG_MAX_NAME_BYTES);
@@ -279,8 +278,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
-    list_consumers_encode(&b, &(replog_consumer_v2){audit, 12});
+    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});

@@ -46,12 +46,14 @@ int cmd_init(struct cli *cli, int argc, char **argv);
 int cmd_member(struct cli *cli, int argc, char **argv);
 int cmd_moved(struct cli *cli, int argc, char **argv);
 int cmd_backup(struct cli *cli, int argc, char **argv);
+int cmd_archive(struct cli *cli, int argc, char **argv);
 int cmd_restore(struct cli *cli, int argc, char **argv);
 int cmd_recover(struct cli *cli, int argc, char **argv);
 int cmd_verify(struct cli *cli, int argc, char **argv);
 int cmd_wal(struct cli *cli, int argc, char **argv);
 int cmd_dev(struct cli *cli, int argc, char **argv);
 int cmd_consumer(struct cli *cli, int argc, char **argv);
+int cmd_work(struct cli *cli, int argc, char **argv);
 int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
 int cmd_log_level(struct cli *cli, int argc, char **argv);
@@ -63,7 +65,7 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
-    help_log[];
+    help_log[], help_work[], help_archive[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
@@ -149,6 +151,8 @@ void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n);
 void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n);
 /* Writes a consumer as a JSON object. */
 void cli_json_consumer(struct buffer *b, const replog_consumer *consumer);
+/* Returns the name of a job's state. */
+const char *cli_job_state(replog_job_state state);
 /* Writes the member or consumer that holds back truncation, for people. */
 void cli_holder(struct buffer *b, const replog_holder *holder);
 

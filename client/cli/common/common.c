@@ -252,6 +252,18 @@ void cli_json_consumer(struct buffer *b, const replog_consumer *c) {
     buffer_u8(b, '}');
 }
 
+const char *cli_job_state(replog_job_state state) {
+    switch (state) {
+    case REPLOG_JOB_PENDING:
+        return "pending";
+    case REPLOG_JOB_LEASED:
+        return "leased";
+    case REPLOG_JOB_PARKED:
+        return "parked";
+    }
+    return "unknown";
+}
+
 void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n) {
     buffer_u8(b, '[');
     for (uint32_t i = 0; i < n; i++) {

@@ -6,27 +6,42 @@
 #include "base/json.h"
 #include "base/number.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/data/jobs.h"
 
 const char help_consumer[] =
     "usage: replog consumer create NAME [--hold] [--hold-limit SIZE] [--from SEQ]\n"
+    "       replog consumer create NAME --shared [--ordered] [--lease-ms MS] [--attempts N]\n"
     "       replog consumer list\n"
     "       replog consumer seek NAME SEQ\n"
     "       replog consumer delete NAME\n"
+    "       replog consumer jobs NAME\n"
+    "       replog consumer retry NAME [SEQ]\n"
+    "       replog consumer skip NAME SEQ\n"
     "\n"
     "A consumer is a named position in the log. 'replog read --consumer NAME' continues there.\n"
+    "The records of a shared consumer are jobs instead, which 'replog work NAME' runs.\n"
     "\n"
     "  create  begins at the first record of the log. An existing consumer is left as it is\n"
     "  list    shows where each consumer is, how far it is behind, and whether it is lost:\n"
-    "          records that it has not read were dropped\n"
+    "          records that it has not read were dropped. For a shared one, it also shows\n"
+    "          the numbers of jobs, and the age of the oldest one that is waiting or open\n"
     "  seek    moves a consumer to SEQ, also backwards. A running reader continues there with\n"
     "          its next commit. Stop it before if it has version 0.3, or the cluster has not\n"
     "          reached feature level 3: it could move the consumer on\n"
     "  delete  deletes a consumer, so that it no longer holds back truncation\n"
+    "  jobs    shows the seq, state, attempts and time of each open or parked job\n"
+    "  retry   lets the parked job SEQ begin again, or all parked jobs\n"
+    "  skip    ends an open or parked job without a worker\n"
     "\n"
     "      --hold             truncation waits for the consumer\n"
     "      --hold-limit SIZE  the same, but gives it up when it holds back more than SIZE of\n"
     "                         the log, as in 500M or 1.5GiB\n"
-    "      --from SEQ         begins at SEQ\n"
+    "      --from SEQ         begins at SEQ, also with --shared\n"
+    "      --shared           leases each record to one worker at a time, and holds the log\n"
+    "      --ordered          a job waits until all earlier ones with its key have ended\n"
+    "      --lease-ms MS      a job returns if its worker is silent for this time, as in 500ms\n"
+    "                         or 5m (default 30s)\n"
+    "      --attempts N       parks a job after N leases (default 5)\n"
     "\n"
     "JSON:\n"
     "create, list and seek print one object for each consumer.\n"
@@ -37,6 +52,29 @@ const char help_consumer[] =
     "  lost              true if records were dropped before it read them\n"
     "  lag               only list: the seqs up to the last PUT or DELETE that it has to pass.\n"
     "                    In a named log, the records. Always 0 from a member of version 0.3\n"
+    "  shared            true. This field and the next ones are only those of a shared\n"
+    "                    consumer, and seek omits them\n"
+    "  ordered           true if its jobs keep the order of each key\n"
+    "  lease_ms          the duration of a lease\n"
+    "  attempts          the number of leases after which a job is parked\n"
+    "  waiting           only list, like the next ones: records that are no open jobs yet\n"
+    "  open              jobs that are leased or pending\n"
+    "  parked            jobs that have had their last attempt\n"
+    "  oldest_ms         the age of the oldest job that is waiting or open; 0: none\n"
+    "\n"
+    "jobs prints one object for each job.\n"
+    "  seq       the seq of its record\n"
+    "  state     pending, leased or parked\n"
+    "  attempts  its leases so far\n"
+    "  time_us   the time of its append, in microseconds since 1970\n"
+    "\n"
+    "retry prints one object.\n"
+    "  name     the name of the consumer\n"
+    "  retried  the number of jobs that begin again\n"
+    "\n"
+    "skip prints one object.\n"
+    "  name     the name of the consumer\n"
+    "  skipped  the seq of the job\n"
     "\n"
     "delete prints one object.\n"
     "  name     the deleted name\n"
@@ -64,31 +102,28 @@ const char help_session[] =
 
 /* ---- Consumers */
 
-enum { PLAUSIBLE_HOLD_BYTES = 64 << 10 };
+enum { PLAUSIBLE_HOLD_BYTES = 64 << 10, PLAUSIBLE_LEASE_MS = 1000 };
 
-struct consumer_cmd {
-    struct cli *cli;
-    replog_consumer consumer;
-};
-
-/* `lag` is NULL if it is unknown. */
-static void print_consumer(const struct cli *cli, const replog_consumer *c, const uint64_t *lag) {
+/* Only a consumer from a list has its lag and the numbers of its jobs. */
+static void print_consumer(const struct cli *cli, const replog_consumer_v2 *whole, bool is_listed) {
+    const replog_consumer *c = &whole->base;
     struct buffer line = {0};
     if (cli->json) {
         cli_json_consumer(&line, c);
-        if (lag && !line.failed) {
-            line.size_bytes--; /* the closing brace */
-            buffer_printf(&line, ",\"lag\":%" PRIu64 "}", *lag);
-        }
+        if (!line.failed) line.size_bytes--; /* the closing brace */
+        if (is_listed) json_number_member(&line, "lag", whole->lag);
     } else {
         buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
         if (c->hold && !c->lost) buffer_printf(&line, "\tholds the log");
         if (c->hold_limit_bytes && !c->lost)
             buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
         if (c->lost) buffer_printf(&line, "\tlost");
-        if (lag && *lag && !c->lost)
-            buffer_printf(&line, "\t%" PRIu64 " %s behind", *lag, cli->log ? "records" : "seqs");
+        if (is_listed && whole->lag && !c->lost)
+            buffer_printf(&line, "\t%" PRIu64 " %s behind", whole->lag,
+                          cli->log ? "records" : "seqs");
     }
+    if (whole->sharing.shared) jobs_describe(cli, &line, whole, is_listed);
+    if (cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
 }
@@ -100,7 +135,7 @@ static int list_consumers(struct cli *cli) {
     replog_status status =
         replog_list_consumers_v2(cli->client, cli->timeout_ms, &consumers, &n, &err);
     if (status) return cli_failed(status, err.text);
-    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i].base, &consumers[i].lag);
+    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i], true);
     free(consumers);
     return CLI_DONE;
 }
@@ -131,36 +166,50 @@ static void compare(const replog_consumer *wanted, const replog_consumer *found)
         found->name, other, wanted->next_seq ? wanted->next_seq : found->next_seq);
 }
 
-/* Runs the command after its arguments were checked. */
-static int run_consumer(struct consumer_cmd *cmd, const char *verb) {
-    struct cli *cli = cmd->cli;
-    replog_consumer *c = &cmd->consumer, result;
+static int create_consumer(struct cli *cli, const replog_consumer_v2 *wanted) {
+    const replog_consumer *c = &wanted->base;
+    replog_consumer_v2 result;
+    replog_error err;
+    /* A new consumer of a named log begins at its creation, if the position is before that. */
+    bool compares = c->next_seq != 1 || !cli->log || may_exist(cli, c->name);
+    replog_status status =
+        replog_create_consumer_v2(cli->client, wanted, cli->timeout_ms, &result, &err);
+    if (status) return cli_failed(status, err.text);
+    if (compares) compare(c, &result.base);
+    print_consumer(cli, &result, false);
+    return CLI_DONE;
+}
+
+enum verb { CREATE, LIST, SEEK, DELETE, JOBS, RETRY, SKIP, N_VERBS };
+static const struct {
+    const char *name;
+    int least, most; /* arguments */
+} verbs[N_VERBS] = {[CREATE] = {"create", 1, 1}, [LIST] = {"list", 0, 0}, [SEEK] = {"seek", 2, 2},
+                    [DELETE] = {"delete", 1, 1}, [JOBS] = {"jobs", 1, 1}, [RETRY] = {"retry", 1, 2},
+                    [SKIP] = {"skip", 2, 2}};
+
+/* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
+static int run_consumer(struct cli *cli, enum verb verb, const replog_consumer_v2 *wanted) {
+    const replog_consumer *c = &wanted->base;
+    replog_consumer_v2 result = {0};
     replog_error err;
     replog_status status;
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
-    if (strcmp(verb, "list") == 0) return list_consumers(cli);
-    if (strcmp(verb, "delete") == 0) {
+    if (verb == CREATE) return create_consumer(cli, wanted);
+    if (verb == LIST) return list_consumers(cli);
+    if (verb == JOBS) return jobs_list(cli, c->name);
+    if (verb == RETRY) return jobs_retry(cli, c->name, c->next_seq);
+    if (verb == SKIP) return jobs_skip(cli, c->name, c->next_seq);
+    if (verb == DELETE) {
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
         return status ? cli_failed(status, err.text) : cli_print_deleted(cli, c->name);
     }
-    bool creates = strcmp(verb, "create") == 0;
-    /* A new consumer of a named log begins at its creation, if the position is before that. */
-    bool compares = creates && (c->next_seq != 1 || !cli->log || may_exist(cli, c->name));
-    status = creates ? replog_create_consumer(cli->client, c, cli->timeout_ms, &result, &err)
-                     : replog_commit_position(cli->client, c->name, c->next_seq, true,
-                                              cli->timeout_ms, &result, &err);
+    status = replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
+                                    &result.base, &err);
     if (status) return cli_failed(status, err.text);
-    if (compares) compare(c, &result);
-    print_consumer(cli, &result, NULL);
+    print_consumer(cli, &result, false);
     return CLI_DONE;
-}
-
-/* Returns the number of arguments that the verb needs, or -1 if it is unknown. */
-static int arguments_of(const char *verb) {
-    if (strcmp(verb, "list") == 0) return 0;
-    if (strcmp(verb, "create") == 0 || strcmp(verb, "delete") == 0) return 1;
-    return strcmp(verb, "seek") == 0 ? 2 : -1;
 }
 
 static int check_name(const char *command, const char *name, char copy[REPLOG_MAX_NAME_BYTES + 1]) {
@@ -170,35 +219,71 @@ static int check_name(const char *command, const char *name, char copy[REPLOG_MA
     return CLI_DONE;
 }
 
-int cmd_consumer(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"hold", no_argument, NULL, 'h' + 256},
-                                        {"hold-limit", required_argument, NULL, 'l'},
-                                        {"from", required_argument, NULL, 'f'},
-                                        {0}};
-    struct consumer_cmd cmd = {.cli = cli};
-    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
-        if (option == '?') return CLI_USAGE;
-        if (option == 'f' && !cli_number("--from", optarg, 1, UINT64_MAX, &cmd.consumer.next_seq))
-            return CLI_USAGE;
-        if (option == 'l' && !cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX,
-                                           &cmd.consumer.hold_limit_bytes))
-            return CLI_USAGE;
-        if (option == 'l') cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
-        if (option == 'l' || option == 'h' + 256) cmd.consumer.hold = true;
+enum { HOLD = 256, HOLD_LIMIT, FROM, SHARED, ORDERED, LEASE_MS, ATTEMPTS };
+
+/* Takes an option of `create`. Returns false after an error message. */
+static bool take_option(int option, replog_consumer_v2 *c) {
+    uint64_t n = 0;
+    c->base.hold |= option == HOLD || option == HOLD_LIMIT || option == SHARED;
+    c->sharing.shared |= option == SHARED;
+    c->sharing.ordered |= option == ORDERED;
+    if (option == FROM) return cli_number("--from", optarg, 1, UINT64_MAX, &c->base.next_seq);
+    if (option == HOLD_LIMIT) {
+        if (!cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX, &n)) return false;
+        cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
+        c->base.hold_limit_bytes = n;
+    } else if (option == LEASE_MS) {
+        if (!cli_quantity("--lease-ms", optarg, UNIT_MS, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS,
+                          &n))
+            return false;
+        cli_doubt("--lease-ms", optarg, UNIT_MS, PLAUSIBLE_LEASE_MS);
+        c->sharing.lease_ms = (uint32_t)n;
+    } else if (option == ATTEMPTS) {
+        if (!cli_number("--attempts", optarg, 1, REPLOG_MAX_ATTEMPTS, &n)) return false;
+        c->sharing.attempts = (uint32_t)n;
     }
+    return option != '?';
+}
+
+static int check_options(enum verb verb, const replog_consumer_v2 *c) {
+    bool needs_shared = c->sharing.ordered || c->sharing.lease_ms || c->sharing.attempts;
+    if ((c->base.hold || c->base.next_seq || needs_shared) && verb != CREATE)
+        return cli_usage("consumer", "%s has no such option", verbs[verb].name);
+    if (needs_shared && !c->sharing.shared)
+        return cli_usage("consumer", "--ordered, --lease-ms and --attempts need --shared");
+    if (c->sharing.shared && c->base.hold_limit_bytes)
+        return cli_usage("consumer", "a shared consumer keeps all its jobs: omit --hold-limit");
+    return CLI_DONE;
+}
+
+int cmd_consumer(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"hold", no_argument, NULL, HOLD},
+                                        {"hold-limit", required_argument, NULL, HOLD_LIMIT},
+                                        {"from", required_argument, NULL, FROM},
+                                        {"shared", no_argument, NULL, SHARED},
+                                        {"ordered", no_argument, NULL, ORDERED},
+                                        {"lease-ms", required_argument, NULL, LEASE_MS},
+                                        {"attempts", required_argument, NULL, ATTEMPTS},
+                                        {0}};
+    replog_consumer_v2 c = {0};
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
+        if (!take_option(option, &c)) return CLI_USAGE;
     if (cli->help) return CLI_DONE;
     int n = argc - optind - 1;
-    const char *verb = n >= 0 ? argv[optind] : "";
-    if (arguments_of(verb) < 0)
-        return cli_usage("consumer", "expected create, list, seek or delete, got '%s'", verb);
-    if (arguments_of(verb) != n)
-        return cli_usage("consumer", "%s needs %d arguments, got %d", verb, arguments_of(verb), n);
-    if ((cmd.consumer.hold || cmd.consumer.next_seq) && strcmp(verb, "create") != 0)
-        return cli_usage("consumer", "%s has no such option", verb);
-    if (n > 0 && check_name("consumer", argv[optind + 1], cmd.consumer.name)) return CLI_USAGE;
-    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &cmd.consumer.next_seq))
+    const char *word = n >= 0 ? argv[optind] : "";
+    enum verb verb = CREATE;
+    while (verb < N_VERBS && strcmp(word, verbs[verb].name) != 0) verb++;
+    if (verb == N_VERBS)
+        return cli_usage(
+            "consumer", "expected create, list, seek, delete, jobs, retry or skip, got '%s'", word);
+    if (n < verbs[verb].least || n > verbs[verb].most)
+        return cli_usage("consumer", "%s needs %s%d arguments, got %d", word,
+                         verb == RETRY ? "1 or " : "", verbs[verb].most, n);
+    if (check_options(verb, &c)) return CLI_USAGE;
+    if (n > 0 && check_name("consumer", argv[optind + 1], c.base.name)) return CLI_USAGE;
+    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.base.next_seq))
         return CLI_USAGE;
-    return run_consumer(&cmd, verb);
+    return run_consumer(cli, verb, &c);
 }
 
 /* ---- Sessions */

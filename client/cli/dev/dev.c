@@ -35,7 +35,8 @@ const char help_dev[] =
     "in DIR/i/replogd.log, and its process id in DIR/i/replogd.pid. Prints the line\n"
     "'ready leader=ID endpoints=...' when the cluster serves, and then the line\n"
     "'export REPLOG_ENDPOINTS=...' for the shell in which you use it. The HTTP port of\n"
-    "each member serves the status page and /metrics.\n"
+    "each member serves the status page and /metrics, with the names of logs.\n"
+    "'replog archive enable' begins to use DIR/archive.\n"
     "\n"
     "SIGINT or SIGTERM stops all members. The next run with the same DIR continues with\n"
     "their data. A member that ends is reported and not restarted; the command that is\n"
@@ -75,14 +76,14 @@ struct node {
     pid_t pid; /* a child of this process; 0: it has ended */
     int other; /* pidfd of a member that was not started by this process; -1: none */
     char dir[MAX_DIR_BYTES + 16], id[16], listen[32], http[32];
-    char *argv[12]; /* of replogd */
+    char *argv[14]; /* of replogd */
 };
 
 struct dev {
     unsigned n_nodes;
     unsigned base_port;
     const char *dir; /* at most MAX_DIR_BYTES */
-    char replogd[PATH_MAX], endpoints[400], cluster[400];
+    char replogd[PATH_MAX], endpoints[400], cluster[400], archive[PATH_MAX];
     struct node nodes[MAX_NODES];
 };
 
@@ -90,6 +91,7 @@ struct dev {
 
 static void describe(struct dev *d) {
     size_t e = 0, c = 0;
+    snprintf(d->archive, sizeof d->archive, "--archive=%s/archive", d->dir);
     for (unsigned i = 1; i <= d->n_nodes; i++) {
         const char *comma = i > 1 ? "," : "";
         unsigned port = d->base_port + i;
@@ -101,23 +103,25 @@ static void describe(struct dev *d) {
     for (unsigned i = 1; i <= d->n_nodes; i++) {
         struct node *node = &d->nodes[i - 1];
         static char id[] = "--id", listen[] = "--listen", cluster[] = "--cluster", dir[] = "--dir",
-                    http[] = "--http";
+                    http[] = "--http", names[] = "--http-log-names=on";
         unsigned port = d->base_port + i;
         snprintf(node->dir, sizeof node->dir, "%s/%u", d->dir, i);
         snprintf(node->id, sizeof node->id, "%u", i);
         snprintf(node->listen, sizeof node->listen, "127.0.0.1:%u", port);
         snprintf(node->http, sizeof node->http, "127.0.0.1:%u", port + HTTP_OFFSET);
-        char *argv[12] = {d->replogd, id,  node->id,  listen, node->listen, cluster,
-                          d->cluster, dir, node->dir, http,   node->http,   NULL};
+        char *argv[14] = {d->replogd, id,         node->id,   listen,    node->listen,
+                          cluster,    d->cluster, dir,        node->dir, http,
+                          node->http, names,      d->archive, NULL};
         memcpy(node->argv, argv, sizeof argv);
     }
 }
 
-/* Creates the directory of each member, and missing parents. */
+/* Creates the directory of each member and of the archive, and missing parents. */
 static bool make_dirs(const struct dev *d) {
-    for (unsigned i = 0; i < d->n_nodes; i++) {
-        char path[PATH_MAX];
-        snprintf(path, sizeof path, "%s/", d->nodes[i].dir);
+    for (unsigned i = 0; i <= d->n_nodes; i++) {
+        char path[PATH_MAX + 1];
+        snprintf(path, sizeof path, "%s/",
+                 i < d->n_nodes ? d->nodes[i].dir : strchr(d->archive, '=') + 1);
         for (char *end = strchr(path + 1, '/'); end; end = strchr(end + 1, '/')) {
             *end = '\0';
             if (mkdir(path, 0777) && errno != EEXIST) {

@@ -325,7 +325,11 @@ static int copy(struct backup *b) {
         next_endpoint(b, endpoint);
         const struct rpc_channel_options member = {
             .address = endpoint, .tls = b->tls, .token = b->cli->token};
-        replog_status status = backup_stream_start(b->stream, &member, &request, &b->err);
+        unsigned n_endpoints = count_endpoints(b->cli->endpoints);
+        /* A followed backup would stay with a slow link for good. */
+        bool may_forward = n_endpoints == 1 || (!b->follow && tries > n_endpoints);
+        replog_status status =
+            backup_stream_start(b->stream, &member, &request, may_forward, &b->err);
         if (status != REPLOG_OK) return cli_failed(status, b->err.text);
         status = copy_items(b);
         replog_error end;
@@ -343,7 +347,7 @@ static int copy(struct backup *b) {
         if (refusal.status) b->err = refusal;
         if (s->last.seq > b->furthest_seq) tries = 0;
         if (s->last.seq > b->furthest_seq) b->furthest_seq = s->last.seq;
-        bool has_tried_all = tries + 1 >= count_endpoints(b->cli->endpoints) + TRIES;
+        bool has_tried_all = tries + 1 >= n_endpoints + TRIES;
         if (is_final(end.status) || are_all_gone(b, &end) || (!continues && has_tried_all))
             return failed_for_good(b);
         wait_for_member(b, tries);

@@ -32,6 +32,8 @@ void cli_print_backup(const struct cli *cli, const struct backup_summary *s, uin
                s->base.seq + 1, s->last.seq, time, (size_bytes >> 20) + 1);
     if (!cli->json && s->level >= LEVEL_LOGS && s->base.seq > 0)
         printf("its store has the earlier records of all logs\n");
+    if (s->level >= LEVEL_ARCHIVE)
+        fprintf(stderr, "replog backup: the file only refers to records that are in the archive\n");
 }
 
 static void print_range(const struct backup_summary *s) {

@@ -56,14 +56,16 @@ struct backup_stream *backup_stream_new(void (*idle)(void *user), void *user) {
 }
 
 replog_status backup_stream_start(struct backup_stream *s, const struct rpc_channel_options *member,
-                                  const struct backup_request *request, replog_error *err) {
+                                  const struct backup_request *request, bool may_forward,
+                                  replog_error *err) {
+    static const struct rpc_header own_copy = {"replog-forward", "no"};
     struct rpc_channel_options options = *member;
     options.connect_ms = options.keepalive_ms = SILENCE_MS;
     replog_status status = rpc_channel_open(&options, &s->channel, err);
     if (status != REPLOG_OK) return status;
     struct buffer bytes = {0};
     backup_encode_request(&bytes, request);
-    intake_start(s->intake, s->channel, "/replog.v1.Admin/Backup",
+    intake_start(s->intake, s->channel, "/replog.v1.Admin/Backup", may_forward ? NULL : &own_copy,
                  (struct slice){bytes.data, bytes.size_bytes});
     buffer_free(&bytes);
     s->end = (replog_error){0};

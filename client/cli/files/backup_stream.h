@@ -14,9 +14,11 @@ struct backup_stream;
 /* Returns a stream that calls idle(user) before it waits for new bytes. Returns NULL if out of
  * memory. */
 struct backup_stream *backup_stream_new(void (*idle)(void *user), void *user);
-/* Starts a call to a member, on a new channel. */
+/* Starts a call to a member, on a new channel. If it may forward the call and is behind the leader,
+ * the backup passes over its link, which may be the cause. */
 replog_status backup_stream_start(struct backup_stream *s, const struct rpc_channel_options *member,
-                                  const struct backup_request *request, replog_error *err);
+                                  const struct backup_request *request, bool may_forward,
+                                  replog_error *err);
 /* Reads the next bytes, as a backup_read_fn. The stream also ends if the program is interrupted. */
 replog_status backup_stream_read(void *stream, void *data, size_t size_bytes, size_t *got,
                                  replog_error *err);

@@ -12,6 +12,8 @@
 
 const char help_restore[] =
     "usage: replog restore FILE --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
+    "       replog restore --archive LOCATION [--archive-credentials FILE] [--cluster-id ID]\n"
+    "                      --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
     "\n"
     "Makes a new cluster of one member from a backup. Start it with 'replogd --id N --dir DIR\n"
     "--cluster N=HOST:PORT', and add members with empty directories. Sessions end.\n"
@@ -22,6 +24,10 @@ const char help_restore[] =
     "                      record. Default: the end of the backup\n"
     "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in another\n"
     "                      form of 'replog read --since'\n"
+    "      --archive LOCATION  restores from the archive. replogd needs the same option\n"
+    "                      afterwards\n"
+    "      --archive-credentials FILE  as for replogd; default: the variables AWS_*\n"
+    "      --cluster-id ID  chooses among several clusters in the archive\n"
     "\n"
     "FILE may be '-', standard input.\n"
     "\n"
@@ -36,12 +42,16 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                                         {"id", required_argument, NULL, 'i'},
                                         {"to-seq", required_argument, NULL, 's'},
                                         {"to-time", required_argument, NULL, 't'},
+                                        {"archive", required_argument, NULL, 'a'},
+                                        {"archive-credentials", required_argument, NULL, 'c'},
                                         {0}};
     uint64_t id = 0, to_seq = UINT64_MAX, to_us = UINT64_MAX;
-    char *dir = NULL;
+    char *dir = NULL, *archive = NULL, *credentials = NULL;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
+        if (option == 'a') archive = optarg;
+        if (option == 'c') credentials = optarg;
         if (option == 'i' && !cli_number("--id", optarg, 1, UINT64_MAX, &id)) return CLI_USAGE;
         if (option == 's' && !cli_number("--to-seq", optarg, 1, UINT64_MAX - 1, &to_seq))
             return CLI_USAGE;
@@ -50,17 +60,29 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
             return cli_usage("restore", "--to-time lies in the future");
     }
     if (cli->help) return CLI_DONE;
-    cli_offline(cli);
-    if (argc - optind != 1) return cli_usage("restore", "expected one FILE");
+    if (!archive || !cli->cluster_id) cli_offline(cli);
+    if (argc - optind != !archive || (archive && !*archive))
+        return cli_usage("restore", "expected one FILE, or --archive LOCATION");
+    if (credentials && !archive)
+        return cli_usage("restore", "--archive-credentials needs --archive");
     if (!dir || !id)
         return cli_usage("restore", "missing option: %s", dir ? "--id N" : "--dir DIR");
-    char replogd[PATH_MAX], numbers[3][24];
+    char replogd[PATH_MAX], numbers[4][24];
     cli_find_replogd(replogd);
     snprintf(numbers[0], sizeof numbers[0], "%" PRIu64, id);
     snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, to_seq);
     snprintf(numbers[2], sizeof numbers[2], "%" PRIu64, to_us);
-    char *args[] = {replogd,    "restore",  argv[optind], dir,
-                    numbers[0], numbers[1], numbers[2],   cli->json ? "json" : "text",
+    snprintf(numbers[3], sizeof numbers[3], "%" PRIu64, cli->cluster_id);
+    char *args[] = {replogd,
+                    "restore",
+                    archive ? archive : argv[optind],
+                    dir,
+                    numbers[0],
+                    numbers[1],
+                    numbers[2],
+                    cli->json ? "json" : "text",
+                    archive ? numbers[3] : NULL,
+                    credentials ? credentials : "",
                     NULL};
     (void)execvp(replogd, args);
     cli_failedf(REPLOG_UNAVAILABLE, "cannot run %s: %s", replogd, strerror(errno));

@@ -8,9 +8,11 @@
 #include "base/error.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "record/archive_record.h"
 #include "record/control_record.h"
 #include "record/levels.h"
 #include "record/log_record.h"
+#include "record/work_record.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
 
@@ -30,7 +32,10 @@ const char help_wal[] =
     "      --at SEQ    prints the chain value at SEQ instead of the one at the end\n"
     "dump prints every record like 'replog read --markers', also those that may not be\n"
     "committed. A record of a named log ends with log=NAME. A LOG record changes a log,\n"
-    "and a CARRY record copies old blocks of the default log into the store.\n"
+    "and a CARRY record copies old blocks of the default log into the store. A WORK record\n"
+    "lists jobs of a shared consumer as SEQ:STATE:ATTEMPTS, and its seq is the token of its\n"
+    "leases. The last record of a batch that finishes a job has a field with that job.\n"
+    "An ARCHIVE record changes the list of objects in the archive.\n"
     "      --from SEQ  first record\n"
     "      --follow    waits for new records at the end of the log, until interrupted\n"
     "If the log is damaged, verify and dump end with DATA_LOSS and exit status 1; dump\n"
@@ -64,7 +69,10 @@ const char help_wal[] =
     "dump prints one object for each record, as in 'replog read --help'. A record of a\n"
     "named log also has its name in \"log\". A LOG record has \"change\": create, set, delete,\n"
     "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
-    "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n";
+    "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n"
+    "An ARCHIVE record has \"change\", and after_seq and upto_seq if that is add.\n"
+    "A WORK record has consumer_name, next_seq, the numbers open and parked, and the text\n"
+    "jobs. The end of a job's results has job_seq, job_token, job_consumer and job_log.\n";
 
 void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]) {
     snprintf(path, CLI_PATH_BYTES, "%s/wal/MANIFEST", dir);
@@ -280,24 +288,83 @@ static replog_status add_carry(struct dump *d, const replog_record *record, repl
     return REPLOG_OK;
 }
 
-/* Extends the line of a record from a block with BLOCK_LOG. As text, the name is a fifth field. */
-static replog_status add_log_fields(struct dump *d, const replog_record *record, struct slice log,
-                                    replog_error *err) {
-    char name[REPLOG_MAX_NAME_BYTES + 1];
+static replog_status add_work(struct dump *d, const replog_record *record, replog_error *err) {
+    struct work_record r;
+    replog_status status =
+        work_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
+    if (status) return status;
+    add_text(d, "consumer_name", r.move.consumer.name);
+    add_number(d, "next_seq", r.move.consumer.next_seq);
+    add_number(d, "open", r.tally.n_open);
+    add_number(d, "parked", r.tally.n_parked);
+    struct buffer jobs = {0};
+    struct cursor at = {.data = r.jobs.data, .size_bytes = r.jobs.size_bytes};
+    for (struct job_state job; job_state_next(&at, &job);) {
+        buffer_printf(&jobs, "%s%" PRIu64 ":", jobs.size_bytes ? "," : "", job.seq);
+        if (job.stage == JOB_ENDED)
+            buffer_printf(&jobs, "ended");
+        else
+            buffer_printf(&jobs, "%s:%" PRIu32, cli_job_state((replog_job_state)job.stage),
+                          job.attempts);
+    }
+    buffer_u8(&jobs, 0);
+    status = jobs.failed ? error_no_memory(err, "a record") : REPLOG_OK;
+    if (!status) add_text(d, "jobs", (const char *)jobs.data);
+    buffer_free(&jobs);
+    return status;
+}
+
+static replog_status add_archive(struct dump *d, const replog_record *record, replog_error *err) {
+    struct archive_record r;
+    replog_status status =
+        archive_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
+    if (status) return status;
+    add_text(d, "change", archive_change_name(r.change));
+    if (r.change != ARCHIVE_ADD) return REPLOG_OK;
+    add_number(d, "after_seq", r.add.after_seq);
+    add_number(d, "upto_seq", r.add.upto_seq);
+    return REPLOG_OK;
+}
+
+static void add_name(struct dump *d, const char *field, struct slice name) {
+    char text[REPLOG_MAX_NAME_BYTES + 1];
+    (void)snprintf(text, sizeof text, "%.*s", (int)name.size_bytes, (const char *)name.data);
+    add_text(d, field, text);
+}
+
+static void add_job(struct dump *d, struct block_job job) {
+    if (!d->cli->json) buffer_u8(&d->line, '\t');
+    add_number(d, "job_seq", job.seq);
+    add_number(d, "job_token", job.token);
+    add_name(d, "job_consumer", job.consumer);
+    if (job.log.size_bytes) add_name(d, "job_log", job.log);
+}
+
+/* Extends the line of a record from a block with BLOCK_LOG or BLOCK_JOB. As text, the job and the
+ * name of the log are further fields. */
+static replog_status add_fields(struct dump *d, const replog_record *record,
+                                const struct block_header *header, const uint8_t *bytes,
+                                replog_error *err) {
+    struct slice log = {0};
     struct buffer *b = &d->line;
     replog_status status = REPLOG_OK;
     if (b->failed) return error_no_memory(err, "a record");
-    (void)snprintf(name, sizeof name, "%.*s", (int)log.size_bytes, (const char *)log.data);
+    if (header->flags & BLOCK_LOG) log = block_log_name(bytes, header->length);
     if (d->cli->json) b->size_bytes--; /* the closing brace */
     size_t plain_bytes = b->size_bytes;
     if (record->op == REPLOG_OP_LOG) status = add_change(d, record, err);
     if (record->op == REPLOG_OP_CARRY) status = add_carry(d, record, err);
+    if (record->op == REPLOG_OP_ARCHIVE) status = add_archive(d, record, err);
+    if (record->op == REPLOG_OP_WORK) status = add_work(d, record, err);
+    if ((header->flags & BLOCK_JOB) && record->seq == block_last_seq(header))
+        add_job(d, block_job_of(bytes, header->length, header->flags));
     if (d->cli->json) {
-        if (name[0]) add_text(d, "log", name);
+        if (log.size_bytes) add_name(d, "log", log);
         buffer_u8(b, '}');
     } else {
         if (b->size_bytes > plain_bytes) b->size_bytes--; /* the last space */
-        if (name[0]) buffer_printf(b, "\tlog=%s", name);
+        if (log.size_bytes)
+            buffer_printf(b, "\tlog=%.*s", (int)log.size_bytes, (const char *)log.data);
     }
     return status;
 }
@@ -315,8 +382,8 @@ static replog_status dump_block(struct dump *d, const struct block_header *heade
         e.ends_batch = record.seq == block_last_seq(header);
         buffer_clear(&d->line);
         cli_entry(&d->line, &e, d->cli->json);
-        if (header->flags & BLOCK_LOG)
-            status = add_log_fields(d, &record, block_log_name(bytes, header->length), err);
+        if (header->flags & (BLOCK_LOG | BLOCK_JOB))
+            status = add_fields(d, &record, header, bytes, err);
         if (status) return status;
         d->stdout_gone = !cli_print(&d->line);
     }

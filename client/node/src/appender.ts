@@ -1,7 +1,8 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import {
-  ConditionFailed, expected, isRefusal, MemberError, noLog, ReplogError, SessionTakenOver,
+  ConditionFailed, expected, isRefusal, LeaseLost, MemberError, noLog, ReplogError,
+  SessionTakenOver,
 } from "./errors.js";
 import { watchExit } from "./exit.js";
 import { ConditionSupport, unsupported } from "./features.js";
@@ -43,8 +44,9 @@ function concernsOneLog(error: ReplogError): boolean {
 }
 
 /** Returns the result of an append according to its reply. */
-function resultOf({ log = "" }: Pending, reply: Replies["AppendStream"]) {
+function resultOf({ log = "", jobSeq = 0n }: Pending, reply: Replies["AppendStream"]) {
   if (reply.noLog) return noLog(log);
+  if (reply.noLease) return new LeaseLost(jobSeq);
   if (reply.noKv) {
     return new ReplogError("FAILED_PRECONDITION",
       `log ${log} keeps no keys (noKv): use only a condition with an empty key`);
@@ -149,7 +151,7 @@ export class Appender {
           this.#abandon(only, new ReplogError("DEADLINE_EXCEEDED", "no reply in time"));
           continue;
         }
-        const service = this.window.active[0]?.log ? "Logs" : this.#service;
+        const service = this.window.active[0]?.needsLogs ? "Logs" : this.#service;
         const call = await this.cluster.start(service, "AppendStream", only?.extendedDeadlineMs);
         if (await this.#stream(call, service, session, only)) continue;
       } catch (caught) {
@@ -189,7 +191,7 @@ export class Appender {
     const idle = setTimeout(() => active.length || finish(), IDLE_MS).unref();
     const needsOtherCall = (p: Pending) => (isForwarded && !this.cluster.forwards)
       || this.#needsProof(p) || (p.isNumbered && !opened) || (this.isSerial && p !== only)
-      || (!!p.log && service !== "Logs");
+      || (p.needsLogs && service !== "Logs");
     // Without a number, only a single append can be repeated if this member is not the leader.
     // A repetition also goes alone: its refusal would make the outcome of later appends unknown.
     // So does the first append to the service Logs, which an older member refuses.
@@ -252,18 +254,16 @@ export class Appender {
   #refuseLog(error: ReplogError, service: Service): boolean {
     const { active } = this.window, [first] = active;
     const isOld = error.status === "UNIMPLEMENTED";
-    const delaysNamed = error.status === "PERMISSION_DENIED" && active.some((p) => p.log);
+    const delaysNamed = error.status === "PERMISSION_DENIED" && active.some((p) => p.needsLogs);
     if (!concernsOneLog(error) || (service === "Log" && !delaysNamed)) return false;
-    // A member looks for the log after it has found that the number is unused.
-    if (first.isNumbered && error.status === "NOT_FOUND") this.#noteUnused();
     const isGap = first.isNumbered && !first.isUnknown;
     this.#endCall(error, (p) => isOld || p === first || (isGap && p.isNumbered));
     this.#service = "Log";
-    if (isOld && !first.log) return true;
+    if (isOld && !first.needsLogs) return true;
     if (first.isUnknown) this.#firstNumber++;
     this.#hasSkipped ||= first.isUnknown;
     const { log = "" } = first;
-    this.window.drop([first], error.status === "NOT_FOUND" ? noLog(log)
+    this.window.drop([first], error.status === "NOT_FOUND" && log ? noLog(log)
       : new ReplogError(error.status, `${log ? `log ${log}` : "default log"}: ${error.message}`));
     return true;
   }

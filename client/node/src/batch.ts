@@ -1,6 +1,6 @@
 import { validate } from "./errors.js";
 import type { Ack, Bytes, Condition, Write } from "./types.js";
-import { bytes, encode, validateUint64 } from "./wire.js";
+import { bytes, encode, type JobLease, validateUint64 } from "./wire.js";
 
 const MAX_VALUE_BYTES = 2 ** 20;
 const MAX_BATCH_BYTES = 3 * 2 ** 20;
@@ -20,7 +20,7 @@ export function del(key: Bytes): Write {
 
 /** Validates a batch, and returns it as an AppendRequest without the fields of the session. */
 export function encodeBatch(
-  writes: readonly Write[], required: readonly Condition[], ack: Ack, log?: string,
+  writes: readonly Write[], required: readonly Condition[], ack: Ack, log?: string, job?: JobLease,
 ): Buffer {
   validate(["leader", "quorum", "all"].includes(ack),
     `ack is ${ack}: choose "leader", "quorum" or "all"`);
@@ -48,5 +48,6 @@ export function encodeBatch(
   for (const condition of conditions) sizeBytes += condition.key.length;
   validate(sizeBytes <= MAX_BATCH_BYTES,
     `batch has ${sizeBytes} bytes, limit ${MAX_BATCH_BYTES}: split it`);
-  return encode("AppendStream", { ack: ack.toUpperCase(), batch: true, records, conditions, log });
+  return encode("AppendStream",
+    { ack: ack.toUpperCase(), batch: true, records, conditions, log, job });
 }

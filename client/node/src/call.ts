@@ -67,8 +67,8 @@ export class Call {
     const { code, details, metadata } = this.#end;
     const status = (grpc.status[code] ?? "UNKNOWN") as Status;
     if (status === "UNIMPLEMENTED" && NO_SERVICE.test(details)) {
-      throw new MemberError(status,
-        `${this.address}: this version has no named logs: upgrade all members, then retry`);
+      throw new MemberError(status, `${this.address}: this version has no named logs and no shared `
+        + "consumers: upgrade all members, then retry");
     }
     const text = details.startsWith(NO_LOG) ? details : `${this.address}: ${details}`;
     const [trailer] = metadata.get("replog-outcome");

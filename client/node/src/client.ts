@@ -7,6 +7,7 @@ import {
 } from "./errors.js";
 import { Log, type Shared } from "./log.js";
 import { checked } from "./options.js";
+import { Turns } from "./turns.js";
 import type { ClientOptions, LogInfo, LogOptions, Retention, Session } from "./types.js";
 import { Window } from "./window.js";
 import { validateUint64 } from "./wire.js";
@@ -20,7 +21,7 @@ function share(endpoints: string | readonly string[], options: ClientOptions): S
     new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
   const appender = new Appender(cluster, newWindow(), sessionName);
   const allAppender = sessionName ? appender : new Appender(cluster, newWindow(), undefined, true);
-  return { cluster, appender, allAppender, placing: new Set() };
+  return { cluster, appender, allAppender, placing: new Set(), turns: new Turns() };
 }
 
 /**
@@ -108,8 +109,8 @@ export class Client extends Log {
   }
 
   /**
-   * Ends all calls with CANCELLED, and closes the connections. First await `flush`, and `close` of
-   * each reader that has a consumer.
+   * Ends all calls with CANCELLED, and closes the connections. First await `flush`, `close` of
+   * each reader that has a consumer, and the end of each worker's loop.
    */
   close(): void {
     const { cluster, appender, allAppender } = this.#shared;

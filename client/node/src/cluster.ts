@@ -71,10 +71,13 @@ export class Cluster {
   /** Starts a call on a connected member. If this throws, nothing was sent. */
   async start(
     service: Service, method: Method, deadlineMs = Infinity, member = this.preferred(),
+    isRenewal = false,
   ): Promise<Call> {
     this.checkOpen();
     const isRead = method === "Read" || method === "Scan";
-    const channel = await this.#connect(member, deadlineMs);
+    let channel = await this.#connect(member, deadlineMs);
+    this.checkOpen();
+    if (isRenewal) channel = await member.side.connect(deadlineMs - performance.now());
     this.checkOpen();
     const metadata = new grpc.Metadata();
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
@@ -87,7 +90,7 @@ export class Cluster {
     this.#calls.add(call);
     call.stream.on("status", () => {
       this.#calls.delete(call);
-      member.noteEnd(channel, call.end!, performance.now() - startMs);
+      (isRenewal ? member.side : member).noteEnd(channel, call.end!, performance.now() - startMs);
       if (call.end!.code === grpc.status.UNAVAILABLE) this.#avoidsFar = false;
       if (!isRead) this.#follow(member, call.end!);
     });
@@ -96,16 +99,23 @@ export class Cluster {
 
   /** Makes a call that is safe to repeat, until the timeout of the client. */
   async unary<M extends Method>(method: M, fields: Fields): Promise<Replies[M]> {
+    return (await this.repeat(method, fields)).reply;
+  }
+
+  /** Works like `unary`. `isRepeated`: an earlier attempt may have taken effect. */
+  async repeat<M extends Method>(
+    method: M, fields: Fields,
+  ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
     const request = encode(method, fields), service = serviceOf(method, fields);
     const deadlineMs = performance.now() + this.timeoutMs;
-    const writes = !["Get", "ListConsumers", "ListLogs"].includes(method);
+    const writes = !["Get", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = "not-applied";
     for (;;) {
       try {
         const reply = await (await this.start(service, method, deadlineMs)).exchange(request);
         this.lastFailure = undefined;
-        return decode(method, reply);
+        return { reply: decode(method, reply), isRepeated: outcome !== "not-applied" };
       } catch (caught) {
         const error = expected(caught);
         if (writes && outcome === "not-applied") outcome = error.outcome;

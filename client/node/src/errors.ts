@@ -38,6 +38,17 @@ export class ConditionFailed extends ReplogError {
   }
 }
 
+/** The lease of a job has ended. This call has neither ended the job, nor appended anything. */
+export class LeaseLost extends ReplogError {
+  constructor(
+    /** The seq of the job. */
+    readonly seq: bigint,
+    cause = "another worker may have it; if the program was paused or blocked, raise leaseMs",
+  ) {
+    super("ABORTED", `the lease of job ${seq} has ended: ${cause}`);
+  }
+}
+
 /** The named session has ended. The client can still read, but never appends again. */
 export class SessionTakenOver extends ReplogError {
   constructor(message: string, outcome?: Outcome) {
@@ -50,7 +61,7 @@ export function validate(isValid: unknown, message: string): asserts isValid {
   if (!isValid) throw new ReplogError("INVALID_ARGUMENT", message);
 }
 
-/** Throws INVALID_ARGUMENT unless this is a valid name of a log or a session. */
+/** Throws INVALID_ARGUMENT unless this is a valid name of a log, a consumer or a session. */
 export function validateName(what: string, name: string): void {
   const isText = typeof name === "string";
   if (isText && /^[\w.:/@+=#-]{1,128}$/.test(name)) return;
@@ -63,6 +74,12 @@ export function validateName(what: string, name: string): void {
 export function positive(name: string, value: number, limit = 2 ** 31 - 1): number {
   validate(value >= 1 && value <= limit, `${name} is ${value}: choose 1 to ${limit}`);
   return value;
+}
+
+/** Throws INVALID_ARGUMENT unless an option is missing, or a whole number in this range. */
+export function validateRange(name: string, value: number | undefined, min: number, max: number) {
+  validate(value === undefined || (Number.isInteger(value) && value >= min && value <= max),
+    `${name} is ${value}: pass a whole number (not a bigint) from ${min} to ${max}, or omit it`);
 }
 
 /** Returns an optional limit of items, or Infinity. Throws INVALID_ARGUMENT. */

@@ -1,14 +1,21 @@
 import type { Appender } from "./appender.js";
 import { encodeBatch } from "./batch.js";
 import type { Cluster } from "./cluster.js";
-import { expected, isNoLog, positive, ReplogError, validate } from "./errors.js";
+import { expected, isNoLog, positive, ReplogError, validate, validateRange } from "./errors.js";
 import { checked } from "./options.js";
+import { Queue } from "./queue.js";
 import { Reader, Scan } from "./reader.js";
+import type { Turns } from "./turns.js";
 import type {
-  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, ListedConsumer, Pair, Position,
-  ReadOptions, ScanOptions, Truncation, Write,
+  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, ListedConsumer, Pair,
+  Position, ReadOptions, ScanOptions, Truncation, WorkOptions, Write,
 } from "./types.js";
-import { bytes, type Method, type Replies, validateUint64 } from "./wire.js";
+import { bytes, type JobLease, type Method, type Replies, validateUint64 } from "./wire.js";
+import { Worker } from "./worker.js";
+
+const MIN_LEASE_MS = 100;
+const MAX_LEASE_MS = 12 * 3600 * 1000;
+const MAX_ATTEMPTS = 1000000;
 
 /**
  * What all logs of a client share.
@@ -21,10 +28,11 @@ export interface Shared {
   allAppender: Appender;
   /** Of readers that ask for the end of their log. */
   placing: Set<Promise<void>>;
+  turns: Turns;
 }
 
-/** Removes the lag, which members only report in a list. */
-const withoutLag = ({ lag: _, ...consumer }: ListedConsumer): Consumer => consumer;
+/** Removes the lag and the jobs, which members only report in a list. */
+const withoutLag = ({ lag: _, jobs: __, ...consumer }: ListedConsumer): Consumer => consumer;
 
 /**
  * The records, keys and consumers of one log. A client is that of the default log, and its method
@@ -47,7 +55,11 @@ export class Log {
    * between them and across logs. The option `ack` changes these guarantees.
    * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
    */
-  async append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
+  append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
+    return this.#append(writes, options);
+  }
+
+  async #append(writes: readonly Write[], options: AppendOptions, job?: JobLease) {
     validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
     checked("append", options);
     const { cluster, appender, allAppender, placing } = this.#shared;
@@ -57,7 +69,8 @@ export class Log {
     const { ack = "quorum" } = options;
     return (ack === "all" ? allAppender : appender).append({
       log: this.#name,
-      body: encodeBatch(writes, conditions, ack, this.#name),
+      jobSeq: job?.seq,
+      body: encodeBatch(writes, conditions, ack, this.#name, job),
       hasConditions: conditions.length > 0,
       isNumbered: ack !== "leader",
       timeoutMs,
@@ -118,9 +131,16 @@ export class Log {
     });
   }
 
-  /** Creates a consumer, or returns the existing one unchanged. */
+  /**
+   * Creates a consumer, or returns the existing one unchanged. Fails with ALREADY_EXISTS if that
+   * differs in `shared`, or in a given setting for jobs.
+   */
   async createConsumer(name: string, options: ConsumerOptions = {}): Promise<Consumer> {
-    checked("createConsumer", options);
+    const { shared, ordered, leaseMs, attempts } = checked("createConsumer", options);
+    validateRange("leaseMs", leaseMs, MIN_LEASE_MS, MAX_LEASE_MS);
+    validateRange("attempts", attempts, 1, MAX_ATTEMPTS);
+    validate(shared || !(ordered || leaseMs || attempts),
+      "ordered, leaseMs and attempts are settings of a shared consumer: add shared: true");
     validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
     const consumer = { ...options, name };
     return withoutLag((await this.#call("CreateConsumer", { consumer })).consumer);
@@ -151,6 +171,34 @@ export class Log {
     await this.#call("DeleteConsumer", { name });
   }
 
+  /** Returns a worker of a shared consumer, for `for await`. Open several for concurrent jobs. */
+  work(name: string, options: WorkOptions = {}): Worker {
+    const { signal } = checked("work", options), shared = this.#shared, queue = this.#queue(name);
+    return new Worker(queue, shared.turns, (writes, { log = this, conditions }, job) => {
+      validate(log instanceof Log && log.#shared === shared,
+        "log must belong to the client of the worker: pass client.log(name), or the client");
+      return log.#append(writes, { conditions }, job);
+    }, signal);
+  }
+
+  /** Returns the open and parked jobs of a shared consumer, in the order of their seqs. */
+  async jobs(name: string): Promise<JobInfo[]> {
+    return this.#queue(name).list();
+  }
+
+  /**
+   * Lets one parked job begin again, or all of them. Returns their number, without those of an
+   * attempt whose reply was lost. Fails with FAILED_PRECONDITION if the job is open.
+   */
+  async retryJobs(name: string, seq?: bigint): Promise<bigint> {
+    return this.#queue(name).retry(seq);
+  }
+
+  /** Ends an open or parked job without a worker. Fails with NOT_FOUND if there is no such job. */
+  async skipJob(name: string, seq: bigint): Promise<void> {
+    await this.#queue(name).skip(seq);
+  }
+
   /**
    * Requests that records be dropped up to and including this seq. Their keys stay. The request
    * persists: each record goes once all members have stored it, and no consumer holds it.
@@ -159,6 +207,10 @@ export class Log {
     validateUint64({ upto });
     validate(upto, `upto is ${upto}: pass the seq of the last record to drop, from 1n`);
     return this.#call("Truncate", { upto });
+  }
+
+  #queue(consumer: string): Queue {
+    return new Queue(this.#shared.cluster, consumer, this.#name);
   }
 
   #call<M extends Method>(method: M, fields: object): Promise<Replies[M]> {

@@ -37,6 +37,7 @@ export class Member {
   /** True if the last connection attempt has failed because of a certificate. */
   isRefused = false;
   #channel?: grpc.Client;
+  #side?: Member;
   #connecting?: Promise<grpc.Client>;
   #dialedMs = 0;
   #pingMs = PING_MS;
@@ -44,6 +45,11 @@ export class Member {
   #down?: { firstMs: number; lastMs: number };
 
   constructor(readonly address: string, readonly tls?: Tls) {}
+
+  /** A second connection, on which the renewal of a lease does not wait for large messages. */
+  get side(): Member {
+    return (this.#side ??= new Member(this.address, this.tls));
+  }
 
   /** True if a call can start at once. */
   get isReady(): boolean {
@@ -77,10 +83,15 @@ export class Member {
       || !/Connection dropped/.test(end.details) || lastedMs < this.#pingMs) return;
     this.#pingMs = Math.min(4 * this.#pingMs, MAX_PING_MS);
     this.#droppedMs = performance.now();
-    this.close();
+    this.#hangUp();
   }
 
   close(): void {
+    this.#side?.close();
+    this.#hangUp();
+  }
+
+  #hangUp(): void {
     this.#channel?.close();
     this.#channel = undefined;
   }
@@ -100,7 +111,7 @@ export class Member {
     options["grpc.keepalive_timeout_ms"] = this.#pingMs;
     // Node does not allow an IP address as SNI. The certificate is still checked against `host`.
     if (this.tls && isIP(host)) options["grpc.ssl_target_name_override"] = "replog";
-    this.close();
+    this.#hangUp();
     this.#dialedMs = performance.now();
     try {
       return new grpc.Client(this.#target, credentials(this.tls, host), options);
@@ -121,7 +132,7 @@ export class Member {
     } catch (error) {
       if (this.isReady) return channel;
       const { status, message } = expected(error);
-      if (status !== "DEADLINE_EXCEEDED" || this.#pingMs > PING_MS) this.close();
+      if (status !== "DEADLINE_EXCEEDED" || this.#pingMs > PING_MS) this.#hangUp();
       this.#pingMs = PING_MS;
       this.#down = { firstMs: performance.now(), ...this.#down, lastMs: performance.now() };
       this.isRefused = /certificate|SSL routines/.test(message);

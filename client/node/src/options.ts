@@ -1,8 +1,9 @@
 /** Checks the names of options at run time: a misspelled `conditions` would remove the guard. */
 import { validate } from "./errors.js";
+import type { DoneOptions } from "./job.js";
 import type {
   AppendOptions, ClientOptions, ConsumerOptions, LogOptions, ReadOptions, Retention, ScanOptions,
-  Tls,
+  Tls, WorkOptions,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -21,7 +22,11 @@ const KNOWN = {
     fromSeq: 1, clusterId: 1, consumer: 1, sinceUs: 1, fromEnd: 1, toSeq: 1, follow: 1, prefix: 1,
     count: 1,
   }),
-  createConsumer: names<ConsumerOptions>({ nextSeq: 1, hold: 1, holdLimitBytes: 1 }),
+  createConsumer: names<ConsumerOptions>({
+    nextSeq: 1, hold: 1, holdLimitBytes: 1, shared: 1, ordered: 1, leaseMs: 1, attempts: 1,
+  }),
+  work: names<WorkOptions>({ signal: 1 }),
+  done: names<DoneOptions>({ log: 1, conditions: 1 }),
   commitPosition: ["seek"],
   createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
   setLog: names<Retention>({ retainMs: 1, retainBytes: 1 }),

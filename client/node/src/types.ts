@@ -160,6 +160,14 @@ export interface ConsumerOptions {
   hold?: boolean;
   /** The consumer is lost when it holds back more than this. Default: 0n, no limit. */
   holdLimitBytes?: bigint;
+  /** Makes each record a job for one worker. It implies `hold`, without a limit. */
+  shared?: boolean;
+  /** With `shared`: a job waits until all earlier ones with its key have ended. */
+  ordered?: boolean;
+  /** With `shared`: the job of a silent worker returns after this time. Default: 30,000. */
+  leaseMs?: number;
+  /** With `shared`: a job is parked after this number of leases. Default: 5. */
+  attempts?: number;
 }
 
 /** A named position that the cluster stores. */
@@ -176,6 +184,36 @@ export interface ListedConsumer extends Consumer {
    * writes count. Before version 0.4: 0n.
    */
   lag: bigint;
+  /** null: the consumer is not shared. */
+  jobs: JobCounts | null;
+}
+
+/** The unfinished jobs of a shared consumer. */
+export interface JobCounts {
+  /** Records that no worker was offered yet. */
+  waiting: bigint;
+  /** Jobs that are leased or pending. */
+  open: bigint;
+  parked: bigint;
+  /** The age of the oldest job that is waiting or open. */
+  oldestMs: bigint;
+}
+
+/** An open or parked job. */
+export interface JobInfo {
+  seq: bigint;
+  /** "PENDING": it waits for a worker, its delay, or an earlier job of its key. */
+  state: "PENDING" | "LEASED" | "PARKED";
+  /** The number of its leases so far. */
+  attempts: number;
+  /** The time of the append, in microseconds since 1970. */
+  timeUs: bigint;
+}
+
+/** Options of a worker. */
+export interface WorkOptions {
+  /** Stops the worker when it is aborted. The loop then ends without an error. */
+  signal?: AbortSignal;
 }
 
 /** A member or a consumer for which truncation waits. */

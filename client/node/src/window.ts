@@ -6,6 +6,8 @@ import type { AppendResult } from "./types.js";
 export interface Submission {
   /** The name of its log, which is also in `body`. Undefined: the default log. */
   log?: string;
+  /** The job that it finishes, which is also in `body`. */
+  jobSeq?: bigint;
   /** The request without the fields of the session. */
   body: Buffer;
   hasConditions: boolean;
@@ -21,6 +23,7 @@ export interface Submission {
 /** An append without a reply. */
 export class Pending {
   readonly log?: string;
+  readonly jobSeq?: bigint;
   readonly body: Buffer;
   readonly hasConditions: boolean;
   readonly isNumbered: boolean;
@@ -40,9 +43,10 @@ export class Pending {
   #settle!: (result: AppendResult | ReplogError) => void;
 
   /** `extend` returns the present deadline, which may be later than the first one. */
-  constructor({ log, body, hasConditions, isNumbered, timeoutMs }: Submission,
+  constructor({ log, jobSeq, body, hasConditions, isNumbered, timeoutMs }: Submission,
     readonly extend: () => number, expire: (p: Pending) => void) {
     this.log = log;
+    this.jobSeq = jobSeq;
     this.body = body;
     this.hasConditions = hasConditions;
     this.isNumbered = isNumbered;
@@ -67,6 +71,11 @@ export class Pending {
 
   get extendedDeadlineMs(): number {
     return Math.max(this.deadlineMs, this.extend());
+  }
+
+  /** True if only the service Logs takes it. */
+  get needsLogs(): boolean {
+    return !!(this.log || this.jobSeq);
   }
 
   get mayBeInLog(): boolean {

@@ -3,8 +3,20 @@ import { isUint8Array } from "node:util/types";
 import { Root } from "protobufjs/light";
 import { validate } from "./errors.js";
 import type {
-  AppendResult, Bytes, ListedConsumer, LogInfo, LogRecord, Pair, Position, Session, Truncation,
+  AppendResult, Bytes, JobInfo, ListedConsumer, LogInfo, LogRecord, Pair, Position, Session,
+  Truncation,
 } from "./types.js";
+
+export interface Lease {
+  seq: bigint;
+  token: bigint;
+}
+
+/** The field `job` of an append. */
+export interface JobLease extends Lease {
+  consumer: string;
+  log?: string;
+}
 
 /** The fields of each reply that the module uses. */
 export interface Replies {
@@ -12,6 +24,7 @@ export interface Replies {
   CloseSession: object;
   AppendStream: AppendResult & {
     sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
+    noLease: boolean;
   };
   Read: Position & {
     records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
@@ -27,6 +40,15 @@ export interface Replies {
   SetLog: { info: LogInfo };
   DeleteLog: object;
   ListLogs: { logs: LogInfo[]; more: boolean };
+  Work: {
+    jobs: { record: LogRecord; attempt: number; token: bigint }[];
+    lost: { finished: boolean }[];
+    leaseMs: number;
+    clusterId: bigint;
+  };
+  ListJobs: { jobs: JobInfo[]; nextSeq: bigint };
+  RetryJobs: { retried: bigint };
+  SkipJob: object;
 }
 export type Method = keyof Replies;
 export type Service = "Log" | "Logs";
@@ -34,16 +56,16 @@ export type Service = "Log" | "Logs";
 const root = Root.fromJSON(require("./protocol.json"));
 root.resolveAll();
 // Methods with the same name have the same messages.
-const methods = {
-  ...root.lookupService("replog.v1.Log").methods, ...root.lookupService("replog.v1.Logs").methods,
-};
+const methodsOfLog = root.lookupService("replog.v1.Log").methods;
+const methods = { ...methodsOfLog, ...root.lookupService("replog.v1.Logs").methods };
 
 /** The fields of a request. */
 export type Fields = Record<string, unknown> & { log?: string };
 
-/** Returns the service for a request. In the service Log, version 0.1 would ignore its `log`. */
-export function serviceOf(method: Method, { log }: Fields): Service {
-  return log || method === "ListLogs" ? "Logs" : "Log";
+/** Returns the service for a request. In Log, older versions would ignore `log` and `shared`. */
+export function serviceOf(method: Method, { log, consumer }: Fields): Service {
+  const isShared = method === "CreateConsumer" && (consumer as ListedConsumer).shared;
+  return log || isShared || !(method in methodsOfLog) ? "Logs" : "Log";
 }
 
 /** Encodes a request. The concatenation of two results is a request with the fields of both. */

@@ -9,7 +9,8 @@ from ._core import Core, checked_name
 from ._io import Threads, run
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import Appended, Consumer, LogInfo, Pair, Position, Session, Truncation
+from ._types import Appended, Consumer, JobInfo, LogInfo, Pair, Position, Session, Truncation
+from ._worker import Worker
 
 
 class Log:
@@ -105,13 +106,18 @@ class Log:
                                    to_seq, prefix, count, follow, timeout))
 
     def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
-                        hold_limit_bytes: int = 0, timeout: float | None = None) -> Consumer:
+                        hold_limit_bytes: int = 0, shared: bool = False, ordered: bool = False,
+                        lease_ms: int = 0, attempts: int = 0,
+                        timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged.
 
         `next_seq` 0 is the beginning of the log. Raises "OUT_OF_RANGE" if it is not in the log.
+        With `shared`, `lease_ms` 0 is 30 seconds, and `attempts` 0 is 5. "ALREADY_EXISTS" is raised
+        if the existing consumer differs in `shared`, or in a given setting of a shared one.
         """
         return run(self._core.create_consumer(self._log_name, name, next_seq, hold,
-                                              hold_limit_bytes, timeout))
+                                              hold_limit_bytes, shared, ordered, lease_ms, attempts,
+                                              timeout))
 
     def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                         timeout: float | None = None) -> Consumer:
@@ -128,6 +134,31 @@ class Log:
     def delete_consumer(self, name: str, *, timeout: float | None = None) -> None:
         """Deletes a consumer, so that it no longer holds back truncation."""
         run(self._core.delete_consumer(self._log_name, name, timeout))
+
+    def work(self, name: str) -> Worker:
+        """Returns a `Worker` for a shared consumer, without a call to the cluster.
+
+        A client can have 1,000 open workers.
+        """
+        return Worker(self._core, self._log_name, name)
+
+    def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:
+        """Returns the open and parked jobs of a shared consumer in the order of their seqs.
+
+        The timeout applies to each page of 1,000 jobs.
+        """
+        return run(self._core.jobs(self._log_name, name, timeout))
+
+    def retry_jobs(self, name: str, seq: int | None = None, *, timeout: float | None = None) -> int:
+        """Lets one parked job or all of them begin again, and returns their number.
+
+        Raises "FAILED_PRECONDITION" if the job `seq` is open, and "NOT_FOUND" if there is none.
+        """
+        return run(self._core.retry_jobs(self._log_name, name, seq, timeout))
+
+    def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
+        """Ends an open or parked job without a worker. Raises "NOT_FOUND" if there is none."""
+        run(self._core.skip_job(self._log_name, name, seq, timeout))
 
     def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
         """Requests that the records up to and including the seq `upto` be dropped.
@@ -228,7 +259,7 @@ class Client(Log):
     def close(self) -> None:
         """Ends incomplete appends, reads and calls of other threads with "CANCELLED".
 
-        A `with` block that ends without an exception calls `flush` first.
+        Closes its workers first. A `with` block that ends without an exception calls `flush`.
         """
         run(self._core.close())
 

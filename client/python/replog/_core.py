@@ -13,13 +13,15 @@ from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
 from ._batch import Ack, Condition, Write, encode, to_bytes
-from ._errors import ConditionFailed, ReplogError, closed_error, is_no_log, no_log_error
+from ._errors import ConditionFailed, LeaseLost, ReplogError, closed_error, is_no_log, no_log_error
 from ._io import Io, Threads, run
+from ._leases import Slot, Slots
 from ._members import Members
 from ._reader import BaseReader, BaseScan
 from ._sender import Sender
 from ._tls import Tls
-from ._types import Appended, Consumer, Holder, LogInfo, Pair, Position, Session, Truncation
+from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Position,
+                     Session, Truncation)
 from ._window import Append, Window
 
 AnyReader = TypeVar("AnyReader", bound=BaseReader)
@@ -27,6 +29,8 @@ AnyScan = TypeVar("AnyScan", bound=BaseScan)
 
 # No log has this id. The cluster then reports whether the log or the right to it is missing.
 NO_ID = (1 << 64) - 1
+# Only the texts distinguish these refusals from those for a missing or plain consumer.
+NO_JOB, NOT_PARKED = "is no open or parked job", "is not parked"
 
 
 class _Lane(NamedTuple):
@@ -51,7 +55,8 @@ class Core:
         self._members = Members(io, endpoints, fixed_endpoints, tls, token, cluster_id)
         self._name, self._window_limits = session_name, (window, window_bytes)
         self._lanes: dict[bool, _Lane] = {}  # true: the one for ack="all"
-        self._lock = threading.RLock()  # for new lanes
+        self._slots: Slots | None = None  # from the first worker on
+        self._lock = threading.RLock()  # for new lanes and slots
         self._given_up: set[Append] = set()  # were reported as lost
         # This also keeps a client that the program has dropped, so that its appends continue.
         _open_clients[self] = None
@@ -62,11 +67,13 @@ class Core:
                          and not main.is_alive())
 
     async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
-                     ack: Ack, timeout: float | None) -> Any:
+                     ack: Ack, timeout: float | None, job: pb.JobLease | None = None) -> Any:
         """Returns the future of the append."""
         request, timeout_s = encode(writes, conditions, ack), self._limit_s(timeout)
         if log:
             request.log = log
+        if job:
+            request.job.CopyFrom(job)
         window = self._lane(ack == "all" and not self._name).window
         future = await window.add(request, timeout_s, self._is_patient and timeout is None,
                                   not self._in_callback())
@@ -117,9 +124,15 @@ class Core:
                           self._limit_s(timeout), self._timeout_s)._open()
 
     async def create_consumer(self, log: str, name: str, next_seq: int, hold: bool,
-                              hold_limit_bytes: int, timeout: float | None) -> Consumer:
+                              hold_limit_bytes: int, shared: bool, ordered: bool, lease_ms: int,
+                              attempts: int, timeout: float | None) -> Consumer:
+        if not shared and (ordered or lease_ms or attempts):
+            raise ReplogError("INVALID_ARGUMENT", "ordered, lease_ms and attempts are settings of "
+                                                  "a shared consumer: pass shared=True")
         request = pb.CreateConsumerRequest(log=log, consumer=pb.Consumer(
-            name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes))
+            name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes,
+            shared=shared, ordered=ordered, lease_ms=_checked_number("lease_ms", lease_ms, bits=32),
+            attempts=_checked_number("attempts", attempts, bits=32)))
         reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
                                          self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
@@ -141,6 +154,48 @@ class Core:
     async def delete_consumer(self, log: str, name: str, timeout: float | None) -> None:
         await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name, log=log),
                                  pb.DeleteConsumerReply, self._limit_s(timeout), writes=True)
+
+    def slot(self, log: str, consumer: str) -> Slot:
+        """Returns the slot of a new worker."""
+        self._members.check()
+        checked_name(consumer, "the name of the consumer")
+        with self._lock:
+            if self._members.closed.is_set():
+                raise closed_error()
+            self._slots = self._slots or Slots(self._members)
+            return self._slots.add(log, consumer)
+
+    async def jobs(self, log: str, name: str, timeout: float | None) -> list[JobInfo]:
+        request = pb.ListJobsRequest(consumer=name, log=log)
+        found: list[JobInfo] = []
+        while True:
+            reply = await self._members.call("ListJobs", request, pb.ListJobsReply,
+                                             self._limit_s(timeout))
+            found += map(_job_info, reply.jobs)
+            if reply.next_seq <= request.from_seq:
+                return found
+            request.from_seq = reply.next_seq
+
+    async def retry_jobs(self, log: str, name: str, seq: int | None, timeout: float | None) -> int:
+        request = pb.RetryJobsRequest(consumer=name, log=log,
+                                      seq=0 if seq is None else _checked_number("seq", seq, 1))
+        try:
+            reply = await self._members.call("RetryJobs", request, pb.RetryJobsReply,
+                                             self._limit_s(timeout), writes=True)
+        except ReplogError as error:
+            if _is_repetition(error, NOT_PARKED) or _is_repetition(error, NO_JOB):
+                return 1
+            raise
+        return int(reply.retried)
+
+    async def skip_job(self, log: str, name: str, seq: int, timeout: float | None) -> None:
+        request = pb.SkipJobRequest(consumer=name, seq=_checked_number("seq", seq, 1), log=log)
+        try:
+            await self._members.call("SkipJob", request, pb.SkipJobReply, self._limit_s(timeout),
+                                     writes=True)
+        except ReplogError as error:
+            if not _is_repetition(error, NO_JOB):
+                raise
 
     async def truncate(self, log: str, upto: int, timeout: float | None) -> Truncation:
         request = pb.TruncateRequest(upto=_checked_number("upto", upto, 1), log=log)
@@ -201,7 +256,13 @@ class Core:
             return
         self._members.io.check()
         self._check_not_in_callback("close")
-        self._stop()
+        try:
+            if self._slots:
+                await self._slots.close()
+        finally:
+            self._stop()
+        if self._slots:
+            await self._slots.tasks.join()
         for lane in list(self._lanes.values()):
             await lane.window.worker.join()
             await lane.sender.worker.join()
@@ -273,6 +334,8 @@ class Core:
         self._members.close()
         with self._lock:
             lanes = list(self._lanes.values())
+            if self._slots:
+                self._slots.tasks.close()
         for lane in lanes:
             lane.window.close()
 
@@ -313,8 +376,13 @@ class Core:
 def _may_be_lost(append: Append) -> bool:
     result = append.result
     if isinstance(result, ReplogError):
-        return result.outcome != "applied" and not isinstance(result, ConditionFailed)
+        return result.outcome != "applied" and not isinstance(result, ConditionFailed | LeaseLost)
     return not isinstance(result, Appended)
+
+
+def _is_repetition(error: ReplogError, refusal: str) -> bool:
+    """Returns true if an earlier attempt of the same call may have caused this refusal."""
+    return error.outcome == "unknown" and refusal in error.text
 
 
 def _describe_loss(window: Window, lost: list[Append]) -> str:
@@ -332,10 +400,10 @@ def checked_name(name: str, what: str = "the name of the log") -> str:
     return name
 
 
-def _checked_number(name: str, number: int, lowest: int = 0) -> int:
-    if isinstance(number, bool) or not (isinstance(number, int) and lowest <= number < 1 << 64):
+def _checked_number(name: str, number: int, lowest: int = 0, bits: int = 64) -> int:
+    if isinstance(number, bool) or not (isinstance(number, int) and lowest <= number < 1 << bits):
         raise ReplogError("INVALID_ARGUMENT",
-                          f"{name} is {number!r}: use an integer from {lowest} to 2**64 - 1")
+                          f"{name} is {number!r}: use an integer from {lowest} to 2**{bits} - 1")
     return number
 
 
@@ -360,7 +428,15 @@ def _position(at: int | Position) -> Position:
 
 
 def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
-    return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag)
+    jobs = JobCounts(c.jobs.waiting, c.jobs.open, c.jobs.parked, c.jobs.oldest_ms)
+    return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag, c.shared,
+                    c.ordered, c.lease_ms, c.attempts,
+                    jobs if c.shared and lag is not None else None)
+
+
+def _job_info(job: pb.JobInfo) -> JobInfo:
+    return JobInfo(job.seq, "PARKED" if job.state == pb.PARKED else
+                   "LEASED" if job.state == pb.LEASED else "PENDING", job.attempts, job.time_us)
 
 
 def _log_info(info: pb.LogInfo) -> LogInfo:

@@ -53,6 +53,10 @@ class ConditionFailed(ReplogError):
         self.actual_seq = actual_seq
 
 
+class LeaseLost(ReplogError):
+    """The lease of a job had ended, and the call has changed nothing. The status is "ABORTED"."""
+
+
 class SessionTakenOver(ReplogError):
     """The named session has ended, and this client can never append again.
 
@@ -69,6 +73,12 @@ class TruncatedWarning(UserWarning):
 def no_log_error(name: str) -> ReplogError:
     """Returns the error for a named log that does not exist."""
     return ReplogError("NOT_FOUND", f"{NO_LOG} {name}: create it with create_log")
+
+
+def lease_lost_error(seq: int) -> LeaseLost:
+    """Returns the error for the end of a job whose lease has ended."""
+    return LeaseLost("ABORTED", f"the lease of job {seq} has ended, and this call has changed "
+                                "nothing: continue with the next job")
 
 
 def is_no_log(error: ReplogError) -> bool:

@@ -19,6 +19,10 @@ from ._errors import Outcome, ReplogError
 
 T = TypeVar("T")
 
+# By default, grpcio 1.51 makes each fork wait for its threads, which may never end. It reads this
+# variable when the first channel opens.
+os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+
 GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo")
 
 _objects: weakref.WeakSet[object] = weakref.WeakSet()

@@ -5,6 +5,7 @@ suspend, so `run` completes them without an event loop. `_loop.py` has the `Io` 
 """
 
 import _thread
+import asyncio
 import contextlib
 import queue
 import threading
@@ -109,6 +110,10 @@ class Io(Protocol):
                metadata: Metadata) -> Rpc:
         """Starts a call."""
 
+    def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
+                       metadata: Metadata) -> Rpc:
+        """Starts a call with one reply, for which a task of `_tasks.py` waits without a thread."""
+
     def probe(self, channel: Any, path: str, timeout_s: float,
               report: Callable[[bytes | None], None]) -> object:
         """Sends an empty request, and reports the reply or None. Keep the result until then."""
@@ -207,6 +212,28 @@ class _Rpc:
         self._call.cancel()
 
 
+class _TaskRpc(_Rpc):
+    def __init__(self, call: Any) -> None:
+        super().__init__(call)
+        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        self._ended, self._is_received = ended, False
+
+        def wake(_: object) -> None:
+            with contextlib.suppress(RuntimeError):  # the loop has ended
+                loop.call_soon_threadsafe(ended.set)
+
+        call.add_done_callback(wake)
+
+    async def receive(self) -> bytes | None:
+        call = self._call
+        await self._ended.wait()
+        if call.code().name != "OK":
+            raise RpcFailed(call.code().name, call.details(), call.trailing_metadata())
+        reply: bytes | None = None if self._is_received else call.result()
+        self._is_received = True
+        return reply
+
+
 class Threads:
     """The `Io` of the synchronous client."""
 
@@ -241,6 +268,10 @@ class Threads:
         # All kinds of methods are streams on the wire. A thread of gRPC consumes the messages.
         messages = iter([requests]) if isinstance(requests, bytes) else _each(requests)
         return _Rpc(channel.stream_stream(path)(messages, timeout_s, metadata))
+
+    def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
+                       metadata: Metadata) -> Rpc:
+        return _TaskRpc(channel.unary_unary(path).future(request, timeout_s, metadata))
 
     def probe(self, channel: Any, path: str, timeout_s: float,
               report: Callable[[bytes | None], None]) -> object:

@@ -116,12 +116,14 @@ class _Rpc:
         try:
             reply: bytes | None = await anext(self._replies, None)
             return reply
-        except asyncio.CancelledError:  # grpc.aio also raises it if only the call was cancelled
+        except (asyncio.CancelledError, UnboundLocalError, grpc.RpcError) as error:
+            # If the task is cancelled just as the call ends, grpc.aio 1.51 raises the call's error
+            # instead, or UnboundLocalError. It raises CancelledError if only the call is cancelled.
             call.cancel()
             if task and task.cancelling() > cancellations:
-                raise
-            raise RpcFailed("CANCELLED", "call was cancelled", ()) from None
-        except grpc.RpcError:
+                raise asyncio.CancelledError from None
+            if not isinstance(error, grpc.RpcError):
+                raise RpcFailed("CANCELLED", "call was cancelled", ()) from None
             if await call.details() == WRITE_FAILED:
                 await asyncio.sleep(STATUS_WAIT_S)
         status = (await call.code()).name
@@ -201,6 +203,10 @@ class Loop:
             call.add_done_callback(lambda _: sender.cancel())
         self._rpcs.add(rpc)
         return rpc
+
+    def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
+                       metadata: Metadata) -> Rpc:
+        return self.invoke(channel, path, request, timeout_s, metadata)
 
     def probe(self, channel: Any, path: str, timeout_s: float,
               report: Callable[[bytes | None], None]) -> object:

@@ -7,7 +7,7 @@ import random
 import re
 import threading
 import weakref
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from math import inf
 from time import monotonic
@@ -54,10 +54,19 @@ def backoff_s(failures: int) -> float:
     return min(0.01 * (1 << min(failures, 6)), 0.5) * random.uniform(0.5, 1)
 
 
+def _needs_logs(request: Message) -> bool:
+    """Returns true if the service Log lacks the method, or might ignore a part of the request."""
+    if isinstance(request, pb.CreateConsumerRequest) and request.consumer.shared:
+        return True
+    return bool(getattr(request, "log", "")) or isinstance(
+        request, (pb.ListLogsRequest, pb.ListJobsRequest, pb.RetryJobsRequest, pb.SkipJobRequest))
+
+
 @dataclass
 class _Member:
     address: str
     channel: Any = None
+    work_channel: Any = None  # for Work, so that no renewal waits for a large append
     failed_at: float = -inf
     handshake_failed: bool = False
     has_replied: bool = False  # on its present channel
@@ -154,11 +163,11 @@ class Members:
 
     async def start(self, method: str, requests: bytes | Requests, forward: bool,
                     timeout_s: float | None = None, avoid: Collection[str] = (), *,
-                    is_named: bool) -> Call:
+                    is_named: bool, in_task: bool = False) -> Call:
         """Starts a call, if possible at an address that is not in `avoid`.
 
         Waits only to find a near member. A request with the name of a log needs `is_named`: in the
-        service Log, version 0.1 would apply it to the default log.
+        service Log, version 0.1 would apply it to the default log. `in_task`: see `Io`.
         """
         if self._may_choose:
             self._may_choose, start = False, monotonic()
@@ -173,9 +182,13 @@ class Members:
                 raise closed_error()
             member = next((m for m in (self._current, *self._known.values())
                            if m.address not in avoid), self._current)
-            channel = member.channel = member.channel or self._new_channel(member)
+            if method == "Work":
+                channel = member.work_channel = member.work_channel or self._new_channel(member)
+            else:
+                channel = member.channel = member.channel or self._new_channel(member)
             path = f"/replog.v1.{'Logs' if is_named else 'Log'}/{method}"
-            rpc = self._invoke(channel, path, requests, timeout_s, metadata)
+            rpc = self._invoke(self.io.invoke_in_task if in_task else self.io.invoke, channel, path,
+                               requests, timeout_s, metadata)
             call = Call(self, member, channel, rpc, is_named)
             self._calls.add(call)
             if self.closed.is_set():  # by a signal handler
@@ -221,9 +234,9 @@ class Members:
                 return
         self.io.close_channel(channel)
 
-    def _invoke(self, channel: Any, path: str, *arguments: Any) -> Rpc:
+    def _invoke(self, invoke: Callable[..., Rpc], *arguments: Any) -> Rpc:
         try:
-            return self.io.invoke(channel, path, *arguments)
+            return invoke(*arguments)
         except ValueError:
             if self.closed.is_set():  # by a signal handler
                 raise closed_error() from None
@@ -266,7 +279,7 @@ class Members:
         is_from_member = any(key.startswith("replog-") for key in trailers)
         call.outcome = trailers.get("replog-outcome")
         if call.is_named and status == "UNIMPLEMENTED" and not is_from_member:
-            text += "; named logs need version 0.4: upgrade all members"
+            text += "; named logs and shared consumers need version 0.4: upgrade all members"
             if details.startswith(NO_LOGS):
                 call.outcome = "not-applied"
         # A status proves nothing: a proxy may have made it after a member has processed the call.
@@ -284,6 +297,8 @@ class Members:
                 member.failed_at, member.has_replied = monotonic(), False
                 if member.channel is call.channel:
                     member.channel = None  # a new one connects at once, and reads the TLS files
+                if member.work_channel is call.channel:
+                    member.work_channel = None
                 if not any(c.channel is call.channel and c.rpc.is_active() for c in self._calls):
                     self.io.close_channel(call.channel)  # or it keeps connecting, also in a child
                 # gRPC reports the reason for a failed connection only as text.
@@ -314,15 +329,14 @@ class Members:
             self._forward_until = monotonic() + FORWARD_S
         else:
             ring = list(self._known.values())
-            self._may_choose = self._current.channel is None  # its connection has failed
+            self._may_choose = not (self._current.channel or self._current.work_channel)
             self._current = ring[(ring.index(self._current) + 1) % len(ring)]
 
     async def ask(self, method: str, request: Message, timeout_s: float,
                   avoid: Collection[str] = ()) -> Call:
         """Starts a call that has one request."""
-        is_named = isinstance(request, pb.ListLogsRequest) or bool(getattr(request, "log", ""))
         return await self.start(method, request.SerializeToString(), self.forwards(), timeout_s,
-                                avoid, is_named=is_named)
+                                avoid, is_named=_needs_logs(request))
 
     async def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
                    writes: bool = False) -> Reply:
@@ -351,6 +365,7 @@ class Members:
         with self._lock:
             self.closed.set()
             channels = {c.channel for c in self._calls} | {m.channel for m in self._known.values()}
+            channels |= {m.work_channel for m in self._known.values()}
         for channel in channels - {None}:
             self.io.close_channel(channel)
         self.owner.has_closed()

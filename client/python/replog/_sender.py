@@ -7,7 +7,7 @@ from time import monotonic
 
 from . import replog_pb2 as pb
 from ._errors import (REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTakenOver,
-                      closed_error, is_no_log, no_log_error)
+                      closed_error, is_no_log, lease_lost_error, no_log_error)
 from ._features import NO_SESSION, unsupported
 from ._io import Work
 from ._members import Call, Members, backoff_s
@@ -33,8 +33,8 @@ class Sender:
     With `is_timed`, each append has a call of its own with its deadline. The member then reports
     whether a batch that is not on all members is committed.
 
-    A call uses the service Logs if its first append is for a named log, and then takes all appends.
-    A member without that service therefore fails only named appends.
+    A call uses the service Logs if its first append is for a named log or finishes a job, and then
+    takes all appends. A member without that service therefore fails only such appends.
     """
 
     def __init__(self, members: Members, window: Window, name: str | None, is_timed: bool) -> None:
@@ -197,11 +197,14 @@ class Sender:
     def _first_log_locked(self) -> str:
         return str(self._window.appends[0].request.log) if self._window.appends else ""
 
+    def _is_first_named_locked(self) -> bool:
+        return bool(self._window.appends) and self._window.appends[0].is_named
+
     async def _start_stream(self) -> Call:
         forward, timeout_s = self._members.forwards(), None
         with self._changed:
             self._has_reply = False
-            self._is_named = bool(self._first_log_locked())
+            self._is_named = self._is_first_named_locked()
             self._answered_logs.clear()
             if self._is_timed and self._window.appends:
                 first = self._window.appends[0]
@@ -262,7 +265,7 @@ class Sender:
             append = self._window.appends[self._in_flight]
             if append.is_timed != self._is_timed:  # the call has the deadline of another one
                 return None
-            if bool(append.request.log) != self._is_named and not (
+            if append.is_named != self._is_named and not (
                     self._is_named and (self._in_flight or self._has_reply)):
                 return None
             if append.is_numbered:
@@ -304,7 +307,8 @@ class Sender:
         log = self._first_log_locked()
         if failure and log and is_no_log(failure):
             failure = no_log_error(log)  # the text of the member lacks the name
-        elif failure and failure.status == "UNIMPLEMENTED" and self._is_named and not (sent or log):
+        elif (failure and failure.status == "UNIMPLEMENTED" and self._is_named
+              and not (sent or self._is_first_named_locked())):
             failure = None  # the named append of this call has expired
         if failure and sent and not sent[0].is_numbered:
             self._unnumbered_failed_locked(sent, failure, trailer)
@@ -360,7 +364,7 @@ class Sender:
         elif rejected and (failure.status in REFUSALS or TOO_LARGE.search(failure.text)):
             # Waiting for the right to one named log would block the others.
             may_pass = self._name and (failure.status == "UNAUTHENTICATED" or (
-                failure.status == "PERMISSION_DENIED" and not rejected.request.log))
+                failure.status == "PERMISSION_DENIED" and not rejected.is_named))
             self._refused_locked(failure, rejected, is_final=not may_pass)
         elif first and (failure.status in REFUSALS or failure.status == "UNKNOWN" and first.result):
             # A proxy may pass the next attempt, or never this append (HTTP 413).
@@ -396,6 +400,8 @@ class Sender:
 def _result_of(request: pb.AppendRequest, reply: pb.AppendReply) -> Appended | ReplogError:
     if reply.no_log:
         return no_log_error(request.log)
+    if reply.no_lease:
+        return lease_lost_error(request.job.seq)
     if reply.no_kv:
         return ReplogError("FAILED_PRECONDITION", f"log {request.log} was created with no_kv, and "
                                                   "keeps no keys: use a condition without a key")

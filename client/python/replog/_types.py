@@ -67,6 +67,38 @@ class Position:
 
 
 @dataclass(frozen=True)
+class JobCounts:
+    """The unfinished jobs of a shared consumer.
+
+    Attributes:
+        waiting: Records that no worker was offered yet.
+        open: Jobs that are leased, or wait for their delay or their key.
+        parked: Jobs that have used up their attempts.
+        oldest_ms: The age of the oldest job that is waiting or open.
+    """
+
+    waiting: int
+    open: int
+    parked: int
+    oldest_ms: int
+
+
+@dataclass(frozen=True)
+class JobInfo:
+    """An open or parked job. `seq` and `time_us` are those of its record.
+
+    Attributes:
+        state: "PENDING" if it waits for a worker, its delay, or an earlier job of its key.
+        attempts: The number of its leases so far.
+    """
+
+    seq: int
+    state: Literal["PENDING", "LEASED", "PARKED"]
+    attempts: int
+    time_us: int
+
+
+@dataclass(frozen=True)
 class Consumer:
     """A named position that the cluster stores.
 
@@ -77,6 +109,11 @@ class Consumer:
         lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
         lag: The number of seqs from `next_seq` up to the last put or delete; in a named log, the
             number of its records. None except from `list_consumers`; 0 from members before 0.4.
+        shared: True if workers share it. Each of its records is then a job; see `Log.work`.
+        ordered: True if a job waits until all earlier ones with its key have ended.
+        lease_ms: A job returns if its worker is silent for this time; 0 unless `shared`.
+        attempts: A job is parked after this number of leases; 0 unless `shared`.
+        jobs: None except for a shared consumer from `list_consumers`.
     """
 
     name: str
@@ -85,6 +122,11 @@ class Consumer:
     hold_limit_bytes: int
     lost: bool
     lag: int | None = field(default=None, compare=False)
+    shared: bool = False
+    ordered: bool = False
+    lease_ms: int = 0
+    attempts: int = 0
+    jobs: JobCounts | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)

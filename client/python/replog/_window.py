@@ -41,6 +41,11 @@ class Append:
         return bool(self.request.ack != pb.LEADER)
 
     @property
+    def is_named(self) -> bool:
+        """True if it needs the service Logs."""
+        return bool(self.request.log or self.request.HasField("job"))
+
+    @property
     def due(self) -> float:
         """The time at which the window reports it as overdue."""
         return self.deadline + (CALL_GRACE_S if self.is_timed else 0)

@@ -5,7 +5,7 @@
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from math import inf
 from time import monotonic
 from typing import Self
@@ -15,9 +15,11 @@ from ._core import Core, checked_name
 from ._loop import Loop
 from ._reader import BaseReader, BaseScan
 from ._tls import Tls
-from ._types import Appended, Consumer, LogInfo, Pair, Position, Record, Session, Truncation
+from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Position, Record, Session,
+                     Truncation)
+from ._worker import BaseJob, BaseWorker
 
-__all__ = ["Client", "Log", "Reader", "Scan"]
+__all__ = ["Client", "Job", "Log", "Reader", "Scan", "Worker"]
 
 
 class Reader(BaseReader):
@@ -66,6 +68,62 @@ class Scan(BaseScan):
         raise StopAsyncIteration
 
     async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+
+class Job(BaseJob):
+    """Is like `replog.Job`. Its lease is renewed only while the event loop runs."""
+
+    async def done(self, *writes: Write, log: "Log | None" = None,
+                   conditions: Sequence[Condition] = (),
+                   timeout: float | None = None) -> Appended | None:
+        """Finishes the job, and appends its results exactly once in the same atomic step.
+
+        If it is cancelled, the outcome is unknown.
+        """
+        return await self._done(writes, log, conditions, timeout)
+
+    async def release(self, *, timeout: float | None = None) -> None:
+        """Reports a failure: the job returns after a delay, or is parked."""
+        await self._end("release", timeout)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        await self._leave(exception_type)
+
+
+class Worker(BaseWorker):
+    """Is like `replog.Worker`, for one task at a time. A cancelled wait keeps no job."""
+
+    async def poll(self, timeout: float) -> Job | None:
+        """Returns the next job, or None after `timeout` seconds and once the worker is stopped."""
+        lease = await self._next(timeout)
+        return Job(self, lease) if lease else None
+
+    async def close(self) -> None:
+        """Stops the worker, releases an unfinished job, and returns one that was taken ahead."""
+        await self._close()
+
+    def __aiter__(self) -> AsyncIterator[Job]:
+        return self if self._is_entered else self._each_job()
+
+    async def _each_job(self) -> AsyncIterator[Job]:
+        async with self:
+            while job := await self.poll(inf):
+                yield job
+
+    async def __anext__(self) -> Job:
+        if job := await self.poll(inf):
+            return job
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> Self:
+        self._is_entered = True
         return self
 
     async def __aexit__(self, *exception: object) -> None:
@@ -122,10 +180,13 @@ class Log:
                                      to_seq, prefix, count, follow, timeout)
 
     async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
-                              hold_limit_bytes: int = 0, timeout: float | None = None) -> Consumer:
+                              hold_limit_bytes: int = 0, shared: bool = False,
+                              ordered: bool = False, lease_ms: int = 0, attempts: int = 0,
+                              timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged."""
         return await self._core.create_consumer(self._log_name, name, next_seq, hold,
-                                                hold_limit_bytes, timeout)
+                                                hold_limit_bytes, shared, ordered, lease_ms,
+                                                attempts, timeout)
 
     async def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                               timeout: float | None = None) -> Consumer:
@@ -139,6 +200,23 @@ class Log:
     async def delete_consumer(self, name: str, *, timeout: float | None = None) -> None:
         """Deletes a consumer, so that it no longer holds back truncation."""
         await self._core.delete_consumer(self._log_name, name, timeout)
+
+    def work(self, name: str) -> Worker:
+        """Returns a `Worker` for a shared consumer, without a call to the cluster."""
+        return Worker(self._core, self._log_name, name)
+
+    async def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:
+        """Returns the open and parked jobs of a shared consumer in the order of their seqs."""
+        return await self._core.jobs(self._log_name, name, timeout)
+
+    async def retry_jobs(self, name: str, seq: int | None = None, *,
+                         timeout: float | None = None) -> int:
+        """Lets one parked job or all of them begin again, and returns their number."""
+        return await self._core.retry_jobs(self._log_name, name, seq, timeout)
+
+    async def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
+        """Ends an open or parked job without a worker."""
+        await self._core.skip_job(self._log_name, name, seq, timeout)
 
     async def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
         """Requests that the records up to and including the seq `upto` be dropped."""
@@ -200,7 +278,7 @@ class Client(Log):
     async def close(self) -> None:
         """Ends incomplete appends, reads and calls of other tasks with "CANCELLED".
 
-        An `async with` block that ends without an exception calls `flush` first.
+        Closes its workers first. An `async with` block without an exception calls `flush`.
         """
         await self._core.close()
 

@@ -8,15 +8,22 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 
 ADD: MemberChange
 ALL: Ack
+ARCHIVE_CHECK: ArchiveAction
+ARCHIVE_ENABLE: ArchiveAction
+ARCHIVE_STATUS: ArchiveAction
 CHECKPOINT: Op
 COMMIT: Op
 CONFIG: Op
 CONSUMER: Op
 DELETE: Op
 DESCRIPTOR: _descriptor.FileDescriptor
+JOB_STATE_UNSPECIFIED: JobState
 LEADER: Ack
+LEASED: JobState
 MEMBER_CHANGE_UNSPECIFIED: MemberChange
 OP_UNSPECIFIED: Op
+PARKED: JobState
+PENDING: JobState
 PROMOTE: MemberChange
 PUT: Op
 QUORUM: Ack
@@ -28,13 +35,14 @@ SESSION: Op
 TERM: Op
 
 class AppendReply(_message.Message):
-    __slots__ = ["actual_seq", "durable_on", "failed_condition", "first_seq", "last_seq", "no_kv", "no_log", "sequence", "term"]
+    __slots__ = ["actual_seq", "durable_on", "failed_condition", "first_seq", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
     DURABLE_ON_FIELD_NUMBER: _ClassVar[int]
     FAILED_CONDITION_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
+    NO_LEASE_FIELD_NUMBER: _ClassVar[int]
     NO_LOG_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -44,18 +52,20 @@ class AppendReply(_message.Message):
     first_seq: int
     last_seq: int
     no_kv: bool
+    no_lease: bool
     no_log: bool
     sequence: int
     term: int
-    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ...) -> None: ...
+    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ["ack", "acked_below", "batch", "cluster_id", "conditions", "log", "records", "sequence", "session"]
+    __slots__ = ["ack", "acked_below", "batch", "cluster_id", "conditions", "job", "log", "records", "sequence", "session"]
     ACKED_BELOW_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    JOB_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
@@ -65,11 +75,62 @@ class AppendRequest(_message.Message):
     batch: bool
     cluster_id: int
     conditions: _containers.RepeatedCompositeFieldContainer[Condition]
+    job: JobLease
     log: str
     records: _containers.RepeatedCompositeFieldContainer[WriteRecord]
     sequence: int
     session: int
-    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
+class ArchiveReply(_message.Message):
+    __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "problem"]
+    ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BASE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BASE_TIME_US_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    CHECKING_FIELD_NUMBER: _ClassVar[int]
+    CHECK_ID_FIELD_NUMBER: _ClassVar[int]
+    CONDITION_FIELD_NUMBER: _ClassVar[int]
+    FAULTS_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    FIRST_TIME_US_FIELD_NUMBER: _ClassVar[int]
+    INHERITED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    archived_bytes: int
+    base_bytes: int
+    base_time_us: int
+    check_id: int
+    checked_bytes: int
+    checked_objects: int
+    checking: bool
+    condition: int
+    faults: int
+    findings: str
+    first_seq: int
+    first_time_us: int
+    inherited_clusters: int
+    keep_ms: int
+    lag_ms: int
+    last_seq: int
+    local_bytes: int
+    location: str
+    problem: str
+    def __init__(self, condition: _Optional[int] = ..., problem: _Optional[str] = ..., location: _Optional[str] = ..., keep_ms: _Optional[int] = ..., first_seq: _Optional[int] = ..., first_time_us: _Optional[int] = ..., last_seq: _Optional[int] = ..., lag_ms: _Optional[int] = ..., base_time_us: _Optional[int] = ..., base_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., local_bytes: _Optional[int] = ..., inherited_clusters: _Optional[int] = ..., check_id: _Optional[int] = ..., checking: bool = ..., checked_objects: _Optional[int] = ..., checked_bytes: _Optional[int] = ..., faults: _Optional[int] = ..., findings: _Optional[str] = ...) -> None: ...
+
+class ArchiveRequest(_message.Message):
+    __slots__ = ["action", "keep_ms"]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    action: ArchiveAction
+    keep_ms: int
+    def __init__(self, action: _Optional[_Union[ArchiveAction, str]] = ..., keep_ms: _Optional[int] = ...) -> None: ...
 
 class BackupReply(_message.Message):
     __slots__ = ["blocks"]
@@ -180,22 +241,32 @@ class Condition(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., seq: _Optional[int] = ...) -> None: ...
 
 class Consumer(_message.Message):
-    __slots__ = ["deleted", "hold", "hold_limit_bytes", "lag", "lost", "name", "next_seq"]
+    __slots__ = ["attempts", "deleted", "hold", "hold_limit_bytes", "jobs", "lag", "lease_ms", "lost", "name", "next_seq", "ordered", "shared"]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     HOLD_FIELD_NUMBER: _ClassVar[int]
     HOLD_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
     LAG_FIELD_NUMBER: _ClassVar[int]
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    ORDERED_FIELD_NUMBER: _ClassVar[int]
+    SHARED_FIELD_NUMBER: _ClassVar[int]
+    attempts: int
     deleted: bool
     hold: bool
     hold_limit_bytes: int
+    jobs: JobCounts
     lag: int
+    lease_ms: int
     lost: bool
     name: str
     next_seq: int
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ...) -> None: ...
+    ordered: bool
+    shared: bool
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ..., shared: bool = ..., ordered: bool = ..., lease_ms: _Optional[int] = ..., attempts: _Optional[int] = ..., jobs: _Optional[_Union[JobCounts, _Mapping]] = ...) -> None: ...
 
 class CreateConsumerReply(_message.Message):
     __slots__ = ["consumer"]
@@ -297,6 +368,60 @@ class InitClusterRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
+class Job(_message.Message):
+    __slots__ = ["attempt", "record", "token"]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    attempt: int
+    record: Record
+    token: int
+    def __init__(self, record: _Optional[_Union[Record, _Mapping]] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ...) -> None: ...
+
+class JobCounts(_message.Message):
+    __slots__ = ["oldest_ms", "open", "parked", "waiting"]
+    OLDEST_MS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    PARKED_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
+    oldest_ms: int
+    open: int
+    parked: int
+    waiting: int
+    def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ...) -> None: ...
+
+class JobInfo(_message.Message):
+    __slots__ = ["attempts", "seq", "state", "time_us"]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TIME_US_FIELD_NUMBER: _ClassVar[int]
+    attempts: int
+    seq: int
+    state: JobState
+    time_us: int
+    def __init__(self, seq: _Optional[int] = ..., state: _Optional[_Union[JobState, str]] = ..., attempts: _Optional[int] = ..., time_us: _Optional[int] = ...) -> None: ...
+
+class JobLease(_message.Message):
+    __slots__ = ["consumer", "log", "seq", "token"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    consumer: str
+    log: str
+    seq: int
+    token: int
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., consumer: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
+
+class Lease(_message.Message):
+    __slots__ = ["seq", "token"]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    seq: int
+    token: int
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ...) -> None: ...
+
 class ListConsumersReply(_message.Message):
     __slots__ = ["consumers"]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
@@ -308,6 +433,24 @@ class ListConsumersRequest(_message.Message):
     LOG_FIELD_NUMBER: _ClassVar[int]
     log: str
     def __init__(self, log: _Optional[str] = ...) -> None: ...
+
+class ListJobsReply(_message.Message):
+    __slots__ = ["jobs", "next_seq"]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    jobs: _containers.RepeatedCompositeFieldContainer[JobInfo]
+    next_seq: int
+    def __init__(self, jobs: _Optional[_Iterable[_Union[JobInfo, _Mapping]]] = ..., next_seq: _Optional[int] = ...) -> None: ...
+
+class ListJobsRequest(_message.Message):
+    __slots__ = ["consumer", "from_seq", "log"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    consumer: str
+    from_seq: int
+    log: str
+    def __init__(self, consumer: _Optional[str] = ..., from_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ListLogsReply(_message.Message):
     __slots__ = ["logs", "more"]
@@ -372,6 +515,16 @@ class LogInfo(_message.Message):
     retain_bytes: int
     retain_ms: int
     def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ...) -> None: ...
+
+class LostLease(_message.Message):
+    __slots__ = ["finished", "seq", "token"]
+    FINISHED_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    finished: bool
+    seq: int
+    token: int
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ["address", "id", "incarnation", "learner"]
@@ -569,6 +722,22 @@ class Record(_message.Message):
     value: bytes
     def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ...) -> None: ...
 
+class RetryJobsReply(_message.Message):
+    __slots__ = ["retried"]
+    RETRIED_FIELD_NUMBER: _ClassVar[int]
+    retried: int
+    def __init__(self, retried: _Optional[int] = ...) -> None: ...
+
+class RetryJobsRequest(_message.Message):
+    __slots__ = ["consumer", "log", "seq"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    consumer: str
+    log: str
+    seq: int
+    def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
 class ScanReply(_message.Message):
     __slots__ = ["as_of_seq", "pairs", "reverse"]
     AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -636,6 +805,20 @@ class SetLogRequest(_message.Message):
     retain_bytes: int
     retain_ms: int
     def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
+class SkipJobReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class SkipJobRequest(_message.Message):
+    __slots__ = ["consumer", "log", "seq"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    consumer: str
+    log: str
+    seq: int
+    def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
     __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
@@ -707,6 +890,40 @@ class VerifyRequest(_message.Message):
     seq: int
     def __init__(self, seq: _Optional[int] = ...) -> None: ...
 
+class WorkReply(_message.Message):
+    __slots__ = ["cluster_id", "jobs", "lease_ms", "lost"]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: int
+    jobs: _containers.RepeatedCompositeFieldContainer[Job]
+    lease_ms: int
+    lost: _containers.RepeatedCompositeFieldContainer[LostLease]
+    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[LostLease, _Mapping]]] = ..., lease_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ...) -> None: ...
+
+class WorkRequest(_message.Message):
+    __slots__ = ["cluster_id", "consumer", "done", "log", "release", "renew", "take", "unused", "wait_ms"]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    RENEW_FIELD_NUMBER: _ClassVar[int]
+    TAKE_FIELD_NUMBER: _ClassVar[int]
+    UNUSED_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: int
+    consumer: str
+    done: _containers.RepeatedCompositeFieldContainer[Lease]
+    log: str
+    release: _containers.RepeatedCompositeFieldContainer[Lease]
+    renew: _containers.RepeatedCompositeFieldContainer[Lease]
+    take: int
+    unused: _containers.RepeatedCompositeFieldContainer[Lease]
+    wait_ms: int
+    def __init__(self, consumer: _Optional[str] = ..., done: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., release: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., renew: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., unused: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., take: _Optional[int] = ..., wait_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
 class WriteRecord(_message.Message):
     __slots__ = ["key", "op", "value"]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -723,5 +940,11 @@ class Op(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
 class Ack(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
+class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
 class MemberChange(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class ArchiveAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []

@@ -136,7 +136,9 @@ static bool is_supported(struct core *c, const struct config *config, uint32_t l
     return level <= c->options.max_level;
 }
 
-void upgrade_demand(struct core *c) {
+void upgrade_demand(struct core *c, uint32_t level) {
+    if (c->now_ms >= c->upgrade.demanded_ms || level > c->upgrade.demanded)
+        c->upgrade.demanded = level;
     c->upgrade.demanded_ms = c->now_ms + DEMAND_MS;
 }
 
@@ -159,7 +161,7 @@ bool upgrade_raise(struct core *c, struct config *next) {
     uint32_t level = level_of(next) + 1;
     bool is_stored;
     while (level <= level_newest() && level_info(level)->is_on_demand &&
-           c->now_ms >= u->demanded_ms)
+           (c->now_ms >= u->demanded_ms || level > u->demanded))
         level++;
     /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
      * stores are equal. */
@@ -180,9 +182,11 @@ enum { TEST_EVERY_MS = 200 };
 static void write_test_record(struct core *c, struct core_effects *fx) {
     struct upgrade *u = &c->upgrade;
     uint8_t value[8];
-    if (!core_can_serve(c) || !upgrade_has_level(c, LEVEL_TEST) || c->space.is_low ||
+    if (!core_may_propose(c) || !upgrade_has_level(c, LEVEL_TEST) || c->space.is_low ||
         c->now_ms - u->test_ms < TEST_EVERY_MS || tail_end(&c->log.tail).seq == u->test_seq)
         return;
+    /* With the records of the archive, they could fill the simulator's small segments for ever. */
+    if (core_archives(c) && c->log.last_data_seq < u->test_seq) return;
     put_u64(value, c->now_ms);
     u->test_ms = c->now_ms;
     u->test_seq =

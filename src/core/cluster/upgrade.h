@@ -23,8 +23,8 @@ void upgrade_save_common(struct core *c, const struct config *members, struct co
 uint32_t upgrade_first_level(const struct core *c, const struct config *members);
 /* Returns a connected member whose version knows no changes of the members, or NULL. */
 const struct core_peer *upgrade_find_old(struct core *c);
-/* Has the levels that are on demand raised, if that is possible within the next second. */
-void upgrade_demand(struct core *c);
+/* Has the cluster raised to a level that is on demand, if that is possible within a second. */
+void upgrade_demand(struct core *c, uint32_t level);
 /* Returns the number of a member that is absent, or does not support the level; 0: there is
  * none. */
 uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent);

@@ -7,10 +7,12 @@
 #include "core/common/ages.h"
 #include "raft/raft.h"
 #include "state/apply.h"
+#include "state/job_fetch.h"
 #include "state/keeping.h"
 #include "wal/lineage.h"
 #include "wal/wal.h"
 #include "wire/peer.h"
+#include "wire/work.h"
 
 enum { CORE_MAX_PEERS = 32 };       /* members, and directories that want to become members */
 enum { CORE_STORE_LAGS_MS = 2000 }; /* from this lag on, a store is reported as lagging */
@@ -32,6 +34,8 @@ struct core_options {
     uint32_t stall_ms;
     /* A session is in use for this time after its opening and each append. Default: 10000. */
     uint32_t session_use_ms;
+    /* Limit of the open jobs of a shared consumer. Default: REPLOG_MAX_OPEN_JOBS. */
+    uint32_t max_open_jobs;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;
@@ -53,6 +57,9 @@ struct core_options {
     bool retention_needs_both; /* if both are set, a record must exceed both, not only one */
     /* An absent member that holds back more log than this is released. 0: never. */
     uint64_t absent_limit_bytes;
+    /* While all logs together exceed this size, old blocks move to the archive. Default: 16 GiB. */
+    uint64_t local_bytes;
+    uint64_t disk_bytes;     /* the size of this member's disk; 0: replica_load finds it out */
     const struct ages *ages; /* of the records, from the last process; NULL: unknown. Only used by
                                 core_open */
     /* The wall clock at core_open, in microseconds since 1970. Without `ages`, they follow from the
@@ -74,7 +81,7 @@ struct core_limits {
     uint32_t stall_ms, checkpoint_ms;
     uint32_t priority; /* leader_priority plus 1; 0: the default */
     uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
-    uint64_t retain_bytes, retain_ms, absent_limit_bytes;
+    uint64_t retain_bytes, retain_ms, absent_limit_bytes, local_bytes;
     bool retention_needs_both;
 };
 /* Copies the limits to the options. */
@@ -88,6 +95,24 @@ struct core_stalls {
 static inline bool core_is_stalled(struct core_stalls s) {
     return s.log || s.store || s.reads;
 }
+
+/* What the workers for the archive need to know. */
+struct archive_view {
+    uint64_t cluster_id;
+    uint64_t commit_seq;
+    struct archive_state state; /* as of that seq */
+    uint64_t term;              /* in which this member leads and is ready; 0: it does not */
+    int64_t clock_us;           /* the cluster's time, minus this member's monotonic clock */
+    size_t object_bytes;        /* the size at which an object is complete */
+    /* The rest is set only with `term`, and if an archive was enabled. */
+    uint64_t dropping_seq;                /* the default log should be dropped up to here */
+    bool is_released;                     /* the WAL is not held for the backup */
+    uint64_t old_seq;                     /* the last one that is older than keep_ms */
+    uint64_t local_bytes, archived_bytes; /* of all logs */
+    bool must_move;                       /* they exceed the option local_bytes */
+    struct log_state log;                 /* the one with the largest local part */
+    uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
+};
 
 /* ---- Events */
 
@@ -119,8 +144,10 @@ enum core_event_type {
     /* from the keeper's worker */
     CORE_EV_CUTS_FOUND,
     CORE_EV_GATHERED,
+    CORE_EV_FETCHED, /* from the reader of jobs */
     /* from the feed worker */
-    CORE_EV_FED, /* the result of a FEED effect: blocks for a follower, read from files */
+    CORE_EV_FED,      /* the result of a FEED effect: blocks for a follower, read from files */
+    CORE_EV_UPLOADED, /* from the uploader: the backup reaches up to seq; 0: there is none */
     /* from the watchdog */
     CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
 
@@ -130,6 +157,8 @@ enum core_event_type {
     CORE_EV_CLOSE_SESSION,
     CORE_EV_CONSUMER, /* create, move or delete a consumer */
     CORE_EV_LOG,      /* create, change, truncate or delete a named log */
+    CORE_EV_WORK,     /* lease, end, retry or skip jobs */
+    CORE_EV_ARCHIVE,  /* append an ARCHIVE record */
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
     CORE_EV_TRUNCATE,
@@ -183,6 +212,32 @@ struct core_append {
 static inline struct slice core_append_log(const struct core_append *a) {
     return block_log_name(a->block->data, a->block->size_bytes);
 }
+
+/* Returns the job of an append that has BLOCK_JOB. */
+static inline struct block_job core_append_job(const struct core_append *a) {
+    return block_job_of(a->block->data, a->block->size_bytes, a->flags);
+}
+
+enum work_kind { WORK_LEASES, WORK_RETRY, WORK_SKIP };
+
+/* A request about the jobs of a shared consumer. It must exist until the reply, and the core writes
+ * the results into it. They are zero first. */
+struct work_request {
+    enum work_kind kind;
+    const char *log; /* empty: the default log */
+    char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t seq;           /* WORK_SKIP and WORK_RETRY; 0 retries all parked jobs */
+    uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */
+    /* Returns false once nobody waits for the reply. Called within a turn, and must not block. */
+    bool (*has_caller)(void *user);
+    void *user;
+    /* Results */
+    struct job_record *jobs; /* the new leases. The owner frees them, also after an error */
+    uint32_t lease_ms;
+    uint64_t n_changed; /* WORK_RETRY */
+    uint32_t n_leases;
+    struct work_lease leases[];
+};
 
 enum member_change {
     MEMBER_ADD = 1,
@@ -274,7 +329,16 @@ struct core_event {
         struct {
             replog_status status;
         } looked_up; /* `token` is that of the effect */
+        struct {
+            uint64_t seq, term; /* term: in which the uploader has found that out */
+        } uploaded;
+        struct {
+            const struct archive_record *record; /* must exist until the reply, like the name */
+            const char *log;                     /* for ADD; NULL or empty: the default log */
+        } archive;
         uint64_t waited_ms;
+        unsigned fetched; /* the slot of the effect */
+        struct work_request *work;
         struct core_append append;
         struct slice open_session; /* its name; empty: none */
         struct {
@@ -346,6 +410,8 @@ enum core_effect_type {
     /* for the keeper's worker. It borrows the job until it posts the event */
     CORE_FX_FIND_CUTS, /* keeping_find_cut for each one, then CUTS_FOUND */
     CORE_FX_GATHER,    /* keeping_gather, then GATHERED */
+    /* for the reader of jobs, likewise */
+    CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
     CORE_FX_APPLY, /* apply all records up to seq, and post APPLIED after each step */
     CORE_FX_FLUSH, /* flush the store, then FLUSHED */
@@ -408,6 +474,9 @@ struct replica_reply {
             uint64_t safe_seq;
         } checkpoint;
         struct {
+            uint64_t seq; /* of the record */
+        } archive;
+        struct {
             uint64_t cluster_id;
         } init;
         struct {
@@ -454,6 +523,7 @@ struct core_effect {
         struct {
             uint64_t upto;
             const struct config *config; /* as above */
+            bool lacks_space;            /* this member does, also if only for its store */
         } trim_head;
         struct {
             uint64_t peer;
@@ -498,6 +568,10 @@ struct core_effect {
             unsigned n;
         } find_cuts;
         struct carry_job *gather;
+        struct {
+            struct job_fetch *job;
+            unsigned slot; /* below JOB_FETCHES; each has one fetch at a time */
+        } fetch;
         struct {
             uint64_t peer, min_seq;
         } seed;

@@ -16,6 +16,10 @@ bool core_can_serve(const struct core *c) {
     return core_is_leader(c) && raft_ready(c->raft) && !c->seeding.is_needed;
 }
 
+bool core_may_propose(const struct core *c) {
+    return core_can_serve(c) && !raft_transferring(c->raft);
+}
+
 bool core_is_waiting(const struct core_peer *p) {
     return p->link.greeted && p->link.up && p->link.hello.bootstrap == WAL_EMPTY;
 }
@@ -34,8 +38,22 @@ bool core_peer_works(const struct core *c, const struct core_peer *p) {
 
 /* ---- Records that must stay in the log */
 
+bool core_archives(const struct core *c) {
+    return core_is_leader(c) &&
+           log_table_archive(c->catalog.table)->cluster_id == c->bootstrap.cluster_id;
+}
+
+/* No member has trimmed beyond the safe seq, and no leader has raised that beyond its hold. */
+uint64_t core_archive_hold_seq(const struct core *c) {
+    const struct archiving *a = &c->archiving;
+    if (!core_archives(c)) return 0;
+    bool is_current = a->term == raft_term(c->raft);
+    if (is_current && a->is_released) return 0;
+    return (is_current && a->uploaded_seq ? a->uploaded_seq : c->log.logged.safe_seq) + 1;
+}
+
 uint64_t holds_lowest(const struct core *c, enum hold_scope scope) {
-    uint64_t lowest = 0;
+    uint64_t lowest = scope == HOLD_WAL ? core_archive_hold_seq(c) : 0;
     for (unsigned i = 0; i < c->holds.n; i++) {
         uint64_t seq = c->holds.items[i].seq;
         if (scope == HOLD_LOGS && !c->holds.items[i].is_scan) continue;
@@ -83,6 +101,11 @@ bool core_has_logs(const struct core *c) {
 
 const struct log_state *core_carried(const struct core *c) {
     return &log_table_default(c->catalog.table)->state;
+}
+
+uint64_t core_uncarried_seq(const struct core *c) {
+    return max_u64(max_u64(core_carried(c)->last_seq, c->log.base.seq),
+                   consumer_table_dropped_seq(c->log.consumers));
 }
 
 struct log_bounds core_default_bounds(const struct core *c) {

@@ -4,17 +4,13 @@
 
 #include "core/common/state.h"
 
-static inline uint64_t min_u64(uint64_t a, uint64_t b) {
-    return a < b ? a : b;
-}
-static inline uint64_t max_u64(uint64_t a, uint64_t b) {
-    return a > b ? a : b;
-}
-
 struct core_peer *core_find_peer(struct core *c, uint64_t incarnation);
 bool core_is_leader(const struct core *c);
 /* Returns true if this member leads, knows all committed records, and has a complete store. */
 bool core_can_serve(const struct core *c);
+/* Returns true if it may also append records that no client has requested. During a transfer, one
+ * that the successor lacks would cost it the election. */
+bool core_may_propose(const struct core *c);
 /* Returns the time since the last message of a peer; UINT64_MAX if there was none. */
 uint64_t core_silence_ms(const struct core *c, const struct core_peer *p);
 bool core_peer_online(const struct core *c, const struct core_peer *p);
@@ -22,6 +18,12 @@ bool core_peer_online(const struct core *c, const struct core_peer *p);
 bool core_peer_works(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is connected with an empty directory, and can be taken in. */
 bool core_is_waiting(const struct core_peer *p);
+/* Returns true if this member leads, and its cluster has enabled the archive. */
+bool core_archives(const struct core *c);
+/* Returns the seq from which this leader holds the WAL for the archive; 0: it does not. */
+uint64_t core_archive_hold_seq(const struct core *c);
+/* Returns the seq after which the default log is only in the WAL. */
+uint64_t core_uncarried_seq(const struct core *c);
 /* Returns the lowest seq that is held on this member; 0: none. */
 uint64_t holds_lowest(const struct core *c, enum hold_scope scope);
 /* Does the same for another member, according to its last message. */

@@ -81,7 +81,8 @@ struct upgrade {
     uint32_t stored;      /* this directory permits records up to this feature level; 0 means 1 */
     uint32_t saving;      /* the level of a SAVE_LEVEL effect without a result; 0: none */
     uint32_t wanted;      /* on a leader: the next level, if all members support it; 0: not now */
-    uint64_t demanded_ms; /* until then, a request waits for the next level that is on demand */
+    uint64_t demanded_ms; /* until then, a request waits for a level that is on demand */
+    uint32_t demanded;    /* the highest level that such a request needs */
     uint32_t sent;        /* level_needed in the last hello to all */
     uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
     uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */
@@ -173,18 +174,20 @@ struct peer_report {
 
 /* ---- local_log.c */
 
-/* A LOG or CARRY record. */
+/* A LOG, CARRY or ARCHIVE record. */
 struct log_change_record {
     char name[REPLOG_MAX_NAME_BYTES + 1];
     struct log_record log;
-    struct carry_record carry; /* without its blocks */
+    struct carry_record carry;       /* without its blocks */
+    struct archive_record archive[]; /* one for an ARCHIVE record, otherwise none */
 };
-/* A CHECKPOINT, SESSION, CONSUMER, LOG or CARRY record that is not committed yet. */
+/* A CHECKPOINT, SESSION, CONSUMER, LOG, CARRY, WORK or ARCHIVE record that is not committed
+ * yet. */
 struct pending_record {
     uint64_t seq, block_end_seq;
     replog_op op;
     struct checkpoint_record checkpoint;
-    struct consumer_record *consumer; /* owned; NULL for the others */
+    struct consumer_record *consumer; /* owned; also the move of a WORK; NULL for the others */
     char *consumer_log;               /* likewise: the name of its log, which may not exist */
     struct log_change_record *change; /* likewise */
     uint64_t log_hash;                /* log_name_hash of the log that it concerns */
@@ -340,6 +343,56 @@ struct log_requests {
     size_t n_waits, capacity;
 };
 
+/* ---- archive.c */
+
+enum { ARCHIVE_MAX_WAITS = 8 };
+
+struct archive_wait {
+    uint64_t token, deadline_ms;
+    const struct archive_record *record; /* of the request, like the name */
+    const char *log;
+    uint64_t seq;      /* of the record; 0: it is not appended yet */
+    bool is_committed; /* the verdict is set */
+    enum log_verdict verdict;
+};
+struct archive_requests {
+    struct archive_wait waits[ARCHIVE_MAX_WAITS];
+    unsigned n_waits;
+};
+
+/* ---- job_queues.c */
+
+struct job_queue;
+
+struct job_slot {
+    struct job_fetch fetch;
+    struct job_queue *queue; /* NULL: it no longer needs the results */
+    bool is_used;            /* a FETCH effect has no result yet */
+};
+
+/* Only a leader has queues. */
+struct job_queues {
+    struct job_queue **items;
+    size_t n, capacity;
+    bool has_begun;        /* they were created in this term */
+    struct job_queue *due; /* a list of those that have to be served */
+    struct job_slot slots[JOB_FETCHES];
+    size_t next_look;
+    uint64_t looked_ms;
+    size_t record_bytes; /* of all windows */
+    uint64_t wanted_seq; /* a queue waits until the store has applied this seq */
+};
+
+/* ---- work.c */
+
+struct work_wait;
+
+struct work {
+    struct work_wait *decided; /* requests that wait for a commit or a read index */
+    size_t n_waits;            /* with those in the queues */
+    size_t reply_bytes;        /* of the jobs that they have got */
+};
+
 /* ---- reads.c */
 
 struct read_wait;
@@ -488,6 +541,7 @@ struct checkpointing {
     uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
                                          one */
     uint64_t last_retention_ms, last_expiry_ms;
+    uint64_t marked_until_ms; /* until then, only requests cause a CHECKPOINT record */
     /* The log up to carried_seq is no longer needed once all stores have the CARRY at carried_at.
      * They have for freed_seq, and this member may trim its log up to free_upto. */
     uint64_t carried_seq, carried_at, freed_seq, free_upto;
@@ -524,6 +578,18 @@ struct carry {
     uint64_t record_seq; /* of the last CARRY */
     uint64_t wanted_seq; /* the last seq that should leave the log; 0: none */
     uint64_t due_ms;     /* of the next look */
+};
+
+/* ---- archiving.c */
+
+/* All zero unless this member leads, and the cluster has enabled the archive. */
+struct archiving {
+    uint64_t term, looked_ms;
+    uint64_t began_seq;             /* the commit seq since which uploaded_seq is unknown */
+    uint64_t moved_ms;              /* the last time at which the backup grew or lacked nothing */
+    uint64_t uploaded_seq;          /* the backup reaches up to here; 0: unknown */
+    bool is_released;               /* the WAL is not held for the backup */
+    uint64_t wanted_seq, wanted_ms; /* the blocks up to here should move; since when */
 };
 
 /* ---- presence.c */
@@ -606,6 +672,9 @@ struct core {
     struct conditions conditions;
     struct consumers consumers;
     struct log_requests log_requests;
+    struct archive_requests archive_requests;
+    struct job_queues jobs;
+    struct work work;
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;
@@ -615,6 +684,7 @@ struct core {
     struct checkpointing checkpoints;
     struct keeper keeper;
     struct carry carry;
+    struct archiving archiving;
     struct seeding seeding;
     struct times times;
     struct presence presence;

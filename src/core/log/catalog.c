@@ -54,6 +54,9 @@ void catalog_commit_blocks(struct core *c, uint64_t seq) {
 enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r) {
     struct catalog *k = &c->catalog;
     struct slice name = slice_of_text(r->change->name);
+    if (r->op == REPLOG_OP_ARCHIVE)
+        return log_table_apply_archive(k->table, name, r->seq, r->change->archive,
+                                       &(struct log_mark){0});
     if (r->op == REPLOG_OP_CARRY)
         return log_table_carry(k->table, r->seq, &r->change->carry) ? LOG_DONE : LOG_UNCHANGED;
     enum log_verdict verdict = log_table_apply(k->table, name, r->seq, &r->change->log);

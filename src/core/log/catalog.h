@@ -13,7 +13,7 @@ bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header
 void catalog_truncate(struct core *c, uint64_t keep_seq);
 /* Commits such blocks up to seq. */
 void catalog_commit_blocks(struct core *c, uint64_t seq);
-/* Commits a LOG or CARRY record. The blocks before it must be committed. */
+/* Commits a LOG, CARRY or ARCHIVE record. The blocks before it must be committed. */
 enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r);
 /* Commits a CONSUMER record of a named log. Marks the result as given up if it is lost. */
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,

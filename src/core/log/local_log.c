@@ -23,6 +23,7 @@
 #include "core/log/catalog.h"
 #include "core/log/leadership.h"
 #include "core/log/replication.h"
+#include "record/work_record.h"
 
 enum {
     WRITE_BYTES = 4 << 20,
@@ -41,14 +42,21 @@ static void free_record(const struct pending_record *r) {
 static bool note_consumer(struct slice log, struct slice value, struct pending_record *r) {
     r->consumer = malloc(sizeof *r->consumer);
     r->consumer_log = strndup((const char *)log.data, log.size_bytes);
-    return r->consumer && r->consumer_log &&
-           consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK;
+    if (!r->consumer || !r->consumer_log) return false;
+    if (r->op == REPLOG_OP_CONSUMER)
+        return consumer_record_decode(value, r->consumer, NULL) == REPLOG_OK;
+    struct work_record work;
+    replog_status status = work_record_decode(value, &work, NULL);
+    *r->consumer = work.move;
+    return status == REPLOG_OK;
 }
 
 static bool note_change(struct slice log, struct slice value, struct pending_record *r) {
-    r->change = calloc(1, sizeof *r->change);
+    bool is_archive = r->op == REPLOG_OP_ARCHIVE;
+    r->change = calloc(1, sizeof *r->change + (is_archive ? sizeof *r->change->archive : 0));
     if (!r->change) return false;
     memcpy(r->change->name, log.data, log.size_bytes);
+    if (is_archive) return archive_record_decode(value, r->change->archive, NULL) == REPLOG_OK;
     if (r->op == REPLOG_OP_LOG) return log_record_decode(value, &r->change->log, NULL) == REPLOG_OK;
     replog_status status = carry_record_decode(value, &r->change->carry, NULL);
     r->change->carry.blocks = (struct slice){0};
@@ -69,9 +77,11 @@ static bool note_control_record(struct core *c, struct slice log, const replog_r
         c->log.logged = r->checkpoint;
         return true;
     case REPLOG_OP_CONSUMER:
+    case REPLOG_OP_WORK:
         return note_consumer(log, value, r);
     case REPLOG_OP_LOG:
     case REPLOG_OP_CARRY:
+    case REPLOG_OP_ARCHIVE:
         return note_change(log, value, r);
     case REPLOG_OP_REJECTED:
         return rejected_record_decode(value, rejected, NULL) == REPLOG_OK;
@@ -450,7 +460,7 @@ static void commit_record(struct core *c, const struct pending_record *r,
         l->committed = r->checkpoint;
         consumer_table_checkpoint(l->consumers, &r->checkpoint);
     }
-    if (r->op == REPLOG_OP_CONSUMER) {
+    if (r->consumer) {
         struct consumer result;
         r->consumer->consumer.placed_seq = r->seq;
         enum consumer_verdict verdict =

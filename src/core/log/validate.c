@@ -16,6 +16,7 @@
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
+#include "record/work_record.h"
 
 enum {
     /* limit of received blocks that are not durable: more than the largest configurable window */
@@ -154,7 +155,9 @@ static replog_status check_config(const struct core *c, struct slice value, repl
 
 /* Returns true if a block may have a record of this type, with regard to BLOCK_LOG. */
 static bool is_in_its_place(const struct block_header *h, const uint8_t *bytes, replog_op op) {
-    if (!(h->flags & BLOCK_LOG)) return op != REPLOG_OP_LOG && op != REPLOG_OP_CARRY;
+    if (!(h->flags & BLOCK_LOG))
+        return op != REPLOG_OP_LOG && op != REPLOG_OP_CARRY && op != REPLOG_OP_WORK &&
+               op != REPLOG_OP_ARCHIVE;
     if (op == REPLOG_OP_CONSUMER) return block_log_name(bytes, h->length).size_bytes > 0;
     return op != REPLOG_OP_CHECKPOINT && op != REPLOG_OP_CONFIG;
 }
@@ -173,6 +176,10 @@ static bool check_control_records(const struct core *c, const uint8_t *bytes,
         if (r.op == REPLOG_OP_LOG) status = log_record_decode(value, &(struct log_record){0}, &err);
         if (r.op == REPLOG_OP_CARRY)
             status = carry_record_decode(value, &(struct carry_record){0}, &err);
+        if (r.op == REPLOG_OP_ARCHIVE)
+            status = archive_record_decode(value, &(struct archive_record){0}, &err);
+        if (r.op == REPLOG_OP_WORK)
+            status = work_record_decode(value, &(struct work_record){0}, &err);
         if (status == REPLOG_OK && !is_in_its_place(h, bytes, r.op))
             status =
                 error_set(&err, REPLOG_DATA_LOSS, "a %s of the wrong log", replog_op_name(r.op));
@@ -237,8 +244,9 @@ static bool check_continues(const struct core *c, const struct block_header *h,
 /* Checks blocks against the existing blocks of this log. */
 static bool check_overlap(const struct core *c, const struct incoming *in,
                           struct violation *violation) {
-    uint64_t last_seq = raft_last(c->raft), commit_seq = raft_commit(c->raft);
-    uint64_t base_seq = c->log.base.seq;
+    /* The previous CONFIG is committed, even if the commit seq is lower after a restart. */
+    uint64_t commit_seq = max_u64(raft_commit(c->raft), c->members.previous.seq);
+    uint64_t last_seq = raft_last(c->raft), base_seq = c->log.base.seq;
     for (size_t i = 0; i < in->n; i++) {
         const struct block_header *h = &in->headers[i];
         uint64_t end_seq = block_last_seq(h);

@@ -73,15 +73,6 @@ static void measure_transit(struct core *c, uint64_t sent_ms) {
     if (v->transit.queued_ms >= BEHIND_MS) v->behind_until_ms = c->now_ms + BEHIND_MS;
 }
 
-void vitals_leader_appends(struct core *c, const struct peer_msg *msg) {
-    struct vitals *v = &c->vitals;
-    uint64_t seq = msg->raft.commit_seq, own_seq = raft_commit(c->raft);
-    if (msg->sent_ms) measure_transit(c, msg->sent_ms);
-    if (v->owed_seq > own_seq) return;
-    v->owed_seq = seq > own_seq ? seq : 0;
-    v->owed_ms = c->now_ms;
-}
-
 void vitals_leader_sends(struct core *c, uint64_t for_ms) {
     c->vitals.fed_ms = c->now_ms;
     if (for_ms >= BEHIND_MS) c->vitals.behind_until_ms = c->now_ms + BEHIND_MS;
@@ -92,10 +83,32 @@ static bool is_behind(struct core *c, const struct core_peer *leader) {
     struct vitals *v = &c->vitals;
     if (!leader || !c->raft) return false;
     bool lacks_log = v->owed_seq > raft_commit(c->raft);
-    if ((lacks_log && c->now_ms - v->owed_ms >= (v->is_behind ? BEHIND_MS / 3 : BEHIND_MS)) ||
+    /* The next message of a long queue may take more than BEHIND_MS. */
+    bool has_queue = v->transit.term == raft_term(c->raft) && v->transit.queued_ms >= BEHIND_MS;
+    if (has_queue ||
+        (lacks_log && c->now_ms - v->owed_ms >= (v->is_behind ? BEHIND_MS / 3 : BEHIND_MS)) ||
         c->replay.lag_ms >= leader->report.store_lag_ms + 2 * (uint64_t)BEHIND_MS)
         v->behind_until_ms = c->now_ms + BEHIND_MS;
     return c->now_ms < v->behind_until_ms;
+}
+
+static void look_at_lag(struct core *c, const struct core_peer *leader) {
+    struct vitals *v = &c->vitals;
+    bool was_behind = v->is_behind;
+    v->is_behind = is_behind(c, leader);
+    if (v->is_behind != was_behind) c->publish = true;
+}
+
+void vitals_leader_appends(struct core *c, const struct peer_msg *msg) {
+    struct vitals *v = &c->vitals;
+    uint64_t seq = msg->raft.commit_seq, own_seq = raft_commit(c->raft);
+    if (msg->sent_ms) measure_transit(c, msg->sent_ms);
+    /* A request for the status may wait in the same queue, and precede the next tick. */
+    if (!v->is_behind && c->now_ms < v->behind_until_ms)
+        look_at_lag(c, core_find_peer(c, c->leader));
+    if (v->owed_seq > own_seq) return;
+    v->owed_seq = seq > own_seq ? seq : 0;
+    v->owed_ms = c->now_ms;
 }
 
 /* A link that loses only large packets lets heartbeats through after each new connection. */
@@ -144,10 +157,10 @@ void vitals_tick(struct core *c, struct core_effects *fx) {
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     v->stalls = find_stalls(c);
     v->is_unheard = is_unheard(c, leader);
-    v->is_behind = is_behind(c, leader);
+    look_at_lag(c, leader);
     v->is_starved = is_starved(c);
     look_at_links(c, leader);
-    if (v->is_behind != old.is_behind || v->is_starved != old.is_starved ||
+    if (v->is_starved != old.is_starved ||
         memcmp(&v->stalls, &old.stalls, sizeof old.stalls) != 0 ||
         v->is_unheard != old.is_unheard || v->lacks_links != old.lacks_links)
         c->publish = true;

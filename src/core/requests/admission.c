@@ -16,6 +16,7 @@
 #include "core/requests/conditions.h"
 #include "core/requests/reads.h"
 #include "core/requests/retries.h"
+#include "core/requests/work.h"
 
 enum {
     MAX_PENDING = 65536,
@@ -232,7 +233,7 @@ bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bo
         return false;
     }
     if (n_pending(c) >= MAX_PENDING ||
-        c->log.pending_bytes + size_bytes > c->options.pending_bytes) {
+        (c->log.pending_bytes && c->log.pending_bytes + size_bytes > c->options.pending_bytes)) {
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
                   "%" PRIu64 " bytes of appends wait for their commit (limit %" PRIu64
                   "): retry later",
@@ -281,6 +282,10 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no log with this name%s",
                   why->expected ? " and id: it was deleted"
                                 : ": create it with 'replog log create'");
+        break;
+    case SESSION_NO_LEASE:
+        fx_refuse(c, fx, token, REPLOG_NOT_FOUND,
+                  "the append finishes a job, and this cluster has no shared consumer");
         break;
     case SESSION_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
@@ -356,15 +361,18 @@ static bool is_for_another(struct core *c, const struct core_event *event,
 static bool is_accepted(struct core *c, const struct core_append *a, struct named_log **log,
                         struct rejected_record *rejected) {
     *log = a->flags & BLOCK_LOG ? catalog_find(c, core_append_log(a)) : NULL;
-    if (*log || !(a->flags & BLOCK_LOG))
+    if (!*log && (a->flags & BLOCK_LOG))
+        rejected->condition = REJECTED_NO_LOG;
+    else if ((a->flags & BLOCK_JOB) && work_check_lease(c, core_append_job(a)) != LEASE_HOLDS)
+        rejected->condition = REJECTED_NO_LEASE;
+    else
         return a->n_conditions == 0 || conditions_hold(c, a, *log, rejected);
-    rejected->condition = REJECTED_NO_LOG;
     return false;
 }
 
-/* Appends the batch, or a REJECTED record if its log is missing or a condition does not hold. So a
- * retry gets the same answer, even if the log exists by then. Sets p->last_seq to 0 if out of
- * memory. */
+/* Appends the batch, or a REJECTED record if its log is missing, or its lease or a condition does
+ * not hold. So a retry gets the same answer, even if the log exists by then. Sets p->last_seq to 0
+ * if out of memory. */
 static void append(struct core *c, const struct core_append *a, struct pending *p,
                    struct core_effects *fx) {
     struct named_log *log;
@@ -374,6 +382,7 @@ static void append(struct core *c, const struct core_append *a, struct pending *
         p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, a->session, a->number,
                                        a->acked_below, fx);
         if (log && p->last_seq) log->notes.data_seq = p->last_seq - ((a->flags & BLOCK_BATCH) != 0);
+        if ((a->flags & BLOCK_JOB) && p->last_seq) work_finish(c, core_append_job(a));
         return;
     }
     if (a->session && upgrade_has_level(c, LEVEL_PROOFS)) p->rejected.content = retries_content(a);
@@ -416,6 +425,18 @@ static bool only_deletes(const struct core_append *a) {
     return true;
 }
 
+/* Refuses an append whose lease cannot be checked now. Returns true if it did. */
+static bool lacks_jobs(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (!upgrade_has_level(c, LEVEL_WORK))
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LEASE}, fx);
+    else if (work_check_lease(c, core_append_job(&event->append)) == LEASE_IS_UNKNOWN)
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "the leader has not read the jobs yet: retry");
+    else
+        return false;
+    return true;
+}
+
 /* Decides about an append by the number in its session, and by the space that is left. */
 static void decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
     const struct core_append *a = &event->append;
@@ -447,6 +468,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return;
     }
+    if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
     if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) return;
     c->admission.busy_ms = c->now_ms;

@@ -21,6 +21,7 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
+#include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/keeper.h"
@@ -82,6 +83,22 @@ static void answer(struct core *c, uint64_t token, const char *log, enum consume
     case CONSUMER_NO_LOG:
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
         return;
+    case CONSUMER_DIFFERS:
+        if (consumer->is_shared)
+            fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
+                      "consumer %.60s exists with other settings (shared%s, lease %" PRIu32
+                      " ms, %" PRIu32 " attempts): use those, or delete it first",
+                      consumer->name, consumer->is_ordered ? ", ordered" : "", consumer->lease_ms,
+                      consumer->attempts);
+        else
+            fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
+                      "consumer %s exists, and is not shared: use another name, or delete it first",
+                      consumer->name);
+        return;
+    case CONSUMER_IS_SHARED:
+        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION, CONSUMER_HAS_NO_POSITION,
+                  consumer->name);
+        return;
     case CONSUMER_NO_MEMORY:
         fx_fatal(c, fx, "out of memory for a consumer");
     }
@@ -113,6 +130,35 @@ static bool is_placed_since(const struct core *c, const struct scope *s, const c
         if (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE ||
             (s->hash && !s->present))
             return true;
+    return false;
+}
+
+/* Returns true if a shared consumer can be created now. Otherwise fails the request. */
+static bool may_share(struct core *c, const struct core_event *event, const struct scope *s,
+                      struct core_effects *fx) {
+    const char *name = event->consumer.record->consumer.name;
+    bool is_absent;
+    if (upgrade_has_level(c, LEVEL_WORK)) {
+        if (job_queues_find(c, slice_of_text(s->name), slice_of_text(name)) ||
+            c->jobs.n < REPLOG_MAX_SHARED_CONSUMERS)
+            return true;
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "there are %u shared consumers, which is the limit: delete some",
+                  REPLOG_MAX_SHARED_CONSUMERS);
+        return false;
+    }
+    uint64_t id = upgrade_find_lacking(c, LEVEL_WORK, &is_absent);
+    if (!id) {
+        upgrade_demand(c, LEVEL_WORK);
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "the members prepare for the first shared consumer: retry");
+        return false;
+    }
+    fx_refuse(c, fx, event->token, is_absent ? REPLOG_UNAVAILABLE : REPLOG_FAILED_PRECONDITION,
+              "the first shared consumer needs all members, and member %" PRIu64 " %s", id,
+              is_absent ? "is absent: start or remove it, then retry"
+                        : "does not support it: install this version there, without the setting "
+                          "feature_level, then retry");
     return false;
 }
 
@@ -151,6 +197,7 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     /* Moves are always possible: they let a full disk be truncated. */
     if (record->change == CONSUMER_CREATE && !admission_has_space(c, event->token, 0, true, fx))
         return false;
+    if (record->consumer.is_shared && !may_share(c, event, s, fx)) return false;
     if (c->consumers.n_waits < MAX_WAITS &&
         ARRAY_GROW(c->consumers.waits, c->consumers.n_waits, c->consumers.capacity))
         return true;
@@ -168,15 +215,17 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
     struct consumer_wait w = {.token = event->token,
                               .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
     memcpy(w.log, s.name, strlen(s.name));
-    if (is_idle_move(&s, &record)) { /* a later leader may have moved the consumer back */
+    bool is_shared = record.change == CONSUMER_MOVE && s.present && s.present->is_shared;
+    if (is_shared || is_idle_move(&s, &record)) { /* a later leader may have changed it */
         w.context = reads_confirm(c, w.deadline_ms);
-        w.verdict = CONSUMER_DONE;
+        w.verdict = is_shared ? CONSUMER_IS_SHARED : CONSUMER_DONE;
         w.result = *s.present;
     } else {
         if (record.consumer.next_seq && !s.hash)
             record.consumer.next_seq =
                 log_bounds_skip(core_default_bounds(c), record.consumer.next_seq);
         w.seq = local_log_append_consumer(c, s.name, &record, fx);
+        if (w.seq) job_queues_consumer_changed(c, s.name, &record, w.seq);
     }
     if (w.seq || w.context)
         c->consumers.waits[c->consumers.n_waits++] = w;
@@ -262,7 +311,7 @@ void consumers_tick(struct core *c, struct core_effects *fx) {
     struct consumers *k = &c->consumers;
     const struct consumer_table *table = c->log.consumers;
     if (k->n_waits > 0) consumers_settle(c, fx);
-    if (!core_can_serve(c) || c->now_ms - k->looked_ms < LOOK_EVERY_MS) return;
+    if (!core_may_propose(c) || c->now_ms - k->looked_ms < LOOK_EVERY_MS) return;
     k->looked_ms = c->now_ms;
     uint64_t upto = checkpoint_wanted_seq(c);
     if (consumer_table_limit(table) >= upto) return;

@@ -18,6 +18,7 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
+#include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/keeper.h"
@@ -99,6 +100,7 @@ static bool append(struct core *c, struct log_wait *w, struct core_effects *fx) 
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
     if (log && w->record.change == LOG_SET) log->notes.changed_seq = w->seq;
     if (log && w->record.change == LOG_DELETE) log->notes.is_deleted = true;
+    if (log && w->record.change == LOG_DELETE) job_queues_log_deleted(c, w->name, w->seq);
     if (log && w->record.change == LOG_TRUNCATE) checkpoint_want_flush(c, w->record.seq);
     if (!w->seq) fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a log");
     return w->seq != 0;
@@ -119,7 +121,7 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
 static bool gives_up_level(struct core *c, const struct log_wait *w, struct core_effects *fx) {
     bool is_absent;
     uint64_t id = upgrade_find_lacking(c, LEVEL_LOGS, &is_absent);
-    if (!id) upgrade_demand(c);
+    if (!id) upgrade_demand(c, LEVEL_LOGS);
     if (!id || (is_absent && c->now_ms - w->started_ms < LACKING_MS && c->now_ms < w->deadline_ms))
         return false;
     fx_refuse(

@@ -224,7 +224,6 @@ void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct
         r->position = is_refusal(r) ? final_seq(&r->refusal) : seq;
         enqueue(c, READS_COMMITTING, r);
     }
-    reads_settle(c, fx);
 }
 
 static void complete(struct core *c, struct read_wait *r, struct core_effects *fx) {

@@ -19,14 +19,6 @@ enum {
     LOW_SPACE_GAIN = 3 /* on a low disk, carrying must free this multiple of what it writes */
 };
 
-/* Returns the seq after which the default log is only in the WAL. */
-static uint64_t first_uncarried(const struct core *c) {
-    uint64_t seq = core_carried(c)->last_seq,
-             dropped_seq = consumer_table_dropped_seq(c->log.consumers);
-    if (seq < dropped_seq) seq = dropped_seq;
-    return seq < c->log.base.seq ? c->log.base.seq : seq;
-}
-
 /* CARRY records are compared separately. Otherwise carrying would cause more of it. */
 static bool is_worthwhile(const struct core *c, uint64_t after_seq) {
     struct wal_shares s = wal_shares(c->wal, after_seq, UINT64_MAX);
@@ -49,10 +41,10 @@ void carry_tick(struct core *c, struct core_effects *fx) {
     struct carry *k = &c->carry;
     if (!core_can_serve(c) || k->term != raft_term(c->raft))
         k->wanted_seq = k->goal_seq = k->record_seq = 0;
-    if (!core_can_serve(c) || !core_has_logs(c) || k->is_running || c->now_ms < k->due_ms) return;
+    if (!core_may_propose(c) || !core_has_logs(c) || k->is_running || c->now_ms < k->due_ms) return;
     k->term = raft_term(c->raft);
     if (c->replay.applied_seq < k->record_seq) return;
-    uint64_t after_seq = first_uncarried(c), unneeded_seq = checkpoint_unneeded_seq(c);
+    uint64_t after_seq = core_uncarried_seq(c), unneeded_seq = checkpoint_unneeded_seq(c);
     k->due_ms = c->now_ms + LOOK_MS;
     look(c, after_seq);
     if (k->goal_seq <= after_seq || k->goal_seq > raft_commit(c->raft)) return;
@@ -79,7 +71,7 @@ void carry_gathered(struct core *c, struct core_effects *fx) {
     struct carry *k = &c->carry;
     struct slice value = {k->job.value.data, k->job.value.size_bytes};
     bool is_current =
-        k->job.error.status == REPLOG_OK && core_can_serve(c) && k->term == raft_term(c->raft);
+        k->job.error.status == REPLOG_OK && core_may_propose(c) && k->term == raft_term(c->raft);
     bool has_space = !c->space.blocks_appends || frees_enough(c, &k->job);
     k->is_running = false;
     if (is_current && has_space)

@@ -20,7 +20,12 @@
 #include "core/common/times.h"
 #include "core/log/local_log.h"
 
-enum { ADMIN_WAIT_MS = 5000, RETENTION_EVERY_MS = 1000 };
+enum {
+    ADMIN_WAIT_MS = 5000,
+    RETENTION_EVERY_MS = 1000,
+    /* Verify fetches the snapshots of its record before the next one replaces them. */
+    MARK_MS = 1000
+};
 
 /* Returns a member's checkpoint: the one that it has reported, or the safe_seq of the last
  * committed record if that is higher. */
@@ -32,9 +37,11 @@ static uint64_t checkpoint_of(struct core *c, const struct config_member *m, boo
     return max_u64(p ? p->report.checkpoint_seq : 0, c->log.committed.safe_seq);
 }
 
+/* Returns true if no flush can be expected from the member. One whose stream is refused cannot
+ * report a flush. It may stay online nevertheless, because each new stream begins with a hello. */
 static bool is_ailing(struct core *c, const struct config_member *m) {
     const struct core_peer *p = core_find_peer(c, m->incarnation);
-    return p && !core_peer_works(c, p);
+    return p && (!core_peer_works(c, p) || !p->link.in_stream);
 }
 
 static uint64_t least_checkpoint(struct core *c, const struct config *config, bool only_online) {
@@ -74,7 +81,7 @@ uint64_t checkpoint_logs_unneeded_seq(struct core *c) {
 }
 
 uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
-    return max_u64(c->keeper.wanted_seq, c->carry.wanted_seq);
+    return max_u64(max_u64(c->keeper.wanted_seq, c->carry.wanted_seq), c->archiving.wanted_seq);
 }
 
 uint64_t checkpoint_wanted_seq(const struct core *c) {
@@ -166,7 +173,8 @@ static bool record_in_flight(const struct core *c) {
 /* Appends a CHECKPOINT record if it permits further trimming, or if a request to drop the log is
  * not stored in one yet. */
 static void maybe_write_record(struct core *c, struct core_effects *fx) {
-    if (!core_can_serve(c) || c->consensus.in_step || record_in_flight(c)) return;
+    if (!core_may_propose(c) || c->consensus.in_step || record_in_flight(c)) return;
+    if (c->now_ms < c->checkpoints.marked_until_ms) return;
     const struct checkpoint_record *old = &c->log.logged;
     bool asked = c->checkpoints.drop_requested > old->drop_upto;
     if (awaits_safe_carry(c)) {
@@ -190,6 +198,7 @@ static void maybe_trim(struct core *c, struct core_effects *fx) {
         return;
     struct core_effect *e = fx_add(fx, CORE_FX_TRIM_HEAD);
     e->trim_head.upto = upto;
+    e->trim_head.lacks_space = c->space.is_low;
     e->trim_head.config = &members_committed(c)->config;
     c->checkpoints.trim_ordered = upto;
 }
@@ -245,6 +254,7 @@ static bool advance_truncate(struct core *c, struct checkpoint_wait *w, bool ove
     bool flushed = online_checkpoint(c) >= w->target_seq;
     bool dropped = m->safe_seq >= possible && c->checkpoints.trim_done >= possible;
     if (core_has_logs(c)) dropped &= core_is_cut(c, log_table_default(c->catalog.table), possible);
+    dropped &= core_archive_hold_seq(c) - 1 >= w->target_seq; /* the upload follows at once */
     if (!(flushed && dropped) && !overdue) return false;
     answer_truncate(c, w, fx);
     return true;
@@ -353,6 +363,7 @@ void checkpoint_request(struct core *c, const struct core_event *event, struct c
     if (truncate)
         c->checkpoints.drop_requested =
             max_u64(c->checkpoints.drop_requested, event->truncate.upto);
+    if (marks) c->checkpoints.marked_until_ms = c->now_ms + MARK_MS;
     if (!marks) checkpoint_want_flush(c, truncate ? event->truncate.upto : commit);
     checkpoint_advance(c, fx);
 }
@@ -372,13 +383,18 @@ static uint64_t expired_seq(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
     struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
     if (by_age.upto_seq == 0) return 0;
-    /* Without data, each CHECKPOINT record would only make way for the next one. */
-    if (c->log.last_data_seq <= checkpoint_wanted_seq(c) ||
-        c->now_ms - k->last_expiry_ms < c->options.retain_ms / 10)
-        return max_u64(wal_retention_seq(c->wal, &by_age),
-                       min_u64(by_age.upto_seq, core_carried(c)->last_seq));
-    k->last_expiry_ms = c->now_ms;
-    return by_age.upto_seq;
+    uint64_t wanted_seq = checkpoint_wanted_seq(c), since_ms = c->now_ms - k->last_expiry_ms;
+    bool has_data = c->log.last_data_seq > wanted_seq;
+    if (has_data && since_ms >= c->options.retain_ms / 10) {
+        k->last_expiry_ms = c->now_ms;
+        return by_age.upto_seq;
+    }
+    /* Without data, each CHECKPOINT record would only make way for the next one. Those in the
+     * carried part go in steps of retain_ms, because their successors may be carried, too. */
+    uint64_t carried_seq = min_u64(by_age.upto_seq, core_carried(c)->last_seq);
+    if (!has_data && since_ms < c->options.retain_ms) carried_seq = 0;
+    if (!has_data && carried_seq > wanted_seq) k->last_expiry_ms = c->now_ms;
+    return max_u64(wal_retention_seq(c->wal, &by_age), carried_seq);
 }
 
 /* Requests truncation of the records that exceed retain_bytes or retain_ms, or both. */

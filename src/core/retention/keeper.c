@@ -122,7 +122,7 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
     k->is_hurried = false;
     if (!core_can_serve(c) || k->term != raft_term(c->raft))
         k->record_seq = k->wanted_seq = k->size_seq = k->held_bytes = 0;
-    if (!core_can_serve(c) || !core_has_logs(c) || k->n_cuts > 0) return;
+    if (!core_may_propose(c) || !core_has_logs(c) || k->n_cuts > 0) return;
     k->term = raft_term(c->raft);
     bool is_regular = c->now_ms - k->round_ms >= ROUND_MS;
     if (c->replay.applied_seq < k->record_seq ||
@@ -204,7 +204,7 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
 
 void keeper_cuts_found(struct core *c, struct core_effects *fx) {
     struct keeper *k = &c->keeper;
-    for (unsigned i = 0; i < k->n_cuts && core_can_serve(c) && k->term == raft_term(c->raft); i++)
+    for (unsigned i = 0; i < k->n_cuts && core_may_propose(c) && k->term == raft_term(c->raft); i++)
         take_cut(c, &k->cuts[i], k->questions[i], fx);
     k->n_cuts = 0;
 }

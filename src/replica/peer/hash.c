@@ -14,11 +14,12 @@ struct snapshot_hash {
     uint64_t seq, until_ms;
     struct snapshot *snapshot; /* NULL: the store has not reached `seq` yet */
     struct buffer entries;
+    struct wal_pos pos; /* of `seq`; zero: not known yet */
 };
 
 struct snapshot_hash *snapshot_hash_new(struct replica *r, uint64_t seq) {
     struct snapshot_hash *h = calloc(1, sizeof *h);
-    if (h) *h = (struct snapshot_hash){r, seq, clock_mono_ms() + WAIT_MS, NULL, {0}};
+    if (h) *h = (struct snapshot_hash){r, seq, clock_mono_ms() + WAIT_MS, NULL, {0}, {0}};
     return h;
 }
 
@@ -31,7 +32,12 @@ void snapshot_hash_free(struct snapshot_hash *h) {
 
 enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_hash *hash,
                                        replog_error *err) {
-    if (!h->snapshot) h->snapshot = snapshots_find(replica_snapshots(h->replica), h->seq);
+    struct wal *wal = replica_log(h->replica);
+    if (!h->snapshot) {
+        h->snapshot = snapshots_find(replica_snapshots(h->replica), h->seq);
+        /* the log may be trimmed while a large store is read */
+        if (h->snapshot && wal_pos_at(wal, h->seq, &h->pos, err)) h->pos = (struct wal_pos){0};
+    }
     if (!h->snapshot) {
         struct replica_view view;
         replica_view(h->replica, &view);
@@ -48,10 +54,8 @@ enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_has
         error_set(err, REPLOG_DATA_LOSS, "its log is damaged, and was not repaired yet");
         return TRANSFER_FAILED;
     }
-    struct wal_pos pos;
-    status = wal_pos_at(replica_log(h->replica), h->seq, &pos, err);
-    if (status != REPLOG_OK) return TRANSFER_FAILED;
-    *hash = (struct store_hash){pos.seq, pos.chain, snapshot_sum(h->snapshot)};
+    if (!h->pos.seq && wal_pos_at(wal, h->seq, &h->pos, err)) return TRANSFER_FAILED;
+    *hash = (struct store_hash){h->pos.seq, h->pos.chain, snapshot_sum(h->snapshot)};
     return TRANSFER_LAST;
 }
 

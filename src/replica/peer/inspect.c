@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replica/archive_link.h"
+
 /* ---- This member's report */
 
 static const char *state_text(const struct replica *r, const struct replica_view *v) {
@@ -100,6 +102,9 @@ void inspect_self(struct replica *r, struct member_report *report) {
     (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
     fill_figures(r, &v, &report->figures);
     fill_place(r, &v, report);
+    struct archive_status archive;
+    archive_link_status(replica_archive(r), &archive);
+    report->archive = archive.figures;
     if (v.role != RAFT_LEADER) return;
     for (unsigned i = 0; i < v.n_peers; i++) {
         const struct replica_member *p = &v.peers[i];
@@ -130,6 +135,16 @@ void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report
     report->chain = pos.chain;
 }
 
+/* Waits for the archive, if the member has one. */
+static void inspect_marker(struct replica *r, uint64_t marker, struct member_report *report) {
+    struct objects *objects = archive_link_objects(replica_archive(r));
+    replog_error err = {.text = ARCHIVE_NOT_SET};
+    if (objects && !archive_check_marker(objects, report->cluster_id, marker, &err))
+        report->archive_marker = marker;
+    else
+        (void)snprintf(report->archive_error, sizeof report->archive_error, "%.399s", err.text);
+}
+
 /* ---- The method Peer.Inspect */
 
 struct inspect {
@@ -156,6 +171,7 @@ static void inspect_run(struct task *task) {
     struct member_report report;
     inspect_self(i->replica, &report);
     inspect_chain(i->replica, i->request.chain_seq, &report);
+    if (i->request.archive_marker) inspect_marker(i->replica, i->request.archive_marker, &report);
     if (i->request.with_events) inspect_events(i->replica, &report);
     inspect_send(i->call, &report);
     rpc_call_unref(i->call);
@@ -169,7 +185,7 @@ static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t 
         rpc_finish(call, REPLOG_INVALID_ARGUMENT, "malformed inspect request");
         return;
     }
-    if (request.chain_seq == 0) { /* without a chain value, no disk access is needed */
+    if (request.chain_seq == 0 && !request.archive_marker) { /* nothing has to be read */
         struct member_report report;
         inspect_self(replica, &report);
         if (request.with_events) inspect_events(replica, &report);
@@ -182,7 +198,11 @@ static void inspect_message(struct rpc_call *call, const uint8_t *bytes, size_t 
                               .replica = replica,
                               .call = rpc_call_ref(call),
                               .request = request};
-        if (read_workers_offer(replica_read_workers(replica, READ_KEYS), &i->task)) return;
+        bool uses_archive =
+            request.archive_marker && archive_link_objects(replica_archive(replica));
+        if (read_workers_offer(
+                replica_read_workers(replica, uses_archive ? READ_ARCHIVE : READ_KEYS), &i->task))
+            return;
         rpc_call_unref(i->call);
         free(i);
     }

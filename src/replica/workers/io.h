@@ -15,13 +15,14 @@
 #include "disk/disk.h"
 
 enum worker_kind {
-    WORKER_LOOP,  /* runs the protocol core */
-    WORKER_WRITE, /* the only writer of the log */
-    WORKER_APPLY, /* replays the log into the store */
-    WORKER_READ,  /* reads files for followers and clients; there are several */
-    WORKER_FILL,  /* fills spare segments with zeros */
-    WORKER_SCRUB, /* reads the whole log periodically to find damage */
-    WORKER_WATCH, /* notices if the loop or a reader is stuck */
+    WORKER_LOOP,    /* runs the protocol core */
+    WORKER_WRITE,   /* the only writer of the log */
+    WORKER_APPLY,   /* replays the log into the store */
+    WORKER_READ,    /* reads files for followers and clients; there are several */
+    WORKER_FILL,    /* fills spare segments with zeros */
+    WORKER_SCRUB,   /* reads the whole log periodically to find damage */
+    WORKER_WATCH,   /* notices if the loop or a reader is stuck */
+    WORKER_ARCHIVE, /* waits for the archive; there are several */
     WORKER_KINDS
 };
 
@@ -31,11 +32,13 @@ typedef uint64_t worker_step(void *user);
 #define WORKER_SLEEPS UINT64_MAX       /* the worker sleeps until it is woken */
 #define WORKER_ENDS   (UINT64_MAX - 1) /* the worker ends: its step is not called again */
 
+struct objects;
 struct worker;
 
 struct replica_io {
     void *ctx; /* the first argument of all functions below */
     const struct disk *disk;
+    struct objects *archive; /* archive/objects.h; NULL: the member has none */
     struct logger *log; /* for the replica's log lines, whose term the replica sets; may be NULL */
     /* Opens the store in `dir`. */
     replog_status (*open_store)(void *ctx, const char *dir, struct store **store,

@@ -19,12 +19,14 @@ struct read_workers {
     const struct replica_io *io;
     void (*idle)(void *user);
     void *user;
+    enum worker_kind kind;
+    unsigned n_readers;
     struct mutex lock; /* guards all fields below */
     struct task *head, **tail;
     struct task *later; /* tasks that are not due yet */
     unsigned n_tasks;
     bool stop;
-    struct reader readers[READ_WORKERS];
+    struct reader readers[READ_ARCHIVE_WORKERS];
 };
 
 /* Takes a delayed task that is due; after the stop, any. Sets *wait_ms to the time until the next
@@ -87,7 +89,7 @@ static struct worker *push_locked(struct read_workers *w, struct task *task) {
     *w->tail = task;
     w->tail = &task->next;
     w->n_tasks++;
-    for (unsigned i = 0; i < READ_WORKERS; i++) {
+    for (unsigned i = 0; i < w->n_readers; i++) {
         if (!w->readers[i].sleeps) continue;
         w->readers[i].sleeps = false;
         return w->readers[i].worker;
@@ -123,7 +125,7 @@ void read_workers_push_later(struct read_workers *w, struct task *task, uint64_t
 unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms) {
     unsigned most = 0;
     mutex_lock(&w->lock);
-    for (struct reader *r = w->readers; r < w->readers + READ_WORKERS; r++) {
+    for (struct reader *r = w->readers; r < w->readers + w->n_readers; r++) {
         if (r->sleeps) continue;
         uint64_t worked_ns = w->io->worked_ns ? w->io->worked_ns(w->io->ctx, r->worker) : 0;
         bool computes = worked_ns - r->worked_ns > interval_ms * 1000000 / COMPUTES_ONE_IN;
@@ -136,11 +138,13 @@ unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms) {
     return most;
 }
 
-struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),
-                                      void *user) {
+struct read_workers *read_workers_new(const struct replica_io *io, enum read_kind kind,
+                                      void (*idle)(void *user), void *user) {
     struct read_workers *w = calloc(1, sizeof *w);
     if (!w) return NULL;
     w->io = io;
+    w->kind = kind == READ_ARCHIVE ? WORKER_ARCHIVE : WORKER_READ;
+    w->n_readers = kind != READ_ARCHIVE ? READ_WORKERS : io->archive ? READ_ARCHIVE_WORKERS : 0;
     w->idle = idle;
     w->user = user;
     w->tail = &w->head;
@@ -150,10 +154,10 @@ struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(
 
 replog_status read_workers_start(struct read_workers *w, replog_error *err) {
     replog_status status = REPLOG_OK;
-    for (unsigned i = 0; i < READ_WORKERS && status == REPLOG_OK; i++) {
+    for (unsigned i = 0; i < w->n_readers && status == REPLOG_OK; i++) {
         w->readers[i].all = w;
         status =
-            w->io->start(w->io->ctx, WORKER_READ, step, &w->readers[i], &w->readers[i].worker, err);
+            w->io->start(w->io->ctx, w->kind, step, &w->readers[i], &w->readers[i].worker, err);
     }
     return status;
 }
@@ -163,7 +167,7 @@ bool read_workers_stop(struct read_workers *w, uint64_t timeout_ms) {
     mutex_lock(&w->lock);
     w->stop = true;
     mutex_unlock(&w->lock);
-    for (unsigned i = 0; i < READ_WORKERS; i++) {
+    for (unsigned i = 0; i < w->n_readers; i++) {
         struct reader *reader = &w->readers[i];
         if (reader->worker && !w->io->join(w->io->ctx, reader->worker, timeout_ms))
             all_ended = false;
@@ -173,7 +177,7 @@ bool read_workers_stop(struct read_workers *w, uint64_t timeout_ms) {
 
 void read_workers_free(struct read_workers *w) {
     if (!w) return;
-    for (unsigned i = 0; i < READ_WORKERS; i++)
+    for (unsigned i = 0; i < w->n_readers; i++)
         if (w->readers[i].worker) w->io->release(w->io->ctx, w->readers[i].worker);
     mutex_destroy(&w->lock);
     free(w);

@@ -7,14 +7,16 @@
 
 /* A replica has a pool for each kind of work, so that none waits for another kind. */
 enum read_kind {
-    READ_KEYS,  /* gets, the keys of conditions, and chain values */
-    READ_FEEDS, /* blocks for followers that lag, and new records for readers that wait */
-    READ_BULK,  /* older records, scans, backups, and copies for other members */
+    READ_KEYS,    /* gets, the keys of conditions, and chain values */
+    READ_FEEDS,   /* blocks for followers that lag, and new records for readers that wait */
+    READ_BULK,    /* older records, scans, backups, and copies for other members */
+    READ_ARCHIVE, /* requests to the archive. It has no workers on a member without one */
     READ_KINDS
 };
 
 enum {
-    READ_WORKERS = 2,       /* of a pool */
+    READ_WORKERS = 2, /* of a pool */
+    READ_ARCHIVE_WORKERS = 8,
     READ_MAX_TASKS = 32768, /* limit of queued tasks; then new work is rejected */
     READ_IDLE_MS = 5000 /* a log reader unused for this long is closed, so that its segment can be
                               recycled */
@@ -32,8 +34,8 @@ struct read_workers;
 
 /* Creates the workers. While there are no tasks, one of them calls `idle` (may be NULL) about once
  * a second. Returns NULL if out of memory. */
-struct read_workers *read_workers_new(const struct replica_io *io, void (*idle)(void *user),
-                                      void *user);
+struct read_workers *read_workers_new(const struct replica_io *io, enum read_kind kind,
+                                      void (*idle)(void *user), void *user);
 replog_status read_workers_start(struct read_workers *w, replog_error *err);
 /* Queues the first slice of new work. Returns false, and queues nothing, if READ_MAX_TASKS are
  * queued. */

@@ -73,7 +73,7 @@ void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint6
         atomic_store(&t->received_bytes, 0);
     }
     seed_encode_request(&request, &asked);
-    intake_start(t->intake, t->source, "/replog.v1.Peer/Seed",
+    intake_start(t->intake, t->source, "/replog.v1.Peer/Seed", NULL,
                  (struct slice){request.data, request.size_bytes});
     buffer_free(&request);
 }

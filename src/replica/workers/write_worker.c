@@ -65,6 +65,7 @@ static void fill_job(struct wal_job *job, const struct core_effect *fx) {
     case CORE_FX_TRIM_HEAD:
         job->type = WAL_JOB_TRIM_HEAD;
         job->trim_head.upto = fx->trim_head.upto;
+        job->trim_head.drops_spares = fx->trim_head.lacks_space;
         job->trim_head.config = copy_config(fx->trim_head.config);
         return;
     default:

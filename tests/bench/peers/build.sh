@@ -32,7 +32,9 @@ compile_go() { # PROGRAM SOURCE...
 
 build() {
     case $1 in
-    nats) compile nats -lnats && compile_go crowd_nats crowd.go crowd_nats.go ;;
+    nats)
+        compile nats -lnats && compile nats_workers -lnats -lpthread &&
+            compile_go crowd_nats crowd.go crowd_nats.go ;;
     redis) compile redis -lhiredis ;;
     libraft) compile libraft -lraft -luv ;;
     zookeeper) compile zookeeper -lzookeeper_mt -lpthread ;;

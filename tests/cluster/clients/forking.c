@@ -66,7 +66,8 @@ static int count_sockets(void) {
     DIR *dir = opendir("/proc/self/fd");
     for (struct dirent *e; (e = readdir(dir));) {
         char target[64] = "";
-        if (atoi(e->d_name) > 2 && readlinkat(dirfd(dir), e->d_name, target, sizeof target - 1) > 0)
+        if (strtol(e->d_name, NULL, 10) > 2 &&
+            readlinkat(dirfd(dir), e->d_name, target, sizeof target - 1) > 0)
             n += strncmp(target, "socket:", 7) == 0;
     }
     closedir(dir);

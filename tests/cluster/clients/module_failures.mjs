@@ -28,8 +28,10 @@ server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
 });
 const asOldMember = (call) => call.emit("error",
   { code: grpc.status.UNIMPLEMENTED, details: `no method ${call.getPath()}` });
+const asOldUnary = (call, reply) =>
+  reply({ code: grpc.status.UNIMPLEMENTED, details: `no method ${call.getPath()}` });
 server.addService(loader.loadSync(process.argv[2])["replog.v1.Logs"],
-  { AppendStream: asOldMember, Read: asOldMember });
+  { AppendStream: asOldMember, Read: asOldMember, CreateConsumer: asOldUnary, Work: asOldUnary });
 const bind = promisify(server.bindAsync.bind(server));
 const port = await bind("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
 const client = new Client(`127.0.0.1:${port}`, { timeoutMs: 20000 });
@@ -92,6 +94,8 @@ await assert.rejects(pairs.next(), { status: "UNAVAILABLE", message: /start agai
 // A member without named logs fails only their calls, and the session continues.
 const named = client.log("red"), around = [append()];
 const refusals = [named.append([put("named", "v")]), named.read()[Symbol.asyncIterator]().next()];
+refusals.push(client.createConsumer("w", { shared: true }),
+  client.work("w")[Symbol.asyncIterator]().next());
 around.push(append());
 await Promise.all(refusals.map((refusal) => assert.rejects(refusal,
   { status: "UNIMPLEMENTED", outcome: "not-applied", message: /upgrade/ })));

@@ -5,6 +5,7 @@ import contextlib
 import inspect
 import itertools
 import sys
+import time
 import unittest
 from collections.abc import Awaitable
 from typing import Any
@@ -18,10 +19,11 @@ NOWHERE = sys.argv.pop(1)
 LARGE = bytes(300_000)  # ends a reply
 
 
-async def cancelled_after(turns: int, call: Awaitable[Any]) -> list[Any]:
+async def cancelled_after(turns: int, call: Awaitable[Any], turn_s: float = 0) -> list[Any]:
     """Cancels a call after some turns of the event loop. Returns its result, if it was faster."""
     task = asyncio.ensure_future(call)
     for _ in range(turns):
+        time.sleep(turn_s)  # lets a reply arrive between two turns
         await asyncio.sleep(0)
     task.cancel()
     await asyncio.wait([task])
@@ -89,6 +91,14 @@ class Aio(unittest.IsolatedAsyncioTestCase):
                 await cancelled_after(turns, client.get("turn"))
                 await cancelled_after(turns, client.read(from_end=True, follow=True))
                 self.assertEqual((await client.get("turn")).seq, seq)
+
+    async def test_a_call_may_be_cancelled_while_it_ends(self) -> None:
+        client = self.client()
+        await client.append(put("ends", ""))
+        for turns in range(1, 40):
+            await cancelled_after(turns, client.get("ends"), 0.001)
+            failing = self.fails("NOT_FOUND", client.log("none").get("k"))
+            await cancelled_after(turns, failing, 0.001)
 
     async def test_a_waiting_reader_does_not_block_the_loop(self) -> None:
         client = self.client()

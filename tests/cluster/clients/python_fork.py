@@ -7,6 +7,7 @@ import os
 import re
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -137,6 +138,32 @@ def other_library():
         if is_child():
             refused("spawn", append, "child")
             os._exit(0)  # the channel is not safe in a child
+
+
+def busy():
+    """Other threads of the parent use a client, and open further ones, while it forks."""
+    def appends():
+        while not is_done.wait(0.01):
+            client.append(put("k", ""))
+
+    def opens():
+        while not is_done.is_set():
+            with Client(f"localhost:1,{ENDPOINTS}", timeout=600) as other:
+                other.get("k")
+
+    is_done = threading.Event()
+    with Client(ENDPOINTS, timeout=600) as client:
+        threads = [threading.Thread(target=work) for work in (appends, appends, opens, opens)]
+        for thread in threads:
+            thread.start()
+        for _ in range(200):
+            if is_child():
+                os._exit(0)
+        are_alive = all(thread.is_alive() for thread in threads)
+        is_done.set()
+        for thread in threads:
+            thread.join()
+    assert are_alive
 
 
 if __name__ == "__main__":

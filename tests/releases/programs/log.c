@@ -47,7 +47,7 @@ int main(int argc, char **argv) {
     replog_wal *wal;
     replog_wal_info info;
     replog_wal_options options = {.segment_bytes = 64 << 10};
-    if (argc > 2) options.sync = (replog_sync_mode)atoi(argv[2]);
+    if (argc > 2) options.sync = (replog_sync_mode)strtol(argv[2], NULL, 10);
     must(replog_wal_open(argv[1], &options, &wal, &err));
     if (argc > 2) write_and_die(wal);
     replog_wal_stat(wal, &info);

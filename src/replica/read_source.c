@@ -1,9 +1,11 @@
-#include "server/methods/read_source.h"
+#include "replica/read_source.h"
 
 #include "base/error.h"
 
 void read_source_pause(struct read_source *s) {
     history_close(&s->stored);
+    if (s->cold) cold_cache_release(replica_cold_cache(s->replica), s->cold);
+    s->cold = NULL;
 }
 
 void read_source_close(struct read_source *s) {
@@ -65,21 +67,57 @@ replog_status read_source_find_time(struct read_source *s, uint64_t since_us, ui
 
 /* ---- Blocks */
 
+/* Gets the piece with `seq` from the archive, unless it is still on its way. */
+static replog_status open_cold(struct read_source *s, struct store *store, uint64_t seq,
+                               replog_error *err) {
+    struct archived_piece p;
+    replog_status found =
+        checked(s, archived_find(store, s->log.id, max_u64(seq, s->log.first_seq), &p, err), err);
+    if (found != REPLOG_OK && found != REPLOG_NOT_FOUND) return found;
+    replog_status status = look(s, &store, err);
+    if (status != REPLOG_OK) return status;
+    if (read_source_lacks(s, seq)) return REPLOG_OUT_OF_RANGE;
+    if (found != REPLOG_OK) return REPLOG_ABORTED;
+    s->cold_end_seq = p.piece.last_seq;
+    return cold_cache_get(replica_cold_cache(s->replica), store, &p, s->waiter, &s->cold,
+                          &s->cold_blocks, err);
+}
+
+static replog_status next_cold(struct read_source *s, uint64_t seq, struct source_block *block,
+                               replog_error *err) {
+    while (s->cold_blocks.size_bytes > 0) {
+        const uint8_t *bytes = s->cold_blocks.data;
+        replog_status status = block_peek(bytes, s->cold_blocks.size_bytes, &block->header, err);
+        if (status != REPLOG_OK) return status;
+        s->cold_blocks.data += block->header.length;
+        s->cold_blocks.size_bytes -= block->header.length;
+        if (block_last_seq(&block->header) < max_u64(seq, s->log.first_seq)) continue;
+        block->bytes = bytes;
+        block->last_seq = block_last_seq(&block->header);
+        return REPLOG_OK;
+    }
+    *block = (struct source_block){.last_seq = s->cold_end_seq};
+    read_source_pause(s);
+    return REPLOG_OK;
+}
+
 /* A look before the snapshot shows how far that certainly reaches. One after it shows that nothing
- * was dropped from it. */
+ * was dropped from it, or moved to the archive. */
 static replog_status open_stored(struct read_source *s, uint64_t seq, replog_error *err) {
     struct store *store;
     replog_status status =
         s->log.id ? replica_find_store(s->replica, &store, err) : look(s, &store, err);
     if (status != REPLOG_OK) return status;
     if (!store || (!s->log.id && seq > s->log.last_seq)) return REPLOG_OUT_OF_RANGE;
+    if (log_state_is_archived(&s->log, seq)) return open_cold(s, store, seq, err);
     s->stored_end_seq = s->log.last_seq;
     status = checked(s,
                      history_open(&s->stored, store, s->log.id,
                                   seq < s->log.first_seq ? s->log.first_seq : seq, err),
                      err);
     if (status == REPLOG_OK) status = look(s, &store, err);
-    return status == REPLOG_OK && read_source_lacks(s, seq) ? REPLOG_OUT_OF_RANGE : status;
+    if (status == REPLOG_OK && read_source_lacks(s, seq)) return REPLOG_OUT_OF_RANGE;
+    return status == REPLOG_OK && log_state_is_archived(&s->log, seq) ? REPLOG_ABORTED : status;
 }
 
 static replog_status next_stored(struct read_source *s, struct source_block *block,
@@ -87,7 +125,7 @@ static replog_status next_stored(struct read_source *s, struct source_block *blo
     struct history_block b;
     replog_status status = checked(s, history_next(&s->stored, &b, err), err);
     if (status == REPLOG_OK)
-        *block = (struct source_block){b.header, b.bytes, block_last_seq(&b.header), false};
+        *block = (struct source_block){b.header, b.bytes, block_last_seq(&b.header), false, false};
     if (status != REPLOG_NOT_FOUND) return status;
     block->last_seq = s->log.id ? s->stored.applied_seq : s->stored_end_seq;
     block->is_end = s->log.id != 0;
@@ -110,7 +148,7 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
     struct wal *wal = replica_log(s->replica);
     replog_status status = REPLOG_OK;
     *block = (struct source_block){0};
-    if (!s->wal && !s->stored.scan) {
+    if (!s->wal && !s->stored.scan && !s->cold) {
         bool is_stored = s->log.id || seq < wal_first_seq(wal);
         status = is_stored ? open_stored(s, seq, err) : wal_reader_open(wal, seq, &s->wal, err);
         if (!is_stored && status == REPLOG_OUT_OF_RANGE)
@@ -120,8 +158,12 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
     if (status == REPLOG_OK && s->wal) {
         status = next_logged(s, readable_seq, block, err);
         if (status == REPLOG_DATA_LOSS) replica_report_damage(s->replica, err->text);
-    } else if (status == REPLOG_OK) {
+    } else if (status == REPLOG_OK && s->stored.scan) {
         status = next_stored(s, block, err);
+    } else if (status == REPLOG_OK && s->cold) {
+        status = next_cold(s, seq, block, err);
+    } else {
+        block->is_pending = status == REPLOG_OK;
     }
     if (status != REPLOG_OK) read_source_close(s);
     return status;

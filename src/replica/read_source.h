@@ -1,12 +1,14 @@
-/* read_source.h: the blocks of one log, for a Read. A named log is in the store. The default log is
- * in the WAL, except for its carried part. Used by one thread at a time. The functions wait for the
- * disk, and report damage to the replica. */
-#ifndef SERVER_METHODS_READ_SOURCE_H
-#define SERVER_METHODS_READ_SOURCE_H
+/* read_source.h: the blocks of one log, for readers. A named log is in the store. The default log
+ * is in the WAL, except for its carried part. The oldest blocks of each may be in the archive. Used
+ * by one thread at a time. The functions wait for the disk, and report its damage to the
+ * replica. */
+#ifndef REPLICA_READ_SOURCE_H
+#define REPLICA_READ_SOURCE_H
 
+#include "replica/cold_cache.h"
 #include "replica/replica.h"
 
-/* Set `replica` and the name in `log`, and leave the rest zero. */
+/* Set `replica`, the name in `log`, and optionally `waiter`, and leave the rest zero. */
 struct read_source {
     struct replica *replica;
     struct log_state log;     /* its part in the store, at the last look */
@@ -14,7 +16,11 @@ struct read_source {
     uint64_t stored_seq;      /* the store had applied this seq, or more, at the last look */
     struct wal_reader *wal;
     struct history_cursor stored;
-    uint64_t stored_end_seq; /* of the part of the default log that `stored` certainly sees */
+    uint64_t stored_end_seq;    /* of the part of the default log that `stored` certainly sees */
+    struct cold_waiter *waiter; /* is woken after is_pending. Its owner calls cold_cache_forget */
+    struct cold_span *cold; /* has a piece from the archive: its remaining blocks, and its end */
+    struct slice cold_blocks;
+    uint64_t cold_end_seq;
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {
@@ -40,15 +46,19 @@ struct source_block {
         *bytes;        /* valid until the next call. NULL: it belongs to another log, or is a gap */
     uint64_t last_seq; /* its end */
     bool is_end;       /* the source has no more for now, and is closed if it is a named log */
+    bool is_pending;   /* the block is on its way from the archive: call again later */
 };
 /* Returns the next block from `seq` on, which is the end of the last one plus 1. Reads the WAL only
  * up to readable_seq. If a gap ends below `seq`, there is nothing to pass. Errors:
  *   NOT_FOUND     the log was deleted
  *   OUT_OF_RANGE  `seq` was dropped; `bounds` is set
+ *   UNAVAILABLE   also if the archive cannot be read
+ *   DATA_LOSS     also if the block is missing there, or damaged
  *   ABORTED       call it again */
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err);
-/* Releases the snapshot of the store, which would keep deleted records on the disk. */
+/* Releases the snapshot of the store, which would keep deleted records on the disk, and the
+ * piece from the archive. */
 void read_source_pause(struct read_source *s);
 /* Releases the segment of the WAL, too. The source can be used again afterwards. */
 void read_source_close(struct read_source *s);

@@ -1,0 +1,200 @@
+/* replog archive: enables, shows and checks the archive of a cluster. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "base/json.h"
+#include "base/thread.h"
+#include "base/visible.h"
+#include "client/cli/common/cli.h"
+#include "client/lib/probe.h"
+
+const char help_archive[] =
+    "usage: replog archive enable [--keep-ms T]\n"
+    "       replog archive status\n"
+    "       replog archive check\n"
+    "\n"
+    "The archive is the directory or bucket in the option 'archive' of all members. It has a\n"
+    "continuous backup for 'replog restore --archive', and the records beyond local_bytes.\n"
+    "\n"
+    "  enable  begins to use it, if all members can read it. That is final. Repeat it to\n"
+    "          change --keep-ms, and after a restore or a recovery\n"
+    "  status  shows how far the backup reaches. The exit status is 1 unless it is 'ok'\n"
+    "  check   has the leader read every object, and waits for the result. The exit status\n"
+    "          is 1 if one is missing or damaged\n"
+    "\n"
+    "      --keep-ms T   every moment of this time can be restored; at least 1s. Default:\n"
+    "                    unchanged, at first 7d\n"
+    "      --timeout MS  for enable, the default is a minute\n"
+    "\n"
+    "JSON:\n"
+    "  condition           off, beginning, ok, lagging, suspended, failing or damaged\n"
+    "  problem             the leader's error, if it is failing or damaged\n"
+    "  location            the leader's option\n"
+    "  keep_ms             see --keep-ms\n"
+    "  first_seq           the earliest seq from which the backup has no gap; 0: it has none\n"
+    "  first_time_us       its time, in microseconds since 1970\n"
+    "  last_seq            the last seq in the backup\n"
+    "  lag_ms              the time of appends that the backup lacks\n"
+    "  base_time_us        the time of the last base, which is a full copy\n"
+    "  base_bytes          the written part of a base that is not complete yet\n"
+    "  archived_bytes      the records of all logs that are only in the archive\n"
+    "  local_bytes         those that count for the option local_bytes\n"
+    "  inherited_clusters  earlier clusters whose objects are not all copied yet\n"
+    "\n"
+    "check prints these fields in addition.\n"
+    "  checked_objects  the number of objects\n"
+    "  checked_bytes    their size\n"
+    "  faults           how many are missing or damaged\n"
+    "  findings         the first faults, and gaps from outages, as a list of texts\n";
+
+enum { ENABLE_MS = 60000, FIRST_POLL_MS = 50, LAST_POLL_MS = 5000 };
+
+static void print_json(const struct archive_status *s, bool with_check) {
+    struct buffer b = {0};
+    buffer_u8(&b, '{');
+    json_text_member(&b, "condition", archive_condition_name(s->figures.condition));
+    json_text_member(&b, "problem", s->problem);
+    json_text_member(&b, "location", s->location);
+    json_number_member(&b, "keep_ms", s->keep_ms);
+    json_number_member(&b, "first_seq", s->first_seq);
+    json_number_member(&b, "first_time_us", s->figures.first_time_us);
+    json_number_member(&b, "last_seq", s->last_seq);
+    json_number_member(&b, "lag_ms", s->figures.lag_ms);
+    json_number_member(&b, "base_time_us", s->base_time_us);
+    json_number_member(&b, "base_bytes", s->base_bytes);
+    json_number_member(&b, "archived_bytes", s->figures.archived_bytes);
+    json_number_member(&b, "local_bytes", s->figures.local_bytes);
+    json_number_member(&b, "inherited_clusters", s->inherited_clusters);
+    if (with_check) {
+        char findings[sizeof s->check.findings], *rest;
+        json_number_member(&b, "checked_objects", s->check.objects);
+        json_number_member(&b, "checked_bytes", s->check.bytes);
+        json_number_member(&b, "faults", s->check.n_faults);
+        json_member(&b, "findings");
+        memcpy(findings, s->check.findings, sizeof findings);
+        buffer_u8(&b, '[');
+        for (char *line = findings; (line = strtok_r(line, "\n", &rest)); line = NULL) {
+            if (b.size_bytes && b.data[b.size_bytes - 1] != '[') buffer_u8(&b, ',');
+            json_text(&b, line);
+        }
+        buffer_u8(&b, ']');
+    }
+    buffer_u8(&b, '}');
+    cli_print(&b);
+    buffer_free(&b);
+}
+
+static void print_line(const char *label, const char *text) {
+    char visible[2 * sizeof((struct archive_status *)0)->problem];
+    visible_copy(visible, sizeof visible, text);
+    if (text[0]) printf("%-10s%s\n", label, visible);
+}
+
+static double mib(uint64_t bytes) {
+    return (double)bytes / (1 << 20);
+}
+
+static void print_text(const struct archive_status *s) {
+    static const char *const texts[ARCHIVE_CONDITIONS] = {
+        [ARCHIVE_IS_OFF] = "off: 'replog archive enable' begins to use it",
+        [ARCHIVE_BEGINS] = "beginning: the backup needs a complete base",
+        [ARCHIVE_IS_SUSPENDED] =
+            ("suspended since the restore or recovery: unless this is a trial, "
+             "'replog archive enable' continues")};
+    const struct archive_figures *f = &s->figures;
+    char time[CLI_TIME_BYTES];
+    bool has_text = f->condition < ARCHIVE_CONDITIONS && texts[f->condition];
+    print_line("archive", has_text ? texts[f->condition] : archive_condition_name(f->condition));
+    print_line("problem", s->problem);
+    print_line("location", s->location[0] ? s->location : "the leader lacks the option archive");
+    if (f->condition == ARCHIVE_IS_OFF) return;
+    cli_format_time(f->first_time_us, time);
+    if (s->first_seq && s->last_seq)
+        printf("backup    seq %" PRIu64 " (%s) to %" PRIu64 "; lacks the last %.1f s\n",
+               s->first_seq, time, s->last_seq, (double)f->lag_ms / 1000);
+    printf("keeps     %.4g days\n", (double)s->keep_ms / 86400000);
+    cli_format_time(s->base_time_us, time);
+    if (s->base_time_us) printf("last base %s\n", time);
+    if (s->base_bytes) printf("next base %.1f MiB written\n", mib(s->base_bytes));
+    printf("records   %.1f MiB only in the archive, %.1f MiB local\n", mib(f->archived_bytes),
+           mib(f->local_bytes));
+    if (s->inherited_clusters)
+        printf("copying   the objects of %" PRIu64 " earlier clusters\n", s->inherited_clusters);
+}
+
+static void print_check(const struct archive_status *s) {
+    char findings[sizeof s->check.findings], *rest;
+    memcpy(findings, s->check.findings, sizeof findings);
+    for (char *line = findings; (line = strtok_r(line, "\n", &rest)); line = NULL)
+        print_line("found", line);
+    printf("checked %" PRIu64 " objects with %.1f MiB: %" PRIu64 " missing or damaged\n",
+           s->check.objects, mib(s->check.bytes), s->check.n_faults);
+}
+
+/* Polls until the check has ended. A new leader begins it again. */
+static replog_status await_check(struct cli *cli, struct archive_status *s, replog_error *err) {
+    struct progress progress;
+    uint64_t id = s->check.id, pause_ms = FIRST_POLL_MS, n_objects = 0;
+    replog_status status = REPLOG_OK;
+    progress_start(&progress);
+    while (status == REPLOG_OK && (s->check.is_running || s->check.id != id)) {
+        bool is_lost = s->check.id != id;
+        if (!is_lost) thread_sleep_ms(pause_ms);
+        struct archive_request request = {is_lost ? ARCHIVE_CHECKS : ARCHIVE_SHOWS, 0};
+        status = client_archive(cli->client, &request, cli->timeout_ms, s, err);
+        if (is_lost) id = s->check.id;
+        if (progress_due(&progress))
+            progress_line("%" PRIu64 " objects, %.0f MiB%s", s->check.objects, mib(s->check.bytes),
+                          s->base_bytes ? "; waits for a base" : "");
+        bool is_stuck = pause_ms == LAST_POLL_MS && s->check.is_running &&
+                        s->check.objects == n_objects && s->figures.condition == ARCHIVE_FAILS;
+        if (status == REPLOG_OK && is_stuck)
+            status =
+                error_set(err, REPLOG_UNAVAILABLE, "the check cannot go on: %.450s", s->problem);
+        n_objects = s->check.objects;
+        pause_ms = min_u64(pause_ms + pause_ms / 2, LAST_POLL_MS);
+    }
+    progress_end(&progress);
+    return status;
+}
+
+static int run(struct cli *cli, const struct archive_request *request) {
+    struct archive_status s;
+    replog_error err;
+    bool enables = request->action == ARCHIVE_ENABLES, checks = request->action == ARCHIVE_CHECKS;
+    uint32_t timeout_ms = enables && !cli->timeout_ms ? ENABLE_MS : cli->timeout_ms;
+    replog_status status = client_archive(cli->client, request, timeout_ms, &s, &err);
+    if (status == REPLOG_OK && checks) status = await_check(cli, &s, &err);
+    if (status != REPLOG_OK) return cli_failed(status, err.text);
+    if (cli->json)
+        print_json(&s, checks);
+    else if (checks)
+        print_check(&s);
+    else
+        print_text(&s);
+    bool is_good = checks ? s.check.n_faults == 0 : enables || s.figures.condition == ARCHIVE_IS_OK;
+    return is_good ? CLI_DONE : CLI_FAILED;
+}
+
+int cmd_archive(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"keep-ms", required_argument, NULL, 'k'}, {0}};
+    static const char *const actions[] = {"status", "enable", "check"};
+    struct archive_request request = {0};
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?' || !cli_quantity("--keep-ms", optarg, UNIT_MS, ARCHIVE_MIN_KEEP_MS,
+                                           ARCHIVE_MAX_KEEP_MS, &request.keep_ms))
+            return CLI_USAGE;
+        cli_doubt("--keep-ms", optarg, UNIT_MS, 3600000);
+    }
+    if (cli->help) return CLI_DONE;
+    unsigned i = 0;
+    while (argc - optind == 1 && i <= ARCHIVE_CHECKS && strcmp(argv[optind], actions[i]) != 0) i++;
+    if (argc - optind != 1 || i > ARCHIVE_CHECKS)
+        return cli_usage("archive", "expected enable, status or check");
+    request.action = (enum archive_action)i;
+    if (request.keep_ms && request.action != ARCHIVE_ENABLES)
+        return cli_usage("archive", "--keep-ms is an option of enable");
+    int status = cli_connect(cli, NULL);
+    return status ? status : run(cli, &request);
+}

@@ -1,0 +1,147 @@
+import type { Call } from "./call.js";
+import { expected, isRefusal, ReplogError, validate } from "./errors.js";
+import { Job, type Owner } from "./job.js";
+import type { Queue } from "./queue.js";
+import { Backoff } from "./time.js";
+import type { Turns } from "./turns.js";
+import type { Replies } from "./wire.js";
+
+const WAIT_MS = 20000;
+const REPLY_MS = 10000; // a call may last this much longer than its wait
+// The reply to a call of this age may be on its way with a job, which a cancellation would lose.
+const GRACE_MS = 200;
+
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Listens until the returned function is called. Node warns of over ten listeners on a signal. */
+function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  const all = listeners.get(signal) ?? new Set();
+  if (!listeners.has(signal)) signal.addEventListener("abort", () => all.forEach((one) => one()));
+  listeners.set(signal, all.add(listener));
+  if (signal.aborted) listener();
+  return () => all.delete(listener);
+}
+
+/**
+ * Returns the jobs of a shared consumer to one `for await` loop, one at a time. The next turn and
+ * the end of the loop release a job that is not done. The loop waits through any outage. It throws:
+ *
+ * - NOT_FOUND: the consumer or its log does not exist.
+ * - FAILED_PRECONDITION: the consumer is not shared.
+ * - PERMISSION_DENIED, UNAUTHENTICATED, UNIMPLEMENTED: as for any call.
+ * - CANCELLED: the client was closed.
+ */
+export class Worker implements AsyncIterable<Job> {
+  readonly #owner: Owner;
+  readonly #turns: Turns;
+  readonly #signal?: AbortSignal;
+  #next?: Job; // leased, and not returned to the loop yet
+  #hasLoop = false;
+  #isStopping = false;
+  #interrupt?: () => void; // ends the present wait
+
+  /** @internal */
+  constructor(queue: Queue, turns: Turns, append: Owner["append"], signal?: AbortSignal) {
+    validate(signal === undefined || typeof signal?.addEventListener === "function",
+      "signal must be an AbortSignal: pass the property signal of an AbortController");
+    this.#owner = { queue, append, wantsNext: () => !this.#isStopping, keep: (r) => this.#keep(r) };
+    this.#turns = turns;
+    this.#signal = signal;
+  }
+
+  /**
+   * Ends the loop after its present job, or ends its wait. Close the client only after the loop,
+   * which first returns its leases.
+   */
+  stop(): void {
+    if (this.#isStopping) return;
+    this.#isStopping = true;
+    this.#interrupt?.();
+  }
+
+  /** Iterates over the jobs. */
+  [Symbol.asyncIterator](): AsyncIterator<Job, void> {
+    if (this.#hasLoop) {
+      throw new ReplogError("FAILED_PRECONDITION",
+        "a worker has only one loop: call work() for each loop");
+    }
+    this.#hasLoop = true;
+    const loop = this.#loop();
+    return {
+      next: () => loop.next(),
+      return: () => {
+        this.stop(); // a generator only returns after its present wait
+        return loop.return();
+      },
+    };
+  }
+
+  async *#loop(): AsyncGenerator<Job, void> {
+    const unlisten = this.#signal && onAbort(this.#signal, () => this.stop());
+    try {
+      while (!this.#isStopping) {
+        const job = this.#next;
+        this.#next = undefined;
+        try {
+          if (job && !job.lost) yield job;
+          else await this.#wait();
+        } finally {
+          await job?.close("release");
+        }
+      }
+    } finally {
+      unlisten?.();
+      await this.#next?.close("unused");
+    }
+  }
+
+  #keep(reply: Replies["Work"]): void {
+    if (reply.jobs.length) this.#next = new Job(this.#owner, reply);
+  }
+
+  /** Waits until the worker has its next job, or stops. */
+  async #wait(): Promise<void> {
+    const { log = "", consumer } = this.#owner.queue, backoff = new Backoff();
+    let leave!: () => void;
+    await new Promise<void>((resolve) => {
+      this.#interrupt = resolve;
+      leave = this.#turns.join(`${log} ${consumer}`, resolve);
+    });
+    try {
+      while (!this.#isStopping) {
+        const startMs = performance.now();
+        await this.#ask();
+        if (this.#next || this.#isStopping) return;
+        if (performance.now() > startMs + WAIT_MS / 2) backoff.reset();
+        await backoff.pause();
+      }
+    } finally {
+      leave();
+    }
+  }
+
+  /** Makes one call for a job. Throws only if further ones are of no use. */
+  async #ask(): Promise<void> {
+    const { queue } = this.#owner;
+    let timer: NodeJS.Timeout | undefined;
+    const onStart = (call: Call) => {
+      const cancel = () => call.stream.cancel(), graceEndMs = performance.now() + GRACE_MS;
+      this.#interrupt = () => {
+        timer = setTimeout(cancel, Math.max(0, graceEndMs - performance.now()));
+      };
+      // Not at once: grpc-js still opens a call that is cancelled in the tick of its start.
+      if (this.#isStopping) this.#interrupt();
+    };
+    try {
+      this.#keep(await queue.attempt({ take: 1, waitMs: WAIT_MS }, WAIT_MS + REPLY_MS, onStart));
+    } catch (caught) {
+      const error = expected(caught);
+      if (this.#isStopping) return;
+      queue.cluster.checkOpen();
+      if (isRefusal(error)) throw new ReplogError(error.status, error.message);
+    } finally {
+      this.#interrupt = undefined;
+      clearTimeout(timer);
+    }
+  }
+}

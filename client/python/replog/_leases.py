@@ -1,0 +1,318 @@
+"""The protocol of workers: takes, renews and ends leases with the method Work."""
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Callable
+from functools import partial
+from math import ceil, inf
+from time import monotonic
+from typing import Literal
+
+from . import replog_pb2 as pb
+from ._errors import REFUSALS, ReplogError, closed_error, lease_lost_error
+from ._members import Call, Members, backoff_s
+from ._tasks import Tasks
+
+Use = Literal["done", "release", "renew", "unused"]  # the fields of a WorkRequest
+
+MAX_WORKERS = 1000  # each may have a call, and a connection has up to 1,024
+WAIT_S = 20.0  # of one call that waits for a job
+REPLY_S = 10.0  # for its reply, after that wait
+MOMENT_S = 0.2  # a younger call is not cancelled, because its job may be on the way
+STEP_S = 0.01
+GIVE_BACK_S = 5.0  # limit for ending a lease that the program has left; it passes anyway
+MIN_RENEWAL_S = 0.5  # timeout of one attempt; a shorter one would leave a leader that works
+
+
+class Lease:
+    """A job that the cluster has leased to a worker."""
+
+    def __init__(self, reply: pb.WorkReply) -> None:
+        self.job: pb.Job = reply.jobs[0]
+        self.cluster_id: int = reply.cluster_id
+        self.duration_s: float = reply.lease_ms / 1000
+        self.is_left = False  # the program has gone on without ending it
+        self.is_given_back = False  # by the worker, not by the program
+        self.is_ended = False  # the worker no longer has it
+        self.is_lost = False
+        self.may_be_done = False  # a call with `done` had an unknown outcome
+        self.claimed = threading.Lock()  # by the program, or by the task that returns it unused
+
+    def claim(self) -> bool:
+        """Returns true for the first caller only."""
+        return self.claimed.acquire(blocking=False)
+
+    def check_open(self) -> None:
+        """Raises an error if the lease has ended."""
+        seq = self.job.record.seq
+        if self.is_ended and self.is_lost:
+            raise lease_lost_error(seq)
+        if self.is_ended:
+            raise ReplogError("FAILED_PRECONDITION", f"job {seq} is already done or released: end "
+                              "a job once, before the worker takes the next one or is closed")
+
+
+class Slot:
+    """The place for the one lease of a worker.
+
+    `leave`, `claim` and `stop` are for any thread. The other methods run in `tasks`.
+    """
+
+    def __init__(self, members: Members, tasks: Tasks, log: str, consumer: str,
+                 on_close: Callable[["Slot"], object]) -> None:
+        self.members, self.tasks, self.log, self.consumer = members, tasks, log, consumer
+        self.is_stopped = False
+        self.error: Exception | None = None  # has ended the worker
+        self._on_close = on_close
+        self._lease: Lease | None = None
+        self._turn = asyncio.Lock()  # for calls that take or end a lease
+        self._is_interrupted = False  # the last wait of the program has ended with an exception
+        self._must_ask = False  # once, even if `_wait_until` has passed
+        self._wait_until = -inf
+        self._idle_call: Call | None = None  # waits for a job
+        self._idle_since = -inf
+        self._renewer: asyncio.Task[None] | None = None
+        self._settler: asyncio.Task[None] | None = None
+        self._waiter: asyncio.Future[None] | None = None
+
+    def leave(self) -> None:
+        """Marks the job of the program for its release, unless it has ended."""
+        if (lease := self._lease) and lease.claimed.locked():
+            lease.is_left = True
+
+    def claim(self) -> Lease | None:
+        """Returns the lease for the program, if one has arrived that it has not received yet."""
+        lease = self._lease
+        return lease if lease and not self.is_stopped and lease.claim() else None
+
+    def stop(self) -> None:
+        """Ends the wait, and returns an unused job. Does not wait."""
+        self.is_stopped = True
+        self.tasks.post(self._settle_soon)
+
+    async def wait(self, deadline: float) -> None:
+        """Releases a job that was left. Waits for the next one, the deadline, or a stop."""
+        self._is_interrupted, self._must_ask, self._wait_until = False, True, deadline
+        self._wake()  # a task for an interrupted wait
+        self._waiter = asyncio.get_running_loop().create_future()
+        self._settle_soon()
+        await asyncio.wait([self._waiter],
+                           timeout=None if deadline == inf else deadline + MOMENT_S - monotonic())
+
+    def interrupt(self) -> None:
+        """Ends the wait and returns an unused job, unless the program waits again first."""
+        self._is_interrupted = True
+        self._settle_soon()
+
+    async def end(self, lease: Lease, use: Use, timeout_s: float) -> None:
+        """Finishes or releases a job for the program."""
+        async with self._turn:
+            lease.check_open()
+            try:
+                await self._end(lease, use, timeout_s)
+            finally:
+                if use == "release":  # after a failure, the lease passes
+                    self.forget(lease)
+
+    def forget(self, lease: Lease) -> None:
+        """Stops renewing a lease."""
+        lease.is_ended = True
+        if lease is self._lease and self._renewer:
+            self._renewer.cancel()
+            self._lease = self._renewer = None
+
+    async def close(self) -> None:
+        """Ends the worker and its lease."""
+        self.is_stopped = True
+        self.leave()
+        await asyncio.wait([self._settle_soon()])
+        self._on_close(self)
+
+    def _wants_jobs(self) -> bool:
+        return not (self.is_stopped or self._is_interrupted or self.error)
+
+    def _wake(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    def _settle_soon(self) -> asyncio.Task[None]:
+        self._end_unwanted_call()
+        if not self._settler or self._settler.done():
+            self._settler = self.tasks.start(self._settle())
+        return self._settler
+
+    async def _settle(self) -> None:
+        """Makes calls until the slot has a lease if the program wants one, and none otherwise."""
+        failures = 0
+        try:
+            async with self._turn:
+                while True:
+                    lease, wants_jobs = self._lease, self._wants_jobs()
+                    if lease and lease.is_left:
+                        await self._give_back(lease, "release")
+                    elif lease and not wants_jobs and lease.claim():
+                        await self._give_back(lease, "unused")
+                    elif lease or not wants_jobs or not (self._must_ask
+                                                         or monotonic() < self._wait_until):
+                        return
+                    elif await self._take():
+                        failures = 0
+                    elif self._wants_jobs():
+                        failures += 1
+                        await asyncio.sleep(backoff_s(failures))
+        except Exception as error:
+            self.error = error
+        finally:
+            self._wake()
+
+    async def _take(self) -> bool:
+        """Waits for a job with one call. Returns false after a failure that may pass."""
+        wait_s = max(0.0, min(WAIT_S, self._wait_until - monotonic()))
+        request = pb.WorkRequest(log=self.log, consumer=self.consumer, take=1,
+                                 wait_ms=ceil(wait_s * 1000))
+        try:
+            self._accept(await self._call(request, wait_s + REPLY_S, is_idle=True))
+        except ReplogError as error:
+            if self._is_final(error):
+                raise
+            self._must_ask &= monotonic() < self._wait_until + MOMENT_S
+            return False
+        self._must_ask = False
+        return True
+
+    def _accept(self, reply: pb.WorkReply) -> None:
+        if reply.jobs:
+            lease = Lease(reply)
+            self._renewer = self.tasks.start(self._renew(lease))
+            self._lease = lease
+
+    async def _give_back(self, lease: Lease, use: Use) -> None:
+        lease.is_given_back = not lease.is_ended
+        self.forget(lease)
+        if not lease.is_lost:
+            with contextlib.suppress(ReplogError):
+                await self._end(lease, use, GIVE_BACK_S)
+
+    async def _end(self, lease: Lease, use: Use, timeout_s: float) -> None:
+        """Repeats a call until a member processes it, or the time is over."""
+        deadline, failures, in_doubt = monotonic() + timeout_s, 0, False
+        while True:
+            request = self._request(lease, use)
+            request.take = int(use == "done" and self._wants_jobs())
+            try:
+                reply = await self._call(request, deadline - monotonic())
+                break
+            except ReplogError as error:
+                failure = error
+            in_doubt |= failure.outcome != "not-applied"
+            lease.may_be_done |= in_doubt and use == "done"
+            failures += 1
+            if self._is_final(failure):
+                status, text = failure.status, failure.text
+            else:
+                await asyncio.sleep(min(backoff_s(failures), deadline - monotonic()))
+                if monotonic() < deadline:
+                    continue
+                status, text = failure.status, (f"no answer to Work within {timeout_s:g} s; last "
+                                                f"failure: {failure.text}")
+            raise ReplogError(status, text, "unknown" if in_doubt else "not-applied")
+        lease.is_lost = bool(reply.lost) and not (
+            lease.may_be_done and reply.lost[0].finished if use == "done" else in_doubt)
+        self.forget(lease)
+        self._accept(reply)
+        if lease.is_lost:
+            raise lease_lost_error(lease.job.record.seq)
+
+    async def _renew(self, lease: Lease) -> None:
+        """Continues through an outage of any length, because a new leader restarts all leases."""
+        period_s, failures = lease.duration_s / 3, 0
+        due = monotonic() + period_s
+        while True:
+            await asyncio.sleep(min(backoff_s(failures), period_s / 2) if failures
+                                else due - monotonic())
+            due = monotonic() + period_s
+            try:
+                if (await self._call(self._request(lease, "renew"),
+                                     min(max(period_s, MIN_RENEWAL_S), REPLY_S))).lost:
+                    break
+                failures = 0
+            except ReplogError as error:
+                if self._is_final(error):
+                    break
+                failures += 1
+        if not lease.is_ended:
+            lease.is_lost = True
+        if lease.claim():  # the program never sees it
+            self.forget(lease)
+
+    def _request(self, lease: Lease, use: Use) -> pb.WorkRequest:
+        request = pb.WorkRequest(log=self.log, consumer=self.consumer, cluster_id=lease.cluster_id)
+        getattr(request, use).add(seq=lease.job.record.seq, token=lease.job.token)
+        return request
+
+    async def _call(self, request: pb.WorkRequest, timeout_s: float,
+                    is_idle: bool = False) -> pb.WorkReply:
+        call = await self.members.start("Work", request.SerializeToString(),
+                                        self.members.forwards(), timeout_s, is_named=True,
+                                        in_task=True)
+        if is_idle:
+            self._idle_call, self._idle_since = call, monotonic()
+            self._end_unwanted_call()
+        try:
+            return await call.only_reply(pb.WorkReply)
+        finally:
+            call.cancel()
+            if is_idle:
+                self._idle_call = None
+
+    def _end_unwanted_call(self) -> None:
+        if self._idle_call and not self._wants_jobs():
+            self.tasks.start(self._cancel(self._idle_call, self._idle_since + MOMENT_S))
+
+    async def _cancel(self, call: Call, due: float) -> None:
+        """Waits in steps, so that a reply which arrived while the loop stood still is read."""
+        for _ in range(max(2, ceil((due - monotonic()) / STEP_S))):
+            await asyncio.sleep(STEP_S)
+        if not self._wants_jobs():
+            call.cancel()
+
+    def _is_final(self, error: ReplogError) -> bool:
+        return error.status in REFUSALS or self.members.closed.is_set()
+
+
+class Slots:
+    """The open workers of a client."""
+
+    def __init__(self, members: Members) -> None:
+        self._members = members
+        self._slots: set[Slot] = set()
+        self.tasks = Tasks(members)
+
+    def add(self, log: str, consumer: str) -> Slot:
+        """Returns the slot of a new worker."""
+        if sum(not slot.is_stopped for slot in list(self._slots)) >= MAX_WORKERS:
+            raise ReplogError("RESOURCE_EXHAUSTED", f"client has {MAX_WORKERS} workers, which is "
+                                                    "the limit: close one, or use another client")
+        slot = Slot(self._members, self.tasks, log, consumer, self._slots.discard)
+        self._slots.add(slot)
+        return slot
+
+    async def close(self) -> None:
+        """Ends all workers with "CANCELLED", and waits for the end of their leases."""
+        slots = list(self._slots)
+        for slot in slots:
+            if not slot.is_stopped:
+                slot.error = slot.error or closed_error()
+        await close_slots(self.tasks, slots)
+
+
+async def close_slots(tasks: Tasks, slots: list[Slot]) -> None:
+    """Closes slots, and waits for a limited time in the way of the client."""
+    if slots:
+        with contextlib.suppress(ReplogError):  # the client is closed
+            await tasks.run(partial(_close_all, tasks, slots), GIVE_BACK_S)
+
+
+async def _close_all(tasks: Tasks, slots: list[Slot]) -> None:
+    await asyncio.wait([tasks.start(slot.close()) for slot in slots])

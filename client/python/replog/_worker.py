@@ -1,0 +1,221 @@
+"""Workers of a shared consumer, and their jobs. aio.py has the other subclasses of their bases."""
+
+import contextlib
+import weakref
+from collections.abc import Iterator, Sequence
+from functools import partial
+from math import inf
+from time import monotonic
+from typing import TYPE_CHECKING, Literal, Self
+
+from . import replog_pb2 as pb
+from ._batch import Condition, Write
+from ._core import Core
+from ._errors import LeaseLost, ReplogError
+from ._io import run
+from ._leases import Lease, Slot, Use, close_slots
+from ._types import Appended
+
+if TYPE_CHECKING:
+    from . import aio
+    from ._client import Log
+
+
+class BaseJob:
+    """The fields and the protocol of a job."""
+
+    def __init__(self, worker: "BaseWorker", lease: Lease) -> None:
+        self._worker, self._lease = worker, lease  # the worker stays open while its job exists
+        self._core, self._slot = worker._core, worker._slot
+        record = lease.job.record
+        self.seq: int = record.seq
+        self.op: Literal["PUT", "DELETE"] = "DELETE" if record.op == pb.DELETE else "PUT"
+        self.key: bytes = record.key
+        self.value: bytes = record.value
+        self.time_us: int = record.time_us
+        self.attempt: int = lease.job.attempt
+        self.token: int = lease.job.token
+
+    def __repr__(self) -> str:
+        return f"Job(seq={self.seq}, op={self.op!r}, key={self.key!r}, attempt={self.attempt})"
+
+    @property
+    def lost(self) -> bool:
+        """True once the cluster has refused the lease. The work is then in vain."""
+        return self._lease.is_lost
+
+    async def _done(self, writes: Sequence[Write], log: "Log | aio.Log | None",
+                    conditions: Sequence[Condition], timeout: float | None) -> Appended | None:
+        if log is not None and getattr(log, "_core", None) is not self._core:
+            raise TypeError(f"log is {log!r}: pass the client of the worker, or client.log(name)")
+        if not (writes or conditions):
+            await self._end("done", timeout)
+            return None
+        slot, lease = self._slot, self._lease
+        self._core.check_may_wait("done")
+        lease.check_open()
+        job = pb.JobLease(seq=self.seq, token=self.token, consumer=slot.consumer, log=slot.log)
+        future = await self._core.submit(slot.log if log is None else log._log_name, writes,
+                                         conditions, "quorum", timeout, job)
+        try:
+            appended: Appended = future.result() if self._core.is_blocking() else await future
+        except LeaseLost:
+            self._forget(is_lost=True)
+            raise
+        self._forget(is_lost=False)
+        return appended
+
+    def _forget(self, is_lost: bool) -> None:
+        lease = self._lease
+        lease.is_ended, lease.is_given_back, lease.is_lost = True, False, is_lost
+        self._slot.tasks.post(partial(self._slot.forget, lease))
+
+    async def _end(self, use: Use, timeout: float | None) -> None:
+        timeout_s = self._core._limit_s(timeout)
+        self._lease.check_open()
+        await self._slot.tasks.run(partial(self._slot.end, self._lease, use, timeout_s))
+
+    async def _leave(self, exception_type: type[BaseException] | None) -> None:
+        lease = self._lease
+        if lease.is_ended and not lease.is_given_back or self._slot.members.owner.is_other():
+            return
+        if exception_type is None:
+            await self._end("done", None)
+        else:
+            with contextlib.suppress(ReplogError):  # it would hide the exception of the block
+                await self._end("release", None)
+
+
+class BaseWorker:
+    """The program's side of a slot."""
+
+    def __init__(self, core: Core, log: str, consumer: str) -> None:
+        self._core, self._slot = core, core.slot(log, consumer)
+        self._is_entered = False  # a `with` block closes it, not the end of a loop
+        self._finalizer = weakref.finalize(self, _close_soon, self._slot)
+        self._finalizer.atexit = False
+
+    @property
+    def stopped(self) -> bool:
+        """True after `stop` or `close`."""
+        return self._slot.is_stopped
+
+    def stop(self) -> None:
+        """Ends the loop after the present job, or at once if it waits.
+
+        Does not wait. Any thread and any signal handler may call it.
+        """
+        self._slot.stop()
+
+    async def _next(self, timeout_s: float) -> Lease | None:
+        slot, has_waited = self._slot, False
+        slot.members.check()
+        deadline = monotonic() + max(0.0, timeout_s)
+        try:
+            slot.leave()
+            while not (lease := slot.claim()):
+                if slot.error:
+                    raise slot.error
+                if (has_waited and (slot.is_stopped or monotonic() >= deadline)
+                        or slot.is_stopped and slot.members.closed.is_set()):
+                    break
+                await slot.tasks.run(partial(slot.wait, deadline))
+                has_waited = True
+        except BaseException:
+            slot.tasks.post(slot.interrupt)
+            raise
+        return lease
+
+    async def _close(self) -> None:
+        if not self._slot.members.owner.is_other():
+            self._slot.members.io.check()
+            self._slot.is_stopped = True
+            await close_slots(self._slot.tasks, [self._slot])
+            self._finalizer.detach()  # it would swallow a KeyboardInterrupt that arrives in it
+
+
+def _close_soon(slot: Slot) -> None:
+    slot.is_stopped = True
+    slot.tasks.post(lambda: slot.tasks.start(slot.close()))
+
+
+class Job(BaseJob):
+    """A record that is leased to a `Worker`, with the fields of a `Record` except `ends_batch`.
+
+    The client renews the lease in the background. A `with` block calls `done` at its normal end,
+    unless it has ended the job itself. After an exception it calls `release`, and raises it again.
+
+    Attributes:
+        attempt: 1 for the first lease of the job.
+        token: Rises with each lease of the job: a fencing token for other systems.
+    """
+
+    def done(self, *writes: Write, log: "Log | None" = None, conditions: Sequence[Condition] = (),
+             timeout: float | None = None) -> Appended | None:
+        """Finishes the job, and appends its results exactly once in the same atomic step.
+
+        `log` is the client of the worker or one of its handles; None: the log of the consumer.
+        Returns the place of the results, or None if there are none.
+
+        Raises:
+            LeaseLost: The lease had ended, and nothing was appended.
+            ConditionFailed: One of `conditions` does not hold. The job stays leased.
+            ReplogError: As for `Log.append`. The job stays leased, unless the outcome is unknown.
+        """
+        return run(self._done(writes, log, conditions, timeout))
+
+    def release(self, *, timeout: float | None = None) -> None:
+        """Reports a failure: the job returns after a delay, or is parked. May raise LeaseLost."""
+        run(self._end("release", timeout))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        run(self._leave(exception_type))
+
+
+class Worker(BaseWorker):
+    """An iterator over the jobs of a shared consumer, from `Log.work`. For one thread at a time.
+
+    It has one job at a time, and waits for the next one through any outage. Asking for that
+    releases a job that is neither done nor released. Outside a `with` block, the end of a `for`
+    loop closes the worker. Iterating raises ReplogError, which ends the worker:
+
+        NOT_FOUND                            the log or the consumer does not exist
+        FAILED_PRECONDITION                  the consumer is not shared
+        UNAUTHENTICATED, PERMISSION_DENIED   the client lacks the right
+        CANCELLED                            the client was closed
+    """
+
+    def poll(self, timeout: float) -> Job | None:
+        """Returns the next job, or None after `timeout` seconds and once the worker is stopped."""
+        lease = run(self._next(timeout))
+        return Job(self, lease) if lease else None
+
+    def close(self) -> None:
+        """Stops the worker, releases an unfinished job, and returns one that was taken ahead.
+
+        Waits for that up to 5 seconds. If it fails, the job returns when its lease has passed.
+        """
+        run(self._close())
+
+    def __iter__(self) -> Iterator[Job]:
+        return self if self._is_entered else self._each_job()
+
+    def _each_job(self) -> Iterator[Job]:
+        with self:
+            while job := self.poll(inf):
+                yield job
+
+    def __next__(self) -> Job:
+        if job := self.poll(inf):
+            return job
+        raise StopIteration
+
+    def __enter__(self) -> Self:
+        self._is_entered = True
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()

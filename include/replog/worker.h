@@ -1,0 +1,99 @@
+/* replog/worker.h: workers, which process the jobs of a shared consumer.
+ *
+ * Each PUT or DELETE of the consumer's log is a job, and is leased to one worker at a time.
+ * replog_create_consumer_v2 creates such a consumer.
+ *
+ *     replog_worker *w;
+ *     replog_job job;
+ *     if (replog_worker_open(client, "senders", &w, &err)) die(err.text);
+ *     for (;;) {
+ *         replog_status s = replog_worker_next(w, true, 0, &job, &err);
+ *         if (s == REPLOG_DEADLINE_EXCEEDED || s == REPLOG_UNAVAILABLE) continue;
+ *         if (s) break;
+ *         if (send_mail(&job.entry) && replog_worker_done(w, 0, &err)) warn(err.text);
+ *     }
+ *     replog_worker_close(w);
+ *
+ * Leases: a worker has one job at a time, and the thread of its client renews the lease. Open
+ * several workers to process jobs concurrently. A job is never finished silently:
+ * replog_worker_next and replog_worker_close release one that the application still has. The
+ * workers of a client have a connection of their own, so that its appends do not delay renewals.
+ *
+ * Threads: a worker is used by one thread at a time, and not in a callback. Any thread may call
+ * replog_worker_stop and replog_worker_is_lost, until replog_worker_close begins.
+ *
+ * Processes: a child of fork() neither renews nor ends the leases of its parent. Functions for an
+ * inherited worker return FAILED_PRECONDITION, or have no effect. */
+#ifndef REPLOG_WORKER_H
+#define REPLOG_WORKER_H
+
+#include "replog/client.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#define REPLOG_MAX_WORKERS 1000u /* of one client; all their calls share a connection */
+
+typedef struct replog_worker replog_worker;
+
+/* Creates a worker for a shared consumer; replog_worker_close frees it. Does not ask the cluster.
+ * `client` may be the handle of a log, which may be closed before the worker. INVALID_ARGUMENT: the
+ * name is not valid. RESOURCE_EXHAUSTED: the client has REPLOG_MAX_WORKERS workers. */
+replog_status replog_worker_open(replog_client *client, const char *consumer,
+                                 replog_worker **worker, replog_error *err);
+/* Returns the next job. Its pointers are valid until the next call of this function, or the close.
+ * Releases the previous job first, unless it has ended. Without `wait`, it only takes a job that is
+ * available now. timeout_ms (0: the client's) limits the wait for a job and for a leader. A slow
+ * reply may take longer, by up to the timeout of the client: giving it up would lose a lease. If
+ * the client's options have no timeout, a reply gets another 35 s, for large jobs on slow links.
+ *
+ *     NOT_FOUND            no job is available; only without `wait`
+ *     DEADLINE_EXCEEDED    no job arrived in time; only with `wait`
+ *     UNAVAILABLE          no leader replied in time, or its disk is full
+ *     CANCELLED            the worker was stopped
+ *     FAILED_PRECONDITION  there is no such log or consumer, or it is not shared
+ *     UNIMPLEMENTED        a member is too old for jobs
+ *
+ * The worker stays usable after each error but CANCELLED. */
+replog_status replog_worker_next(replog_worker *worker, bool wait, uint32_t timeout_ms,
+                                 replog_job *job, replog_error *err);
+/* Finishes the present job, and waits until that is committed. The same request leases the next
+ * job, unless the worker was stopped. So call replog_worker_next or replog_worker_close soon.
+ * Without timeout_ms and a timeout in the client's options, the reply also gets those 35 s.
+ *
+ *     ABORTED              the lease was lost, and another worker may have the job
+ *     UNAVAILABLE          no leader replied in time. The job may be finished; call it again
+ *     FAILED_PRECONDITION  the worker has no job, or its consumer no longer exists */
+replog_status replog_worker_done(replog_worker *worker, uint32_t timeout_ms, replog_error *err);
+/* Finishes the present job and appends its results, in one atomic step. `log` is the worker's
+ * client, for the default log, or any of its handles. Otherwise like replog_append, but not with
+ * REPLOG_ACK_LEADER.
+ *
+ * ABORTED: nothing was appended, because a condition did not hold, or because the lease was lost.
+ * replog_worker_is_lost is true in the second case. After all other errors the worker keeps the
+ * job, unless the outcome is APPLIED. A repetition after an unknown outcome never appends the
+ * results twice: if the first call has finished the job, the second one has lost its lease. */
+replog_status replog_worker_append(replog_worker *worker, replog_client *log,
+                                   const replog_batch *batch, const replog_append_options *options,
+                                   replog_append_result *result, replog_error *err);
+/* Reports that the present job has failed. It returns after a delay, or is parked after its last
+ * attempt. Has the errors of replog_worker_done, but the worker no longer has the job after any of
+ * them: at the latest, the job returns after its lease. */
+replog_status replog_worker_release(replog_worker *worker, uint32_t timeout_ms, replog_error *err);
+/* Returns true if the cluster has refused the lease of the job that replog_worker_next has returned
+ * last. Further work on it is then in vain. Does not ask the cluster. While no leader is reachable,
+ * it stays false, because a new leader continues all leases. True in a child of fork(). */
+bool replog_worker_is_lost(replog_worker *worker);
+/* Makes replog_worker_next return CANCELLED from now on, also a call that is waiting. The present
+ * job can still be finished. Does not wait. Must not be called in a signal handler. */
+void replog_worker_stop(replog_worker *worker);
+/* Frees a worker. Releases the present job, unless it has ended. Returns a job that was leased
+ * ahead without using up an attempt. Waits for that up to the timeout of the client. Ignores
+ * NULL. */
+void replog_worker_close(replog_worker *worker);
+
+#ifdef __cplusplus
+}
+#endif
+#endif

@@ -1,0 +1,167 @@
+/* The methods Work, RetryJobs and SkipJob, which each send one request to the replica, and
+ * ListJobs, which reads the store. `key` of a call has its request. */
+#include <stdio.h>
+
+#include "base/error.h"
+#include "replica/job_reader.h"
+#include "server/call/access.h"
+#include "server/call/forward.h"
+#include "server/call/unary.h"
+#include "server/methods/services.h"
+#include "wire/consumer.h"
+#include "wire/request.h"
+
+/* ---- Requests for the leader */
+
+static struct work_request *request_of(const struct unary *u) {
+    return (struct work_request *)(void *)(u + 1);
+}
+
+static bool has_caller(void *user) {
+    return rpc_call_is_open(user);
+}
+
+static void encode_reply(const struct unary *u, struct buffer *out) {
+    const struct work_request *r = request_of(u);
+    if (r->kind == WORK_RETRY) retry_jobs_encode_reply(out, r->n_changed);
+    if (r->kind != WORK_LEASES) return;
+    for (const struct job_record *job = r->jobs; job; job = job->next)
+        work_encode_job(out, &job->record, job->time_us, job->attempt, job->token);
+    for (uint32_t i = 0; i < r->n_leases; i++)
+        if (r->leases[i].is_lost) work_encode_lost(out, &r->leases[i]);
+    work_encode_end(out, r->lease_ms, wal_identity(replica_log(u->s->replica)).cluster_id);
+}
+
+static void answered(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    struct buffer out = {0};
+    if (reply->status == REPLOG_OK) encode_reply(u, &out);
+    job_records_free(request_of(u)->jobs);
+    if (!unary_is_refused(u, reply)) unary_answer(u, &out);
+}
+
+/* Creates a request with room for its leases. Returns NULL after it has ended the call. */
+static struct unary *begin(struct rpc_call *call, struct slice message, const char *consumer,
+                           uint32_t n_leases) {
+    struct server *s = rpc_call_user(call);
+    replog_error err;
+    if (access_check_worker(s, call, request_log(message.data, message.size_bytes), consumer,
+                            &err) != REPLOG_OK) {
+        server_refuse_write(s, call, err.status, err.text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+        return NULL;
+    }
+    struct slice room = {NULL, sizeof(struct work_request) + n_leases * sizeof(struct work_lease)};
+    struct unary *u =
+        unary_take_log(unary_new(call, room, answered), message.data, message.size_bytes);
+    if (!u) return NULL;
+    struct work_request *r = request_of(u);
+    r->log = u->log;
+    (void)snprintf(r->consumer, sizeof r->consumer, "%s", consumer);
+    r->has_caller = has_caller;
+    r->user = call;
+    return u;
+}
+
+static void ask(struct unary *u) {
+    unary_ask(u, &(struct core_event){.type = CORE_EV_WORK, .work = request_of(u)});
+}
+
+static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct work_ask q;
+    replog_error err;
+    if (work_decode_request(bytes, size_bytes, &q, NULL, &err) != REPLOG_OK) {
+        server_refuse_request(call, err.text);
+        return;
+    }
+    if (server_refuses_cluster(call, q.cluster_id, "lease")) return;
+    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer, q.n_leases);
+    if (!u) return;
+    struct work_request *r = request_of(u);
+    (void)work_decode_request(bytes, size_bytes, &q, r->leases, NULL);
+    r->n_leases = q.n_leases;
+    r->take = q.take;
+    r->wait_ms = q.wait_ms;
+    ask(u);
+}
+
+static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
+                   enum work_kind kind) {
+    struct jobs_ask q;
+    if (!jobs_decode_request(bytes, size_bytes, &q) || (kind == WORK_SKIP && q.seq == 0)) {
+        server_refuse_request(call, kind == WORK_SKIP
+                                        ? "give `seq`, and name the consumer: " NAME_RULES
+                                        : "name the consumer: " NAME_RULES);
+        return;
+    }
+    forward_log_call(call, bytes, size_bytes);
+    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer, 0);
+    if (!u) return;
+    request_of(u)->kind = kind;
+    request_of(u)->seq = q.seq;
+    ask(u);
+}
+
+static void retry_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    change(call, bytes, size_bytes, WORK_RETRY);
+}
+static void skip_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    change(call, bytes, size_bytes, WORK_SKIP);
+}
+
+const struct rpc_handlers work_handlers = {.message = work_message};
+const struct rpc_handlers retry_jobs_handlers = {.message = retry_message};
+const struct rpc_handlers skip_job_handlers = {.message = skip_message};
+
+/* ---- ListJobs. `items` of the call has the consumer. */
+
+static const struct jobs_ask *list_of(const struct unary *u) {
+    return (const struct jobs_ask *)(const void *)u->key.data;
+}
+
+static void read_jobs(struct task *task) {
+    struct unary *u = unary_of_task(task);
+    struct buffer found = {0}, out = {0};
+    replog_error err;
+    replog_status status = replica_list_jobs(u->s->replica, (const void *)u->items.data,
+                                             list_of(u)->seq, LIST_JOBS_MAX + 1, &found, &err);
+    const struct job_state *jobs = (const void *)found.data;
+    size_t n = found.size_bytes / sizeof *jobs;
+    bool has_more = n > LIST_JOBS_MAX;
+    if (status == REPLOG_OK)
+        list_jobs_encode_reply(&out, jobs, n - has_more, has_more ? jobs[n - 1].seq : 0);
+    buffer_free(&found);
+    if (status == REPLOG_OK)
+        unary_answer(u, &out);
+    else
+        unary_refuse(u, status, err.text);
+}
+
+static void listed(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    const struct consumer *consumer;
+    replog_error err;
+    if (log_table_find_shared(reply->read_index.logs, reply->read_index.consumers, u->log,
+                              list_of(u)->consumer, &consumer, &err) != REPLOG_OK) {
+        unary_refuse(u, err.status, err.text);
+        return;
+    }
+    buffer_append(&u->items, consumer, sizeof *consumer);
+    unary_read_store(u, read_jobs);
+}
+
+static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct jobs_ask q;
+    if (!jobs_decode_request(bytes, size_bytes, &q)) {
+        server_refuse_request(call, "name the consumer: " NAME_RULES);
+        return;
+    }
+    struct unary *u = unary_take_log(
+        unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed), bytes, size_bytes);
+    if (u && unary_requires(u, NEED_STORE))
+        unary_ask(u,
+                  &(struct core_event){.type = CORE_EV_READ_INDEX,
+                                       .read_index = {.needs_names = true, .wait_applied = true}});
+}
+
+const struct rpc_handlers list_jobs_handlers = {.message = list_message};

@@ -1,0 +1,14 @@
+/* s3.h: an object store in a bucket of S3, or of a service with the same interface. It must list
+ * keys in order, and show each write at once. */
+#ifndef SERVER_OBJECTS_S3_H
+#define SERVER_OBJECTS_S3_H
+
+#include "server/objects/s3_credentials.h"
+#include "server/objects/s3_request.h"
+
+/* Makes no request. Borrows `location`, and `credentials` for s3_credentials_load. Not
+ * thread-safe. */
+replog_status s3_open(const char *location, const struct s3_place *place, const char *credentials,
+                      struct objects **objects, replog_error *err);
+
+#endif

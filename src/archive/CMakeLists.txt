@@ -1,0 +1,1 @@
+replog_module(objects replog_backup)

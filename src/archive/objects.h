@@ -1,0 +1,45 @@
+/* objects.h: the interface to an object store. server/objects has a directory and S3, and the
+ * simulator has its own.
+ *
+ * Names consist of lower-case letters, digits and '-', and '/' separates their folders. No object
+ * is empty. All functions are thread-safe, and may wait for many seconds. They fail with
+ * UNAVAILABLE, unless their comment names another status. A `put` or `remove` that has failed may
+ * still take effect, also later. */
+#ifndef ARCHIVE_OBJECTS_H
+#define ARCHIVE_OBJECTS_H
+
+#include <stdatomic.h>
+
+#include "base/bytes.h"
+#include "replog/status.h"
+
+enum { OBJECTS_PAGE = 1000 /* names */, OBJECTS_MAX_BYTES = 32 << 20 };
+
+struct objects;
+
+struct objects_ops {
+    /* Creates or replaces an object, atomically. It is durable on return. */
+    replog_status (*put)(struct objects *o, const char *name, struct slice content,
+                         replog_error *err);
+    /* Replaces *out with up to size_bytes from `offset` on; fewer only at the end of the object.
+     * NOT_FOUND: the store works, but has no such object. */
+    replog_status (*get)(struct objects *o, const char *name, uint64_t offset, size_t size_bytes,
+                         struct buffer *out, replog_error *err);
+    /* Replaces *names with up to OBJECTS_PAGE names of a folder that follow `after`, in the order
+     * of their bytes. They lack the folder, like `after`, and each ends with a NUL. Sets *has_more
+     * if there may be further ones; *names is not empty then. A missing folder is empty. */
+    replog_status (*list)(struct objects *o, const char *folder, const char *after,
+                          struct buffer *names, bool *has_more, replog_error *err);
+    /* Deletes an object. Succeeds if there is none. */
+    replog_status (*remove)(struct objects *o, const char *name, replog_error *err);
+    void (*close)(struct objects *o);
+};
+
+struct objects {
+    const struct objects_ops *ops;
+    const char *location;    /* for messages; has no credentials */
+    atomic_bool is_stopping; /* makes running and later calls fail soon */
+    _Atomic uint64_t n_requests;
+};
+
+#endif

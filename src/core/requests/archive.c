@@ -1,0 +1,118 @@
+/* The leader appends the record, and answers when it is committed (log_table.h). Two requests wait
+ * before that: the first ENABLE until LEVEL_ARCHIVE is in force, and a PLAN until the stores of all
+ * members hold its blocks durably. The records work on a full disk, because they free it. */
+#include "core/requests/archive.h"
+
+#include <inttypes.h>
+
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
+#include "core/requests/admission.h"
+#include "core/retention/archiving.h"
+#include "core/retention/checkpoint.h"
+
+void archive_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct archive_requests *k = &c->archive_requests;
+    if (!admission_leads(c, event->token, fx)) return;
+    if (k->n_waits == ARCHIVE_MAX_WAITS) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%d changes of the archive are waiting: retry later", ARCHIVE_MAX_WAITS);
+        return;
+    }
+    const struct archive_record *r = event->archive.record;
+    if (r->change == ARCHIVE_PLAN) archiving_want(c, r->plan.upto_seq);
+    k->waits[k->n_waits++] = (struct archive_wait){
+        .token = event->token,
+        .deadline_ms =
+            event->deadline_ms ? event->deadline_ms : c->now_ms + CORE_DEFAULT_DEADLINE_MS,
+        .record = r,
+        .log = event->archive.log};
+    archive_advance(c, fx);
+}
+
+void archive_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
+    struct archive_requests *k = &c->archive_requests;
+    for (struct archive_wait *w = k->waits; w < k->waits + k->n_waits; w++) {
+        if (w->seq != seq) continue;
+        w->is_committed = true;
+        w->verdict = verdict;
+    }
+}
+
+/* Returns true if the request has ended, because the level cannot be raised. */
+static bool gives_up_level(struct core *c, const struct archive_wait *w, struct core_effects *fx) {
+    bool is_absent;
+    uint64_t id = upgrade_find_lacking(c, LEVEL_ARCHIVE, &is_absent);
+    if (!id) upgrade_demand(c, LEVEL_ARCHIVE);
+    if (id)
+        fx_refuse(c, fx, w->token, REPLOG_FAILED_PRECONDITION,
+                  "the archive needs all members, and member %" PRIu64 " %s, then retry", id,
+                  is_absent ? "is absent: start or remove it"
+                            : "does not support it: install this version there, without the "
+                              "setting feature_level");
+    return id != 0;
+}
+
+static bool awaits_members(struct core *c, const struct archive_record *r) {
+    return r->change == ARCHIVE_PLAN && r->plan.upto_seq > checkpoint_logs_unneeded_seq(c);
+}
+
+static void append(struct core *c, struct archive_wait *w, struct core_effects *fx) {
+    struct buffer value = {0};
+    archive_record_encode(w->record, &value);
+    if (!value.failed) /* otherwise again at the next tick */
+        w->seq = local_log_append_named(c, w->log ? w->log : "", REPLOG_OP_ARCHIVE,
+                                        (struct slice){value.data, value.size_bytes}, fx);
+    buffer_free(&value);
+}
+
+static void answer(struct core *c, const struct archive_wait *w, struct core_effects *fx) {
+    if (w->verdict == LOG_TOO_MANY) {
+        fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "the history lies in the folders of %d earlier clusters, which is the limit: "
+                  "truncate the archived records, then retry",
+                  ARCHIVE_MAX_INHERITED + 1);
+        return;
+    }
+    fx_reply(fx, w->token)->archive.seq = w->seq;
+}
+
+/* Returns true if the request has ended. */
+static bool advance(struct core *c, struct archive_wait *w, struct core_effects *fx) {
+    if (w->is_committed) {
+        answer(c, w, fx);
+        return true;
+    }
+    if (c->now_ms >= w->deadline_ms) {
+        fx_fail(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
+                !w->seq && awaits_members(c, w->record)
+                    ? "old records stay local until every member has them in its store"
+                    : "the change of the archive was not committed in time",
+                c->space.full);
+        return true;
+    }
+    if (w->seq || !core_may_propose(c) || c->consensus.in_step) return false;
+    if (!upgrade_has_level(c, LEVEL_ARCHIVE)) return gives_up_level(c, w, fx);
+    if (!awaits_members(c, w->record)) append(c, w, fx);
+    return false;
+}
+
+void archive_advance(struct core *c, struct core_effects *fx) {
+    struct archive_requests *k = &c->archive_requests;
+    for (unsigned i = 0; i < k->n_waits;) {
+        if (advance(c, &k->waits[i], fx))
+            k->waits[i] = k->waits[--k->n_waits];
+        else
+            i++;
+    }
+}
+
+void archive_leader_lost(struct core *c, struct core_effects *fx) {
+    struct archive_requests *k = &c->archive_requests;
+    for (unsigned i = 0; i < k->n_waits; i++)
+        fx_fail(c, fx, k->waits[i].token, REPLOG_UNAVAILABLE,
+                "this member is no longer the leader; the change may still take effect, retry");
+    k->n_waits = 0;
+}

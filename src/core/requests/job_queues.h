@@ -1,0 +1,66 @@
+/* job_queues.h: the shared consumers on a leader. Each has a queue: its window of jobs, and the
+ * reads that fill it. work.c serves the requests with them.
+ *
+ * A leader that is ready has a queue for every shared consumer, also for one whose record is not
+ * committed yet. A queue is loaded from the store, once that has all records about the consumer.
+ * A seek or a deletion empties it again. So no WORK record follows from an outdated state. */
+#ifndef CORE_REQUESTS_JOB_QUEUES_H
+#define CORE_REQUESTS_JOB_QUEUES_H
+
+#include "core/common/state.h"
+#include "core/requests/job_window.h"
+
+struct job_queue {
+    char log_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t hash;               /* of both */
+    uint64_t load_seq;           /* it can be loaded when the store has applied this seq */
+    uint64_t deleted_seq;        /* of the last record that deletes the consumer or its log */
+    bool is_loaded;              /* the next two fields are set */
+    const struct named_log *log; /* NULL: the default log */
+    struct job_window window;
+    bool is_fetching, has_counted; /* has_counted: the last fetch was a count */
+    uint64_t retry_ms;             /* no fetch begins before this time */
+    char error[160];               /* of a failed fetch, until work.c has reported it */
+    uint64_t record_seq;           /* of its last WORK record */
+    struct job_queue *next_due;
+    bool is_due;
+    /* Set by work.c */
+    struct work_wait *waits, **last_wait; /* requests that are not decided; the oldest first */
+    uint64_t due_ms;                      /* it has to be served again at this time */
+    uint64_t taken_ms;                    /* when a worker last asked for jobs */
+    bool is_starved;                      /* a worker waits, and no job can be leased */
+};
+
+/* Returns the queue of a consumer, or NULL if it is not shared. Only for a leader that is ready. */
+struct job_queue *job_queues_find(struct core *c, struct slice log, struct slice name);
+/* Notes a CONSUMER record of a client that this leader has appended at `seq`. */
+void job_queues_consumer_changed(struct core *c, const char *log,
+                                 const struct consumer_record *record, uint64_t seq);
+/* Does the same for the deletion of a log. */
+void job_queues_log_deleted(struct core *c, const char *log, uint64_t seq);
+
+/* Has a queue served in this turn. */
+void job_queues_wake(struct core *c, struct job_queue *q);
+/* Wakes the queues that are due, or that can fetch something. */
+void job_queues_look(struct core *c, bool is_tick);
+/* Returns the next queue that was woken, or NULL. */
+struct job_queue *job_queues_next_due(struct core *c);
+
+/* Returns true if the consumer of a queue that is not loaded has turned out not to exist. */
+bool job_queues_is_gone(const struct core *c, const struct job_queue *q);
+/* Frees a queue. It must have no waits, and not be due. */
+void job_queues_remove(struct core *c, struct job_queue *q);
+/* Returns true if no fetch could bring a job from the records up to `seq`. */
+bool job_queues_is_exhausted(const struct core *c, const struct job_queue *q, uint64_t seq);
+/* Appends a WORK record if the window has changed. */
+void job_queues_write(struct core *c, struct job_queue *q, struct core_effects *fx);
+/* Starts the fetch that the queue needs, if any. Frees records that it does not need. */
+void job_queues_fetch(struct core *c, struct job_queue *q, struct core_effects *fx);
+void job_queues_fetched(struct core *c, unsigned slot);
+
+/* Frees all queues, when this member steps down. They must have no waits. */
+void job_queues_clear(struct core *c);
+void job_queues_free(struct core *c);
+
+#endif

@@ -1,0 +1,401 @@
+/* A request waits in the queue of its consumer until it is decided. All decisions of a turn enter
+ * one WORK record, and the request is answered when that is committed. If they need no record, as
+ * for a renewal or an idle worker, the leader confirms instead that it still leads.
+ *
+ * The seq of the WORK record is the token of its leases. A job only ends with its present token,
+ * so a worker whose lease has passed changes nothing. */
+#include "core/requests/work.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/logger.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/leadership.h"
+#include "core/requests/admission.h"
+#include "core/requests/job_queues.h"
+#include "core/requests/reads.h"
+
+enum {
+    REPLY_BYTES = 1 << 20,    /* a reply gets no further job beyond this size */
+    CHANGE_BYTES = 256 << 10, /* from this size on, the changes of a turn get another record */
+    FETCH_MS = 1000,          /* after its wait, a request waits this long for a running fetch */
+    SWEEP_MS = 1000           /* longest time until a queue notices callers that have left */
+};
+
+struct work_wait {
+    struct work_wait *next;
+    struct work_request *request;
+    uint64_t token, deadline_ms;
+    uint64_t until_ms, last_ms;   /* it waits for new records, and for a fetch, until then */
+    uint64_t commit_seq, end_seq; /* of the log at its arrival */
+    bool is_applied;              /* to the window, except for `take` */
+    size_t reply_bytes;
+    uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
+    replog_status status;
+    char text[240];
+};
+
+static bool has_caller(const struct work_wait *w) {
+    return w->request->has_caller(w->request->user);
+}
+
+static bool changes_jobs(const struct work_request *r) {
+    return r->n_leases > 0 || r->kind != WORK_LEASES;
+}
+
+static struct job_queue *queue_of(struct core *c, const struct work_request *r) {
+    return job_queues_find(c, slice_of_text(r->log), slice_of_text(r->consumer));
+}
+
+/* Returns the job that has this lease now, or NULL. */
+static struct job *find_leased(const struct job_queue *q, uint64_t seq, uint64_t token) {
+    struct job *job = q && q->is_loaded ? job_window_find(&q->window, seq) : NULL;
+    return job && job->state.stage == JOB_LEASED && job->state.token == token ? job : NULL;
+}
+
+/* ---- Answers */
+
+static void end_wait(struct core *c, struct work_wait *w) {
+    c->work.reply_bytes -= w->reply_bytes;
+    c->work.n_waits--;
+    free(w);
+}
+
+/* Lets other workers have the jobs of a request at once, because its caller will not get them. */
+static void give_back(struct core *c, const struct work_request *r) {
+    struct job_queue *q = r->jobs ? queue_of(c, r) : NULL;
+    for (const struct job_record *record = r->jobs; record; record = record->next) {
+        struct job *job = find_leased(q, record->record.seq, record->token);
+        if (!job) continue;
+        job_window_give_back(&q->window, job);
+        job_queues_wake(c, q);
+    }
+}
+
+/* Starts the leases of a reply at its arrival, because the worker cannot renew them earlier. */
+static void start_leases(struct core *c, const struct work_wait *w) {
+    struct job_queue *q = w->request->jobs ? queue_of(c, w->request) : NULL;
+    uint64_t arrival_ms = c->now_ms + w->reply_bytes / WORK_MIN_BYTES_PER_MS;
+    for (const struct job_record *record = w->request->jobs; record; record = record->next) {
+        struct job *job = find_leased(q, record->record.seq, record->token);
+        if (!job) continue;
+        job_window_renew(&q->window, job, arrival_ms);
+        q->due_ms = min_u64(q->due_ms, job->due_ms);
+    }
+}
+
+static void answer(struct core *c, struct work_wait *w, struct core_effects *fx) {
+    if (w->status == REPLOG_OK && w->request->jobs && !has_caller(w)) {
+        w->status = REPLOG_CANCELLED;
+        (void)snprintf(w->text, sizeof w->text, "the call has ended");
+    }
+    if (w->status == REPLOG_OK) {
+        start_leases(c, w);
+        (void)fx_reply(fx, w->token);
+    } else {
+        bool has_changed = w->is_applied && changes_jobs(w->request);
+        give_back(c, w->request);
+        (has_changed ? fx_fail : fx_refuse)(c, fx, w->token, w->status, "%s", w->text);
+    }
+    end_wait(c, w);
+}
+
+#define SET_ERROR(w, error_status, ...)                                                            \
+    ((w)->status = (error_status), (void)snprintf((w)->text, sizeof(w)->text, __VA_ARGS__))
+
+/* Lets a request wait until its answer is certain. `record_seq` is that of the last WORK record of
+ * its queue. If that follows its arrival, its commit proves that this member still leads. */
+static void decide(struct core *c, struct work_wait *w, uint64_t record_seq,
+                   struct core_effects *fx) {
+    w->seq = record_seq;
+    bool is_proof = record_seq > w->end_seq;
+    if (!is_proof && !(w->context = reads_confirm(c, w->deadline_ms))) {
+        SET_ERROR(w, REPLOG_UNAVAILABLE, "too many requests wait for this leader: retry later");
+        answer(c, w, fx);
+    } else if (is_proof && record_seq <= raft_commit(c->raft)) {
+        answer(c, w, fx);
+    } else {
+        w->next = c->work.decided;
+        c->work.decided = w;
+    }
+}
+
+void work_settle(struct core *c, uint64_t context, struct core_effects *fx) {
+    for (struct work_wait **at = &c->work.decided, *w; (w = *at);) {
+        if (w->context <= context) w->context = 0;
+        bool is_certain = !w->context && w->seq <= raft_commit(c->raft);
+        if (!is_certain && c->now_ms < w->deadline_ms) {
+            at = &w->next;
+            continue;
+        }
+        if (!is_certain)
+            SET_ERROR(w, REPLOG_DEADLINE_EXCEEDED, "the request was not committed in time%s",
+                      c->space.full);
+        *at = w->next;
+        answer(c, w, fx);
+    }
+}
+
+/* ---- Requests */
+
+/* Sets the error for a consumer that has no queue. */
+static void set_missing(const struct core *c, struct work_wait *w) {
+    const struct work_request *r = w->request;
+    const struct consumer *consumer;
+    replog_error err;
+    if (log_table_find_shared(c->catalog.table, c->log.consumers, r->log, r->consumer, &consumer,
+                              &err) != REPLOG_OK)
+        SET_ERROR(w, err.status, "%.*s", (int)sizeof w->text - 1, err.text);
+}
+
+void work_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct work_request *r = event->work;
+    if (!admission_leads(c, event->token, fx)) return;
+    size_t limit = WORK_MAX_WAITS + (changes_jobs(r) ? WORK_SPARE_WAITS : 0);
+    struct work_wait *w = c->work.n_waits < limit ? malloc(sizeof *w) : NULL;
+    if (!w) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%zu calls of workers are waiting, which is the limit: retry later, or use fewer "
+                  "workers",
+                  c->work.n_waits);
+        return;
+    }
+    uint64_t until_ms = c->now_ms + (changes_jobs(r) ? 0 : r->wait_ms);
+    uint64_t deadline_ms = event->deadline_ms ? max_u64(event->deadline_ms, c->now_ms)
+                                              : until_ms + CORE_DEFAULT_DEADLINE_MS;
+    uint64_t last_ms = deadline_ms - min_u64(FETCH_MS, (deadline_ms - c->now_ms) / 4);
+    *w = (struct work_wait){.request = r,
+                            .token = event->token,
+                            .deadline_ms = deadline_ms,
+                            .until_ms = until_ms,
+                            .last_ms = min_u64(last_ms, until_ms + FETCH_MS),
+                            .commit_seq = raft_commit(c->raft),
+                            .end_seq = tail_end(&c->log.tail).seq};
+    c->work.n_waits++;
+    struct job_queue *q = queue_of(c, r);
+    if (!q) {
+        set_missing(c, w);
+        decide(c, w, 0, fx);
+        return;
+    }
+    *q->last_wait = w;
+    q->last_wait = &w->next;
+    job_queues_wake(c, q);
+}
+
+static void log_parked(struct core *c, const struct job_queue *q) {
+    log_problem(c->options.log, LOG_WARN, "job_parked", log_text("log", q->log_name),
+                log_text("consumer", q->name), log_u64("parked", q->window.n_parked));
+}
+
+static void use_lease(struct core *c, struct job_queue *q, struct work_lease *lease) {
+    struct job_window *window = &q->window;
+    struct job *job = find_leased(q, lease->seq, lease->token);
+    if (!job) {
+        lease->is_lost = true;
+        lease->has_ended = job_window_has_ended(window, lease->seq);
+        return;
+    }
+    switch (lease->use) {
+    case LEASE_DONE:
+        job_window_end(window, job, false);
+        break;
+    case LEASE_RELEASE:
+        job_window_release(window, job, c->now_ms);
+        if (job->state.stage == JOB_PARKED) log_parked(c, q);
+        break;
+    case LEASE_RENEW:
+        job_window_renew(window, job, c->now_ms);
+        break;
+    case LEASE_UNUSED:
+        job_window_give_back(window, job);
+    }
+}
+
+/* Retries or skips jobs. */
+static void change_jobs(struct job_window *window, struct work_wait *w) {
+    struct work_request *r = w->request;
+    struct job *job = job_window_find(window, r->seq);
+    if (r->kind == WORK_RETRY && r->seq == 0) {
+        r->n_changed = window->n_parked;
+        for (size_t i = 0; window->n_parked > 0; i++)
+            if (window->jobs[i].state.stage == JOB_PARKED)
+                job_window_retry(window, &window->jobs[i]);
+    } else if (!job) {
+        SET_ERROR(w, REPLOG_NOT_FOUND,
+                  "seq %" PRIu64 " " JOBS_NO_JOB " of consumer %s: see 'replog consumer jobs'",
+                  r->seq, r->consumer);
+    } else if (r->kind == WORK_SKIP) {
+        job_window_end(window, job, false);
+    } else if (job->state.stage == JOB_PARKED) {
+        job_window_retry(window, job);
+        r->n_changed = 1;
+    } else {
+        SET_ERROR(w, REPLOG_FAILED_PRECONDITION,
+                  "job %" PRIu64 " " JOBS_NOT_PARKED ": a worker has it, or will get it", r->seq);
+    }
+}
+
+static void apply(struct core *c, struct job_queue *q, struct work_wait *w) {
+    struct work_request *r = w->request;
+    for (uint32_t i = 0; i < r->n_leases; i++) use_lease(c, q, &r->leases[i]);
+    if (r->kind != WORK_LEASES) change_jobs(&q->window, w);
+    w->is_applied = w->status == REPLOG_OK;
+}
+
+/* Leases jobs to a request. They do not expire before its answer. *at: see job_window_lease. */
+static void take(struct core *c, struct job_queue *q, struct work_wait *w, size_t *at) {
+    struct work_request *r = w->request;
+    struct job_record **end = &r->jobs;
+    uint64_t token = tail_end(&c->log.tail).seq + 1;
+    for (uint32_t n = 0; n < r->take && w->reply_bytes < REPLY_BYTES; n++, end = &(*end)->next) {
+        if (!(*end = job_window_lease(&q->window, at, token, w->deadline_ms))) break;
+        w->reply_bytes += job_record_bytes(*end);
+    }
+    c->work.reply_bytes += w->reply_bytes;
+}
+
+/* Gives a request what it asks for. Returns false if it goes on waiting. */
+static bool serve_request(struct core *c, struct job_queue *q, struct work_wait *w, size_t *at,
+                          bool sweeps) {
+    struct work_request *r = w->request;
+    bool is_over = c->now_ms >= w->last_ms;
+    if (!q->is_loaded) {
+        if (is_over || q->error[0])
+            SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader has not read the jobs yet: %s",
+                      q->error[0] ? q->error : "retry");
+        return w->status != REPLOG_OK;
+    }
+    r->lease_ms = q->window.consumer.lease_ms;
+    if (r->take == 0) return true;
+    if (c->space.blocks_deletes) { /* leases would use up the space that truncation needs */
+        if (!changes_jobs(r))
+            SET_ERROR(w, REPLOG_RESOURCE_EXHAUSTED, "no jobs are leased%s: free some space",
+                      c->space.full);
+        return true;
+    }
+    if ((sweeps || !q->is_starved) && !has_caller(w)) return true;
+    q->taken_ms = c->now_ms;
+    if (!q->is_starved) take(c, q, w, at);
+    if (r->jobs) return true;
+    q->is_starved = true;
+    if (q->error[0] && !changes_jobs(r))
+        SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader cannot read the jobs: %s", q->error);
+    return is_over || q->error[0] ||
+           (c->now_ms >= w->until_ms && job_queues_is_exhausted(c, q, w->commit_seq));
+}
+
+/* Keeps the next record below the limit of a value. One step can change all jobs of a queue. */
+static void limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    if (q->window.changes.size_bytes >= CHANGE_BYTES) job_queues_write(c, q, fx);
+}
+
+/* Removes the requests that can be decided from a queue, and returns them. */
+static struct work_wait *serve_requests(struct core *c, struct job_queue *q,
+                                        struct core_effects *fx) {
+    struct work_wait *done = NULL, *w;
+    bool sweeps = c->now_ms >= q->due_ms;
+    size_t at = 0;
+    q->is_starved = false;
+    if (sweeps) q->due_ms = c->now_ms + SWEEP_MS;
+    for (q->last_wait = &q->waits; (w = *q->last_wait);) {
+        limit_changes(c, q, fx);
+        if (serve_request(c, q, w, &at, sweeps)) {
+            *q->last_wait = w->next;
+            w->next = done;
+            done = w;
+        } else {
+            q->last_wait = &w->next;
+            q->due_ms = min_u64(q->due_ms, w->last_ms);
+            if (w->until_ms > c->now_ms) q->due_ms = min_u64(q->due_ms, w->until_ms);
+        }
+    }
+    q->error[0] = '\0';
+    return done;
+}
+
+static void serve(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    struct work_wait *w, *next;
+    if (job_queues_is_gone(c, q)) {
+        for (w = q->waits; w; w = next) {
+            next = w->next;
+            set_missing(c, w);
+            decide(c, w, q->record_seq, fx);
+        }
+        job_queues_remove(c, q);
+        return;
+    }
+    if (q->is_loaded) {
+        limit_changes(c, q, fx);
+        if (job_window_expire(&q->window, c->now_ms) > 0) log_parked(c, q);
+    }
+    for (w = q->waits; w && q->is_loaded; w = w->next) {
+        limit_changes(c, q, fx);
+        if (!w->is_applied) apply(c, q, w);
+    }
+    w = serve_requests(c, q, fx);
+    if (q->is_loaded) {
+        job_queues_write(c, q, fx);
+        q->due_ms = min_u64(q->due_ms, q->window.due_ms);
+    }
+    for (; w; w = next) {
+        next = w->next;
+        decide(c, w, q->record_seq, fx);
+    }
+    job_queues_fetch(c, q, fx);
+}
+
+void work_pump(struct core *c, struct core_effects *fx) {
+    if (leadership_next(c)) return;
+    job_queues_look(c, false);
+    for (struct job_queue *q; !c->fatal && (q = job_queues_next_due(c));) serve(c, q, fx);
+}
+
+void work_tick(struct core *c, struct core_effects *fx) {
+    job_queues_look(c, true);
+    work_settle(c, 0, fx);
+}
+
+/* ---- The end of a leadership */
+
+/* Ends a list of waits. With `fx` NULL, their requests no longer exist. */
+static void end_all(struct core *c, struct work_wait *w, struct core_effects *fx) {
+    for (struct work_wait *next; w; w = next) {
+        next = w->next;
+        if (fx && w->is_applied && changes_jobs(w->request))
+            fx_fail(c, fx, w->token, REPLOG_UNAVAILABLE,
+                    "this member is no longer the leader; the request may still take effect, "
+                    "retry");
+        else if (fx)
+            core_not_leader(c, fx, w->token);
+        end_wait(c, w);
+    }
+}
+
+void work_leader_lost(struct core *c, struct core_effects *fx) {
+    for (size_t i = 0; i < c->jobs.n; i++) end_all(c, c->jobs.items[i]->waits, fx);
+    end_all(c, c->work.decided, fx);
+    c->work.decided = NULL;
+    job_queues_clear(c);
+}
+
+void work_free(struct core *c) {
+    work_leader_lost(c, NULL);
+    job_queues_free(c);
+}
+
+/* ---- Appends that finish a job */
+
+enum lease_verdict work_check_lease(struct core *c, struct block_job job) {
+    const struct job_queue *q = job_queues_find(c, job.log, job.consumer);
+    if (q && !q->is_loaded) return LEASE_IS_UNKNOWN;
+    return find_leased(q, job.seq, job.token) ? LEASE_HOLDS : LEASE_IS_LOST;
+}
+
+void work_finish(struct core *c, struct block_job job) {
+    struct job_queue *q = job_queues_find(c, job.log, job.consumer);
+    job_window_end(&q->window, find_leased(q, job.seq, job.token), true);
+    job_queues_wake(c, q);
+}

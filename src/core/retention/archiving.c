@@ -1,0 +1,94 @@
+/* The workers of replica/archive upload the WAL, and move old blocks. They report how far the
+ * backup reaches, and the leader holds the WAL after that place (holds_lowest). A new leader holds
+ * all that its predecessors have, until it knows better.
+ *
+ * The hold ends while it would fill the disk. If the WAL is then trimmed, the backup has a gap. */
+#include "core/retention/archiving.h"
+
+#include "base/logger.h"
+#include "core/common/queries.h"
+#include "core/retention/checkpoint.h"
+
+enum {
+    LOOK_MS = 200,
+    WANTS_MS = 30000, /* a request for a move is repeated within this time */
+    STUCK_MS = 10000, /* a full disk waits so long for an upload */
+    OBJECT_BYTES = 16 << 20
+};
+
+void archiving_tick(struct core *c) {
+    struct archiving *a = &c->archiving;
+    if (!core_archives(c)) {
+        *a = (struct archiving){0};
+        return;
+    }
+    if (a->term != raft_term(c->raft))
+        *a = (struct archiving){
+            .term = raft_term(c->raft), .began_seq = raft_commit(c->raft), .moved_ms = c->now_ms};
+    if (c->now_ms - a->looked_ms < LOOK_MS) return;
+    a->looked_ms = c->now_ms;
+    if (c->now_ms - a->wanted_ms >= WANTS_MS) a->wanted_seq = 0;
+    struct wal_shares held =
+        wal_shares(c->wal, a->uploaded_seq ? a->uploaded_seq : a->began_seq, UINT64_MAX);
+    uint64_t held_bytes = held.own_bytes + held.named_bytes + held.carried_bytes;
+    if (held_bytes == 0) a->moved_ms = c->now_ms;
+    bool lacks_space = c->space.is_low || c->space.blocks_appends;
+    bool is_released = (lacks_space && c->now_ms - a->moved_ms >= STUCK_MS) ||
+                       (c->options.disk_bytes && held_bytes > c->options.disk_bytes / 4);
+    if (is_released && !a->is_released)
+        log_problem(c->options.log, LOG_WARN, "archive_hold_ended",
+                    log_u64("uploaded_seq", a->uploaded_seq), log_u64("held_bytes", held_bytes));
+    a->is_released = is_released;
+}
+
+void archiving_uploaded(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct archiving *a = &c->archiving;
+    if (event->uploaded.term != a->term) return;
+    if (event->uploaded.seq != a->uploaded_seq) a->moved_ms = c->now_ms;
+    a->uploaded_seq = event->uploaded.seq;
+    a->began_seq = raft_commit(c->raft);
+    checkpoint_advance(c, fx);
+}
+
+void archiving_want(struct core *c, uint64_t seq) {
+    c->archiving.wanted_seq = seq;
+    c->archiving.wanted_ms = c->now_ms;
+    checkpoint_want_flush(c, seq);
+}
+
+/* Adds a log to the sums, and chooses it if it has the largest local part so far. */
+static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
+                     struct archive_view *out) {
+    uint64_t bytes = log_state_local_bytes(log) + wal_bytes;
+    out->local_bytes += bytes;
+    out->archived_bytes += log_state_archived_bytes(log);
+    if (bytes <= *most_bytes) return;
+    *most_bytes = bytes;
+    out->log = *log;
+}
+
+/* The newest segment of the WAL does not count, because moving its blocks would free nothing. */
+void archiving_view(const struct core *c, struct archive_view *out) {
+    const struct log_table *table = c->catalog.table;
+    const struct named_log *log;
+    uint64_t most_bytes = 0;
+    *out = (struct archive_view){.cluster_id = c->bootstrap.cluster_id,
+                                 .commit_seq = c->raft ? raft_commit(c->raft) : 0,
+                                 .state = *log_table_archive(table),
+                                 .term = core_can_serve(c) ? raft_term(c->raft) : 0,
+                                 .clock_us = c->times.clock_us,
+                                 .object_bytes =
+                                     (size_t)min_u64(OBJECT_BYTES, c->options.local_bytes / 2)};
+    if (!out->term || !out->state.cluster_id) return;
+    out->dropping_seq = checkpoint_wanted_seq(c);
+    out->is_released = c->archiving.is_released;
+    out->old_seq = ages_find(&c->times.ages, out->state.keep_ms, c->now_ms);
+    out->wal_after_seq = core_uncarried_seq(c);
+    out->wal_upto_seq =
+        min_u64(wal_retention_seq(c->wal, &(struct wal_retention){0}), raft_commit(c->raft));
+    consider(core_carried(c), wal_shares(c->wal, out->wal_after_seq, out->wal_upto_seq).own_bytes,
+             &most_bytes, out);
+    for (size_t i = 0; (log = log_table_at(table, i)); i++)
+        consider(&log->state, 0, &most_bytes, out);
+    out->must_move = out->local_bytes > c->options.local_bytes;
+}

@@ -1,0 +1,15 @@
+/* archiving.h: what a leader keeps for the backup in the archive, and which log should move
+ * there. */
+#ifndef CORE_RETENTION_ARCHIVING_H
+#define CORE_RETENTION_ARCHIVING_H
+
+#include "core/common/state.h"
+
+void archiving_tick(struct core *c);
+/* Handles CORE_EV_UPLOADED. */
+void archiving_uploaded(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Has all members flush their stores up to `seq`, which should move to the archive. */
+void archiving_want(struct core *c, uint64_t seq);
+void archiving_view(const struct core *c, struct archive_view *out);
+
+#endif

@@ -1,0 +1,76 @@
+#include "record/work_record.h"
+
+#include "base/error.h"
+
+void job_state_encode(const struct job_state *job, struct buffer *out) {
+    buffer_u8(out, (uint8_t)job->stage);
+    buffer_u64(out, job->seq);
+    if (job->stage == JOB_ENDED) return;
+    buffer_u32(out, job->attempts);
+    buffer_u64(out, job->key_hash);
+    buffer_u64(out, job->time_us);
+    buffer_u64(out, job->token);
+}
+
+bool job_state_next(struct cursor *c, struct job_state *job) {
+    if (c->failed || c->offset == c->size_bytes) return false;
+    *job = (struct job_state){.stage = (enum job_stage)cursor_u8(c)};
+    job->seq = cursor_u64(c);
+    if (job->stage != JOB_ENDED) {
+        job->attempts = cursor_u32(c);
+        job->key_hash = cursor_u64(c);
+        job->time_us = cursor_u64(c);
+        job->token = cursor_u64(c);
+    }
+    if (job->stage > JOB_PARKED || job->seq == 0) c->failed = true;
+    return !c->failed;
+}
+
+void job_tally_encode(const struct job_tally *tally, struct buffer *out) {
+    buffer_u64(out, tally->next_seq);
+    buffer_u64(out, tally->oldest_us);
+    buffer_u64(out, tally->passed);
+    buffer_u64(out, tally->counted_seq);
+    buffer_u32(out, tally->n_open);
+    buffer_u32(out, tally->n_parked);
+}
+
+struct job_tally job_tally_decode(struct cursor *c) {
+    struct job_tally tally;
+    tally.next_seq = cursor_u64(c);
+    tally.oldest_us = cursor_u64(c);
+    tally.passed = cursor_u64(c);
+    tally.counted_seq = cursor_u64(c);
+    tally.n_open = cursor_u32(c);
+    tally.n_parked = cursor_u32(c);
+    return tally;
+}
+
+void work_record_encode(const struct work_record *record, struct buffer *out) {
+    struct slice name = slice_of_text(record->move.consumer.name);
+    buffer_u64(out, record->move.consumer.next_seq);
+    job_tally_encode(&record->tally, out);
+    buffer_u8(out, (uint8_t)name.size_bytes);
+    buffer_append(out, name.data, name.size_bytes);
+    if (record->jobs.size_bytes) buffer_append(out, record->jobs.data, record->jobs.size_bytes);
+}
+
+replog_status work_record_decode(struct slice value, struct work_record *record,
+                                 replog_error *err) {
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    struct slice name;
+    struct job_state job;
+    *record = (struct work_record){.move = {.change = CONSUMER_MOVE, .consumer.is_shared = true}};
+    record->move.consumer.next_seq = cursor_u64(&c);
+    record->tally = job_tally_decode(&c);
+    name.size_bytes = cursor_u8(&c);
+    name.data = cursor_bytes(&c, name.size_bytes);
+    if (!c.failed && name_is_valid(name)) {
+        memcpy(record->move.consumer.name, name.data, name.size_bytes);
+        record->jobs = (struct slice){c.data + c.offset, c.size_bytes - c.offset};
+        while (job_state_next(&c, &job)) continue;
+        if (!c.failed) return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_DATA_LOSS, "WORK is malformed: it has %zu bytes",
+                     value.size_bytes);
+}

@@ -1,0 +1,60 @@
+/* work_record.h: encodes and decodes the value of a WORK record. It has the result of the leader's
+ * decisions about one shared consumer, so members apply it without any rule of their own. Its block
+ * has BLOCK_LOG, with the name of the consumer's log. An empty name means the default log.
+ *
+ *   position (8), struct job_tally, length of the consumer's name (1), name, changed jobs
+ *
+ *   tally  next_seq, oldest_us, passed, counted_seq (8 each), n_open, n_parked (4 each)
+ *   job    stage (1), seq (8), and unless it has ended: attempts (4), key_hash, time_us, token
+ *          (8 each)
+ *
+ * All integers are little-endian. */
+#ifndef RECORD_WORK_RECORD_H
+#define RECORD_WORK_RECORD_H
+
+#include "record/control_record.h"
+
+enum job_stage {
+    JOB_ENDED = 0,   /* it was finished or skipped */
+    JOB_PENDING = 1, /* it waits for a worker, for its delay, or for an earlier job of its key */
+    JOB_LEASED = 2,
+    JOB_PARKED = 3,
+    JOB_NEW = 4 /* only in a leader's memory: the record was read, and is not opened yet */
+};
+
+/* A record of the log, as a job. Pending and leased jobs are called open. */
+struct job_state {
+    uint64_t seq, time_us;
+    uint64_t key_hash; /* 0: it has no order */
+    uint64_t token;    /* the seq of the WORK record with its lease; 0: it is not leased */
+    uint32_t attempts; /* leases so far */
+    enum job_stage stage;
+};
+void job_state_encode(const struct job_state *job, struct buffer *out);
+/* Decodes the next job. Returns false at the end, or if it is malformed, which sets c->failed. */
+bool job_state_next(struct cursor *c, struct job_state *job);
+
+/* The state of a shared consumer, apart from its jobs. */
+struct job_tally {
+    uint64_t next_seq;  /* no record from here on was opened */
+    uint64_t oldest_us; /* time of the oldest job that is open or not opened; 0: there is none */
+    /* In the default log, the records that wait are the store's count of records (job_store.h)
+     * minus `passed`. Those before the consumer's placed_seq are only counted up to counted_seq.
+     * From there on, each seq is taken for a record. */
+    uint64_t passed, counted_seq;
+    uint32_t n_open, n_parked;
+};
+void job_tally_encode(const struct job_tally *tally, struct buffer *out);
+/* Sets c->failed if the bytes end too early. */
+struct job_tally job_tally_decode(struct cursor *c);
+
+struct work_record {
+    struct consumer_record move; /* to the first record that is not finished */
+    struct job_tally tally;
+    struct slice jobs; /* for job_state_next; points into the decoded value */
+};
+void work_record_encode(const struct work_record *record, struct buffer *out);
+/* Returns DATA_LOSS if the value is malformed. */
+replog_status work_record_decode(struct slice value, struct work_record *record, replog_error *err);
+
+#endif

@@ -1,0 +1,67 @@
+/* duty.h: what the three workers of the archiver share. Each has a duty, which it carries out in
+ * steps while its member leads. A step that fails is repeated after a growing pause. */
+#ifndef REPLICA_ARCHIVE_DUTY_H
+#define REPLICA_ARCHIVE_DUTY_H
+
+#include "replica/archive_link.h"
+#include "replica/replica.h"
+
+enum { DUTY_IDLE_MS = 100 };
+
+struct duty;
+
+struct duty_kind {
+    enum archive_work work;
+    size_t size_bytes; /* of its state, which begins with struct duty and is zero otherwise */
+    /* Does a bounded piece of work. Sets d->wait_ms if there is nothing to do at once. */
+    replog_status (*step)(struct duty *d, replog_error *err);
+    /* Releases what the state refers to. */
+    void (*end)(struct duty *d);
+};
+extern const struct duty_kind uploader_kind, mover_kind, sweeper_kind;
+
+/* Requests from one worker to another. */
+struct duty_signals {
+    atomic_bool wants_base; /* the uploader has found no backup that it could continue */
+    atomic_bool has_swept;  /* it is worth looking again */
+};
+
+struct duty {
+    struct replica_request request; /* must be the first field */
+    const struct duty_kind *kind;
+    struct replica *replica;
+    struct archive_link *link;
+    struct objects *objects;
+    struct duty_signals *signals;
+    const struct replica_io *io;
+    struct worker *worker;
+    atomic_bool must_stop, is_asking;
+
+    struct archive_view view; /* as of the beginning of the step */
+    uint64_t term, marker;    /* for which the state is valid; term 0: it has none */
+    bool has_seen_marker;     /* since the last error */
+    uint64_t wait_ms, pause_ms, retry_ms;
+    struct replica_reply reply; /* to the last duty_ask */
+};
+
+/* Sends a request to the replica. The next step follows its reply, which is in d->reply. */
+void duty_ask(struct duty *d, const struct core_event *question);
+/* Appends a record likewise. It must stay unchanged until then. */
+void duty_append(struct duty *d, const struct archive_record *record, const char *log);
+/* Returns true if the store has applied that record, or it was refused. Otherwise sets wait_ms. */
+bool duty_is_applied(struct duty *d);
+/* Ends the reported problem. A step that has nothing to do calls that, too. */
+void duty_succeeded(struct duty *d);
+
+/* Returns a name in this cluster's folder. The caller sets its numbers. */
+struct archive_name duty_name(const struct duty *d, enum archive_folder folder);
+/* Reads the marker. That shows that the requests before it have reached the right archive. */
+replog_status duty_check_marker(struct duty *d, replog_error *err);
+/* Writes an object between two such checks. */
+replog_status duty_put(struct duty *d, const struct archive_name *name, struct slice content,
+                       replog_error *err);
+/* Does the same, and reads the object back into *scratch. */
+replog_status duty_put_checked(struct duty *d, const struct archive_name *name,
+                               struct slice content, struct buffer *scratch, replog_error *err);
+
+#endif

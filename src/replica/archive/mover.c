@@ -1,0 +1,182 @@
+/* The mover turns the oldest local blocks of the largest log into an object:
+ *
+ *   1. It reads them from the store, or those of the default log from the WAL.
+ *   2. A PLAN record gives the object its name, once all members have the blocks.
+ *   3. It writes the object, and reads it back.
+ *   4. An ADD record replaces the local blocks by the object.
+ *
+ * Whatever interrupts this leaves at most an object that the PLAN has marked as garbage. */
+#include "base/check.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "replica/archive/duty.h"
+
+enum { PIECES = 16 /* of a whole object */, VIEW_MS = 2 };
+
+struct mover {
+    struct duty duty;
+    enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ADDED } phase;
+    struct log_state log;
+    struct buffer blocks, scratch;
+    struct carry_job job;
+    struct archive_record plan, add;
+};
+
+static void end(struct duty *d) {
+    struct mover *m = (struct mover *)d;
+    buffer_free(&m->blocks);
+    buffer_free(&m->scratch);
+    buffer_free(&m->job.value);
+}
+
+static replog_status give_up(struct mover *m) {
+    m->phase = CHOOSES;
+    m->duty.wait_ms = DUTY_IDLE_MS;
+    return REPLOG_OK;
+}
+
+/* ---- Reading */
+
+/* Divides the blocks into pieces, and prepares the PLAN. */
+static replog_status divide(struct mover *m, replog_error *err) {
+    struct archive_record *add = &m->add;
+    struct archive_piece *p = NULL;
+    struct block_header h;
+    const uint8_t *bytes = m->blocks.data;
+    size_t size_bytes = m->blocks.size_bytes, piece_bytes = m->duty.view.object_bytes / PIECES;
+    if (m->blocks.failed) return error_no_memory(err, "an object");
+    piece_bytes = max_u64(piece_bytes, size_bytes / (ARCHIVE_MAX_ITEMS - 1) + 1);
+    for (size_t at = 0; at < size_bytes; at += h.length) {
+        CHECK(block_peek(bytes + at, size_bytes - at, &h, NULL) == REPLOG_OK);
+        if (!p || p->part.bytes >= piece_bytes) {
+            p = &add->pieces[add->n++];
+            p->first_seq = h.first_seq;
+        }
+        p->last_seq = block_last_seq(&h);
+        p->last_us = h.timestamp_us;
+        log_mark_add(&p->part, log_mark_of(&h));
+    }
+    if (p) p->last_seq = add->add.upto_seq;
+    for (size_t i = 0, at = 0; i < add->n; at += add->pieces[i++].part.bytes)
+        add->pieces[i].hash = hash64(bytes + at, add->pieces[i].part.bytes);
+    if (p) add->add.object.hash = hash64(bytes, size_bytes);
+    m->plan = (struct archive_record){.change = ARCHIVE_PLAN,
+                                      .plan = {add->add.object.hash, add->add.upto_seq}};
+    m->phase = p ? PLANS : WRITES;
+    return REPLOG_OK;
+}
+
+/* The store may lag behind the view, or may have trimmed the log since. */
+static replog_status read_store(struct mover *m, replog_error *err) {
+    struct archive_record *r = &m->add;
+    struct history_cursor c;
+    struct history_block b;
+    struct store *store = replica_store(m->duty.replica);
+    size_t max_bytes = (size_t)min_u64(m->duty.view.object_bytes, log_state_local_bytes(&m->log));
+    if (!store) return give_up(m);
+    r->add.after_seq = log_state_local_seq(&m->log) - 1;
+    r->add.before = log_state_local_mark(&m->log);
+    replog_status status = history_open(&c, store, m->log.id, r->add.after_seq + 1, err);
+    while (status == REPLOG_OK && m->blocks.size_bytes < max_bytes &&
+           (status = history_next(&c, &b, err)) == REPLOG_OK) {
+        if (b.before.bytes != r->add.before.bytes + m->blocks.size_bytes) status = REPLOG_NOT_FOUND;
+        buffer_append(&m->blocks, b.bytes, b.header.length);
+        r->add.after_seq = min_u64(r->add.after_seq, b.header.first_seq - 1);
+        r->add.upto_seq = block_last_seq(&b.header);
+    }
+    history_close(&c);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->duty.replica, err->text);
+    if (status == REPLOG_NOT_FOUND) return give_up(m);
+    return status ? REPLOG_UNAVAILABLE : divide(m, err);
+}
+
+/* Reads a limited part. The object also covers the blocks of other logs that follow it, so that
+ * their segment can go. */
+static replog_status read_wal(struct mover *m, replog_error *err) {
+    struct archive_record *r = &m->add;
+    struct carry_record part;
+    size_t max_bytes = m->duty.view.object_bytes;
+    m->job.max_bytes = max_bytes - (size_t)min_u64(m->blocks.size_bytes, max_bytes);
+    keeping_gather(replica_log(m->duty.replica), &m->job);
+    *err = m->job.error;
+    if (err->status == REPLOG_DATA_LOSS) replica_report_damage(m->duty.replica, err->text);
+    if (err->status != REPLOG_OK) return give_up(m);
+    carry_record_peek((struct slice){m->job.value.data, m->job.value.size_bytes}, &part);
+    if (!r->add.upto_seq) {
+        r->add.after_seq = part.after_seq;
+        r->add.before.data_seq = part.data_seq;
+    }
+    if (m->blocks.size_bytes > 0 && part.blocks.size_bytes > m->job.max_bytes)
+        return divide(m, err);
+    buffer_append(&m->blocks, part.blocks.data, part.blocks.size_bytes);
+    m->job.after_seq = r->add.upto_seq = part.upto_seq;
+    return part.upto_seq < m->job.upto_seq ? REPLOG_OK : divide(m, err);
+}
+
+static replog_status choose(struct mover *m, replog_error *err) {
+    const struct archive_view *v = &m->duty.view;
+    if (!v->must_move) {
+        end(&m->duty);
+        duty_succeeded(&m->duty);
+        return give_up(m);
+    }
+    if (m->blocks.failed) buffer_free(&m->blocks);
+    buffer_clear(&m->blocks);
+    m->log = v->log;
+    m->add = (struct archive_record){.change = ARCHIVE_ADD, .add.log_id = v->log.id};
+    if (log_state_local_bytes(&v->log)) return read_store(m, err);
+    m->add.add.is_from_wal = 1;
+    m->job.after_seq = v->wal_after_seq;
+    m->job.upto_seq = v->wal_upto_seq;
+    m->phase = READS_WAL;
+    return REPLOG_OK;
+}
+
+/* ---- Writing */
+
+static replog_status write_object(struct mover *m, replog_error *err) {
+    struct duty *d = &m->duty;
+    struct archive_name name = duty_name(d, IN_LOGS);
+    name.history = m->add.add.object;
+    replog_status status =
+        m->add.n == 0
+            ? REPLOG_OK
+            : duty_put_checked(d, &name, (struct slice){m->blocks.data, m->blocks.size_bytes},
+                               &m->scratch, err);
+    if (status != REPLOG_OK) return status;
+    duty_succeeded(d);
+    duty_append(d, &m->add, m->log.name);
+    m->phase = ADDED;
+    return REPLOG_OK;
+}
+
+/* A record that is refused is no problem of the archive: the health names the absent member. */
+static replog_status step(struct duty *d, replog_error *err) {
+    struct mover *m = (struct mover *)d;
+    switch (m->phase) {
+    case CHOOSES:
+        return choose(m, err);
+    case READS_WAL:
+        return read_wal(m, err);
+    case PLANS:
+        duty_append(d, &m->plan, NULL);
+        m->phase = PLANNED;
+        return REPLOG_OK;
+    case PLANNED:
+        if (d->reply.status != REPLOG_OK) return give_up(m);
+        m->add.add.object.id = d->reply.archive.seq;
+        m->phase = WRITES;
+        return REPLOG_OK;
+    case WRITES:
+        return write_object(m, err);
+    case ADDED:
+        if (d->reply.status != REPLOG_OK) return give_up(m);
+        if (d->view.commit_seq >= d->reply.archive.seq)
+            m->phase = CHOOSES;
+        else
+            d->wait_ms = VIEW_MS;
+    }
+    return REPLOG_OK;
+}
+
+const struct duty_kind mover_kind = {WORK_OF_MOVES, sizeof(struct mover), step, end};

@@ -1,0 +1,134 @@
+/* The uploader writes the committed blocks of the WAL to the archive: when they fill an object,
+ * when the oldest one has waited for some seconds, or when a truncation waits for them. */
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "replica/archive/backup_end.h"
+#include "replica/backup_source.h"
+
+enum { LOOK_MS = 20 /* while blocks are waiting */ };
+
+struct uploader {
+    struct duty duty;
+    enum { FINDS_END, AWAITS_BASE, UPLOADS } phase;
+    uint64_t last_seq;           /* of the backup */
+    struct backup_source source; /* has the next blocks */
+    uint64_t read_us;            /* it had all blocks up to this time of the cluster */
+    uint64_t due_ms;             /* of the upload; 0: no block is waiting */
+    bool has_reported;           /* the age of the oldest block that the backup lacked at first */
+    bool is_sealed;              /* an upload has failed, and is repeated with the same name */
+};
+
+/* Shows the end of the backup, and the time up to which it is complete; 0: that is not known. */
+static void report(struct uploader *u, uint64_t complete_us) {
+    struct archive_progress *p = archive_link_lock(u->duty.link, u->duty.term);
+    p->last_seq = complete_us ? u->last_seq : 0;
+    p->needs_base = u->phase == AWAITS_BASE;
+    if (complete_us) p->complete_us = complete_us;
+    archive_link_unlock(u->duty.link);
+}
+
+static replog_status find_end(struct uploader *u, replog_error *err) {
+    struct duty *d = &u->duty;
+    struct archive_list bases = {0};
+    atomic_store(&d->signals->has_swept, false);
+    replog_status status = backup_end_find(d, &bases, &u->last_seq, err);
+    if (status == REPLOG_OK && !u->last_seq && bases.n > 0)
+        log_problem(d->io->log, LOG_ERROR, "archive_gap",
+                    log_u64("wal_first_seq", wal_first_seq(replica_log(d->replica))),
+                    log_text("action", "the backup begins again with a new base"));
+    free(bases.items);
+    if (status != REPLOG_OK) return status;
+    u->phase = u->last_seq ? UPLOADS : AWAITS_BASE;
+    u->source = (struct backup_source){.replica = d->replica, .pos.seq = u->last_seq};
+    u->due_ms = clock_mono_ms(); /* the blocks may have waited for an election already */
+    u->is_sealed = u->has_reported = false;
+    if (!u->last_seq) atomic_store(&d->signals->wants_base, true);
+    if (!u->last_seq) duty_succeeded(d);
+    replica_uploaded(d->replica, d->term, u->last_seq);
+    report(u, 0);
+    return REPLOG_OK;
+}
+
+static replog_status upload(struct uploader *u, replog_error *err) {
+    struct duty *d = &u->duty;
+    struct backup_source *s = &u->source;
+    struct slice blocks = {s->bytes.data, s->bytes.size_bytes};
+    struct archive_name name = duty_name(d, IN_WAL);
+    name.wal.last_seq = s->pos.seq;
+    name.wal.first_seq = u->last_seq + 1;
+    name.wal.chain = s->pos.chain;
+    name.wal.hash = hash64(blocks.data, blocks.size_bytes);
+    wal_reader_close(s->reader); /* it would keep its segment during an outage */
+    s->reader = NULL;
+    u->is_sealed = true;
+    struct block_header first = {0};
+    (void)block_peek(blocks.data, blocks.size_bytes, &first, NULL);
+    if (!u->has_reported) report(u, first.timestamp_us);
+    u->has_reported = true;
+    replog_status status = duty_put(d, &name, blocks, err);
+    if (status != REPLOG_OK) return status;
+    u->is_sealed = false;
+    u->last_seq = s->pos.seq;
+    u->due_ms = s->pos.seq < s->limit_seq ? u->due_ms : 0;
+    buffer_clear(&s->bytes);
+    replica_uploaded(d->replica, d->term, u->last_seq);
+    report(u, u->read_us);
+    duty_succeeded(d);
+    return REPLOG_OK;
+}
+
+/* Reads new blocks. Sets *is_due if they should be uploaded now. */
+static replog_status gather(struct uploader *u, bool *is_due, replog_error *err) {
+    struct duty *d = &u->duty;
+    struct backup_source *s = &u->source;
+    uint64_t now_us = archive_view_now_us(&d->view), wait_ms = archive_view_upload_ms(&d->view);
+    size_t max_bytes = d->view.object_bytes;
+    s->limit_seq = replica_readable_seq(d->replica);
+    replog_status status = s->bytes.size_bytes < max_bytes
+                               ? backup_source_add_blocks(s, max_bytes - s->bytes.size_bytes, err)
+                               : REPLOG_OK;
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+    if (s->bytes.size_bytes == 0) return REPLOG_OK;
+    /* The time is counted from the last look that found nothing more. */
+    uint64_t waited_ms = u->read_us && now_us > u->read_us ? (now_us - u->read_us) / 1000 : 0;
+    if (!u->due_ms) u->due_ms = clock_mono_ms() + wait_ms - min_u64(waited_ms, wait_ms);
+    u->read_us = s->pos.seq < s->limit_seq ? s->last_us : now_us;
+    *is_due = s->bytes.size_bytes >= max_bytes || clock_mono_ms() >= u->due_ms ||
+              d->view.dropping_seq > u->last_seq;
+    return REPLOG_OK;
+}
+
+static void end(struct duty *d) {
+    backup_source_close(&((struct uploader *)d)->source);
+}
+
+static replog_status step(struct duty *d, replog_error *err) {
+    struct uploader *u = (struct uploader *)d;
+    uint64_t now_us = archive_view_now_us(&d->view);
+    if (u->phase == AWAITS_BASE && !atomic_load(&d->signals->has_swept)) {
+        d->wait_ms = DUTY_IDLE_MS;
+        return REPLOG_OK;
+    }
+    if (u->phase != UPLOADS) return find_end(u, err);
+    bool is_due = u->is_sealed;
+    replog_status status = is_due ? REPLOG_OK : gather(u, &is_due, err);
+    if (status != REPLOG_OK) { /* the WAL was trimmed during an outage, or cannot be read */
+        end(d);
+        u->phase = FINDS_END;
+        return status == REPLOG_OUT_OF_RANGE ? REPLOG_OK : REPLOG_UNAVAILABLE;
+    }
+    if (is_due) return upload(u, err);
+    d->wait_ms = LOOK_MS;
+    if (u->last_seq < u->source.limit_seq) return REPLOG_OK;
+    buffer_free(&u->source.bytes);
+    u->due_ms = 0;
+    u->read_us = now_us;
+    report(u, now_us);
+    duty_succeeded(d);
+    d->wait_ms = DUTY_IDLE_MS;
+    return REPLOG_OK;
+}
+
+const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end};

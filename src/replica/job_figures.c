@@ -1,0 +1,159 @@
+#include "replica/job_figures.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/clock.h"
+#include "base/thread.h"
+#include "replica/job_reader.h"
+
+enum {
+    SLICE_MS = 5,        /* other reads get the worker after this time */
+    PAUSE_FACTOR = 20,   /* a count is followed by a pause of this multiple of its duration, */
+    MAX_PAUSE_MS = 30000 /* up to this limit, because the disk may only have stalled */
+};
+
+struct shared {
+    struct consumer consumer;
+    struct log_state log; /* id 0: the default log */
+};
+
+struct job_meter {
+    struct task task; /* must be the first member */
+    struct replica *replica;
+    /* While this is set, the task owns the following members. Otherwise the loop does. */
+    atomic_bool is_counting;
+    uint64_t commit_seq, applied_seq; /* as of which `fresh` is complete; 0: it is not */
+    uint64_t worked_ms, next_ms;      /* duration of this count; earliest start of the next one */
+    struct shared *shared;
+    size_t n_shared, capacity, n_counted;
+    struct job_figures fresh;
+
+    struct mutex lock;
+    struct job_figures figures;
+    uint64_t published_ms;
+};
+
+struct job_meter *job_meter_new(struct replica *r) {
+    struct job_meter *m = calloc(1, sizeof *m);
+    if (!m) return NULL;
+    m->replica = r;
+    mutex_init(&m->lock);
+    return m;
+}
+
+void job_meter_free(struct job_meter *m) {
+    if (!m) return;
+    mutex_destroy(&m->lock);
+    free(m->shared);
+    free(m);
+}
+
+static void add_age(replog_job_counts *jobs, uint64_t ms) {
+    if (jobs->waiting || jobs->open) jobs->oldest_ms += ms;
+}
+
+void job_meter_read(struct job_meter *m, struct job_figures *out) {
+    mutex_lock(&m->lock);
+    *out = m->figures;
+    uint64_t passed_ms = clock_mono_ms() - m->published_ms;
+    mutex_unlock(&m->lock);
+    add_age(&out->jobs, passed_ms);
+    for (unsigned i = 0; i < out->n; i++) add_age(&out->consumers[i].jobs, passed_ms);
+}
+
+static void publish(struct job_meter *m) {
+    mutex_lock(&m->lock);
+    m->figures = m->fresh;
+    m->published_ms = clock_mono_ms();
+    mutex_unlock(&m->lock);
+}
+
+/* ---- Counting, on a read worker */
+
+static bool precedes(const struct consumer_figures *a, const struct consumer_figures *b) {
+    if (a->is_at_limit != b->is_at_limit) return a->is_at_limit;
+    if (a->jobs.parked != b->jobs.parked) return a->jobs.parked > b->jobs.parked;
+    return a->jobs.oldest_ms > b->jobs.oldest_ms;
+}
+
+static void add(struct job_figures *f, const struct consumer_figures *c) {
+    f->jobs.waiting += c->jobs.waiting;
+    f->jobs.open += c->jobs.open;
+    f->jobs.parked += c->jobs.parked;
+    if (c->jobs.oldest_ms > f->jobs.oldest_ms) f->jobs.oldest_ms = c->jobs.oldest_ms;
+    unsigned at = f->n;
+    while (at > 0 && precedes(c, &f->consumers[at - 1])) at--;
+    if (at == JOB_FIGURES_MAX) return;
+    if (f->n < JOB_FIGURES_MAX) f->n++;
+    memmove(&f->consumers[at + 1], &f->consumers[at], (f->n - 1 - at) * sizeof *c);
+    f->consumers[at] = *c;
+}
+
+static void count(struct job_meter *m, const struct shared *s) {
+    struct consumer_figures c = {.id = s->consumer.placed_seq, .log_id = s->log.id};
+    const struct log_state *log = s->log.id ? &s->log : NULL;
+    replog_error err;
+    if (replica_count_jobs(m->replica, log, &s->consumer, &c.jobs, &err) != REPLOG_OK) {
+        m->commit_seq = 0; /* it is left out until the next count */
+        return;
+    }
+    memcpy(c.name, s->consumer.name, sizeof c.name);
+    memcpy(c.log, s->log.name, sizeof c.log);
+    c.is_at_limit = c.jobs.parked >= REPLOG_MAX_PARKED_JOBS ||
+                    (c.jobs.open >= REPLOG_MAX_OPEN_JOBS && c.jobs.waiting > 0);
+    add(&m->fresh, &c);
+}
+
+static void count_some(struct task *task) {
+    struct job_meter *m = (struct job_meter *)(void *)task;
+    uint64_t began_ms = clock_mono_ms(), now_ms = began_ms;
+    for (; m->n_counted < m->n_shared && now_ms - began_ms < SLICE_MS; now_ms = clock_mono_ms())
+        count(m, &m->shared[m->n_counted++]);
+    m->worked_ms += now_ms - began_ms;
+    if (m->n_counted < m->n_shared) {
+        read_workers_push(replica_read_workers(m->replica, READ_BULK), task);
+        return;
+    }
+    uint64_t pause_ms = PAUSE_FACTOR * m->worked_ms;
+    m->next_ms = now_ms + (pause_ms < MAX_PAUSE_MS ? pause_ms : MAX_PAUSE_MS);
+    publish(m);
+    atomic_store(&m->is_counting, false);
+}
+
+/* ---- Listing, within a turn */
+
+/* Adds the shared consumers of a log. Returns false if out of memory. */
+static bool list(struct job_meter *m, const struct consumer_table *table,
+                 const struct log_state *log) {
+    const struct consumer *consumer;
+    for (size_t i = 0; (consumer = consumer_table_at(table, i)); i++) {
+        if (!consumer->is_shared) continue;
+        if (!ARRAY_GROW(m->shared, m->n_shared, m->capacity)) return false;
+        m->shared[m->n_shared++] = (struct shared){*consumer, *log};
+    }
+    return true;
+}
+
+void job_meter_update(struct job_meter *m, const struct consumer_table *of_default,
+                      const struct log_table *table, const struct replica_view *view,
+                      uint64_t now_ms) {
+    const struct named_log *log;
+    if (view->config.level < LEVEL_WORK || !of_default || !table || view->is_seeding) return;
+    if (atomic_load(&m->is_counting) || now_ms < m->next_ms) return;
+    if (view->commit_seq == m->commit_seq && view->applied_seq == m->applied_seq) return;
+    m->n_shared = m->n_counted = m->worked_ms = 0;
+    if (!list(m, of_default, &(struct log_state){0})) return;
+    for (size_t i = 0; (log = log_table_at(table, i)); i++)
+        if (!list(m, log->consumers, &log->state)) return;
+    m->commit_seq = view->commit_seq;
+    m->applied_seq = view->applied_seq;
+    m->fresh = (struct job_figures){.n_consumers = m->n_shared};
+    if (m->n_shared == 0) {
+        publish(m);
+        return;
+    }
+    m->task.run = count_some;
+    atomic_store(&m->is_counting, true);
+    read_workers_push(replica_read_workers(m->replica, READ_BULK), &m->task);
+}

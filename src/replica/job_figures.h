@@ -1,0 +1,45 @@
+/* job_figures.h: the jobs of the shared consumers, for the page and the metrics. The run loop lists
+ * the consumers, and a read worker counts their jobs in the store. Every member does that with its
+ * own store, so it causes no traffic. */
+#ifndef REPLICA_JOB_FIGURES_H
+#define REPLICA_JOB_FIGURES_H
+
+#include "replica/replica.h"
+
+enum { JOB_FIGURES_MAX = 32 };
+
+struct consumer_figures {
+    uint64_t id, log_id; /* its placed_seq; 0 for the default log */
+    char name[REPLOG_MAX_NAME_BYTES + 1], log[REPLOG_MAX_NAME_BYTES + 1];
+    replog_job_counts jobs;
+    bool is_at_limit; /* it opens no further jobs, because too many are open or parked */
+};
+
+struct job_figures {
+    uint64_t n_consumers;   /* all shared ones */
+    replog_job_counts jobs; /* their sums, and the highest age */
+    /* First those at a limit, then those with most parked jobs, then those with the oldest job. */
+    struct consumer_figures consumers[JOB_FIGURES_MAX];
+    unsigned n;
+};
+
+/* Returns true if a page may have the consumer's name. Those of the default log are public. */
+static inline bool consumer_figures_show_name(const struct consumer_figures *c, bool with_names) {
+    return with_names || c->log_id == 0;
+}
+
+struct job_meter;
+
+/* Returns NULL if out of memory. */
+struct job_meter *job_meter_new(struct replica *r);
+/* Frees the meter, whose task must not be queued. Ignores NULL. */
+void job_meter_free(struct job_meter *m);
+/* Begins to renew the figures, unless they cannot have changed. After a slow count it pauses, which
+ * limits its share of a worker's time. Called within a turn. */
+void job_meter_update(struct job_meter *m, const struct consumer_table *of_default,
+                      const struct log_table *table, const struct replica_view *view,
+                      uint64_t now_ms);
+/* Copies the last figures, with the ages as of now. Thread-safe. */
+void job_meter_read(struct job_meter *m, struct job_figures *out);
+
+#endif

@@ -1,0 +1,66 @@
+/* archived.h: the entries of the store that describe the archive, and reads of them. They are
+ * entries of named logs, with the conventions of history.h.
+ *
+ *   'a'               struct archive_state: its numbers in their order, and the inherited ids
+ *   'o' ID LAST_SEQ   a piece of that log: the fields of struct archived_piece, in their order
+ *   'x' OBJECT_ID     the hash of an object that no log has. The entry's seq is that of the PLAN or
+ *                     RETIRE since which that is so
+ *
+ * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
+ * errors of the store, and return DATA_LOSS for a malformed entry. */
+#ifndef STATE_ARCHIVED_H
+#define STATE_ARCHIVED_H
+
+#include "state/log_table.h"
+#include "state/store_batch.h"
+
+struct archived_piece {
+    struct archive_object object;
+    uint64_t log_id;
+    uint64_t offset; /* in the object */
+    struct log_mark before;
+    struct archive_piece piece;
+};
+
+/* ---- Changes, for the applier */
+
+void archived_put_state(struct store_batch *b, const struct archive_state *state);
+/* Adds the pieces of an ADD that has had its effect. They begin at the mark `before`. */
+void archived_add(struct store_batch *b, const struct archive_record *add, struct log_mark before);
+/* Notes that no log has the object, from `seq` on. */
+void archived_put_garbage(struct store_batch *b, struct archive_object object, uint64_t seq);
+void archived_delete_garbage(struct store_batch *b, struct archive_object object);
+void archived_delete_pieces(struct store_batch *b, const struct archive_range *range);
+
+/* ---- Reads */
+
+/* Sets *state to zeros if the archive was never enabled. */
+replog_status archived_get_state(struct store *store, struct archive_state *state,
+                                 replog_error *err);
+
+struct archived_cursor {
+    struct store *store;
+    struct store_scan *scan; /* NULL: it is closed */
+    uint64_t applied_seq;    /* it sees the store as of this seq */
+};
+/* Opens a cursor at the first piece of a log that ends at `seq` or later. It goes on to the logs
+ * with higher ids. Pieces that were trimmed are included until they are retired. */
+replog_status archived_open(struct archived_cursor *c, struct store *store, uint64_t log_id,
+                            uint64_t seq, replog_error *err);
+/* Returns the next piece. NOT_FOUND: there is none, without an error text. */
+replog_status archived_next(struct archived_cursor *c, struct archived_piece *piece,
+                            replog_error *err);
+void archived_close(struct archived_cursor *c); /* ignores a closed one */
+/* Finds the first piece of a log that ends at `seq` or later, like archived_next. */
+replog_status archived_find(struct store *store, uint64_t log_id, uint64_t seq,
+                            struct archived_piece *piece, replog_error *err);
+/* Finds the first object from that place on, in any log, like archived_next. `seq` must not lie
+ * after the first piece of that object. */
+replog_status archived_find_object(struct store *store, uint64_t log_id, uint64_t seq,
+                                   struct archive_range *range, replog_error *err);
+/* Fills a FORGET with objects from from_id on that no log has had since upto_seq, and never will
+ * have. */
+replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint64_t upto_seq,
+                                    struct archive_record *forget, replog_error *err);
+
+#endif

@@ -1,0 +1,55 @@
+/* job_fetch.h: the reads that a leader needs for a shared consumer. The core asks
+ * (core/requests/job_queues.c), and a worker answers (replica/job_reader.h). */
+#ifndef STATE_JOB_FETCH_H
+#define STATE_JOB_FETCH_H
+
+#include <stdlib.h>
+
+#include "record/work_record.h"
+
+/* A copy of a PUT or DELETE record, from malloc. */
+struct job_record {
+    struct job_record *next;
+    replog_record record; /* points to `bytes` */
+    uint64_t time_us;
+    uint64_t token; /* of its lease, once it has one; likewise the next field */
+    uint32_t attempt;
+    uint8_t bytes[];
+};
+static inline size_t job_record_bytes(const struct job_record *r) {
+    return sizeof *r + r->record.key_bytes + r->record.value_bytes;
+}
+/* Frees a list. */
+static inline void job_records_free(struct job_record *r) {
+    for (struct job_record *next; r; r = next) {
+        next = r->next;
+        free(r);
+    }
+}
+
+enum { JOB_FETCHES = 4 /* at a time */, JOB_FETCH_SEQS = 64 };
+
+enum job_fetch_kind {
+    FETCH_STATE,  /* the tally, and the jobs from from_seq on */
+    FETCH_COUNT,  /* the number of records from from_seq on, up to at most upto_seq */
+    FETCH_RECORDS /* those in `seqs`, and then up to max_new records in that range */
+};
+
+struct job_fetch {
+    enum job_fetch_kind kind;
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
+    uint64_t log_id, consumer_id;
+    uint64_t from_seq, upto_seq;
+    uint64_t seqs[JOB_FETCH_SEQS]; /* ascending, and below from_seq */
+    unsigned n_seqs;
+    size_t max_new;
+    /* Results. A fetch reads a limited amount, and may therefore have only the first records. The
+     * owner frees them, also after an error. */
+    replog_error error;
+    struct job_tally tally;
+    struct buffer jobs;         /* of struct job_state */
+    struct job_record *records; /* ascending */
+    uint64_t n_new, next_seq;   /* there are n_new records from from_seq on, and before next_seq */
+};
+
+#endif

@@ -1,0 +1,38 @@
+/* job_store.h: the shared consumers in the store, among the entries of history.h. The id of a
+ * consumer is its placed_seq, so a seek begins with new entries.
+ *
+ *   'j' ID       its struct job_tally (work_record.h)
+ *   'j' ID SEQ   an open or parked job
+ *   'n'          no value. Its seq is the number of PUT and DELETE records that the default log has
+ *                got since LEVEL_WORK
+ *
+ * Only the leader keeps jobs in memory. The functions that read are thread-safe, pass on the errors
+ * of the store, and return DATA_LOSS for a malformed entry. */
+#ifndef STATE_JOB_STORE_H
+#define STATE_JOB_STORE_H
+
+#include "record/work_record.h"
+#include "state/store_batch.h"
+
+/* ---- For the applier. The functions ignore consumers that are NULL or not shared. */
+
+/* Adds the entry of a consumer that was just created or moved by a seek. `n_records` is the count
+ * of the default log; NULL for a named log. */
+void job_store_place(struct store_batch *b, const struct consumer *c, const uint64_t *n_records);
+/* Deletes all entries of a consumer. */
+void job_store_forget(struct store_batch *b, const struct consumer *c);
+void job_store_apply(struct store_batch *b, const struct consumer *c, const struct work_record *r);
+void job_store_end_job(struct store_batch *b, const struct consumer *c, uint64_t seq);
+void job_store_put_count(struct store_batch *b, uint64_t n_records);
+
+/* ---- Reading */
+
+replog_status job_store_get_count(struct store *store, uint64_t *n_records, replog_error *err);
+/* Reads a tally. NOT_FOUND: the consumer was deleted or moved by a seek. */
+replog_status job_store_get_tally(struct store *store, uint64_t id, struct job_tally *tally,
+                                  replog_error *err);
+/* Appends up to `limit` jobs from `seq` on to `jobs`, each as a struct job_state. */
+replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq, size_t limit,
+                                 struct buffer *jobs, replog_error *err);
+
+#endif

@@ -1,0 +1,214 @@
+#include "wire/work.h"
+
+#include <inttypes.h>
+
+#include "base/error.h"
+#include "replog.fields.h"
+#include "replog.pb-c.h"
+#include "wire/consumer.h"
+#include "wire/message.h"
+#include "wire/read.h"
+#include "wire/request.h"
+
+#define SAME(a, b) _Static_assert((int)(a) == (int)(b), #a " and " #b " share code")
+SAME(PB_WORK_REQUEST_DONE + LEASE_RELEASE, PB_WORK_REQUEST_RELEASE);
+SAME(PB_WORK_REQUEST_DONE + LEASE_RENEW, PB_WORK_REQUEST_RENEW);
+SAME(PB_WORK_REQUEST_DONE + LEASE_UNUSED, PB_WORK_REQUEST_UNUSED);
+SAME(PB_LOST_LEASE_SEQ, PB_LEASE_SEQ);
+SAME(PB_LOST_LEASE_TOKEN, PB_LEASE_TOKEN);
+SAME(PB_JOB_RECORD, PB_READ_REPLY_RECORDS);
+SAME(PB_LIST_JOBS_REQUEST_CONSUMER, PB_SKIP_JOB_REQUEST_CONSUMER);
+SAME(PB_LIST_JOBS_REQUEST_FROM_SEQ, PB_SKIP_JOB_REQUEST_SEQ);
+SAME(PB_RETRY_JOBS_REQUEST_CONSUMER, PB_SKIP_JOB_REQUEST_CONSUMER);
+SAME(PB_RETRY_JOBS_REQUEST_SEQ, PB_SKIP_JOB_REQUEST_SEQ);
+SAME(JOB_PENDING, REPLOG_JOB_PENDING);
+SAME(JOB_LEASED, REPLOG_JOB_LEASED);
+SAME(JOB_PARKED, REPLOG_JOB_PARKED);
+
+/* ---- Leases */
+
+static void encode_lease(struct buffer *out, uint32_t number, const struct work_lease *lease,
+                         bool has_ended) {
+    size_t content = pb_begin(out, number);
+    pb_put_varint(out, PB_LEASE_SEQ, lease->seq);
+    pb_put_varint(out, PB_LEASE_TOKEN, lease->token);
+    pb_put_varint(out, PB_LOST_LEASE_FINISHED, has_ended);
+    pb_end(out, content);
+}
+
+static bool decode_lease(const struct pb_field *field, struct work_lease *lease) {
+    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
+    bool ok = field->wire_type == PB_BYTES;
+    *lease = (struct work_lease){0};
+    for (struct pb_field f; ok && pb_next(&r, &f);) {
+        if (f.number == PB_LEASE_SEQ) ok = pb_get_u64(&f, &lease->seq);
+        if (f.number == PB_LEASE_TOKEN) ok = pb_get_u64(&f, &lease->token);
+        if (f.number == PB_LOST_LEASE_FINISHED) ok = pb_get_bool(&f, &lease->has_ended);
+    }
+    return ok && !r.failed && lease->seq && lease->token;
+}
+
+/* ---- WorkRequest */
+
+void work_encode_request(struct buffer *out, const struct work_ask *ask,
+                         const struct work_lease *leases) {
+    pb_put_text(out, PB_WORK_REQUEST_CONSUMER, ask->consumer);
+    for (uint32_t i = 0; i < ask->n_leases; i++)
+        encode_lease(out, PB_WORK_REQUEST_DONE + (uint32_t)leases[i].use, &leases[i], false);
+    pb_put_varint(out, PB_WORK_REQUEST_TAKE, ask->take);
+    pb_put_varint(out, PB_WORK_REQUEST_WAIT_MS, ask->wait_ms);
+    pb_put_varint(out, PB_WORK_REQUEST_CLUSTER_ID, ask->cluster_id);
+}
+
+static bool take_request_field(const struct pb_field *f, struct work_ask *ask) {
+    if (f->number == PB_WORK_REQUEST_CONSUMER)
+        return f->wire_type == PB_BYTES &&
+               (!name_is_valid(f->bytes) || pb_get_text(f, ask->consumer, sizeof ask->consumer));
+    if (f->number == PB_WORK_REQUEST_TAKE) return pb_get_u32(f, &ask->take);
+    if (f->number == PB_WORK_REQUEST_WAIT_MS) return pb_get_u32(f, &ask->wait_ms);
+    return f->number != PB_WORK_REQUEST_CLUSTER_ID || pb_get_u64(f, &ask->cluster_id);
+}
+
+static replog_status check_limit(const char *what, uint32_t value, uint32_t limit,
+                                 replog_error *err) {
+    if (value <= limit) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "%s is %" PRIu32 ", limit %" PRIu32 ": use several calls", what, value, limit);
+}
+
+replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struct work_ask *ask,
+                                  struct work_lease *leases, replog_error *err) {
+    struct pb_reader r = pb_read(bytes, size_bytes);
+    *ask = (struct work_ask){0};
+    for (struct pb_field f; pb_next(&r, &f);) {
+        struct work_lease lease;
+        if (f.number < PB_WORK_REQUEST_DONE || f.number > PB_WORK_REQUEST_UNUSED) {
+            if (take_request_field(&f, ask)) continue;
+            r.failed = true;
+            break;
+        }
+        if (!decode_lease(&f, &lease))
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "a lease needs the seq and the token of its job");
+        lease.use = (enum lease_use)(f.number - PB_WORK_REQUEST_DONE);
+        if (leases) leases[ask->n_leases] = lease;
+        ask->n_leases++;
+    }
+    if (r.failed) return error_set(err, REPLOG_INVALID_ARGUMENT, "malformed WorkRequest");
+    if (!ask->consumer[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "name the consumer: " NAME_RULES);
+    replog_status status = check_limit("the number of leases", ask->n_leases, WORK_MAX_LEASES, err);
+    if (status == REPLOG_OK) status = check_limit("take", ask->take, WORK_MAX_TAKE, err);
+    return status ? status : check_limit("wait_ms", ask->wait_ms, WORK_MAX_WAIT_MS, err);
+}
+
+bool work_may_wait(struct slice request) {
+    struct pb_field f;
+    return request_find(request, PB_WORK_REQUEST_WAIT_MS, &f);
+}
+
+/* ---- WorkReply */
+
+void work_encode_job(struct buffer *out, const replog_record *record, uint64_t time_us,
+                     uint32_t attempt, uint64_t token) {
+    size_t content = pb_begin(out, PB_WORK_REPLY_JOBS);
+    read_encode_record(out, record, time_us, false);
+    pb_put_varint(out, PB_JOB_ATTEMPT, attempt);
+    pb_put_varint(out, PB_JOB_TOKEN, token);
+    pb_end(out, content);
+}
+
+void work_encode_lost(struct buffer *out, const struct work_lease *lease) {
+    encode_lease(out, PB_WORK_REPLY_LOST, lease, lease->has_ended);
+}
+
+void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id) {
+    pb_put_varint(out, PB_WORK_REPLY_LEASE_MS, lease_ms);
+    pb_put_varint(out, PB_WORK_REPLY_CLUSTER_ID, cluster_id);
+}
+
+static bool decode_job(const struct pb_field *field, replog_job *job) {
+    struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
+    struct read_record record;
+    bool ok = field->wire_type == PB_BYTES;
+    *job = (replog_job){0};
+    for (struct pb_reader before = r; ok; before = r) {
+        struct pb_field f;
+        if (!pb_next(&r, &f)) break;
+        if (f.number == PB_JOB_ATTEMPT) ok = pb_get_u32(&f, &job->attempt);
+        if (f.number == PB_JOB_TOKEN) ok = pb_get_u64(&f, &job->token);
+        if (f.number != PB_JOB_RECORD) continue;
+        ok = read_decode_record(&(struct read_reply){.at = before}, &record);
+        if (ok) job->entry = record.entry;
+    }
+    job->entry.consumer = NULL;
+    return ok && !r.failed && job->entry.seq && job->token;
+}
+
+enum work_part work_decode_part(struct work_reply *reply, replog_job *job,
+                                struct work_lease *lost) {
+    bool ok = true;
+    for (struct pb_field f; ok && pb_next(&reply->at, &f);) {
+        if (f.number == PB_WORK_REPLY_JOBS && (ok = decode_job(&f, job))) return WORK_PART_JOB;
+        if (f.number == PB_WORK_REPLY_LOST && (ok = decode_lease(&f, lost))) {
+            lost->is_lost = true;
+            return WORK_PART_LOST;
+        }
+        if (f.number == PB_WORK_REPLY_LEASE_MS) ok = pb_get_u32(&f, &reply->lease_ms);
+        if (f.number == PB_WORK_REPLY_CLUSTER_ID) ok = pb_get_u64(&f, &reply->cluster_id);
+    }
+    if (!ok) reply->at.failed = true;
+    return WORK_PART_END;
+}
+
+/* ---- ListJobs, RetryJobs and SkipJob */
+
+void jobs_encode_request(struct buffer *out, const struct jobs_ask *ask) {
+    MESSAGE_PACK(out, skip_job_request, .consumer = (char *)ask->consumer, .seq = ask->seq);
+}
+
+bool jobs_decode_request(const uint8_t *bytes, size_t size_bytes, struct jobs_ask *ask) {
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__SkipJobRequest *m = MESSAGE_UNPACK(&u, skip_job_request, bytes, size_bytes);
+    *ask = (struct jobs_ask){.seq = m->seq};
+    MESSAGE_TEXT(ask->consumer, m->consumer);
+    return message_finish(&u) && ask->consumer[0];
+}
+
+void list_jobs_encode_reply(struct buffer *out, const struct job_state *jobs, size_t n,
+                            uint64_t next_seq) {
+    for (const struct job_state *job = jobs; n-- > 0; job++)
+        message_pack_field(out, PB_LIST_JOBS_REPLY_JOBS,
+                           &MESSAGE(job_info, .seq = job->seq,
+                                    .state = (Replog__V1__JobState)job->stage,
+                                    .attempts = job->attempts, .time_us = job->time_us)
+                                .base);
+    pb_put_varint(out, PB_LIST_JOBS_REPLY_NEXT_SEQ, next_seq);
+}
+
+bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, uint64_t *next_seq) {
+    for (struct pb_field f; pb_next(at, &f);) {
+        if (f.number == PB_LIST_JOBS_REPLY_NEXT_SEQ) (void)pb_get_u64(&f, next_seq);
+        if (f.number != PB_LIST_JOBS_REPLY_JOBS) continue;
+        struct unpacked u = {0};
+        const Replog__V1__JobInfo *m =
+            MESSAGE_UNPACK(&u, job_info, f.bytes.data, f.bytes.size_bytes);
+        *job = (replog_job_info){.seq = m->seq,
+                                 .state = (replog_job_state)m->state,
+                                 .attempts = m->attempts,
+                                 .time_us = m->time_us};
+        at->failed = !message_finish(&u) || f.wire_type != PB_BYTES;
+        return !at->failed;
+    }
+    return false;
+}
+
+void retry_jobs_encode_reply(struct buffer *out, uint64_t n_retried) {
+    MESSAGE_PACK(out, retry_jobs_reply, .retried = n_retried);
+}
+
+bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried) {
+    struct unpacked u = {0};
+    *n_retried = MESSAGE_UNPACK(&u, retry_jobs_reply, bytes, size_bytes)->retried;
+    return message_finish(&u);
+}

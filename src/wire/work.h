@@ -1,0 +1,85 @@
+/* work.h: the messages about jobs (proto/replog.proto): Work, ListJobs, RetryJobs and SkipJob. The
+ * caller adds the name of the log to a request (request.h).
+ *
+ * Decoders accept any bytes, and return false or INVALID_ARGUMENT if the message is malformed.
+ * Slices and entries point into the message. */
+#ifndef WIRE_WORK_H
+#define WIRE_WORK_H
+
+#include "base/protobuf.h"
+#include "record/work_record.h"
+#include "replog/client.h"
+
+enum {
+    WORK_MAX_LEASES = 1024,
+    WORK_MAX_TAKE = 256,
+    WORK_MAX_WAIT_MS = 60000,
+    WORK_MIN_BYTES_PER_MS = 32, /* a reply that travels at this rate arrives in time */
+    LIST_JOBS_MAX = 1000
+};
+
+/* ---- Work */
+
+enum lease_use { LEASE_DONE, LEASE_RELEASE, LEASE_RENEW, LEASE_UNUSED };
+struct work_lease {
+    uint64_t seq, token;
+    enum lease_use use;
+    bool is_lost, has_ended; /* results: `lost` of the reply has it, and its `finished` */
+};
+
+struct work_ask {
+    char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    uint32_t take, wait_ms;
+    uint64_t cluster_id; /* 0: no check */
+    uint32_t n_leases;
+};
+void work_encode_request(struct buffer *out, const struct work_ask *ask,
+                         const struct work_lease *leases);
+/* Decodes a request, and checks its limits. Stores its leases unless `leases` is NULL. */
+replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struct work_ask *ask,
+                                  struct work_lease *leases, replog_error *err);
+/* Returns true if a request has wait_ms. */
+bool work_may_wait(struct slice request);
+
+/* Appends a part of a reply. The parts may have any order. */
+void work_encode_job(struct buffer *out, const replog_record *record, uint64_t time_us,
+                     uint32_t attempt, uint64_t token);
+void work_encode_lost(struct buffer *out, const struct work_lease *lease);
+void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id);
+
+/* A WorkReply that is being decoded; begin with {.at = pb_read(bytes, size_bytes)}. */
+struct work_reply {
+    struct pb_reader at; /* `failed` is set if the message is malformed */
+    uint32_t lease_ms;   /* complete after the last part, like the next one */
+    uint64_t cluster_id;
+};
+enum work_part { WORK_PART_END, WORK_PART_JOB, WORK_PART_LOST };
+/* Decodes the next job into *job, or the next lost lease into *lost. */
+enum work_part work_decode_part(struct work_reply *reply, replog_job *job, struct work_lease *lost);
+
+/* ---- ListJobs, RetryJobs and SkipJob. Their requests have the same fields. */
+
+/* Parts of the refusals that the repetition of a successful request gets. All client libraries
+ * recognise them. */
+#define JOBS_NO_JOB     "is no open or parked job"
+#define JOBS_NOT_PARKED "is not parked"
+
+struct jobs_ask {
+    char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t seq; /* ListJobs: from_seq */
+};
+void jobs_encode_request(struct buffer *out, const struct jobs_ask *ask);
+bool jobs_decode_request(const uint8_t *bytes, size_t size_bytes, struct jobs_ask *ask);
+
+/* Encodes a reply of ListJobs. next_seq 0: no further jobs follow. */
+void list_jobs_encode_reply(struct buffer *out, const struct job_state *jobs, size_t n,
+                            uint64_t next_seq);
+/* Finds the next job of a reply, from `at` on, which begins with pb_read. Returns false at the end,
+ * or if the reply is malformed; at->failed is then set. Sets *next_seq when it passes that
+ * field. */
+bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, uint64_t *next_seq);
+
+void retry_jobs_encode_reply(struct buffer *out, uint64_t n_retried);
+bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried);
+
+#endif

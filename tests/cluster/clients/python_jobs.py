@@ -1,0 +1,372 @@
+"""Tests workers. Arguments: ENDPOINTS, the address of a faulty proxy for them, and test names.
+
+The tests of `Both` are written for replog.aio. `Threads` runs them with the synchronous client.
+For a line on stdout, the caller gives the proxy its faults, and answers with a line.
+"""
+
+import asyncio
+import contextlib
+import gc
+import json
+import os
+import signal
+import sys
+import threading
+import time
+import unittest
+import warnings
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import Any
+
+import replog.aio
+from replog import Client, Condition, ConditionFailed, Consumer, LeaseLost, ReplogError, put
+
+ENDPOINTS, PROXY = sys.argv.pop(1), sys.argv.pop(1)
+T = 30
+
+
+class Awaited:
+    """Gives an object of the synchronous client the interface of replog.aio."""
+
+    def __init__(self, inner: Any) -> None:
+        self.inner = inner
+
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self.inner, name)
+
+        def call(*arguments: Any, **options: Any) -> Any:
+            result = found(*arguments, **{k: getattr(v, "inner", v) for k, v in options.items()})
+            is_handle = isinstance(result, replog.Log | replog.Worker | replog.Job)
+            return Awaited(result) if is_handle else result
+
+        async def wait(*arguments: Any, **options: Any) -> Any:
+            return await asyncio.to_thread(call, *arguments, **options)
+
+        return found if not callable(found) else call if name in ("log", "work", "stop") else wait
+
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        jobs = iter(self.inner)
+        while job := await asyncio.to_thread(next, jobs, None):
+            yield Awaited(job)
+
+    async def __aenter__(self) -> Any:
+        self.inner.__enter__()
+        return self
+
+    async def __aexit__(self, *exception: object) -> Any:
+        return self.inner.__exit__(*exception)
+
+
+class Both(unittest.IsolatedAsyncioTestCase):
+    """`log` has the shared consumer `name`. `own` is the same log in another client."""
+
+    connect: Callable[..., Any]
+
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)
+
+    def start(self, n_jobs: int, endpoints: str = ENDPOINTS, **settings: Any) -> list[int]:
+        self.name = self.id()
+        self.admin = self.enterContext(Client(ENDPOINTS, timeout=T))
+        self.admin.create_log(self.name)
+        self.own = self.admin.log(self.name)
+        self.own.create_consumer(self.name, shared=True, **settings)
+        self.client = self.connect(endpoints, timeout=T, fixed_endpoints=True)
+        self.addAsyncCleanup(self.client.close)
+        self.log = self.client.log(self.name)
+        return self.add(n_jobs) if n_jobs else []
+
+    def add(self, n_jobs: int) -> list[int]:
+        appended = self.own.append(*(put(f"k{n}", f"v{n}") for n in range(n_jobs)))
+        return list(range(appended.first_seq, appended.last_seq))
+
+    def states(self) -> dict[int, tuple[str, int]]:
+        """Returns the jobs that have used an attempt."""
+        return {j.seq: (j.state, j.attempts) for j in self.own.jobs(self.name) if j.attempts}
+
+    async def until(self, is_true: Callable[[], object]) -> None:
+        async with asyncio.timeout(T):
+            while not is_true():
+                await asyncio.sleep(0.02)
+
+    async def fails(self, status: str, text: str, call: Awaitable[object]) -> ReplogError:
+        with self.assertRaisesRegex(ReplogError, f"^{status}: .*{text}") as caught:
+            await call
+        self.assertEqual(caught.exception.outcome, "not-applied")
+        return caught.exception
+
+    def plan(self, *faults: dict[str, object]) -> None:
+        print(json.dumps(faults), flush=True)
+        self.assertEqual(input(), "0", "the earlier faults that have not happened")
+
+    async def test_each_way_to_end_a_job(self) -> None:
+        seqs = self.start(7, attempts=1)
+        async with self.log.work(self.name) as worker:
+            async with await worker.poll(T) as job:
+                self.assertEqual((job.seq, job.op, job.key, job.value, job.attempt, job.time_us),
+                                 (seqs[0], "PUT", b"k0", b"v0", 1, next(self.own.read()).time_us))
+            self.assertEqual(self.states(), {seqs[1]: ("LEASED", 1)}, "it takes one job ahead")
+            await self.fails("FAILED_PRECONDITION", "already done", job.done())
+            with self.assertRaises(KeyError):
+                async with await worker.poll(T):
+                    raise KeyError
+            async with await worker.poll(T) as job:
+                await job.release()
+            left = await worker.poll(T)
+            async for job in worker:
+                break  # leaves the worker open
+            await self.fails("FAILED_PRECONDITION", "or released", left.__aexit__(None, None, None))
+            await job.done()
+            await (await worker.poll(0)).done()
+        self.assertEqual(self.states(), dict.fromkeys(seqs[1:4], ("PARKED", 1)))
+        self.assertIsNone(await worker.poll(T))
+        async with self.log.work(self.name) as worker:
+            self.assertEqual((await worker.poll(T)).seq, seqs[6], "the unused job")
+        self.assertEqual(self.states()[seqs[6]], ("PARKED", 1))
+
+    async def test_results_enter_a_log_only_with_the_lease(self) -> None:
+        seqs = self.start(3)
+        key = self.name
+        async with self.log.work(self.name) as worker:
+            job = await worker.poll(T)
+            with self.assertRaises(ConditionFailed):
+                await job.done(put(key, "0"), log=self.client, conditions=[Condition(key, 1)])
+            await self.fails("NOT_FOUND", "no log", job.done(put("", ""), log=self.client.log("x")))
+            await self.fails("INVALID_ARGUMENT", "empty", job.done(conditions=[Condition(key, 0)]))
+            with self.assertRaisesRegex(TypeError, "client of the worker"):
+                await job.done(put(key, "0"), log=self.own)
+            appended = await job.done(put(key, "1"), log=self.client)
+            for results in ([put(key, "2")], []):
+                async with await worker.poll(T) as job:
+                    self.own.skip_job(self.name, job.seq)
+                    error = await self.fails("ABORTED", f"lease of job {job.seq}",
+                                             job.done(*results, log=self.client))
+                    self.assertEqual((type(error), job.lost), (LeaseLost, True))
+            self.assertEqual(job.seq, seqs[2])
+            self.add(1)
+            own = await (await worker.poll(T)).done(put("", "next"))
+            self.assertEqual((await worker.poll(T)).seq, own.first_seq)
+        self.assertEqual([(r.seq, r.value) for r in self.admin.read(prefix=key)],
+                         [(appended.first_seq, b"1")])
+
+    async def test_the_default_log_has_jobs(self) -> None:
+        self.start(0)
+        client, name = self.client, self.name
+        seq = (await client.append(put("", ""))).first_seq
+        created = await client.create_consumer(name, next_seq=seq, shared=True, ordered=True,
+                                               lease_ms=60_000, attempts=2)
+        self.addCleanup(self.admin.delete_consumer, name)
+        self.assertEqual(created, Consumer(name, seq, True, 0, False, None, True, True, 60_000, 2))
+        async with client.work(name) as worker:
+            async with await worker.poll(T) as job:
+                (listed,) = await client.list_consumers()
+                self.assertEqual((listed, listed.jobs.open), (created, 1))
+                self.assertEqual([j.seq for j in await client.jobs(name)], [seq])
+                await job.done(put(name, "result"))
+            await client.skip_job(name, (await worker.poll(T)).seq)
+        self.assertEqual((await client.retry_jobs(name), await client.jobs(name)), (0, []))
+
+    async def test_parked_jobs_and_refusals(self) -> None:
+        seqs = self.start(3, attempts=1)
+        log, name = self.log, self.name
+        async with log.work(name) as worker:
+            for _ in seqs:
+                await (await worker.poll(T)).release()
+            self.assertIsNone(await worker.poll(0.01))
+        self.assertEqual([(j.seq, j.state, j.attempts) for j in await log.jobs(name)],
+                         [(seq, "PARKED", 1) for seq in seqs])
+        await self.fails("INVALID_ARGUMENT", "seq is 0", log.retry_jobs(name, 0))
+        self.assertEqual(await log.retry_jobs(name, seqs[0]), 1)
+        await self.fails("FAILED_PRECONDITION", "not parked", log.retry_jobs(name, seqs[0]))
+        self.assertEqual(await log.retry_jobs(name), 2)
+        await self.fails("NOT_FOUND", "no open", log.skip_job(name, 1))
+        await self.fails("INVALID_ARGUMENT", "shared=True", log.create_consumer("a", attempts=1))
+        for lease_ms in (-1, 1, 1 << 32):
+            await self.fails("INVALID_ARGUMENT", "lease_ms",
+                             log.create_consumer("a", shared=True, lease_ms=lease_ms))
+        self.assertEqual(await log.create_consumer("plain", next_seq=seqs[0]),
+                         Consumer("plain", seqs[0], False, 0, False))
+        await self.fails("FAILED_PRECONDITION", "shared", log.work("plain").poll(T))
+        await self.fails("NOT_FOUND", "missing", log.work("missing").poll(T))
+
+    async def test_a_stop_ends_the_wait_or_lets_the_job_end(self) -> None:
+        self.start(0)
+        async with self.log.work(self.name) as worker:
+            threading.Timer(0.05, worker.stop).start()
+            async with asyncio.timeout(10):  # a call waits for 20 s
+                self.assertEqual([job async for job in worker], [])
+        seqs, done = self.add(2), []
+        async for job in (worker := self.log.work(self.name)):
+            worker.stop()
+            await job.done()
+            done.append(job.seq)
+        self.assertEqual((done, self.states(), worker.stopped), (seqs[:1], {}, True))
+
+    async def test_a_closed_client_ends_its_workers_and_their_leases(self) -> None:
+        (seq,) = self.start(1, attempts=1)
+        job = await self.log.work(self.name).poll(T)
+        waiting = asyncio.ensure_future(self.log.work(self.name).poll(T))
+        await asyncio.sleep(0.05)
+        await self.client.close()
+        self.assertEqual(self.states(), {seq: ("PARKED", 1)})
+        with self.assertRaisesRegex(ReplogError, "CANCELLED"):
+            await waiting
+        await self.fails("FAILED_PRECONDITION", "or released", job.done())
+
+    async def test_calls_without_a_reply_are_repeated(self) -> None:
+        seqs = self.start(4, PROXY, attempts=1)
+
+        def lost(method: str) -> dict[str, object]:
+            return {"method": method, "grpc": 14, "after": 1}
+
+        async with self.log.work(self.name) as worker:
+            self.plan({"method": "Work", "grpc": 14}, {"method": "Work", "grpc": 8})
+            job = await worker.poll(T)
+            self.plan(lost("Work"))
+            await job.release()
+            job = await worker.poll(T)
+            self.plan(lost("AppendStream"))
+            await job.done(put(self.name, ""), log=self.client)
+            job = await worker.poll(T)
+            worker.stop()
+            self.plan(lost("Work"), lost("RetryJobs"), lost("SkipJob"))
+            await job.done()
+        self.assertEqual(await self.log.retry_jobs(self.name, seqs[0]), 1)
+        await self.log.skip_job(self.name, seqs[0])
+        self.assertEqual((self.states(), len(list(self.admin.read(prefix=self.name)))), ({}, 1))
+        self.plan({"method": "Work", "grpc": 12})
+        with self.assertRaisesRegex(ReplogError, "UNIMPLEMENTED.*shared consumers.*upgrade"):
+            await self.log.work(self.name).poll(T)
+
+    async def test_a_lease_is_renewed_until_it_is_lost(self) -> None:
+        seqs = self.start(2, lease_ms=1500)
+        async with self.log.work(self.name) as first, self.log.work(self.name) as second:
+            job = await first.poll(T)
+            async with await second.poll(T):
+                seqs += self.add(1)
+            await self.work_for(1.7)
+            self.assertEqual(self.states(), dict.fromkeys(seqs[::2], ("LEASED", 1)))
+            self.assertFalse(job.lost)
+            self.own.skip_job(self.name, job.seq)
+            await self.until(lambda: job.lost)
+            await self.fails("ABORTED", "lease", job.release())
+
+    async def work_for(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+
+class Tasks(Both):
+    connect = replog.aio.Client
+
+    async def test_a_plain_loop_and_a_dropped_worker_end_their_leases(self) -> None:
+        seqs = self.start(2, attempts=1)
+        async for job in self.log.work(self.name):
+            break
+        await self.log.work(self.name).poll(T)
+        await self.until(lambda: self.states() == dict.fromkeys(seqs, ("PARKED", 1)))
+        self.assertEqual(job.seq, seqs[0])
+
+    async def test_a_task_may_be_cancelled_at_any_turn(self) -> None:
+        self.start(500, attempts=1, lease_ms=600_000)
+
+        async def work() -> None:
+            async with self.log.work(self.name) as worker:
+                async for job in worker:
+                    async with job:
+                        await asyncio.sleep(0)
+
+        for turns in range(0, 120, 5):
+            task = asyncio.create_task(work())
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            task.cancel()
+            await asyncio.wait([task])
+            self.assertTrue(task.cancelled())
+            await self.until(lambda: ("LEASED", 1) not in self.states().values())
+
+    async def test_a_cancelled_wait_keeps_no_job(self) -> None:
+        (seq,) = self.start(1, attempts=1, lease_ms=600_000)
+        async with self.log.work(self.name) as worker:
+            task = asyncio.create_task(worker.poll(T))
+            while not self.states():
+                await asyncio.sleep(0)
+            self.assertTrue(task.cancel())
+            time.sleep(0.25)  # longer than a new call is spared
+            await self.until(lambda: not self.states())
+            self.assertEqual((await worker.poll(T)).seq, seq)
+
+
+class Threads(Both):
+    @staticmethod
+    def connect(*arguments: Any, **options: Any) -> Any:
+        return Awaited(Client(*arguments, **options))
+
+    async def work_for(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    @contextlib.contextmanager
+    def alarm(self, seconds: float, handler: Callable[..., object]) -> Iterator[None]:
+        signal.signal(signal.SIGALRM, handler)
+        try:
+            signal.setitimer(signal.ITIMER_REAL, seconds)
+            yield
+        finally:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+
+    async def test_a_plain_loop_and_a_dropped_worker_end_their_leases(self) -> None:
+        seqs = self.start(2, attempts=1)
+        for job in self.own.work(self.name):
+            break
+        self.assertEqual(self.states(), {job.seq: ("PARKED", 1)})
+        self.own.work(self.name).poll(T)
+        await self.until(lambda: self.states() == dict.fromkeys(seqs, ("PARKED", 1)))
+
+    async def test_signals_leave_no_lease(self) -> None:
+        self.start(0, attempts=1, lease_ms=600_000)
+        warnings.filterwarnings("ignore", "coroutine .* never awaited")  # interrupted at its start
+        gc.disable()  # a destructor would swallow the exception
+        self.addCleanup(gc.enable)
+        with self.own.work(self.name) as worker, self.alarm(0.02, lambda *_: worker.stop()):
+            self.assertEqual(list(worker), [])
+        self.add(500)
+        for n in range(1, 30):
+            with (self.assertRaises(KeyboardInterrupt), self.own.work(self.name) as worker,
+                  self.alarm(n * 0.0002, signal.default_int_handler)):
+                while job := worker.poll(T):
+                    with job:
+                        pass
+            await self.until(lambda: ("LEASED", 1) not in self.states().values())
+
+    async def test_a_forked_child_leaves_the_lease_alone(self) -> None:
+        self.start(1)
+        with self.own.work(self.name) as worker, next(worker) as job:
+            if not (child := os.fork()):
+                try:
+                    job.__exit__(KeyError)
+                    worker.stop()
+                    worker.close()
+                    self.admin.close()
+                    job.done()
+                except ReplogError as error:
+                    os._exit(0 if "forked" in error.text else 1)
+                finally:
+                    os._exit(2)
+            self.assertEqual(os.waitpid(child, 0)[1], 0)
+            self.assertEqual(self.states(), {job.seq: ("LEASED", 1)})
+        self.assertEqual(self.states(), {})
+
+    async def test_a_thousand_workers_share_a_thread(self) -> None:
+        seqs = self.start(1001, attempts=1, lease_ms=600_000)
+        n_threads = threading.active_count()
+        log = self.log.inner
+        workers = [log.work(self.name) for _ in range(1000)]
+        with self.assertRaisesRegex(ReplogError, "RESOURCE_EXHAUSTED.*1000 workers"):
+            log.work(self.name)
+        jobs = [worker.poll(T) for worker in workers[:50]]
+        self.assertLessEqual(threading.active_count(), n_threads + 4)  # gRPC has some, too
+        await self.client.close()
+        self.assertEqual([job.seq for job in jobs], seqs[:50])
+        self.assertEqual(self.states(), dict.fromkeys(seqs[:50], ("PARKED", 1)))
+
+
+unittest.main()

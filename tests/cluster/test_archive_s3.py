@@ -1,0 +1,210 @@
+"""Tests the archive in S3: real servers, and a mock for the replies that they do not give."""
+
+import collections
+import itertools
+import os
+import random
+import shutil
+import threading
+import time
+
+import pytest
+
+from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
+                      place, restore, restored, write_credentials)
+from certificates import Certificates
+from harness import check, equal, wait
+from http_port import fetch
+from many_logs import check_content, content
+from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error
+from s3_servers import S3Server
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("name", ["minio", "weed"])
+def test_a_real_server_restores_the_cluster(t, name, scheme):
+    keys = Certificates(t).for_cluster() if scheme == "https" else None
+    server = S3Server(t.dir, name, keys)
+    where = place(t, server.location)
+    if keys:
+        restore(t, where, "untrusted")[0].fails("certificate", "AWS_CA_BUNDLE")
+        os.environ["AWS_CA_BUNDLE"] = keys.path("ca.crt")
+    restore(t, place(t, f"{server.endpoint}/wrong/replog"), "wrong")[0].fails("NoSuchBucket")
+    write_credentials(t, secret="WRONG_SECRET")
+    restore(t, where, "refused")[0].fails("check the credentials")
+    write_credentials(t)
+    c = archiving(t, where, 3, keep_ms=3000)
+    logs = load(t, c, 4000)
+    logs.create("gone")
+    logs.fill("gone", 2000)
+    await_moves(c, logs)
+    logs("DeleteLog", log="gone")
+    wanted, first_seq = content(logs), await_backup(c)["first_seq"]
+    await_status(c, "a base expires", lambda s: s["first_seq"] > first_seq)
+    check_is_sound(c)
+    for node in c.nodes:
+        node.kill()
+        shutil.rmtree(node.dir)
+    r = restored(t, where, "restored")
+    check_content(t, r[1], wanted)
+    r.cli("archive", "enable").ok()
+    check_is_sound(r)
+
+
+def test_the_variables_of_aws_name_the_service_and_the_credentials(t):
+    mock = MockS3()
+    mock.token = "a/session+token=="
+    os.environ.update(AWS_ENDPOINT_URL=mock.endpoint, AWS_ACCESS_KEY_ID=KEY_ID, AWS_REGION=REGION,
+                      AWS_SECRET_ACCESS_KEY=SECRET, AWS_SESSION_TOKEN=mock.token)
+    c = archiving(t, where := ["--archive", f"s3://{BUCKET}/a/b.c"])
+    equal(mock.keys("a/b.c/"), mock.keys(), "the prefix")
+    equal(restored(t, where, "restored").lines(), c.lines(), "the records")
+
+
+def test_short_pages_slow_downs_bad_replies_and_redirects_are_no_errors(t):
+    front = MockS3()
+    behind = MockS3(front.objects)
+    front.page_keys = behind.page_keys = 2
+    turns = collections.defaultdict(lambda: itertools.cycle(("slow", "xml", "timeout", "redirect")))
+    dice = random.Random(1)
+
+    def fault(request):
+        """Each connection is served at the latest by its fourth request."""
+        to = behind.endpoint + request.path
+        if request.command not in {r.command for r in behind.requests}:
+            return error(307, "TemporaryRedirect", Location=to)
+        return None if dice.random() < 0.7 else {
+            "slow": error(503, "SlowDown"), "timeout": error(400, "RequestTimeout"),
+            "redirect": error(307, "TemporaryRedirect", Location=to),
+            "xml": (200, b"<ListBucketResult><Con", {}) if request.query else None,
+        }[next(turns[request.client_address])]
+
+    front.fault = fault
+    c = archiving(t, where := place(t, front.location), keep_ms=3600000)
+    wanted = content(load(t, c))
+    await_backup(c)
+    check_is_sound(c)
+    check_content(t, restored(t, where, "restored")[1], wanted)
+    check("archive_failed" not in c[1].log(), "a request has failed")
+    check({r.command for r in behind.requests} >= {"GET", "PUT"}, "both kinds were redirected")
+    check(any("continuation-token" in r.query for r in front.requests), "a list had several pages")
+
+
+def test_each_refusal_is_named_with_its_remedy_and_without_credentials(t):
+    mock = MockS3()
+    c = archiving(t, place(t, mock.location), keep_ms=3000)
+
+    def fails_until_corrected(words, **changes):
+        before = {name: getattr(mock, name) for name in changes}
+        vars(mock).update(changes)
+        c.append("k", "v")
+        await_status(c, words, lambda s: s["condition"] == "failing" and words in s["problem"])
+        vars(mock).update(before)
+        await_backup(c)
+
+    fails_until_corrected("clock is 3", ahead_s=3500)
+    fails_until_corrected("check the credentials", secret="other")
+    for words, reply in (
+            ("create the bucket", error(404, "NoSuchBucket")),
+            ("rights to get, put", error(403, "AccessDenied")),
+            ("limits the rate", error(503, "SlowDown")),
+            ("AWS_REGION=us-west-2",
+             error(301, "PermanentRedirect", x_amz_bucket_region="us-west-2")),
+            ("HTTP 404", (404, b"<html>\x1b[31m", {}))):
+        fails_until_corrected(words, fault=lambda _, reply=reply: reply)
+    mock.token = "NEW_TOKEN"
+    c.append("k", "v")
+    await_status(c, "expired", lambda s: "have expired: renew them" in s["problem"])
+    write_credentials(t, token=mock.token)
+    await_backup(c)
+    shown = c[1].log() + fetch(c[1], "/status.json").decode() + fetch(c[1], "/metrics").decode()
+    check(not any(word in shown for word in (KEY_ID, SECRET, mock.token)), "credentials are shown")
+
+
+def test_a_service_that_hangs_delays_neither_appends_nor_a_stop(t):
+    mock, goes_on = MockS3(), threading.Event()
+    c = archiving(t, where := place(t, mock.location))
+    logs = load(t, c)
+    mock.fault = lambda _: goes_on.wait() and None
+    cold, n = logs.open("Read", log="old"), len(mock.requests)
+    seq = logs.fill("old", 3000)[-1]
+    wait(lambda: len(mock.requests) >= n + 3, 10, "the reader, the uploader and the mover wait")
+    equal(logs.seqs("old", from_seq=seq), [seq], "a local record")
+    cold.cancel()
+    equal(c[1].stop(), 0, "the exit status")
+    check("stop_timed_out" not in c[1].log(), "the stop has waited for the archive")
+    c[1].start()
+    c.ready()
+    time.sleep(1)
+    goes_on.set()  # the requests of the first process take effect late
+    await_moves(c, logs)
+    await_backup(c)
+    check_is_sound(c)
+    check_content(t, restored(t, where, "restored")[1], content(logs))
+
+
+def test_a_full_bucket_is_freed_although_no_base_fits(t):
+    mock = MockS3()
+    c = archiving(t, place(t, mock.location), keep_ms=2000)
+    logs = load(t, c)
+    for i in range(16):  # so that a base has several parts, however short the WAL is
+        logs.put("", b"large%d" % i, bytes(128 << 10))
+    wait(lambda: len(mock.keys("/bases/")) > 1, 10, "a second base")
+    mock.fault = lambda r: error(403, "QuotaExceeded") if r.command == "PUT" and (
+        "/parts/" not in r.place or "-0000000000000001-" not in r.place) else None
+    c.append("k", "v")
+    wait(lambda: len(mock.keys("/bases/")) == 1, 15, "the old bases are deleted")
+    wait(lambda: any(r.command == "DELETE" and "/parts/" in r.place and r.place.split("/")[-1][:33]
+                     > mock.keys("/bases/")[0].split("/")[-1][:33] for r in list(mock.requests)),
+         15, "the part of a base that has failed is deleted")
+
+
+def test_bases_whose_last_write_fails_do_not_fill_the_bucket(t):
+    def attempts():
+        return [r.place for r in list(mock.requests)[before:]
+                if r.command == "PUT" and "/bases/" in r.place]
+
+    mock = MockS3()
+    c = archiving(t, where := place(t, mock.location), keep_ms=1000)
+    mock.fault = lambda r: r.command == "PUT" and "/bases/" in r.place and error(403, "Denied")
+    before = len(mock.requests)
+    c.append("k", "v")
+    wait(lambda: len(attempts()) > 40, 30, "three times as many attempts as one round has")
+    equal(len(set(attempts())), 1, "the bases that were begun")
+    mock.fault = lambda _: None
+    wait(lambda: any(attempts()[0].endswith(key) for key in mock.keys("/bases/")), 10, "that base")
+    seq = await_backup(c)["last_seq"]
+    c[1].kill()
+    check(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "all is restored")
+
+
+def test_an_unreadable_object_is_a_fault_and_the_check_goes_on(t):
+    mock = MockS3()
+    c = archiving(t, place(t, mock.location), keep_ms=3000)
+    load(t, c)
+    key = mock.keys("/logs/")[0]
+    mock.fault = lambda r: error(403, "InvalidObjectState") if r.place.endswith(key) else None
+    report = c.cli("archive", "check").fails().json[0]
+    check(report["faults"] == 1 and "InvalidObjectState" in report["findings"][0], str(report))
+
+
+def test_the_lag_survives_a_restart_and_a_restore_survives_an_outage(t):
+    mock = MockS3()
+    c = archiving(t, where := place(t, mock.location))
+    logs = load(t, c)
+    await_backup(c)
+    mock.fault = lambda r: error(503, "SlowDown") if r.command == "PUT" else None
+    seq = logs.put("", b"late")
+    time.sleep(4)
+    c[1].kill()
+    c[1].start()
+    first = await_status(c, "the end of the backup", lambda s: s["last_seq"])
+    check(first["lag_ms"] >= 4000 and first["last_seq"] < seq, str(first))
+    mock.fault = lambda _: None
+    await_backup(c)
+    c[1].kill()
+    refusals = iter(range(7))
+    mock.fault = lambda r: ("/wal/" in r.place and next(refusals, None) is not None
+                            and error(503, "SlowDown"))
+    result = restore(t, where, "restored")[0].ok()
+    check("trying again" in result.text and result.json[0]["last_seq"] >= seq, str(result))

@@ -1,0 +1,41 @@
+"""A process with several workers, for torture/workers.py. Arguments: ENDPOINTS LOG NAME
+
+The result of a job is a record in the log "results", with its key and its value."""
+
+import random
+import signal
+import sys
+import threading
+
+import replog
+
+WORKERS = 4
+
+
+def work(client, worker):
+    results = client.log("results")
+    with worker:
+        for job in worker:
+            try:
+                if random.random() < 0.001:
+                    job.release()
+                else:
+                    job.done(replog.put(job.key, job.value), log=results)
+            except replog.LeaseLost:
+                print("lost", flush=True)
+
+
+def main(endpoints, log_name, name):
+    with replog.Client(endpoints, timeout=180) as client:
+        log = client.log(log_name) if log_name else client
+        workers = [log.work(name) for _ in range(WORKERS)]
+        signal.signal(signal.SIGTERM, lambda *_: [worker.stop() for worker in workers])
+        threads = [threading.Thread(target=work, args=(client, worker)) for worker in workers]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

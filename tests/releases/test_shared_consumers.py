@@ -1,0 +1,34 @@
+"""Tests the first shared consumer during and after an upgrade from version 0.3."""
+
+from content import goes_on
+from harness import Test, check, equal
+from jobs import Jobs
+from named_logs import Logs
+from operations import takes_part
+from stock_grpc import fails
+from test_rolling import old_clients
+from versions import current, install, release
+
+
+def test_old_members_prevent_jobs_and_old_clients_do_not(t: Test) -> None:
+    old, new = release(t, "0_3"), current(t)
+    c = old.cluster(3, calm=True)
+    with old_clients(t, old, c) as load:
+        for node in c.nodes:
+            for asked in c.nodes:
+                fails(Jobs(Logs(t, asked), "").create, "UNIMPLEMENTED|FAILED_PRECONDITION")
+            install(node, new)
+            takes_part(c, node)
+        equal(c.cli("consumer", "list").ok().json, [], "the consumers")
+        logs = Logs(t, c.leader())
+        jobs = Jobs(logs, "").create(attempts=1)
+        finished, parked = jobs.one(), jobs.one()
+        jobs.work(release=[parked])
+        result = logs.put("", b"result", job=jobs.lease(finished))
+        goes_on(load)
+    seen = old.client_of(c).read("--markers")
+    check(any(r["seq"] == result and r["key"] == "result" for r in seen), "the old reader")
+    old.client_of(c).cli("read", "--consumer", "w").fails("is shared")
+    c[1].stop()
+    c[1].program = old.replogd
+    t.run(*c[1].argv()).fails("feature level 5", "0.4.0")

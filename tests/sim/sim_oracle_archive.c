@@ -1,0 +1,128 @@
+#include "sim_oracle_archive.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "sim_oracle_impl.h"
+
+struct object {
+    uint64_t id;
+    const struct oracle_log *log; /* NULL: it was not added */
+    size_t last_part;
+};
+
+struct oracle_archive {
+    const struct sim_archive_hooks *hooks;
+    uint64_t planned_id; /* 0: no object may be added */
+    struct object *objects;
+    size_t n, capacity;
+};
+
+void sim_oracle_archive_begin(struct sim *sim, const struct sim_archive_hooks *hooks) {
+    struct oracle *o = oracle_of(sim);
+    o->archive = calloc(1, sizeof *o->archive);
+    CHECK(o->archive);
+    o->archive->hooks = hooks;
+}
+
+void oracle_archive_free(struct oracle *o) {
+    if (o->archive) free(o->archive->objects);
+    free(o->archive);
+}
+
+/* ---- Records */
+
+/* Returns true if the ADD has the first block that its log still has in the stores or the WAL. */
+static bool continues(struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                      const struct archive_record *r) {
+    bool has_stored = log->n_moved < log->n;
+    if (r->add.is_from_wal)
+        return !(has_stored && r->add.after_seq == o->carried_seq) &&
+               oracle_carry(o, seq, r->add.after_seq, r->add.upto_seq, NULL);
+    return has_stored && r->add.after_seq >= log->moved_seq &&
+           r->add.after_seq < log->parts[log->n_moved].block.first_seq &&
+           r->add.upto_seq >= log->parts[log->n_moved].block.last_seq;
+}
+
+/* Takes the blocks out of the stores, and checks that the object has each of them. */
+static void move_blocks(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                        const struct archive_record *r) {
+    struct slice rest = o->archive->hooks->content(o->sim, r->add.object);
+    const struct archive_piece *piece = r->pieces;
+    bool is_whole = rest.size_bytes && hash64(rest.data, rest.size_bytes) == r->add.object.hash;
+    while (log->n_moved < log->n && log->parts[log->n_moved].block.last_seq <= r->add.upto_seq) {
+        const struct oracle_block *b = &log->parts[log->n_moved].block;
+        struct block_header h = {0};
+        while (is_whole && h.first_seq < b->first_seq &&
+               !block_peek(rest.data, rest.size_bytes, &h, NULL))
+            rest = (struct slice){rest.data + h.length, rest.size_bytes - h.length};
+        if (h.hash != b->chain)
+            sim_fail(o->sim,
+                     "[archive-add] the record at %" PRIu64 " drops the local copies of seq "
+                     "%" PRIu64 ", but its object is missing, damaged, or lacks that block",
+                     seq, b->first_seq);
+        while (piece->last_seq < b->last_seq) piece++;
+        oracle_move_part(log, piece->last_seq);
+    }
+}
+
+static void add(struct oracle *o, unsigned name, uint64_t seq, const struct archive_record *r) {
+    struct oracle_archive *a = o->archive;
+    struct oracle_log *log = name ? oracle_find_log(o, name) : &o->carried;
+    if (r->n > 0 && r->add.object.id != a->planned_id) return;
+    a->planned_id = 0;
+    if (!log || log->id != r->add.log_id || !continues(o, log, seq, r)) return;
+    move_blocks(o, log, seq, r);
+    if (r->n == 0) return;
+    log->moved_seq = r->add.upto_seq;
+    a->objects[a->n - 1] = (struct object){r->add.object.id, log, log->n_moved - 1};
+    o->just_dropped_seq = r->add.upto_seq;
+    sim_counters(o->sim)->moved++;
+}
+
+void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *record) {
+    struct oracle_archive *a = o->archive;
+    struct archive_record r;
+    CHECK(a &&
+          !archive_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    if (r.change == ARCHIVE_ADD) add(o, log, record->seq, &r);
+    if (r.change == ARCHIVE_ENABLE) a->hooks->enabled(o->sim, &r);
+    if (r.change == ARCHIVE_ENABLE) a->planned_id = 0;
+    if (r.change != ARCHIVE_PLAN) return;
+    a->objects = oracle_grow(a->objects, a->n, &a->capacity, sizeof *a->objects);
+    a->objects[a->n++] = (struct object){.id = a->planned_id = record->seq};
+}
+
+/* ---- Questions */
+
+uint64_t sim_oracle_unused_since(struct sim *sim, uint64_t object_id) {
+    const struct oracle_archive *a = oracle_of(sim)->archive;
+    const struct object *object = a->objects;
+    while (object < a->objects + a->n && object->id != object_id) object++;
+    if (object == a->objects + a->n || object_id == a->planned_id) return UINT64_MAX;
+    const struct oracle_log *log = object->log;
+    if (!log) return object_id;
+    return min_u64(log->parts[object->last_part].dropped_at,
+                   log->id ? log->deleted_seq : UINT64_MAX);
+}
+
+static uint64_t stored_bytes(const struct oracle_log *log) {
+    return log->bytes - (log->n_moved ? log->parts[log->n_moved - 1].bytes : 0);
+}
+
+uint64_t sim_oracle_stored_bytes(struct sim *sim) {
+    const struct oracle *o = oracle_of(sim);
+    uint64_t bytes = stored_bytes(&o->carried);
+    for (const struct oracle_log *log = o->logs; log; log = log->earlier)
+        if (log->deleted_seq == UINT64_MAX) bytes += stored_bytes(log);
+    return bytes;
+}
+
+bool sim_oracle_blames_archive(struct sim *sim, const char *text) {
+    const struct oracle_archive *a = oracle_of(sim)->archive;
+    const char *name = strstr(text, "/logs/");
+    if (a && name && strstr(text, "is missing in the archive"))
+        return sim_oracle_unused_since(sim, strtoull(name + 6, NULL, 16)) != UINT64_MAX;
+    return a && strstr(text, "damaged in the archive") && a->hooks->has_lied(sim);
+}

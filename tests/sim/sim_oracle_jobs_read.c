@@ -1,0 +1,210 @@
+/* sim_oracle_jobs_read.c: checks the answers about jobs against the models of the shared
+ * consumers. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim_oracle_jobs_impl.h"
+
+/* Returns the queue if it was the same during the whole call, or NULL. */
+static const struct oracle_queue *same_queue(struct sim *sim, const struct sim_queue *before) {
+    const struct oracle_queue *q = oracle_of(sim)->jobs->present[before->log];
+    sim_counters(sim)->client_checks++;
+    return q && q->id == before->id ? q : NULL;
+}
+
+/* ---- Requests */
+
+void sim_oracle_work_asked(struct sim *sim, const struct sim_work *work) {
+    for (const struct work_lease *l = work->leases; l < work->leases + work->n_leases; l++) {
+        struct oracle_lease *lease = oracle_find_lease(oracle_of(sim), l->seq, l->token);
+        if (lease) lease->n_asked[l->use]++;
+    }
+}
+
+/* Notes that a part of a request has had no effect. */
+static void withdraw(const struct oracle *o, const struct work_lease *l) {
+    struct oracle_lease *lease = oracle_find_lease(o, l->seq, l->token);
+    if (!lease || sim_has_lost(o->sim)) return;
+    lease->n_asked[l->use]--;
+    oracle_check_end(o, lease);
+}
+
+void sim_oracle_work_refused(struct sim *sim, const struct sim_work *work) {
+    for (uint32_t i = 0; i < work->n_leases; i++) withdraw(oracle_of(sim), &work->leases[i]);
+}
+
+void sim_oracle_change_asked(struct sim *sim, unsigned log, uint64_t seq, bool is_skip) {
+    struct oracle_jobs *k = oracle_of(sim)->jobs;
+    k->changes = oracle_grow(k->changes, k->n_changes, &k->changes_capacity, sizeof *k->changes);
+    k->changes[k->n_changes++] = (struct oracle_change){log, seq, is_skip};
+}
+
+void sim_oracle_node_worked(struct sim *sim, uint64_t id) {
+    struct oracle_jobs *k = oracle_of(sim)->jobs;
+    struct replica_view view;
+    if (!k) return;
+    sim_node_snapshot(sim, id, &view);
+    if (view.commit_seq > k->worked_seq) k->worked_seq = view.commit_seq;
+}
+
+uint64_t sim_oracle_worked_seq(struct sim *sim) {
+    return oracle_of(sim)->jobs->worked_seq;
+}
+
+/* ---- Work */
+
+/* Returns true if `finished` was right at some time during the call. A seek skips the records
+ * before its position. */
+static bool may_report(const struct oracle *o, const struct sim_queue *before, uint64_t seq,
+                       bool is_finished) {
+    for (const struct oracle_queue *q = o->jobs->newest; q; q = q->earlier) {
+        if (q->log != before->log || q->ended_seq <= before->floor) continue;
+        const struct oracle_job *job = oracle_find_job(q, seq);
+        if (!job) return true;
+        if (is_finished ? job->stage == STAGE_ENDED
+                        : job->stage != STAGE_ENDED || job->changed_seq > before->floor)
+            return true;
+    }
+    return false;
+}
+
+/* Returns NULL if the reply about a lease of the request is right, otherwise why not. */
+static const char *judge_lease(struct oracle *o, const struct sim_work *work,
+                               const struct work_lease *l) {
+    static const enum oracle_end ends[] = {
+        [LEASE_DONE] = END_DONE, [LEASE_RELEASE] = END_FAILED, [LEASE_UNUSED] = END_RETURNED};
+    struct oracle_lease *lease = oracle_find_lease(o, l->seq, l->token);
+    uint64_t ended_seq = !lease ? 0 : lease->end ? lease->ended_seq : lease->queue->ended_seq;
+    if (l->is_lost) {
+        withdraw(o, l);
+        if (ended_seq == UINT64_MAX) return "it is reported as lost, and has not ended";
+        return may_report(o, &work->before, l->seq, l->has_ended) ? NULL : "`finished` is wrong";
+    }
+    if (ended_seq <= work->before.floor) return "it had ended before, and is accepted";
+    if (l->use != LEASE_RENEW) return lease->end == ends[l->use] ? NULL : "that is not committed";
+    lease->begun = work->sent;
+    oracle_check_end(o, lease);
+    return NULL;
+}
+
+/* Does the same for the result of a function of the library. */
+static const char *judge_result(const struct oracle *o, const struct sim_work *work,
+                                const struct work_lease *l) {
+    const struct oracle_lease *lease = oracle_find_lease(o, l->seq, l->token);
+    bool is_same_queue = lease->queue->ended_seq == UINT64_MAX;
+    if (!lease->end && is_same_queue) return "the library reports its end, but it holds";
+    if (l->is_lost && is_same_queue) withdraw(o, l);
+    if (l->is_lost || l->use != LEASE_DONE) return NULL;
+    return lease->end == END_DONE || may_report(o, &work->before, l->seq, true)
+               ? NULL
+               : "the library reports it as finished, but it is not";
+}
+
+static bool has_record(struct oracle *o, const replog_entry *e) {
+    const struct oracle_block *b = oracle_block_at(o, e->seq, NULL);
+    if (b->append == ORACLE_PROBE)
+        return oracle_append_number(o, e->value, e->value_bytes) == ORACLE_PROBE;
+    return oracle_matches(o, b->append, (uint32_t)(e->seq - b->first_seq), e->op,
+                          (struct slice){e->key, e->key_bytes},
+                          (struct slice){e->value, e->value_bytes});
+}
+
+/* Does the same for a job of the reply. */
+static const char *judge_job(struct oracle *o, const struct sim_work *work, const replog_job *job) {
+    struct oracle_lease *lease = oracle_find_lease(o, job->entry.seq, job->token);
+    if (!lease || job->token <= work->before.floor || lease->queue->log != work->before.log)
+        return "it was not committed for this call";
+    if (lease->is_received) return "another worker has it";
+    if (lease->attempt != job->attempt) return "its attempt is wrong";
+    if (!has_record(o, &job->entry)) return "its record has another content";
+    lease->is_received = true;
+    oracle_check_end(o, lease);
+    return work->n_jobs <= work->take ? NULL : "it has too many jobs";
+}
+
+void sim_oracle_work_answered(struct sim *sim, const struct sim_work *work) {
+    struct oracle *o = oracle_of(sim);
+    const char *why;
+    sim_counters(sim)->client_checks++;
+    for (const struct work_lease *l = work->leases; l < work->leases + work->n_leases; l++)
+        if ((why = work->is_of_library ? judge_result(o, work, l) : judge_lease(o, work, l)))
+            sim_fail(sim, "[job-reply] a request has job %" PRIu64 " with token %" PRIu64 ": %s",
+                     l->seq, l->token, why);
+    for (const replog_job *job = work->jobs; job < work->jobs + work->n_jobs; job++)
+        if ((why = judge_job(o, work, job)))
+            sim_fail(sim, "[job-reply] a reply has job %" PRIu64 " with token %" PRIu64 ": %s",
+                     job->entry.seq, job->token, why);
+}
+
+void sim_oracle_change_answered(struct sim *sim, const struct sim_queue *before, uint64_t seq,
+                                bool is_skip) {
+    const struct oracle_queue *q = same_queue(sim, before);
+    if (!q || !seq) return;
+    const struct oracle_job *job = oracle_find_job(q, seq);
+    if (!job || job->changed_seq <= before->floor || (is_skip && job->stage != STAGE_ENDED))
+        sim_fail(sim, "[job-reply] job %" PRIu64 " is reported as %s, but that is not committed",
+                 seq, is_skip ? "skipped" : "retried");
+}
+
+void sim_oracle_work_failed(struct sim *sim, const struct sim_queue *before, replog_status status,
+                            const char *text) {
+    if (!same_queue(sim, before)) return;
+    if ((status == REPLOG_NOT_FOUND && strstr(text, "there is no")) ||
+        (status == REPLOG_FAILED_PRECONDITION && strstr(text, "is not shared")))
+        sim_fail(sim, "[job-reply] log '%s' has a shared consumer, but a call fails: %s",
+                 sim_log_name(before->log), text);
+    if (strstr(text, "was dropped"))
+        sim_fail(sim, "[hold] a shared consumer of log '%s' has lost a job: %s",
+                 sim_log_name(before->log), text);
+}
+
+/* ---- Lists */
+
+/* Returns the queue of a list, or NULL if the oracle may not know what the list depends on. */
+static const struct oracle_queue *listed_queue(struct sim *sim, const struct sim_queue *before) {
+    return sim_has_lost(sim) || sim_is_ahead(sim) ? NULL : same_queue(sim, before);
+}
+
+void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
+                             const replog_consumer_v2 *c) {
+    const struct oracle_queue *q = listed_queue(sim, before);
+    if (!q) return;
+    if (!c || !c->sharing.shared || c->sharing.ordered != q->sharing.ordered ||
+        c->sharing.lease_ms != q->sharing.lease_ms || c->sharing.attempts != q->sharing.attempts ||
+        c->base.lost)
+        sim_fail(sim, "[job-counts] the list of log '%s' lacks its shared consumer, or a setting",
+                 sim_log_name(q->log));
+    bool is_same = q->changed_seq == before->changed_seq;
+    /* From a place in the archive on, the records of a named log are estimated. */
+    const struct oracle_log *log = q->log ? oracle_find_log(oracle_of(sim), q->log) : NULL;
+    bool is_exact =
+        !log || before->n_opened == q->n || q->jobs[before->n_opened].seq > log->moved_seq;
+    if ((is_exact && c->jobs.waiting + q->n_opened < before->n_jobs) ||
+        (is_exact && before->is_counted && c->jobs.waiting > q->n - before->n_opened) ||
+        (is_same && (c->jobs.open != q->tally.n_open || c->jobs.parked != q->n_parked)))
+        sim_fail(sim,
+                 "[job-counts] log '%s' lists %" PRIu64 " waiting, %" PRIu64 " open and %" PRIu64
+                 " parked jobs, but has %zu, %" PRIu32 " and %" PRIu32,
+                 sim_log_name(q->log), c->jobs.waiting, c->jobs.open, c->jobs.parked,
+                 q->n - q->n_opened, q->n_open, q->n_parked);
+}
+
+/* Compares the jobs that have not changed during the call. */
+void sim_oracle_jobs_listed(struct sim *sim, const struct sim_queue *before,
+                            const replog_job_info *jobs, size_t n) {
+    const struct oracle_queue *q = listed_queue(sim, before);
+    size_t at = 0;
+    if (!q) return;
+    for (size_t i = before->first_unfinished; i < q->n_opened && at < LIST_JOBS_MAX; i++) {
+        const struct oracle_job *job = &q->jobs[i];
+        const replog_job_info *got = at < n && jobs[at].seq == job->seq ? &jobs[at++] : NULL;
+        if (job->changed_seq > before->floor) continue;
+        if (got ? (int)got->state != (int)job->stage || got->attempts != job->attempts ||
+                      got->time_us != job->time_us
+                : job->stage != STAGE_ENDED)
+            sim_fail(sim, "[job-counts] ListJobs lacks job %" PRIu64 ", or has another state",
+                     job->seq);
+    }
+    if (at < n)
+        sim_fail(sim, "[job-counts] ListJobs has seq %" PRIu64 ", which is no job", jobs[at].seq);
+}

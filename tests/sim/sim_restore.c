@@ -1,0 +1,105 @@
+#include "sim_restore.h"
+
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "sim_watch_impl.h"
+#include "state/apply.h"
+#include "store_mem.h"
+
+enum { MEMBER = 9, CLUSTER = 77, INCARNATION = 78 };
+
+static replog_status open_store(void *ctx, const char *dir, struct store **store,
+                                replog_error *err) {
+    struct store **kept = ctx;
+    (void)dir;
+    (void)err;
+    store_close(*kept); /* of an attempt that has failed */
+    *kept = *store = store_mem_new();
+    CHECK(*store);
+    return REPLOG_OK;
+}
+
+static void close_store(void *ctx, struct store *store) { /* it is used again */
+    (void)ctx;
+    (void)store;
+}
+
+/* Replays the rest of the log, and returns the hash of everything in the store. */
+static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
+    struct applier *applier;
+    replog_error err = {.text = ""};
+    uint64_t end_seq = wal_tail(wal).seq, applied_seq = 0, seq;
+    replog_status status = apply_open(wal, store, sim->max_sessions, &applier, &err);
+    while (status == REPLOG_OK && applied_seq < end_seq)
+        status = apply_run(applier, end_seq, 1 << 20, &applied_seq, &err);
+    if (status != REPLOG_OK) sim_fail(sim, "[restore] a restored log has no replay: %s", err.text);
+    apply_close(applier);
+    struct store_scan *scan;
+    struct store_op entry;
+    struct seed_sum sum = {0};
+    struct buffer bytes = {0};
+    CHECK(store->ops->scan_open(store, NULL, &scan, &seq, &err) == REPLOG_OK);
+    while (store->ops->scan_next(scan, &entry, &err) == REPLOG_OK) {
+        if (entry.seq > end_seq)
+            sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " has one of seq %" PRIu64,
+                     end_seq, entry.seq);
+        buffer_clear(&bytes);
+        seed_add_entry(&bytes, &entry, &sum);
+    }
+    store->ops->scan_close(scan);
+    buffer_free(&bytes);
+    return sum.hash;
+}
+
+static void check_store(struct sim *sim, struct wal *wal, struct store *store) {
+    uint64_t seq = wal_tail(wal).seq, hash = replay(sim, wal, store), rest = 0;
+    struct store *fresh = store_mem_new();
+    if (hash && wal_base(wal).seq == 0 && replay(sim, wal, fresh) != hash)
+        sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " differs from its log", seq);
+    store_close(fresh);
+    size_t at = watch_truth_find(sim->watch, seq);
+    if (at < sim->watch->n_truth && watch_logs_content(store, &rest) != sim->watch->truth[at].logs)
+        sim_fail(sim, "[restore] the named logs restored to seq %" PRIu64 " differ", seq);
+}
+
+static void check_log(struct sim *sim, const struct restore *r, const struct wal *wal) {
+    const struct sim_watch *w = sim->watch;
+    struct wal_pos tail = wal_tail(wal);
+    size_t at = watch_truth_find(w, tail.seq);
+    if (wal_identity(wal).cluster_id != CLUSTER || wal_adopted_seq(wal) != tail.seq)
+        sim_fail(sim, "[restore] the restored log still belongs to the old cluster");
+    if (tail.seq > r->to_seq || tail.seq != r->last.seq ||
+        (tail.seq && at < w->n_truth && w->truth[at].end.chain != tail.chain))
+        sim_fail(sim, "[restore] a log restored to seq %" PRIu64 " has a wrong end at %" PRIu64,
+                 r->to_seq, tail.seq);
+}
+
+replog_status sim_restore(struct sim *sim, struct sim_restore *s) {
+    struct disk_mem *mem = disk_mem_new(0);
+    struct store *store = NULL;
+    struct wal *wal = NULL;
+    struct restore r = {.disk = disk_mem_table(mem),
+                        .dir = "r",
+                        .member_id = MEMBER,
+                        .cluster_id = CLUSTER,
+                        .incarnation = INCARNATION,
+                        .to_seq = s->to_seq,
+                        .to_us = s->to_us,
+                        .open_store = open_store,
+                        .close_store = close_store,
+                        .ctx = &store};
+    struct wal_options options = {.disk = r.disk, .dir = "r/wal", .member_id = MEMBER};
+    replog_status status = s->run(&r, &s->error);
+    s->last_seq = r.last.seq;
+    if (status == REPLOG_OK && wal_open(&options, &wal, &s->error))
+        sim_fail(sim, "[restore] a restored log cannot be opened: %s", s->error.text);
+    if (wal) check_log(sim, &r, wal);
+    if (wal && store) check_store(sim, wal, store);
+    if (wal && store && s->inspect) s->inspect(sim, store, r.last.seq);
+    sim_counters(sim)->restores++;
+    wal_close(wal);
+    store_close(store);
+    disk_mem_free(mem);
+    return status;
+}

@@ -1,0 +1,195 @@
+/* Tests ARCHIVE records, from their bytes to the store. */
+#include "state/archived.h"
+#include "state/keeping.h"
+#include "state_stage.h"
+
+static uint64_t archive(struct stage *s, const char *log, const struct archive_record *record) {
+    struct buffer value = {0};
+    archive_record_encode(record, &value);
+    uint64_t seq = control(s, log, REPLOG_OP_ARCHIVE, value.data, value.size_bytes);
+    buffer_free(&value);
+    return seq;
+}
+
+/* Appends a PLAN, and returns the ADD of an object with the local blocks in this range. Each one is
+ * a piece. */
+static struct archive_record plan(struct stage *s, const char *log, uint64_t first_seq,
+                                  uint64_t last_seq) {
+    struct archive_record r = {.change = ARCHIVE_ADD};
+    struct history_cursor cursor;
+    struct history_block b;
+    r.add.log_id = state_of(s, log).id;
+    r.add.after_seq = first_seq - 1;
+    r.add.upto_seq = last_seq;
+    world_ok(s->w, history_open(&cursor, s->store, r.add.log_id, first_seq, &s->w->err));
+    while (history_next(&cursor, &b, NULL) == REPLOG_OK && b.header.first_seq <= last_seq) {
+        if (r.n == 0) r.add.before = b.before;
+        r.pieces[r.n++] = (struct archive_piece){b.header.first_seq, block_last_seq(&b.header),
+                                                 b.header.timestamp_us, 7, log_mark_of(&b.header)};
+    }
+    history_close(&cursor);
+    r.add.object.hash = 7;
+    r.add.object.id =
+        archive(s, "", &(struct archive_record){.change = ARCHIVE_PLAN, .plan = {7, last_seq}});
+    return r;
+}
+
+/* Creates the log "a" with the id 1, and the records 2 to 9. */
+static void fill(struct stage *s) {
+    create(s, "a");
+    for (unsigned i = 0; i < 8; i++) put(s, "a", 1, 100);
+}
+
+static size_t count_garbage(struct stage *s, uint64_t upto_seq) {
+    struct archive_record forget;
+    world_ok(s->w, archived_find_garbage(s->store, 0, upto_seq, &forget, &s->w->err));
+    return forget.n;
+}
+
+static void a_repeated_or_outdated_add_changes_nothing(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct archive_record r = plan(s, "a", 3, 5);
+    archive(s, "a", &r); /* it lacks seq 2 */
+    assert_int_equal(count_blocks(s, 1), 8);
+    r = plan(s, "a", 2, 5);
+    struct archive_record later = plan(s, "a", 2, 4);
+    archive(s, "a", &r);
+    assert_int_equal(count_blocks(s, 1), 8);
+    for (int i = 0; i < 2; i++) {
+        archive(s, "a", &later);
+        assert_int_equal(count_blocks(s, 1), 5);
+        assert_int_equal(state_of(s, "a").archived_seq, 4);
+        assert_int_equal(count_garbage(s, UINT64_MAX), 2);
+    }
+    r = plan(s, "a", 5, 6);
+    change(s, "a", (struct log_record){.change = LOG_DELETE, .id = 1});
+    create(s, "a");
+    archive(s, "a", &r);
+    assert_int_equal(state_of(s, "a").archived_seq, 0);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 3);
+}
+
+static void an_object_is_garbage_once_no_add_can_name_it(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    uint64_t id = plan(s, "a", 2, 5).add.object.id;
+    assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+    plan(s, "a", 2, 5);
+    assert_int_equal(count_garbage(s, id - 1), 0);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 1);
+    archive(s, "",
+            &(struct archive_record){.change = ARCHIVE_FORGET, .n = 1, .forgotten = {{id, 7}}});
+    assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+}
+
+static void only_objects_that_no_log_has_are_retired(void **state) {
+    struct stage *s = *state;
+    struct archive_record retire = {.change = ARCHIVE_RETIRE, .n = 1};
+    struct archived_piece piece;
+    fill(s);
+    struct archive_record r = plan(s, "a", 2, 5);
+    archive(s, "a", &r);
+    world_ok(s->w, archived_find_object(s->store, 0, 0, &retire.retired[0], &s->w->err));
+    for (uint64_t seq = 3; seq <= 5; seq++) {
+        archive(s, "", &retire);
+        assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+        assert_int_equal(archived_find(s->store, 1, 5, &piece, NULL), REPLOG_OK);
+        change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, seq)));
+    }
+    archive(s, "", &retire);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 1);
+    assert_int_equal(archived_find(s->store, 1, 0, &piece, NULL), REPLOG_NOT_FOUND);
+    assert_int_equal(count_blocks(s, 1), 4);
+}
+
+static void a_trim_may_precede_the_add(void **state) {
+    struct stage *s = *state;
+    uint64_t n;
+    fill(s);
+    struct archive_record r = plan(s, "a", 2, 6);
+    change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, 3)));
+    archive(s, "a", &r);
+    struct log_state a = state_of(s, "a");
+    assert_int_equal(a.first_seq, 4);
+    assert_int_equal(log_state_archived_bytes(&a), 3 * r.pieces[0].part.bytes);
+    assert_int_equal(log_state_local_bytes(&a), 3 * r.pieces[0].part.bytes);
+    world_ok(s->w, history_count_from(s->store, &a, 5, &n, &s->w->err));
+    assert_int_equal(n, 5);
+}
+
+static void a_consumer_does_not_hold_what_it_has_read_of_a_piece(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct archive_record r = plan(s, "a", 2, 5);
+    struct archive_piece *whole = &r.pieces[0];
+    uint64_t block_bytes = whole->part.bytes;
+    whole->last_seq = 5;
+    whole->part = (struct log_mark){.data_seq = 5, .bytes = 4 * block_bytes, .records = 4};
+    r.n = 1;
+    archive(s, "a", &r);
+    assert_int_equal(state_of(s, "a").archived_seq, 5);
+    for (uint64_t seq = 1; seq <= 8; seq++) {
+        struct log_cut cut = {state_of(s, "a"), .upto_seq = 9, .hold_seq = seq, .limit_seq = 9};
+        keeping_find_cut(s->store, &cut);
+        assert_int_equal(cut.error.status, REPLOG_OK);
+        assert_int_equal(cut.held_bytes, (seq > 1 && seq < 5 ? 4 : 9 - seq) * block_bytes);
+    }
+}
+
+static void a_restored_cluster_inherits_the_folders_with_its_records(void **state) {
+    struct stage *s = *state;
+    struct archive_state a;
+    fill(s);
+    for (uint64_t id = 1; id <= ARCHIVE_MAX_INHERITED + 3; id++) {
+        archive(s, "", &(struct archive_record){.change = ARCHIVE_ENABLE, .enable = {id, 1, 1000}});
+        if (id != 2) continue;
+        struct archive_record r = plan(s, "a", 2, 5);
+        archive(s, "a", &r);
+    }
+    world_ok(s->w, archived_get_state(s->store, &a, &s->w->err));
+    assert_int_equal(a.cluster_id, ARCHIVE_MAX_INHERITED + 2); /* the last one is too many */
+    assert_int_equal(a.n_inherited, ARCHIVE_MAX_INHERITED);
+    assert_int_equal(a.inherited[ARCHIVE_MAX_INHERITED - 1], 2);
+    archive(s, "", &(struct archive_record){.change = ARCHIVE_ADOPTED});
+    world_ok(s->w, archived_get_state(s->store, &a, &s->w->err));
+    assert_int_equal(a.n_inherited, 0);
+}
+
+/* Any value is refused, or is the encoding of what it decodes to. */
+static void malformed_records_are_refused(void **state) {
+    struct stage *s = *state;
+    struct buffer value = {0}, again = {0};
+    struct archive_record decoded;
+    fill(s);
+    struct archive_record r = plan(s, "a", 2, 5);
+    archive_record_encode(&r, &value);
+    for (size_t n = 0; n <= value.size_bytes; n++)
+        assert_int_equal(archive_record_decode((struct slice){value.data, n}, &decoded, NULL),
+                         n < value.size_bytes ? REPLOG_DATA_LOSS : REPLOG_OK);
+    for (size_t bit = 0; bit < 8 * value.size_bytes; bit++) {
+        value.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        if (!archive_record_decode((struct slice){value.data, value.size_bytes}, &decoded, NULL)) {
+            buffer_clear(&again);
+            archive_record_encode(&decoded, &again);
+            assert_int_equal(again.size_bytes, value.size_bytes);
+            assert_memory_equal(again.data, value.data, value.size_bytes);
+        }
+        value.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    }
+    buffer_free(&value);
+    buffer_free(&again);
+}
+
+int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_repeated_or_outdated_add_changes_nothing),
+        TEST(an_object_is_garbage_once_no_add_can_name_it),
+        TEST(only_objects_that_no_log_has_are_retired),
+        TEST(a_trim_may_precede_the_add),
+        TEST(a_consumer_does_not_hold_what_it_has_read_of_a_piece),
+        TEST(a_restored_cluster_inherits_the_folders_with_its_records),
+        TEST(malformed_records_are_refused)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
