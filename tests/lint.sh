@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Static checks, each one test: prints "ok NAME", "FAILED NAME" or "skipped NAME: why".
 #   format    clang-format on every C file
-#   tidy      clang-tidy on every C file of the product; without its path analyzer also on the tests
-#             that tests/lint/exempt.txt does not list
+#   tidy      clang-tidy without its path analyzer, on every C file that tests/lint/exempt.txt does
+#             not list
+#   analyzer  the path analyzer of clang-tidy, on every C file of the product
 #   headers   every header compiles alone, with gcc and clang; public ones as C++ too
 #   shell     bash -n on every script
 #   python (flake8), shellcheck, eslint
@@ -16,8 +17,9 @@
 #   mutants   every edit of tests/sim/mutants.txt (deliberate bugs) still applies to the source
 #   links     links and paths in documents exist; no sentence stands in two documents
 #   events    docs/reference/log-events.md explains each log line above INFO
-# usage: tests/lint.sh [--build DIR] [--changed] [--since REVISION] [CHECK...]
-#   --changed         tidy: only files that are not committed yet, with three times as many paths
+# usage: tests/lint.sh [--build DIR | --no-build] [--changed] [--since REVISION] [CHECK...]
+#   --no-build        leaves out the checks that need a build: headers, tidy and analyzer
+#   --changed         tidy, analyzer: only uncommitted files, with three times as many paths
 #   --since REVISION  width, verbs, words, links, events: only lines that changed since then
 set -u -o pipefail
 cd "$(dirname "$0")/.." || exit 2
@@ -26,9 +28,11 @@ build=build
 changed=0
 since=()
 checks=()
+with_build=(headers tidy analyzer)
 while [ $# -gt 0 ]; do
     case $1 in
     --build) build=${2:?}; shift ;;
+    --no-build) with_build=() ;;
     --changed) changed=1 ;;
     --since) since=(--since "${2:?}"); shift ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
@@ -36,8 +40,8 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#checks[@]}" != 0 ] || checks=(format headers shell shellcheck python mypy eslint tsc paths
-    width verbs words links events layers mutants tidy)
+[ "${#checks[@]}" != 0 ] || checks=(format shell shellcheck python mypy eslint tsc paths
+    width verbs words links events layers mutants "${with_build[@]}")
 
 # Other versions of clang-format and clang-tidy give other results.
 tool_version=14
@@ -64,21 +68,26 @@ tidy() {
         2>/dev/null | sed -n '/: \(error\|warning\): /p'
 }
 
-check_tidy() {
+# Sets `sources` to the files for clang-tidy.
+find_sources() {
     is_the_version clang-tidy || return 77
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
-    local files nodes=75000 bad=0
-    files=$(c_files | grep -E '^(src|server|client|tests)/.*\.c$')
-    if [ "$changed" = 1 ]; then
-        files=$(grep -xFf <(git diff --name-only HEAD; git ls-files -o --exclude-standard) <<<"$files")
-        nodes=225000
-    fi
-    not_tests <<<"$files" | tidy --extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=$nodes} ||
-        bad=1
     # Only a benchmark installs the headers of the systems in peers/.
-    { grep -P '^tests/(?!bench/peers/)' <<<"$files" || true; } | not_exempt |
-        tidy '--checks=-clang-analyzer-*' --extra-arg=-w || bad=1
-    return $bad
+    sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt)
+    [ "$changed" = 1 ] || return 0
+    sources=$(grep -xFf <(git diff --name-only HEAD; git ls-files -o --exclude-standard) \
+        <<<"$sources" || true)
+}
+
+check_tidy() {
+    find_sources || return
+    tidy '--checks=-clang-analyzer-*' --extra-arg=-w <<<"$sources"
+}
+
+check_analyzer() {
+    find_sources || return
+    not_tests <<<"$sources" |
+        tidy --extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=$((changed ? 225000 : 75000))}
 }
 
 check_headers() {
