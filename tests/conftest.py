@@ -5,14 +5,14 @@ import fnmatch
 import inspect
 import os
 import pathlib
-import random
 import subprocess
 import tempfile
 
 import pytest
 
 import harness
-from report import Report, name_of
+import verdict
+from report import Report, logs_in, name_of
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT_S = {"cluster": 240, "releases": 600, "packages": 900, "torture": 400}
@@ -26,7 +26,9 @@ def pytest_addoption(parser):
         help="the directory of replogd and replog (build/bin)")
     add("--dir", help="where tests keep their data (a new directory in /var/tmp)")
     add("--keep", action="store_true", help="keep the directories of passed tests, too")
-    add("--seed", type=int, help="torture: the seed of all random choices")
+    add("--seed", type=int, default=1, help="the seed of all random choices (1)")
+    add("--only", action="append", default=[], metavar="NAME",
+        help="run the test with exactly this name, such as basic.one_node; can be repeated")
     add("--minutes", type=float, default=0,
         help="torture: the time that tests of any length share; also adds the long tests")
     add("--full", action="store_true", help="torture: try every case instead of a sample")
@@ -35,12 +37,11 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     option = config.option
     option.bin = os.path.abspath(option.bin)
+    harness.seed_choices(option.seed)  # for the constants of modules
     if hasattr(config, "workerinput"):
         harness.die_with_parent()
-        option.dir, option.seed = config.workerinput["replog"]
+        option.dir = config.workerinput["replog"]
         return
-    if option.seed is None:
-        option.seed = random.getrandbits(31)
     # The torture modules read these variables when they are imported. Workers inherit them.
     os.environ["REPLOG_TORTURE_SEED"] = str(option.seed)
     if option.full:
@@ -58,7 +59,7 @@ def pytest_configure(config):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node):
-    node.workerinput["replog"] = (node.config.option.dir, node.config.option.seed)
+    node.workerinput["replog"] = node.config.option.dir
 
 
 # ---- Selection
@@ -69,7 +70,8 @@ class TortureModule(pytest.Module):
 
     def collect(self):
         option = self.config.option
-        named = option.keyword or any(self.path.name in arg for arg in self.config.args)
+        named = (option.keyword or option.only
+                 or any(self.path.name in arg for arg in self.config.args))
         if self.path.stem == "mutants" and not named:  # they need a build of their own
             return
         for name, function in getattr(self.obj, "TESTS", {}).items():
@@ -98,6 +100,11 @@ def pytest_itemcollected(item):
 def pytest_collection_modifyitems(config, items):
     """Gives each selected test its time limit, and each timed torture test its duration."""
     option = config.option
+    if option.only:
+        by_name = {name_of(item.nodeid)[1]: item for item in items}
+        if unknown := set(option.only) - set(by_name):
+            raise pytest.UsageError(f"there is no test {', '.join(sorted(unknown))}: see --co")
+        items[:] = [item for name, item in by_name.items() if name in option.only]
     shares = sum(getattr(getattr(item, "torture", None), "SHARE", 0) for item in items)
     workers = getattr(config, "workerinput", {}).get("workercount", 1)
     share_s = workers * option.minutes * 60 / shares if shares else 0
@@ -137,6 +144,7 @@ def t(request):
     suite, name = name_of(item.nodeid)
     directory = os.path.join(option.dir, name)
     os.makedirs(directory)
+    harness.seed_choices(f"{option.seed} {name}")
     if suite != "torture":
         return harness.Test(option.bin, directory)
     from common import Torture  # after pytest_configure
@@ -145,14 +153,13 @@ def t(request):
 
 def run_torture(item, test):
     """Runs a torture test, saves its disks if it fails, and passes its counts to the report."""
-    from oracle import Loss
     broken = False
     try:
         item.obj(test)
     except harness.Skip:
         raise
     except BaseException as e:
-        broken = isinstance(e, Loss)
+        broken = isinstance(e, harness.Loss)
         test.keep_evidence()
         raise
     finally:
@@ -162,10 +169,8 @@ def run_torture(item, test):
                                  *(("skipped part", part) for part in test.skipped_parts)]
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem):
+def run_test(item, test):
     """Runs a test and ends its nodes. A node that has crashed fails the test itself."""
-    item, test = pyfuncitem, pyfuncitem.funcargs["t"]
     try:
         if hasattr(item, "torture"):
             run_torture(item, test)
@@ -176,4 +181,15 @@ def pytest_pyfunc_call(pyfuncitem):
         pytest.skip(str(why))
     finally:
         test.finish()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem):
+    test = pyfuncitem.funcargs["t"]
+    try:
+        run_test(pyfuncitem, test)
+    except (Exception, pytest.fail.Exception) as error:
+        cause = verdict.cause_of(error, logs_in(pathlib.Path(test.dir)))
+        pyfuncitem.user_properties.append(("cause", cause))
+        raise
     return True

@@ -9,7 +9,7 @@ import time
 from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
                       options, place, restore, restored, status)
 from damage import flip
-from harness import Appender, check, equal, wait
+from harness import Appender, check, equal, sound, wait
 from http_port import fetch, metric
 from jobs import Jobs, seqs
 from many_logs import check_content, content, create
@@ -53,7 +53,7 @@ def test_at_most_ten_seconds_are_missing(t):
         time.sleep(since + 10 - time.monotonic())
         result, _ = restore(t, where, "restored")
     appender.finish()
-    check(result.ok().json[0]["last_seq"] >= seq, f"seq {seq} is restored: {result}")
+    sound(result.ok().json[0]["last_seq"] >= seq, f"seq {seq} is restored: {result}")
 
 
 def test_old_records_are_read_as_before_by_all_members_consumers_and_workers(t):
@@ -105,7 +105,7 @@ def test_retention_and_deletion_reach_the_archive(t):
     before = status(c)["archived_bytes"]
     logs("SetLog", log="old", retain_bytes=1500000)
     await_status(c, "retention", lambda s: s["archived_bytes"] < before - 1400000)
-    check(1400 < len(logs.read("old")) < 1600, "the records within the retention")
+    sound(1400 < len(logs.read("old")) < 1600, "the records within the retention")
     logs("DeleteLog", log="old")
     c.cli("truncate", "--upto", logs.put("", b"last")).ok()
     wait(lambda: not objects(t, "logs") and not objects(t, "wal") and len(objects(t, "bases")) == 1,
@@ -211,7 +211,7 @@ def test_a_damaged_base_replaces_no_whole_one(t):
     wait(lambda: len(objects(t, "bases")) == 2, 10, "a second base")
     flip(objects(t, "parts")[-1], 10)
     await_status(c, "the expiry finds the damage", lambda s: s["condition"] == "damaged")
-    check(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "the last seq")
+    sound(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "the last seq")
 
 
 def test_bases_that_vanish_are_a_finding(t):

@@ -13,7 +13,7 @@ import pytest
 from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
                       place, restore, restored, write_credentials)
 from certificates import Certificates
-from harness import check, equal, wait
+from harness import check, equal, sound, wait
 from http_port import fetch
 from many_logs import check_content, content
 from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error
@@ -175,7 +175,7 @@ def test_bases_whose_last_write_fails_do_not_fill_the_bucket(t):
     wait(lambda: any(attempts()[0].endswith(key) for key in mock.keys("/bases/")), 10, "that base")
     seq = await_backup(c)["last_seq"]
     c[1].kill()
-    check(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "all is restored")
+    sound(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "all is restored")
 
 
 def test_an_unreadable_object_is_a_fault_and_the_check_goes_on(t):

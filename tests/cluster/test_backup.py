@@ -10,7 +10,7 @@ import signal
 import threading
 import time
 
-from harness import Appender, Cluster, check, checkpoint_of, equal, spawn, wait
+from harness import Appender, Cluster, check, checkpoint_of, equal, sound, spawn, wait
 from operations import restored
 
 
@@ -75,18 +75,18 @@ def test_a_backup_under_load_is_restored_to_ten_states(t):
          30, "the backup has everything")
     end_backup(backup, path)
     summary = t.run(t.replog, "--json", "backup", "verify", path).ok().json[0]
-    check(summary["complete"] and summary["first_target_seq"] == 1, f"it is complete: {summary}")
+    sound(summary["complete"] and summary["first_target_seq"] == 1, f"it is complete: {summary}")
     everything = user_records(c)
     c.stop()
     for i in range(5):
         to_seq = random.randint(everything[0][0] + 5, last)
         r, got = restored(t, path, f"seq{i}", "--to-seq", str(to_seq))
-        check(to_seq - 6 <= got["last_seq"] <= to_seq, f"--to-seq {to_seq} gave {got}")
+        sound(to_seq - 6 <= got["last_seq"] <= to_seq, f"--to-seq {to_seq} gave {got}")
         check_same(r, everything, got["last_seq"], f"up to seq {to_seq}")
         r.stop()
     for i, (moment, acknowledged, sent) in enumerate(random.sample(moments[1:], 5)):
         r, got = restored(t, path, f"time{i}", "--to-time", f"{moment:.6f}")
-        check(got["last_seq"] >= acknowledged, f"{got} lacks {acknowledged}, acknowledged before")
+        sound(got["last_seq"] >= acknowledged, f"{got} lacks {acknowledged}, acknowledged before")
         later = load.sent[sent + 5:sent + 10]
         if later:
             r.cli("get", later[0].split("\t")[0]).fails("NOT_FOUND")
@@ -155,7 +155,7 @@ def test_damaged_and_cut_backups_are_recognised(t):
         with open(other, "wb") as f:
             f.write(whole[:at] + bytes([whole[at] ^ 1 << random.randrange(8)]) + whole[at + 1:])
         result = t.run(t.replog, "backup", "verify", other)
-        check(result.rc == 1, f"a changed byte at {at} of {len(whole)}: {result}")
+        sound(result.rc == 1, f"a changed byte at {at} of {len(whole)}: {result}")
         node = t.node(1, "damaged")
         check(t.run(t.replog, "restore", other, "--dir", node.dir, "--id", "1").rc in (0, 1), "ends")
         shutil.rmtree(node.dir, ignore_errors=True)
@@ -168,7 +168,7 @@ def test_damaged_and_cut_backups_are_recognised(t):
         got = [f"{key}\t{value}" for seq, _, key, value in user_records(r, result["last_seq"])
                if seq >= first]
         equal(got, lines[:len(got)], "the records before the cut")
-        check(len(got) > 100 and len(got) % 10 == 0, f"{len(got)} records, in whole batches")
+        sound(len(got) > 100 and len(got) % 10 == 0, f"{len(got)} records, in whole batches")
         r.stop()
 
 
@@ -341,7 +341,7 @@ def test_clients_and_backups_notice_a_restored_cluster(t):
     last = c.append("k", "last")["last_seq"]
     wait_for_copy(t, path, last)
     end_backup(backup, path)
-    check(t.run(t.replog, "--json", "backup", "verify", path).ok().json[0]["last_seq"] >= last,
+    sound(t.run(t.replog, "--json", "backup", "verify", path).ok().json[0]["last_seq"] >= last,
           "the backup has everything")
     node = c[1]
     command = [t.replog, "restore", path, "--dir", node.dir, "--id", "1", "--to-seq", "1000"]

@@ -3,16 +3,17 @@
 import glob
 import os
 import pathlib
+import random
 import shutil
 
 from faulty_system import FaultySystem
-from harness import check, checkpoint_of, equal, wait
+from harness import Loss, check, checkpoint_of, equal, wait
 from http_port import metric
 from small_disks import small_disk
 
 OPTIONS = ["--segment-bytes", "1M"]
 SCRUB = ["--scrub-start-ms", "500"]
-LINES = [f"k{i:04}\t{os.urandom(500).hex()}" for i in range(3000)]
+LINES = [f"k{i:04}\t{random.randbytes(500).hex()}" for i in range(3000)]
 
 
 def filled(t, size, prepare=lambda node: None, options=OPTIONS):
@@ -42,7 +43,7 @@ def check_whole(c, node):
         return read.rc == scan.rc == 0 and all(
             sum("key" in line for line in got.json) == len(LINES) for got in (read, scan))
 
-    wait(has_all, 20, f"member {node.id} has all records and keys", 0.2)
+    wait(has_all, 20, f"member {node.id} has all records and keys", 0.2, error=Loss)
 
 
 def test_the_scrub_repairs_an_unreadable_sector_of_the_log(t):

@@ -12,8 +12,8 @@ import sys
 import time
 import urllib.request
 
-from harness import (Failure, as_line, check, equal, free_hundred, free_port, needs, paused, spawn,
-                     wait)
+from harness import (Failure, Loss, as_line, check, equal, free_hundred, free_port, needs, paused,
+                     sound, spawn, wait)
 
 
 def test_three_nodes_hold_the_same_log(t):
@@ -79,13 +79,13 @@ def test_acknowledgement_levels(t):
     c = t.cluster(3)
     for ack, least in (("leader", 1), ("quorum", 2), ("all", 3)):
         got = c.append("k", ack, ack=ack)
-        check(len(got["durable_on"]) >= least, f"--ack {ack}: {got}")
+        sound(len(got["durable_on"]) >= least, f"--ack {ack}: {got}")
     follower = c.others(c.leader())[0]
     follower.kill()
     c.append("k", "without one", ack="quorum")
     result = c.cli("append", "--ack", "all", "k", "not on all", call_ms=4000)
     result.fails("DEADLINE_EXCEEDED", f"not on member {follower.id}")
-    wait(lambda: "not on all" in c.lines()[-1], 10, "committed all the same")
+    wait(lambda: "not on all" in c.lines()[-1], 10, "committed all the same", error=Loss)
 
 
 def test_single_records_and_batches(t):
@@ -317,7 +317,7 @@ def sync_mode(t, mode):
     if mode == "none":
         check(all(a["durable_on"] == [] for a in acks), f"nothing is known durable: {acks[-1]}")
     else:
-        check(all(len(a["durable_on"]) >= 2 for a in acks), f"durable on a majority: {acks[-1]}")
+        sound(all(len(a["durable_on"]) >= 2 for a in acks), f"durable on a majority: {acks[-1]}")
     leader = c.leader()
     leader.kill()
     c.leader()
@@ -595,7 +595,7 @@ def test_wal_verify_and_dump(t):
     c.stop()
     before = t.files(c[1])
     got = t.verify(c[1]).ok().json[0]
-    check(got["ok"] is True and got["first_seq"] == 1 and got["blocks"] > 0, got)
+    sound(got["ok"] is True and got["first_seq"] == 1 and got["blocks"] > 0, got)
     equal(got["last_seq"] >= ack["last_seq"], True, "last_seq")
     equal(got["torn_bytes"], 0, "torn bytes after a clean end")
     check(not got.get("error"), got)

@@ -3,11 +3,12 @@ language. tests/conformance/README.md explains the drivers."""
 
 import itertools
 import os
+import random
 
 from certificates import Certificates
 from client_driver import for_each_language
 from faulty_proxy import FaultyProxy
-from harness import SLOW, check, checkpoint_of, equal, paused, wait
+from harness import SLOW, check, checkpoint_of, equal, paused, sound, wait
 from operations import restored
 from proxy import Proxy
 from small_disks import SMALL, fill, small_disk
@@ -60,7 +61,7 @@ def behind_a_proxy(t):
 @for_each_language
 def batches_keep_their_bytes_in_the_log_and_the_store(t, connect):
     client = connect(t.cluster(1).endpoints)
-    key, value, large = b"k\0\xff", bytes(range(256)), os.urandom(MIB)
+    key, value, large = b"k\0\xff", bytes(range(256)), random.randbytes(MIB)
     seq, last = client.append(("put", key, value), ("put", b"k", b""), ("put", b"", b"plain"),
                               ("delete", b"ka"))
     equal(last, seq + 4, "the seq of the COMMIT record")
@@ -75,7 +76,7 @@ def batches_keep_their_bytes_in_the_log_and_the_store(t, connect):
     equal(client.rows("scan", b"k"), [(b"k", b"", seq + 1), (key, value, seq)], "a scan")
     equal(client.rows("scan", b"l"), [(b"l1", large, first), (b"l2", large, first + 1)], "large")
     pairs, (as_of,) = client.call("scan", b"none")
-    check(not pairs and as_of >= last, f"an empty scan has a seq: {pairs}, {as_of}")
+    sound(not pairs and as_of >= last, f"an empty scan has a seq: {pairs}, {as_of}")
     client.close()
 
 
@@ -314,7 +315,7 @@ def an_append_without_a_reply_is_not_denied_after_a_takeover(t, connect):
     equal(connect(endpoints, session="writer").value("session")[0], 2, "the successor sees it")
     proxy.cut()
     (result,) = old.results()
-    check(result[0] == logged(c)[1][0] or result[:2] == ("FAILED_PRECONDITION", "unknown"), result)
+    sound(result[0] == logged(c)[1][0] or result[:2] == ("FAILED_PRECONDITION", "unknown"), result)
 
 
 @for_each_language
@@ -362,7 +363,7 @@ def an_answer_of_a_proxy_denies_no_append(t, connect):
             equal(proxy.plan(), 0, "faults that are left")
     log = logged(c)
     equal([n for _, n in log], list(range(len(results))), "the log")
-    check(all(len(r) > 2 or r[0] == seq for r, (seq, _) in zip(results, log)), (results, log))
+    sound(all(len(r) > 2 or r[0] == seq for r, (seq, _) in zip(results, log)), (results, log))
 
 
 @for_each_language
@@ -423,7 +424,7 @@ def a_number_that_other_records_have_taken_ends_the_session(t, connect):
         taken, *later = client.results()
         equal(taken, ("ALREADY_EXISTS", "not-applied", 0), "the append with that number")
         for n, result in enumerate(later, first):
-            check(result[1] == "unknown" or (result[0], n) in logged(c), f"in flight: {result}")
+            sound(result[1] == "unknown" or (result[0], n) in logged(c), f"in flight: {result}")
         last = client.append(numbered(first + 2))
         if options:
             equal(last, ("FAILED_PRECONDITION", "not-applied", 0), "a named session has ended")
@@ -485,7 +486,7 @@ def a_member_that_ignores_fields_is_avoided_or_refused(t, connect):
         alone.call("open", **option)
         alone.send("next", 1)
         records, last = alone.receive()
-        check(not records and last[1] == "FAILED_PRECONDITION", f"{option}: {records}, {last}")
+        sound(not records and last[1] == "FAILED_PRECONDITION", f"{option}: {records}, {last}")
     alone.call("open")
     equal([row[2] for row in alone.rows("next", 1)], [b"x"], "a read without filters")
     old.plan({"method": "Read", "always": True, "grpc": 0},

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from client_driver import Driver, for_each_language
 from faulty_proxy import FaultyProxy
-from harness import Test, check, checkpoint_of, equal, paused, wait
+from harness import Test, check, checkpoint_of, equal, paused, sound, wait
 
 Connect = Callable[..., Driver]
 DEFAULT = "-"
@@ -245,7 +245,7 @@ def truncation_concerns_one_log(t: Test, connect: Connect) -> None:
         client.call("use", log)
         first_seq = wait(lambda log=log: (seq := client.value("truncate", upto)[0]) > old[log][1]
                          and seq, 10, f"truncation of {log}")
-        check(first_seq <= new[log][0], f"{log} begins at {first_seq}, after {new[log]}")
+        sound(first_seq <= new[log][0], f"{log} begins at {first_seq}, after {new[log]}")
         client.call("open", **{"from": old[log][0]})
         check_fails(client, ("OUT_OF_RANGE",), "", "next", 1)
         equal(client.value("get", b"n-old")[1], old[log][0], "the key of a truncated record")
@@ -283,7 +283,7 @@ def logs_are_created_changed_listed_and_deleted(t: Test, connect: Connect) -> No
     seqs = [append(client, "a", b"k")[0] for _ in range(3)]
     client.call("create-consumer", "mailer", 1)
     first_seq, *counts = listed(client)["a"][4:]
-    check(a_id < first_seq <= seqs[0], f"log {a_id} begins at {first_seq}, and has {seqs}")
+    sound(a_id < first_seq <= seqs[0], f"log {a_id} begins at {first_seq}, and has {seqs}")
     equal(counts, [seqs[-1], 3, 3], "the last seq, the records and the lag")
 
     page = {"method": "ListLogs", "grpc": 0, "reply": "0a060a0261621001"}  # has "ab" with the id 1
@@ -298,6 +298,6 @@ def logs_are_created_changed_listed_and_deleted(t: Test, connect: Connect) -> No
     client.call("delete-log", "b")
     equal(proxy.plan(), 0, "unused faults")
     equal(list(listed(client)), ["ab", longest], "the remaining logs")
-    check(create(client, "a") > seqs[-1], "a new log has an old id")
+    sound(create(client, "a") > seqs[-1], "a new log has an old id")
     equal((records(client, "a"), client.rows("consumers"), client.status("get", b"k")),
           ([], [], "NOT_FOUND"), "a new log with an old name")

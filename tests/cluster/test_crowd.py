@@ -7,7 +7,7 @@ import struct
 import subprocess
 import time
 
-from harness import check, equal, needs, spawn, wait
+from harness import check, equal, needs, sound, spawn, wait
 from http_port import metric, scrape
 from raw_http2 import DATA, HEADERS, HELLO, connect, frame, request_headers
 from stock_grpc import Stub, fails, messages_of
@@ -47,7 +47,7 @@ def test_ten_thousand_readers_cost_little_memory_and_nothing_for_a_commit(t):
 
     before, began = scrape(node), time.monotonic()
     c.append_lines([f"other/{i}\tvalue" for i in range(200)] + ["user/77/a\tlast"])
-    check(b"other/" not in receive_until(socks[77], b"user/77/a"), "records of other keys")
+    sound(b"other/" not in receive_until(socks[77], b"user/77/a"), "records of other keys")
     after, seconds = scrape(node), time.monotonic() - began
     replies, searched = (after[name] - before[name] for name in (
         "replog_read_replies_total", "replog_read_searched_bytes_total"))

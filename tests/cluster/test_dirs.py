@@ -6,7 +6,7 @@ import shutil
 import time
 
 from damage import flip, flip_a_record
-from harness import Cluster, check, checkpoint_of, equal, put_back, wait
+from harness import Cluster, check, checkpoint_of, equal, put_back, sound, wait
 from http_port import metric
 
 
@@ -320,7 +320,7 @@ def test_a_damaged_follower_is_repaired_or_stays_out_while_the_others_go_on(t):
     equal(c.lines(first)[:2000], lines, "the log, from any node")
     if follower.alive():
         got = c.cli("read", "--from", str(first), "--node", at=follower)
-        check(got.rc == 1 or [f"{r['key']}\t{r['value']}" for r in got.json][:2000] == lines[:len(got.json)],
+        sound(got.rc == 1 or [f"{r['key']}\t{r['value']}" for r in got.json][:2000] == lines[:len(got.json)],
               f"what the damaged one serves: {got}")
         member = c.member(follower.id)
         print(f"the damaged follower is {member['state']}, match_seq {member['match_seq']}")

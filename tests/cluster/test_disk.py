@@ -5,7 +5,7 @@ import contextlib
 import os
 import time
 
-from harness import Appender, check, check_once, equal, wait
+from harness import Appender, check, check_once, equal, sound, wait
 from operations import health
 from small_disks import fill, free_mib, small_cluster, small_disk
 
@@ -84,7 +84,7 @@ def test_a_full_disk_refuses_appends_and_recovers(t):
     c.cli("append", "k", "v", call_ms=1500).fails("RESOURCE_EXHAUSTED")
     os.unlink(ballast)
     resume(c)
-    check(c.lines(first)[-1].startswith("again\t"), "the log goes on")
+    sound(c.lines(first)[-1].startswith("again\t"), "the log goes on")
     before = c.lines(first)
     c[1].kill()
     c[1].start()

@@ -1,10 +1,10 @@
 """Tests replog with networks and libraries as machines really have them."""
 
-import os
+import random
 
 from client_driver import Driver
 from faulty_system import FaultySystem, own_network
-from harness import check, equal, needs, wait
+from harness import check, equal, needs, sound, wait
 
 
 def check_slow_link(t, language):
@@ -14,9 +14,9 @@ def check_slow_link(t, language):
     c = t.cluster(1)
     needs(run("tc qdisc add dev lo root tbf rate 2mbit burst 16k latency 50ms").rc == 0,
           "this kernel has no tbf")
-    client, value = Driver(t, language, c.endpoints), os.urandom(1000000)
+    client, value = Driver(t, language, c.endpoints), random.randbytes(1000000)
     seq, _ = client.append(("put", b"large", value))
-    check(client.value("get", b"large") == (value, seq), "the value and its seq")
+    sound(client.value("get", b"large") == (value, seq), "the value and its seq")
 
 
 def test_a_slow_link_carries_a_large_record_in_c(t):

@@ -1,6 +1,5 @@
 """Kills, stops and restarts nodes while clients continue to append."""
 
-import os
 import random
 import threading
 import time
@@ -228,9 +227,7 @@ def test_the_log_tells_of_roles_and_lost_connections_once(t):
 
 def test_random_faults_with_two_clients(t):
     """Kills and stops random nodes, one or two at a time, with checkpoints in between."""
-    seed = int(os.environ.get("REPLOG_TEST_SEED") or time.time())
-    print(f"REPLOG_TEST_SEED={seed}")
-    rng = random.Random(seed)
+    rng = random.Random(random.getrandbits(32))
     c = t.cluster(3)
     clients = [Appender(c, batch=rng.choice((1, 7, 20)), prefix=p, pause_s=0.001, call_ms=60000)
                for p in ("a", "b")]

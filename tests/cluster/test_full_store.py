@@ -2,6 +2,7 @@
 
 import base64
 import os
+import random
 
 from harness import check, checkpoint_of, equal, wait
 from named_logs import Logs
@@ -14,7 +15,7 @@ BATCH = 1000
 
 def put(c, first, *log):
     """Appends keys in a scattered order, with values that cannot be compressed."""
-    lines = [b"k%06d\t%s\n" % (i * 7919 % 999983, base64.b64encode(os.urandom(750)))
+    lines = [b"k%06d\t%s\n" % (i * 7919 % 999983, base64.b64encode(random.randbytes(750)))
              for i in range(first, first + BATCH)]
     return c.cli(*log, "append", "--file", "-", "--batch", "100", stdin=b"".join(lines),
                  call_ms=1500)

@@ -5,7 +5,7 @@ import queue
 import threading
 import time
 
-from harness import SLOW, check, equal, wait
+from harness import SLOW, check, equal, sound, wait
 from stock_grpc import T, Stub, fails, grpc
 
 
@@ -325,7 +325,8 @@ def test_clients_may_compress_requests(t):
     value = b"v" * 500000
     record = s.pb.WriteRecord(key=b"k", value=value)
     s.Append(s.pb.AppendRequest(records=[record]), timeout=20, compression=gzip)
-    check(s.Get(s.pb.GetRequest(key=b"k"), timeout=20, compression=gzip).value == value, "the value")
+    sound(s.Get(s.pb.GetRequest(key=b"k"), timeout=20, compression=gzip).value == value,
+          "the value")
     too_large = s.pb.AppendRequest(records=[s.pb.WriteRecord(value=b"v" * 1000000)] * 20)
     try:
         s.Append(too_large, timeout=20, compression=gzip)

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-import os
+import random
 import re
 import socket
 import struct
@@ -21,8 +21,9 @@ def test_garbage(t):
     leader = c.leader()
     traffic = Traffic(c)
     http1 = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
-    cases = [b"\0" * 100, os.urandom(4096), http1, PREFACE + os.urandom(4096), PREFACE[:10],
-             HELLO + os.urandom(2000), HELLO + frame(HEADERS, 4, 1, os.urandom(500)),
+    cases = [b"\0" * 100, random.randbytes(4096), http1, PREFACE + random.randbytes(4096),
+             PREFACE[:10],
+             HELLO + random.randbytes(2000), HELLO + frame(HEADERS, 4, 1, random.randbytes(500)),
              HELLO + frame(DATA, 0, 0, b"x"), HELLO + frame(HEADERS, 4, 2, request_headers()),
              HELLO + frame(SETTINGS, 0, 0, b"odd"), HELLO + b"\xff\xff\xff" + b"\0" * 6,
              HELLO + frame(CONTINUATION, 0, 1, b"x"), HELLO + frame(WINDOW_UPDATE, 0, 0, b"\0" * 4)]
@@ -41,7 +42,7 @@ def test_garbage_in_messages(t):
     c = t.cluster(1)
     traffic = Traffic(c)
     for body in (b"\x00\xff\xff\xff\xffabc", b"\x01\x00\x00\x00\x03abc", b"\x00\x00\x00\x00\x05abc",
-                 b"\x00\x00\x00\x00\x03\xff\xff\xff", b"\x07" * 50, os.urandom(3000)):
+                 b"\x00\x00\x00\x00\x03\xff\xff\xff", b"\x07" * 50, random.randbytes(3000)):
         for path in (b"/replog.v1.Log/Append", b"/replog.v1.Log/AppendStream",
                      b"/replog.v1.Log/Read", b"/replog.v1.Peer/Exchange", b"/replog.v1.Peer/Inspect",
                      b"/grpc.health.v1.Health/Check",

@@ -10,7 +10,7 @@ import sys
 import time
 
 from documents import ROOT, blocks_of
-from harness import check, equal, needs, spawn
+from harness import check, equal, needs, sound, spawn
 from installation import build_program, installed
 
 
@@ -23,7 +23,7 @@ def test_the_readme_program_compiles_and_runs(t):
     result = t.run(program, c.endpoints).ok()
     check(result.out, f"it prints what it read: {result}")
     values = [r["value"] for r in c.read()]
-    check(all(v in result.out.decode() for v in values[-2:]), f"what is in the log: {result}")
+    sound(all(v in result.out.decode() for v in values[-2:]), f"what is in the log: {result}")
     for name in ("replogd", "replog"):
         check(os.access(os.path.join(prefix, "bin", name), os.X_OK), f"bin/{name} is installed")
 
@@ -40,7 +40,7 @@ def test_the_guides_programs_compile_and_run(t):
             source = f"#include <replog/client.h>\n{source}\nint main(void) {{ (void)run; }}\n"
         program = build_program(t, source, package, pc_dir, f"guide{i}")
         t.run(program, c.endpoints, cwd=t.dir).ok()
-    check(len(c.read()) >= 10000, "the appends of the guide are in the log")
+    sound(len(c.read()) >= 10000, "the appends of the guide are in the log")
 
 
 def test_the_log_alone_links_without_the_network(t):
@@ -141,4 +141,4 @@ def test_the_example_store_loses_nothing_and_shows_no_half_batch_after_kills(t):
             state.update(changed)
         possible = [state] + [{**state, **changed} for _, changed in commands[len(done):][:1]]
     last = t.run(program, directory, stdin="".join(line + "\n" for line in gets).encode()).ok()
-    check(dict(zip(keys, last.out.decode().split("\n"))) in possible, f"seed {seed}: {last}")
+    sound(dict(zip(keys, last.out.decode().split("\n"))) in possible, f"seed {seed}: {last}")

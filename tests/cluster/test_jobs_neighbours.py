@@ -1,7 +1,7 @@
 """Two shared consumers of one log. The simulator has only one in each log."""
 
 import pytest
-from harness import SLOW, equal, wait
+from harness import SLOW, Loss, equal, wait
 from jobs import Jobs, seqs
 from named_logs import Logs
 
@@ -61,8 +61,8 @@ def test_the_slower_consumer_holds_the_log_until_it_is_deleted(t, log):
         return sorted(set(logs.seqs(log)) & set(records))
 
     logs("Truncate", log=log, upto=records[-1])
-    wait(lambda: kept() == records[1:], T, "the log begins with the first job of a")
+    wait(lambda: kept() == records[1:], T, "the log begins with the first job of a", error=Loss)
     logs("DeleteConsumer", log=log, name="a")
-    wait(lambda: kept() == records[2:], T, "the log begins with the first job of b")
+    wait(lambda: kept() == records[2:], T, "the log begins with the first job of b", error=Loss)
     restart(t, c, b)
     equal(sorted(seqs([b.one(), b.one()])), records[2:], "the jobs of b")

@@ -11,7 +11,7 @@ import threading
 import time
 
 from documents import ROOT
-from harness import check, equal, spawn, wait
+from harness import check, equal, sound, spawn, wait
 from installation import build_program, installed
 
 ACCOUNTS = ["bank", "ann", "bob", "eve"]
@@ -66,7 +66,7 @@ def use(instance, draw, done, is_over):
             equal(instance.ask(transfer), answer, f"{instance.name}: the same again: {transfer}")
             least = sum(int(amount) for _, to, amount in list(done) if to == "vault")
             got = int(instance.ask("balance vault"))
-            check(got >= least, f"{instance.name} returns an old balance: {got}, not {least}")
+            sound(got >= least, f"{instance.name} returns an old balance: {got}, not {least}")
     return refused
 
 
@@ -117,7 +117,7 @@ def test_the_example_ledger_makes_each_transfer_once_while_everything_is_killed(
         instance.kill()
         instance.start()
         equal(instance.balances(), wanted, f"the balances of {instance.name} after a restart")
-    check(min(wanted.values()) >= 0, f"an account is overdrawn: {wanted}")
+    sound(min(wanted.values()) >= 0, f"an account is overdrawn: {wanted}")
     print(f"{len(done)} transfers, {refused} refused, {truncations} truncations")
     check(len(done) > 100 and refused > 10 and truncations > 0, "not much was tested")
     shutil.copytree(instances[0].dir, os.path.join(t.dir, "west"))

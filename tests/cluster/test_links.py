@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import random
 import threading
 import time
 
@@ -9,7 +10,7 @@ import node_client
 import python_client
 from client_driver import Driver
 from faulty_system import FaultySystem
-from harness import Appender, check, check_once, checkpoint_of, equal, wait
+from harness import Appender, check, check_once, checkpoint_of, equal, sound, wait
 from http_port import metric
 from links import CLIENT, Links
 from small_disks import healthy_disk
@@ -35,7 +36,8 @@ def linked_cluster(t, extra=()):
 
 
 def fill(c, megabytes, keyed=False):
-    lines = (f"k{i}\t{os.urandom(500).hex()}" if keyed else VALUE for i in range(megabytes * 1000))
+    lines = (f"k{i}\t{random.randbytes(500).hex()}" if keyed else VALUE
+             for i in range(megabytes * 1000))
     return c.append_lines(lines, batch=20)[-1]["last_seq"]
 
 
@@ -52,10 +54,10 @@ def test_a_member_that_is_behind_forwards_reads(t):
     wait(lambda: c.member(node.id)["online"] and c.status(at=node)["leader"], 10, "it is back")
     for language in LANGUAGES:
         client = Driver(t, language, node.address, fixed=1)
-        check(b"new" in client.value("get", b"key"), f"the value in {language}")
-        check(b"new" in client.rows("scan", b"key")[0], f"the scan in {language}")
+        sound(b"new" in client.value("get", b"key"), f"the value in {language}")
+        sound(b"new" in client.rows("scan", b"key")[0], f"the scan in {language}")
         client.call("open", follow=1, **{"from": seq})
-        check(b"new" in client.rows("next", 1)[0], f"the record in {language}")
+        sound(b"new" in client.rows("next", 1)[0], f"the record in {language}")
     s = Stub(t, node)
     equal(s.Get(s.pb.GetRequest(key=b"key"), timeout=T).value, b"new", "the value for grpcio")
     reply = next(s.Read(s.pb.ReadRequest(from_seq=seq, follow=True), timeout=T))
@@ -64,7 +66,7 @@ def test_a_member_that_is_behind_forwards_reads(t):
     # With a second endpoint, long streams avoid the link, on which they would take two minutes.
     both = f"{node.address},{leader.address}"
     backup = c.cli("-e", both, "backup", os.path.join(t.dir, "backup"), timeout=60).ok().json[0]
-    check(backup["last_seq"] >= seq, "the end of the backup")
+    sound(backup["last_seq"] >= seq, "the end of the backup")
     for _ in range(4):  # a client begins with a random endpoint
         client = Driver(t, "c", both, fixed=1)
         client.call("open", **{"from": seq - 10000})
@@ -118,9 +120,9 @@ def test_forwarded_readers_that_stall_do_not_disturb_other_calls(t):
         fill(c, 10)
         for n in range(20):
             s.Append(s.batch([(b"key", b"%d" % n * 100000)]), timeout=T)
-            check(s.Get(s.pb.GetRequest(key=b"key"), timeout=T).value == b"%d" % n * 100000, "get")
+            sound(s.Get(s.pb.GetRequest(key=b"key"), timeout=T).value == b"%d" % n * 100000, "get")
         for reader in readers:
-            check(any(r.key == b"key" for reply in reader for r in reply.records), "the last key")
+            sound(any(r.key == b"key" for reply in reader for r in reply.records), "the last key")
 
 
 def test_a_member_that_loses_large_packets_keeps_nobody_waiting(t):
@@ -135,8 +137,8 @@ def test_a_member_that_loses_large_packets_keeps_nobody_waiting(t):
         fill(c, 1)
         c.append("key", str(n))
         for client in clients:
-            check(b"%d" % n in client.value("get", b"key"), "the value")
-            check(b"%d" % n in client.rows("next", 1)[0], "the record")
+            sound(b"%d" % n in client.value("get", b"key"), "the value")
+            sound(b"%d" % n in client.rows("next", 1)[0], "the record")
     s = Stub(t, node)
     wait(lambda: "do not reach" in c.member(node.id)["problem"], 20, "the member reports it")
     for _ in range(20):
@@ -309,8 +311,8 @@ def library_step(t, c, language):
         value = b"%d" % n
         result = client.append(("put", key, value))
         check(isinstance(result[0], int), f"the append: {result}")
-        check(value in client.value("get", key), "the value")
-        check(value in client.rows("next", 1)[0], "the record")
+        sound(value in client.value("get", key), "the value")
+        sound(value in client.rows("next", 1)[0], "the record")
 
     return step
 

@@ -4,6 +4,7 @@ the default log."""
 import glob
 import os
 import pathlib
+import random
 import shutil
 import signal
 import subprocess
@@ -29,7 +30,7 @@ def damage_store(node: Node, value: bytes) -> None:
 def add_incompressible(c: Cluster, logs: Logs) -> bytes:
     """Appends a record that then is only in the stores, and returns a part from its middle."""
     logs.fill("busy", 50)
-    value = os.urandom(40000)
+    value = random.randbytes(40000)
     seq = logs.put("busy", b"", value)
     for node in c.nodes:
         carry(logs, node, seq)

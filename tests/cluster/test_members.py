@@ -5,7 +5,7 @@ import shutil
 import threading
 import time
 
-from harness import SLOW, Appender, check, check_once, equal, free_port, put_back, wait
+from harness import SLOW, Appender, Loss, check, check_once, equal, free_port, put_back, wait
 from operations import change, health, join, waits_at
 from proxy import Proxy
 
@@ -105,7 +105,8 @@ def test_a_released_member_still_replaces_a_lost_one(t):
     shutil.rmtree(lost.dir)
     absent.start()
     c.append("k", "the cluster goes on", call_ms=30000)
-    wait(lambda: c.cli("get", "k7", at=absent).json[0].get("value") == "w" * 3000, 20, "its store")
+    wait(lambda: c.cli("get", "k7", at=absent).json[0].get("value") == "w" * 3000, 20, "its store",
+         error=Loss)
     join(c, lost)
     change(c, "replace", str(lost.id), "--wait")
     c.wait_equal(40)

@@ -3,7 +3,7 @@
 import time
 
 from faulty_system import FaultySystem
-from harness import SLOW, check, equal, wait
+from harness import SLOW, Loss, check, equal, sound, wait
 from named_logs import SMALL_WAL, Logs
 from stock_grpc import fails, grpc, trailers_of
 
@@ -197,7 +197,8 @@ def test_truncation_waits_for_consumers_and_members(t):
     late = logs.fill("a", 10)
     logs("DeleteConsumer", log="a", name="c")
     logs("SetLog", log="a", retain_ms=1)
-    wait(lambda: logs.seqs("a") == late, T, "only what the absent member has is dropped")
+    wait(lambda: logs.seqs("a") == late, T, "only what the absent member has is dropped",
+         error=Loss)
     wait(lambda: [h.id for h in logs.status().held_by] == [absent.id], T, "the status names it")
     equal(logs.seqs("a"), late, "the records")
     absent.start()
@@ -212,7 +213,7 @@ def test_each_log_has_its_own_retention(t):
     logs("CreateConsumer", log="big",
          consumer={"name": "stuck", "hold": True, "hold_limit_bytes": 30000})
     seqs = {name: logs.fill(name, 100) for name in ("kept", "old", "big")}
-    wait(lambda: logs.seqs("big") == seqs["big"][70:], T, "three batches are left")
+    wait(lambda: logs.seqs("big") == seqs["big"][70:], T, "three batches are left", error=Loss)
     wait(lambda: not logs.seqs("old"), T, "the old records are gone")
     equal(logs.seqs("kept"), seqs["kept"], "the log without retention")
     equal([x.lost for x in logs("ListConsumers", log="big").consumers], [True], "the consumer")
@@ -254,7 +255,7 @@ def test_a_busy_neighbour_leaves_the_default_log_alone(t):
     fails(lambda: logs.read("", from_seq=own[-3]), "OUT_OF_RANGE")
     own += logs.fill("", 400)
     wait(lambda: logs.seqs("")[0] > own[-400], T, "its own size makes it drop records")
-    check(len(logs.seqs("")) >= 150, "it keeps retain_bytes")
+    sound(len(logs.seqs("")) >= 150, "it keeps retain_bytes")
 
 
 def test_the_largest_batch_is_carried(t):

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from documents import commands_of
-from harness import SLOW, check, checkpoint_of, equal, spawn, wait
+from harness import SLOW, check, checkpoint_of, equal, sound, spawn, wait
 from http_port import metric, scrape
 from operations import change, join
 from stock_grpc import T, Stub, fails
@@ -119,7 +119,7 @@ def test_a_hold_delays_truncation_until_the_consumer_moves(t):
     held = truncate(c, last)["held_by"]
     equal([h.get("consumer") for h in held], ["audit", "billing"], "who holds the log")
     time.sleep(0.5)
-    check(c.status()["first_seq"] <= acks[0]["first_seq"], "nothing is dropped")
+    sound(c.status()["first_seq"] <= acks[0]["first_seq"], "nothing is dropped")
     equal([r["key"] for r in c.read("--consumer", "billing")][-100:], [f"k{i}" for i in range(100)],
           "what it can still read")
     is_truncated(c, half)  # long before the next checkpoint, which is due after a minute
@@ -183,7 +183,7 @@ def test_a_killed_reader_loses_no_record(t):
             seqs = [json.loads(line)["seq"] for line in f.read().split(b"\n")[:-1]]
         equal(seqs, sorted(set(seqs)), "the order of the records")
         if seqs and seen:
-            check(seqs[0] >= next_seq, f"it began at {seqs[0]}, although {next_seq} was committed")
+            sound(seqs[0] >= next_seq, f"it began at {seqs[0]}, although {next_seq} was committed")
         seen |= set(seqs)
         next_seq = consumer(c, "billing")["next_seq"]
         wanted = {r["seq"] for r in c.read("--to", str(next_seq - 1))} if next_seq > 1 else set()

@@ -6,7 +6,7 @@ import queue
 import struct
 import time
 
-from harness import PATIENCE, SLOW, check, equal, needs, wait
+from harness import PATIENCE, SLOW, check, equal, needs, sound, wait
 from operations import LEVEL
 from stock_grpc import grpc, messages_of
 
@@ -216,4 +216,4 @@ def test_a_member_that_lies_is_refused_by_name_and_nothing_of_it_is_in_the_log(t
     log = whole_log(leader)
     for node in c.nodes:
         equal(whole_log(node), log, f"the log of node {node.id}")
-    check(not any(LIE in str(r) for r in log), "no record of the liar's in the log")
+    sound(not any(LIE in str(r) for r in log), "no record of the liar's in the log")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from client_driver import Driver
 from documents import ROOT, blocks_of, text_of
-from harness import check, checkpoint_of, equal, free_port, needs, spawn, wait
+from harness import Loss, check, checkpoint_of, equal, free_port, needs, spawn, wait
 from jobs import Jobs
 from named_logs import Logs
 from npm import CLIENTS
@@ -153,7 +153,7 @@ replog.Client("{cluster.endpoints}").log("jobs").create_consumer("workers", shar
     cluster.leader().kill()
     add("two words")
     gate.touch()
-    wait(lambda: len(results()) >= len(wanted), 20, "the heir completes the jobs", 0.1)
+    wait(lambda: len(results()) >= len(wanted), 20, "the heir completes the jobs", 0.1, error=Loss)
     bad = int(t.run(*PYTHON, *queue, "add", "malformed").ok().out)
     paused.send_signal(signal.SIGCONT)
     wait(lambda: f"job {long}, attempt 2: LeaseLost" in output("paused"), 20, "the refusal")
@@ -161,7 +161,7 @@ replog.Client("{cluster.endpoints}").log("jobs").create_consumer("workers", shar
     heir.terminate()
     equal(heir.wait(20), 0, "the exit status after SIGTERM")
     add("for the resumed worker")
-    wait(lambda: len(results()) >= len(wanted), 20, "all jobs are done", 0.1)
+    wait(lambda: len(results()) >= len(wanted), 20, "all jobs are done", 0.1, error=Loss)
     paused.terminate()
     equal(paused.wait(20), 0, "the exit status after SIGTERM")
     equal(results(), sorted(wanted.items()), "the results")

@@ -4,7 +4,7 @@ import subprocess
 import threading
 import time
 
-from harness import SLOW, Appender, check, checkpoint_of, equal, needs, spawn, wait
+from harness import SLOW, Appender, check, checkpoint_of, equal, needs, sound, spawn, wait
 from http_port import metric
 from stock_grpc import T, Stub, fails, grpc
 
@@ -40,7 +40,7 @@ def test_a_scan_returns_a_prefix_or_a_range(t):
     for node in c.nodes:
         state, as_of = scan(c, at=node)
         equal(list(state), ["a", "a/1", "a/2", "b", "c/1"], "everything")
-        check(as_of >= last, f"as of {as_of}, after seq {last} was acknowledged")
+        sound(as_of >= last, f"as of {as_of}, after seq {last} was acknowledged")
     equal(scan(c, "--prefix", "a/")[0], {"a/1": "a/1!", "a/2": "a/2!"}, "a prefix")
     equal(list(scan(c, "--from", "a/2", "--to", "c/1")[0]), ["a/2", "b"], "a range")
     equal(list(scan(c, "--prefix", "a", "--from", "a/1", "--to", "a/2")[0]), ["a/1"], "both")
@@ -104,7 +104,7 @@ def test_truncation_waits_for_a_scan_and_the_read_after_it(t):
             checkpoint_of(c, as_of)
             c.cli("truncate", "--upto", str(last), call_ms=3000, timeout=40)
         equal(reply.as_of_seq, as_of, "the seq of each reply")
-        check(all(p.value != b"new" for p in reply.pairs), "a later value")
+        sound(all(p.value != b"new" for p in reply.pairs), "a later value")
         keys += len(reply.pairs)
     equal(keys, 30000, "keys")
     for node in c.nodes:
@@ -126,7 +126,7 @@ def test_a_scan_ends_if_its_member_fails(t):
     out, err = process.communicate(timeout=60 * SLOW)
     equal(process.returncode, 1, f"exit status ({err})")
     check(b"UNAVAILABLE" in err and b"start again" in err, err)
-    check(b"as_of_seq" not in out, "an incomplete scan has no end")
+    sound(b"as_of_seq" not in out, "an incomplete scan has no end")
 
 
 def test_a_client_that_reads_nothing_for_a_minute_is_turned_away(t):

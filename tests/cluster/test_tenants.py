@@ -5,7 +5,7 @@ import os
 import queue
 
 from certificates import Certificates
-from harness import check, equal, needs, wait
+from harness import check, equal, needs, sound, wait
 from jobs import Jobs
 from links import Links, address_of
 from named_logs import Logs
@@ -314,7 +314,7 @@ def test_sessions_belong_to_their_caller(t):
     check_sessions_are_private(there, opened)
     for (name, session), seq in seqs.items():
         equal(there[name].put(logs[name], b"k", session=session, sequence=1), seq, "a retry")
-        check(there[name].put(logs[name], b"k", b"2", session=session, sequence=2) > seq,
+        sound(there[name].put(logs[name], b"k", b"2", session=session, sequence=2) > seq,
               "no refusal has used the next number")
     equal(there["ann"].call("OpenSession", name="pay").last_sequence, 2, "her last number")
     there["ann"].call("CloseSession", name="pay")
@@ -363,7 +363,7 @@ def test_new_rules_apply_to_open_calls(t):
         fails(lambda: of_ann("ann/2"), DENIED)
         fails(lambda: of_writer("ann/1"), DENIED, "has changed")  # it has other sessions now
     for read in kept:
-        check(any(r.seq == seq for reply in read for r in reply.records), "the read continues")
+        sound(any(r.seq == seq for reply in read for r in reply.records), "the read continues")
     shop.reload(GRANTS, "ann = none")
     for read in kept:
         fails(lambda: read, DENIED)

@@ -7,7 +7,7 @@ import subprocess
 
 from certificates import Certificates
 from documents import ROOT
-from harness import check, equal, needs, wait
+from harness import check, equal, needs, sound, wait
 from npm import CLIENTS, node_modules
 from stock_grpc import T, Stub, fails, grpc, tls_channel
 
@@ -33,7 +33,7 @@ def test_python_clients(t):
         equal(dict(error.trailing_metadata()).get("replog-outcome"), "not-applied", "the outcome")
         value = b"x" * 1000000
         s.Append(s.batch([(b"large", value)]), timeout=T)
-        check(s.Get(s.pb.GetRequest(key=b"large"), timeout=T).value == value, "a large value")
+        sound(s.Get(s.pb.GetRequest(key=b"large"), timeout=T).value == value, "a large value")
 
 
 def test_python_clients_with_wrong_certificates(t):

@@ -3,6 +3,7 @@ file descriptors."""
 
 import contextlib
 import os
+import random
 import shutil
 import socket
 import ssl
@@ -78,7 +79,7 @@ def test_handshakes_that_fail(t):
 
 def test_garbage(t):
     with attacked(t) as (keys, node):
-        hello, junk, held = hello_of(keys), os.urandom(4000), []
+        hello, junk, held = hello_of(keys), random.randbytes(4000), []
 
         def send(s, data):
             held.append((s, data[:12]))

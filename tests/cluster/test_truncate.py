@@ -1,6 +1,6 @@
 """Tests checkpoints, and that the log is truncated only after every store has applied it."""
 
-from harness import check, checkpoint_of, equal, paused, wait
+from harness import check, checkpoint_of, equal, paused, sound, wait
 
 
 def first_is_dropped(c):
@@ -68,7 +68,7 @@ def test_an_absent_member_holds_truncation_and_is_named(t):
     follower.kill()
     more = c.append_lines([f"k{i}\tw{i}" for i in range(1000)], batch=100)
     got = c.cli("checkpoint").ok().json[0]
-    check(got["safe_seq"] < more[0]["first_seq"], f"safe_seq waits for the absent one: {got}")
+    sound(got["safe_seq"] < more[0]["first_seq"], f"safe_seq waits for the absent one: {got}")
     upto = more[-1]["last_seq"]
     result = c.cli("truncate", "--upto", str(upto)).ok().json[0]
     equal([h["id"] for h in result["held_by"]], [follower.id], "held by")
@@ -76,7 +76,7 @@ def test_an_absent_member_holds_truncation_and_is_named(t):
     seq = status["truncation"]["held_by"][0]["checkpoint_seq"]
     check(acks[-1]["last_seq"] <= seq < more[0]["first_seq"], f"and since which seq: {status}")
     equal(status["truncation"]["drop_upto"], upto, "what was asked for")
-    check(status["first_seq"] <= held + 1, f"nothing of it is dropped: {status}")
+    sound(status["first_seq"] <= held + 1, f"nothing of it is dropped: {status}")
     # The request survives a change of leader, and is carried out when the member has returned.
     leader = c.leader()
     follower.start()
@@ -103,13 +103,13 @@ def test_what_is_not_checkpointed_stays(t):
         c.cli("truncate", "--upto", str(upto)).ok()
         status = held_status(c, follower)
         absorbed = status["truncation"]["held_by"][0]["checkpoint_seq"]
-        check(status["first_seq"] <= absorbed + 1 <= upto,
+        sound(status["first_seq"] <= absorbed + 1 <= upto,
               f"nothing goes that it has not absorbed: {status}")
     c.nodes[0].kill()
     c.nodes[0].start()
     c.wait_equal()
     status = c.status()
-    check(status["first_seq"] <= status["truncation"]["safe_seq"] + 1,
+    sound(status["first_seq"] <= status["truncation"]["safe_seq"] + 1,
           f"never above what all hold: {status}")
     c.cli("truncate", "--upto", str(status["last_seq"] + 1000)).fails("OUT_OF_RANGE|INVALID_ARG")
     equal(c.cli("truncate", "--upto", "0").rc, 2, "there is no seq 0")

@@ -5,7 +5,7 @@ import contextlib
 import os
 import time
 
-from harness import Appender, check, check_once, equal, needs, wait
+from harness import Appender, Loss, check, check_once, equal, needs, wait
 from http_port import scrape
 from operations import LAST_LEVEL, LEVEL, join, takes_part
 
@@ -29,7 +29,7 @@ def loaded(c):
     check(len(acks) > 100, f"a client could append all the time: {len(acks)} acknowledged")
     for node in c.nodes:
         wait(lambda n=node: n.alive() and c.read("--to", str(acks[-1]["last_seq"]), at=n, local=True),
-             20, f"member {node.id} has everything")
+             20, f"member {node.id} has everything", error=Loss)
         check_once(c, load, acks, at=node, local=True)
     c.cli("verify", call_ms=60000, timeout=90).ok()
 

@@ -12,7 +12,7 @@ from urllib.request import ProxyHandler, build_opener
 
 from command_line import Dev
 from faulty_proxy import FaultyProxy
-from harness import SLOW, Cluster, Result, Test, check, equal, spawn, wait
+from harness import SLOW, Cluster, Result, Test, check, equal, sound, spawn, wait
 
 T = 20 * SLOW
 # Marks its start, and ends when the file `go` exists, or with SIGTERM.
@@ -65,7 +65,7 @@ def test_the_command_gets_the_value_and_the_variables_of_each_job(t: Test) -> No
     equal((got.out, got.err), (b"--help -- *\n" * 5, b""), "the output")
     seqs = [r["seq"] for r in c.cli("--log", "q", "read").ok().json]
     for seq, (key, value) in zip(seqs, [*records, (b"d", b"")], strict=True):
-        check(Path(t.dir, f"in{seq}").read_bytes() == value, f"the input of job {seq}")
+        sound(Path(t.dir, f"in{seq}").read_bytes() == value, f"the input of job {seq}")
         found = dict(re.findall(rb"REPLOG_JOB_(\w+)=([^\0]*)",
                                 Path(t.dir, f"env{seq}").read_bytes()))
         check(int(found.pop(b"TOKEN")) > seq, "the token")

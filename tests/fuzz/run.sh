@@ -2,14 +2,15 @@
 # Builds the fuzz targets, and runs each on its corpus (tests/fuzz/corpus/TARGET) for some seconds.
 # Prints one line for each:
 #   ok fuzz NAME (N runs, C edges)
-#   FAILED fuzz NAME: path of the failing input, or "its seeds" (accepted.sh)
+#   FAILED fuzz NAME: the error, then the command that repeats it; or "its seeds" (accepted.sh)
 # The exit status is 1 if a target failed. Without clang and libFuzzer: "skipped fuzz: why", and 0.
 # usage: tests/fuzz/run.sh [--seconds N] [--build DIR] [--work DIR] [--jobs N] [--no-build]
-#                          [TARGET...]
+#                          [--seed N] [TARGET...]
 #   --seconds N  time for each target; default 5
 #   --build DIR  build directory; default build-fuzz
 #   --work DIR   keeps interesting inputs there for the next run; default: none are kept
 #   --jobs N     targets at a time; default 1
+#   --seed N     seed of the mutations; default: a random one
 # A failing input is copied to failed/ in the build directory. To make it a regression test, move it
 # to tests/fuzz/corpus/TARGET/ under a name that describes it.
 set -euo pipefail
@@ -19,6 +20,7 @@ seconds=5
 build=build-fuzz
 work=
 jobs=1
+seed=0
 compile=1
 targets=()
 while [ $# -gt 0 ]; do
@@ -27,14 +29,15 @@ while [ $# -gt 0 ]; do
     --build) build=${2:?}; shift ;;
     --work) work=${2:?}; shift ;;
     --jobs) jobs=${2:?}; shift ;;
+    --seed) seed=${2:?}; shift ;;
     --no-build) compile=0 ;;
-    -h | --help) sed -n '2,16s/^# \{0,1\}//p' "$0"; exit 0 ;;
+    -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     -*) echo "run.sh: unknown option $1 (see --help)" >&2; exit 2 ;;
     *) targets+=("$1") ;;
     esac
     shift
 done
-case $seconds$jobs in *[!0-9]*) echo "run.sh: --seconds and --jobs take whole numbers" >&2; exit 2 ;; esac
+case $seconds$jobs$seed in *[!0-9]*) echo "run.sh: --seconds, --jobs and --seed take whole numbers" >&2; exit 2 ;; esac
 
 known=()
 for source in tests/fuzz/fuzz_*.c; do
@@ -92,7 +95,7 @@ run_one() {
     [ ! -f "tests/fuzz/$target.dict" ] || dictionary=(-dict="tests/fuzz/$target.dict")
     timeout -k 10 $((seconds + 120)) "$build/fuzz/fuzz_$target" "${dictionary[@]}" -max_total_time="$seconds" \
         -max_len="$(max_len "$target")" -len_control=0 -timeout=25 -rss_limit_mb=2048 -print_final_stats=1 \
-        -artifact_prefix="$build/failed/$target-" "${dirs[@]}" >"$log" 2>&1 </dev/null || status=$?
+        -seed="$seed" -artifact_prefix="$build/failed/$target-" "${dirs[@]}" >"$log" 2>&1 </dev/null || status=$?
     local runs edges
     runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$log" | tail -n 1)
     edges=$(grep -oE 'cov: [0-9]+' "$log" | tail -n 1 | cut -c6- || true)
@@ -105,7 +108,8 @@ run_one() {
     # libFuzzer does not write a failing seed again
     [ -n "$artefact" ] || artefact=$(sed -n 's/^Running: //p' "$log" | tail -n 1)
     grep -vE '^#[0-9]+[[:space:]]' "$log" | tail -n 40 | sed 's/^/    /'
-    echo "FAILED fuzz $target: ${artefact:-status $status}"
+    echo "FAILED fuzz $target: [fuzz-$target] $(grep -m 1 '^SUMMARY' "$log" || echo "status $status")"
+    [ -z "$artefact" ] || echo "  replay: $build/fuzz/fuzz_$target $artefact"
     return 1
 }
 

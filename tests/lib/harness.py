@@ -19,6 +19,8 @@ import subprocess
 import threading
 import time
 
+import verdict
+
 SLOW = float(os.environ.get("REPLOG_TEST_SLOW", "1"))  # sanitizers need more time
 # Multiplies all time limits, because the machine may be busy. This costs time only if a test fails.
 PATIENCE = 4
@@ -27,21 +29,41 @@ os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 
 
 class Failure(Exception):
-    """A check has failed."""
+    """A check has failed. `rule` is its kind in verdict.py; None: its text decides."""
+
+    def __init__(self, text, rule=None):
+        super().__init__(text)
+        self.rule = rule
+
+
+class Loss(Failure):
+    """A guarantee was broken: acknowledged data are missing, duplicated, changed or from another
+    cluster, or a log or store is inconsistent. Tests with deliberate bugs must end with this
+    exception."""
+
+    def __init__(self, text):
+        super().__init__(text, verdict.WRONG)
 
 
 class Skip(Exception):
     """The machine cannot run this test. The text has the reason."""
 
 
-def check(condition, text):
+def check(condition, text, rule=None):
     if not condition:
-        raise Failure(text)
+        raise Failure(text, rule)
+
+
+def sound(condition, text):
+    """Checks a condition on records. Unlike after `check`, the test is never repeated."""
+    if not condition:
+        raise Loss(text)
 
 
 def equal(got, wanted, what):
     if got != wanted:
-        raise Failure(f"{what}: got {shorten(got)}, wanted {shorten(wanted)}")
+        raise Failure(f"{what}: got {shorten(got)}, wanted {shorten(wanted)}",
+                      None if verdict.TIMED_VALUE.search(str(what)) else verdict.WRONG)
 
 
 def shorten(value):
@@ -49,9 +71,10 @@ def shorten(value):
     return text if len(text) < 400 else f"{text[:200]} ... {text[-150:]}"
 
 
-def wait(condition, timeout, what, interval=0.03):
+def wait(condition, timeout, what, interval=0.03, error=Failure):
     """Calls condition() until it returns a true value, and returns that. Fails after `timeout`
-    seconds. Errors while a node does not answer yet count as false."""
+    seconds. Errors while a node does not answer yet count as false. A wait for records has Loss
+    as its `error`."""
     limit = timeout * SLOW * PATIENCE
     deadline = time.monotonic() + limit
     while True:
@@ -62,7 +85,7 @@ def wait(condition, timeout, what, interval=0.03):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise Failure(f"not within {limit:.0f} s: {what}{why}")
+            raise error(f"not within {limit:.0f} s: {what}{why}")
         time.sleep(interval)
 
 
@@ -83,9 +106,17 @@ def put_back(saved, directory):
     shutil.copytree(saved, directory, dirs_exist_ok=True)
 
 
+CRASHES = [-number for number in verdict.CRASH_SIGNALS]
+_children = set()  # that run, or have crashed
+
+
 def spawn(argv, **kwargs):
     """Starts a child process that the kernel kills when this process ends."""
-    return subprocess.Popen(argv, preexec_fn=die_with_parent, **kwargs)
+    _children.difference_update([p for p in list(_children)
+                                 if p.returncode not in (None, *CRASHES)])
+    process = subprocess.Popen(argv, preexec_fn=die_with_parent, **kwargs)
+    _children.add(process)
+    return process
 
 
 @contextlib.contextmanager
@@ -100,6 +131,12 @@ def paused(nodes):
 
 
 _ports_held = []
+_port_dice = random.Random()  # apart, so that a busy port does not change the choices of a test
+
+
+def seed_choices(seed):
+    random.seed(seed)
+    _port_dice.seed(seed)
 
 
 def hold_ports(name, ports):
@@ -123,7 +160,7 @@ def free_port():
     """Returns a free port of 127.0.0.1 in 9000..9999. It is reserved until the process of this test
     ends, even while its node is down."""
     for _ in range(4000):
-        port = random.randrange(9000, 10000)
+        port = _port_dice.randrange(9000, 10000)
         if hold_ports(f"port-{port}", [port]):
             return port
     raise Failure("no free port in 9000..9999")
@@ -132,7 +169,7 @@ def free_port():
 def free_hundred():
     """Returns the first of 100 ports of 127.0.0.1 in 8000..8999, for a `replog dev` of three
     nodes and their HTTP ports. They are reserved like those of free_port."""
-    for base in random.sample(range(8000, 9000, 100), 10):
+    for base in _port_dice.sample(range(8000, 9000, 100), 10):
         if hold_ports(f"hundred-{base}", [base + i for i in (1, 2, 3, 51, 52, 53)]):
             return base
     raise Failure("no free hundred of ports in 8000..8999")
@@ -158,7 +195,11 @@ class Result:
                 f"stdout: {self.out[-400:]!r}\nstderr: {err}")
 
     def ok(self):
-        check(self.rc == 0, f"status 0 wanted: {self}")
+        if self.rc != 0:
+            rule = verdict.rule_of_error(self.text)
+            if rule == verdict.OTHER and "verify" in self.argv and self.out:  # it has findings
+                rule = verdict.WRONG
+            raise Failure(f"status 0 wanted: {self}", rule)
         return self
 
     def fails(self, *words):
@@ -167,10 +208,6 @@ class Result:
         for word in words:
             check(re.search(word, self.text), f"stderr should say {word!r}: {self}")
         return self
-
-
-CRASHES = [-s for s in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL,
-                        signal.SIGFPE)]
 
 
 class Node:
@@ -206,6 +243,7 @@ class Node:
         self.began_at = os.path.getsize(self.log_path) if os.path.exists(self.log_path) else 0
         with open(self.log_path, "ab") as log:
             self.process = spawn(self.argv(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        _children.discard(self.process)  # check_not_crashed covers it
         return self
 
     def alive(self):
@@ -223,7 +261,8 @@ class Node:
             self.signal(signal.SIGKILL)
         status = self.wait_end()
         check(status == -signal.SIGKILL or self.test.nodes_may_end,
-              f"node {self.id} had ended by itself, with {status}: {self.log()[-400:]}")
+              f"node {self.id} had ended by itself, with {status}: {self.log()[-400:]}",
+              verdict.CRASH)
 
     def check_not_crashed(self):
         """Checks that the process was not ended by a signal such as SIGSEGV."""
@@ -400,7 +439,11 @@ class Cluster:
         try:
             return wait(same, timeout, "all members alike")
         except Failure as e:
-            raise Failure(f"{e}: {json.dumps(self.status())}") from None
+            status = self.status()
+            chains = {(m["chain_seq"], m["chain"]) for m in (status or {}).get("members", ())
+                      if m["id"] in ids and m["online"] and m.get("chain_seq")}
+            rule = verdict.WRONG if len(chains) > len(dict(chains)) else None
+            raise Failure(f"{e}: {json.dumps(status)}", rule) from None
 
     # -- the log
 
@@ -596,8 +639,9 @@ class Test:
         return target
 
     def finish(self):
-        """Ends all nodes, and fails if one was ended by a signal such as SIGSEGV."""
-        crashed = []
+        """Ends all nodes, and fails if any process was ended by a signal such as SIGSEGV."""
+        crashed = [f"{shorten(p.args)} was ended by signal {-p.returncode}"
+                   for p in list(_children) if p.poll() in CRASHES]
         for node in self.nodes:
             if node.process is None:
                 continue
@@ -609,10 +653,8 @@ class Test:
                 node.check_not_crashed()
             except Failure as e:
                 crashed.append(str(e))
-            for mark in ("ERROR: AddressSanitizer", "ThreadSanitizer: data race",
-                         "runtime error:"):
-                if mark in node.log():
-                    crashed.append(f"node {node.id} reports: {mark}")
+            if report := verdict.SANITIZER_REPORT.search(node.log()):
+                crashed.append(f"node {node.id} reports: {report[0]}")
         check(not crashed, "; ".join(crashed))
 
 

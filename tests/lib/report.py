@@ -1,5 +1,5 @@
-"""A plugin for pytest that prints the lines that tests/run.sh counts: "ok NAME", "FAILED NAME" and
-"skipped NAME: why". It keeps the directory of a failed test, and shows the ends of its logs."""
+"""A plugin for pytest that prints the lines that runner/results.py reads. It keeps the directory of
+a failed test, and shows the ends of its logs."""
 
 import collections
 import contextlib
@@ -8,6 +8,8 @@ import pathlib
 import shutil
 
 import pytest
+
+import verdict
 
 FIRST_COUNTS = ("acknowledged", "kills", "cuts", "members cut", "partitions", "lost", "doubled",
                 "other broken promises")
@@ -20,10 +22,25 @@ def name_of(nodeid):
     return path.parent.name, f"{path.stem.removeprefix('test_')}.{function.removeprefix('test_')}"
 
 
+def logs_in(directory):
+    return sorted(path for pattern in ("*.log", "*.err") for path in directory.glob(pattern)
+                  if path.is_file())
+
+
+def cause_in(report):
+    """Returns one line. A test has left no cause if its process ended, or its setup failed."""
+    cause = dict(report.user_properties).get("cause")
+    if not cause:
+        text = report.longreprtext
+        cause = f"{verdict.rule_of_output(text) or '[setup]'} {text[-300:]}"
+    cause = " ".join(cause.split())
+    return cause if len(cause) < 400 else f"{cause[:170]} ... {cause[-220:]}"
+
+
 def ends_of_logs(directory):
     """Yields the name and the last lines of each log."""
-    for path in sorted([*directory.glob("*.log"), *directory.glob("*.err")]):
-        if path.is_file() and (size := path.stat().st_size):
+    for path in logs_in(directory):
+        if size := path.stat().st_size:
             with open(path, "rb") as f:
                 f.seek(max(0, size - 6000))
                 lines = f.read().decode(errors="replace").splitlines()[-12:]
@@ -66,9 +83,8 @@ class Report:
             elif key == "skipped part":
                 self.write(f"skipped {suite} {name}, a part of it: {value}")
         if report.failed:
-            self.write(f"FAILED {suite} {name} ({report.duration:.1f} s)")
-            again = f"; again: --seed {self.option.seed}" if suite == "torture" else ""
-            self.write(f"    everything is in {directory}{again}")
+            self.write(f"FAILED {suite} {name} ({report.duration:.1f} s): {cause_in(report)}")
+            self.write(f"    everything is in {directory}")
             report.sections.extend(ends_of_logs(directory))
             return
         if report.skipped:

@@ -5,7 +5,7 @@ import shutil
 import signal
 
 from content import SMALL_SEGMENTS, Content, check_acknowledged, goes_on
-from harness import Appender, check, equal
+from harness import Appender, equal, sound
 from operations import restored
 from versions import PROGRAMS, current, for_releases, install, lines_of, missing
 
@@ -84,7 +84,7 @@ def a_log_without_a_cluster_of(t, old):
         shutil.copytree(*logs)
         for _ in ("as the release has left it", "continued by each version"):
             wanted, got = (lines_of(t.run(*pair)) for pair in zip(programs, logs))
-            check(len(wanted) > 100, f"the log has records: {wanted}")
+            sound(len(wanted) > 100, f"the log has records: {wanted}")
             equal(got, wanted, f"the log with sync mode {mode}")
             for program, log in zip(programs, logs):
                 crash(program, log, mode)

@@ -4,7 +4,7 @@ it does not know."""
 import queue
 
 from client_driver import Driver
-from harness import SLOW, check, equal, paused, wait
+from harness import SLOW, check, equal, paused, sound, wait
 from stock_grpc import RESERVED, Stub, check_rejected, fails, keys, trailers_of
 from versions import current, install, release
 
@@ -118,7 +118,7 @@ def check_library(t, language):
         client.call("open", prefix=b"other")
         client.send("next", 9)
         rows, last = client.receive()
-        check([row[3] for row in rows] == [b"other"] if last[0] == "ok" else not rows,
+        sound([row[3] for row in rows] == [b"other"] if last[0] == "ok" else not rows,
               f"the read has its filter, or fails: {rows} {last}")
         named = Driver(t, language, node.address, timeout_ms=timeout_ms, session="writer")
         equal(named.append(("put", b"lock", b"second"))[1], "not-applied", "a named session")

@@ -8,7 +8,7 @@ import sys
 
 import node_client
 from builds import shared_library
-from harness import check, equal, needs
+from harness import check, equal, needs, sound
 from npm import CACHE, CLIENTS, cached, node_modules
 from stock_grpc import grpc
 from versions import PROGRAMS, current, for_releases, lines_of, missing
@@ -101,7 +101,7 @@ def grpc_programs_of(t, old):
     for program in old.examples("README.md" if old.is_0_1 else "docs/guide.md", "python"):
         program = re.sub(r"127\.0\.0\.1:740\d", c.endpoints, program)
         got = t.run(sys.executable, "-Bc", program, cwd=t.dir).ok()
-        check(b"bob" in got.out, got)
+        sound(b"bob" in got.out, got)
 
 
 @for_releases(min_level=2)

@@ -5,7 +5,7 @@ import json
 import os
 
 from content import SMALL_SEGMENTS, Content, goes_on
-from harness import Appender, check_once, equal, spawn, wait
+from harness import Appender, Loss, check_once, equal, spawn, wait
 from http_port import scrape
 from operations import takes_part
 from versions import current, for_releases, install
@@ -29,7 +29,7 @@ def old_clients(t, old, c):
             records = [json.loads(line) for line in f if line.endswith("\n")]
         return [f"{r['key']}\t{r['value']}" for r in records if r["key"].startswith(load.prefix)]
 
-    wait(lambda: len(followed()) >= len(load.sent), 20, "the reader has all records")
+    wait(lambda: len(followed()) >= len(load.sent), 20, "the reader has all records", error=Loss)
     equal(followed(), load.sent, "the records of the reader")
     status = c.wait_equal()
     for node in c.nodes:

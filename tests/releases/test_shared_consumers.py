@@ -1,7 +1,7 @@
 """Tests the first shared consumer during and after an upgrade from version 0.3."""
 
 from content import goes_on
-from harness import Test, check, equal
+from harness import Test, equal, sound
 from jobs import Jobs
 from named_logs import Logs
 from operations import takes_part
@@ -27,7 +27,7 @@ def test_old_members_prevent_jobs_and_old_clients_do_not(t: Test) -> None:
         result = logs.put("", b"result", job=jobs.lease(finished))
         goes_on(load)
     seen = old.client_of(c).read("--markers")
-    check(any(r["seq"] == result and r["key"] == "result" for r in seen), "the old reader")
+    sound(any(r["seq"] == result and r["key"] == "result" for r in seen), "the old reader")
     old.client_of(c).cli("read", "--consumer", "w").fails("is shared")
     c[1].stop()
     c[1].program = old.replogd

@@ -15,19 +15,7 @@ import os
 import string
 from collections import namedtuple
 
-from harness import Failure, check
-
-
-class Loss(Failure):
-    """A guarantee was broken: acknowledged data are missing, duplicated, changed or from another
-    cluster, or a log or store is inconsistent. Neither a busy machine nor an error of the test can
-    cause this. Tests with deliberate bugs must end with this exception."""
-
-
-def sound(condition, text):
-    if not condition:
-        raise Loss(text)
-
+from harness import Loss, check, sound
 
 Told = namedtuple("Told", "first last term ids at_us")  # an acknowledgement
 Placed = namedtuple("Placed", "load number first last term")  # a unit in the log
