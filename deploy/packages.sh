@@ -5,12 +5,13 @@
 set -euo pipefail
 
 usage() {
-    echo "usage: deploy/packages.sh [--packages] [--image] [--unit-tests] [--short-tests] [--tests]"
-    echo "                          [--list]"
+    echo "usage: deploy/packages.sh [--packages] [--image] [--unit-tests] [--short-tests]"
+    echo "                          [--ci-tests] [--tests] [--list]"
     echo "  --packages     also the tools of deploy/package.sh, which builds Debian packages"
     echo "  --image        also the tools of deploy/image.sh, which builds the container image"
     echo "  --unit-tests   also what tests/run.sh --fast needs"
     echo "  --short-tests  also what tests/run.sh needs"
+    echo "  --ci-tests     also what tests/run.sh --ci needs"
     echo "  --tests        all of these, and what tests/run.sh --long needs;"
     echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests;"
     echo "                 so are MinIO and SeaweedFS from conda-forge, if there is micromamba"
@@ -27,14 +28,15 @@ short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
+ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format
+    libinih-dev) # to build the released versions
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
-long_tests=(git abigail-tools man-db chromium chromium-driver python3-selenium fonts-liberation
-    mypy flake8 shellcheck python3-pip python3-setuptools python3-wheel python3-yaml gunicorn
+long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
+    python3-pip python3-setuptools python3-wheel python3-yaml gunicorn
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
-    clang clang-tidy clang-format libclang-rt-dev e2fsprogs xfsprogs mount nftables
-    lintian systemd-container podman runc curl
-    libinih-dev) # to build the released versions
+    libclang-rt-dev e2fsprogs xfsprogs mount nftables
+    lintian systemd-container podman runc curl)
 packages=(debhelper)
 image=(mmdebstrap buildah)
 
@@ -47,9 +49,10 @@ for arg in "$@"; do
     --image) wanted+=("${image[@]}") ;;
     --unit-tests) wanted+=("${unit_tests[@]}") ;;
     --short-tests) wanted+=("${unit_tests[@]}" "${short_tests[@]}") ;;
+    --ci-tests) wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}") ;;
     --tests)
-        wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${long_tests[@]}" "${packages[@]}"
-            "${image[@]}")
+        wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}" "${long_tests[@]}"
+            "${packages[@]}" "${image[@]}")
         unpacked=(nginx haproxy)
         ;;
     --list) list_only=1 ;;

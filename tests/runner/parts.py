@@ -1,0 +1,190 @@
+"""Defines the parts of the tests, and the runs that consist of them."""
+
+import collections
+import dataclasses
+import os
+import pathlib
+import re
+import shutil
+import sys
+import threading
+from collections.abc import Callable
+
+from results import SKIPPED, Result
+from verdict import OTHER, rule_of_output
+
+PYTEST = [sys.executable, "-m", "pytest", "--color=no"]
+SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catches_up",
+               "grpc.health_check_and_watch", "truncate.checkpoint_then_truncate",
+               "failover.appends_survive_killed_leaders_exactly_once"]
+THREAD_TESTS = ["test_replica_threads", "test_wal_commit"]
+SLOW_WITH_ASAN = "^test_wal_(adopt|follow|crash|name|salvage)$"  # as long as all others together
+FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
+FUZZERS = sorted(path.stem.removeprefix("fuzz_")
+                 for path in pathlib.Path(__file__).parents[1].glob("fuzz/fuzz_*.c"))
+TARGETS = {"tsan": ["replogd", "replog", *THREAD_TESTS],
+           "fuzz": [f"fuzz_{name}" for name in FUZZERS]}
+
+_built = set()
+_build_locks = collections.defaultdict(threading.Lock)
+
+
+def build(steps, preset):
+    """Builds a preset once in a run. Returns true on success; a warning is a failure."""
+    def show_progress(line):
+        if found := re.match(r"\[(\d+00)/(\d+)\]", line):
+            steps.show(f"    step {found[1]} of {found[2]}")
+
+    script = 'cmake --preset "$0" && cmake --build --preset "$0" -j 2 --target "$@"'
+    argv = ["sh", "-c", script, preset, *TARGETS.get(preset, ["all"])]
+    with _build_locks[preset]:
+        if preset not in _built and steps.single(f"build {preset}", 1500, argv, show_progress):
+            _built.add(preset)
+        return preset in _built
+
+
+@dataclasses.dataclass
+class Part:
+    about: str
+    preset: str | None
+    function: Callable
+
+    def run(self, steps):
+        if not self.preset or build(steps, self.preset):
+            self.function(steps)
+        return steps.results
+
+
+def skip(steps, why):
+    steps.results.append(Result(SKIPPED, steps.part, text=why))
+    steps.show(f"skipped {steps.part}: {why}")
+
+
+def seed_option(steps):
+    return [] if steps.seed is None else ["--seed", str(steps.seed)]
+
+
+def from_ctest(line):
+    found = re.match(r" *\d+/\d+ Test +#\d+: (\S+) \.*[ *]*(.*?) +([\d.]+) sec", line)
+    if not found:
+        return None if re.match(r" +Start +\d+:|\[ *(RUN|OK) *\]|$", line) else "    " + line
+    test, outcome, seconds = found.groups()
+    if outcome == "Passed":
+        return f"ok unit {test} ({seconds} s)"
+    return f"FAILED unit {test}" + ("" if outcome == "Failed" else f"\n    error: {outcome}")
+
+
+def ctest(directory, *selection, tests=()):
+    def run(steps):
+        names = steps.tests or tests
+        only = ["-R", f"^({'|'.join(names)})$"] if names else selection
+        steps.suite(1500, ["ctest", "--test-dir", directory, *only, "-j", "3", "--no-tests=error",
+                           "--output-on-failure"], from_ctest, failure_status=8)
+    return run
+
+
+def pytest(suite, workers, *selection, tests=(), sanitizer=None):
+    def run(steps):
+        only, env = [f"--only={name}" for name in steps.tests or tests], {}
+        argv = [*PYTEST, f"tests/{suite}", *(only or selection), *seed_option(steps),
+                "-n", str(0 if len(only) == 1 else workers)]
+        if sanitizer:
+            argv.append(f"--bin=build-{sanitizer}/bin")
+            env = {"REPLOG_TEST_SLOW": "4",
+                   "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
+        steps.suite(2400, argv, env=env)
+    return run
+
+
+def lint(*checks):
+    return lambda steps: steps.suite(2400, ["bash", "tests/lint.sh", *(steps.tests or checks)])
+
+
+def quickstart(steps):
+    if steps.single("quickstart", 600, ["bash", "deploy/quickstart.sh", "--no-install"]):
+        return
+    result = steps.results[-1]
+    output = "\n".join(result.details)
+    if found := re.search(r"quickstart failed (.*\n.*)", output):
+        rule = rule_of_output(output) or (OTHER if "not in time: " in found[1] else "")
+        result.text = f"{rule} {found[1]}"
+
+
+def packages(steps):
+    if not shutil.which("dpkg-buildpackage"):
+        skip(steps, "no dpkg-buildpackage")
+    elif steps.single("package", 900, ["bash", "deploy/package.sh", "--no-install"]):
+        if os.geteuid() == 0:
+            steps.single("image", 600, ["bash", "deploy/image.sh", "--no-install"])
+        else:
+            skip(steps, "the image needs root")
+        pytest("packages", 2)(steps)
+
+
+def fuzz(steps, seconds=2):
+    if not shutil.which("clang"):
+        skip(steps, "no clang")
+    elif build(steps, "fuzz"):
+        steps.suite(900, ["bash", "tests/fuzz/run.sh", "--no-build", "--seconds", str(seconds),
+                          "--jobs", "2", "--seed", str(steps.seed or 1), *steps.tests])
+
+
+def from_simulator(line):
+    if found := re.match(r"seed (\d+): \d+ nodes", line):
+        return f"ok seed {found[1]}"
+    if re.match(r"faults: |\d+ seeds passed", line):
+        return None
+    return line.replace(": the process ended with", ": [crash] the process ended with")
+
+
+def seeds(steps):
+    """Each test is a seed, or a range A..B."""
+    for test in steps.tests or ["1001..1200"]:
+        numbers = test if ".." in test else f"{test}..{test}"
+        steps.suite(9000, ["build/bin/replog-sim", "--seeds", numbers, "--jobs", "2", "--results"],
+                    from_simulator, FEWER_PAGE_FAULTS)
+
+
+def mutants(steps):
+    steps.suite(5400, [sys.executable, "-u", "tests/sim/mutants.py", *steps.tests],
+                env=FEWER_PAGE_FAULTS)
+
+
+# Many unit and cluster tests wait for timers, so three of them share two processors.
+PARTS = {
+    "lint": Part("linters and type checkers that need no build", None, lint("--no-build")),
+    "lint-c": Part("headers and clang-tidy", "release", lint("headers", "tidy")),
+    "types": Part("types of the clients for Python and Node", "release",
+                  pytest("cluster", 2, tests=["python.types_are_strict", "node.types"])),
+    "unit": Part("unit tests and simulator", "release",
+                 ctest("build", "-LE", "cluster|bench", "-E", "^sim_shrink$")),
+    "cluster": Part("cluster tests", "release", pytest("cluster", 3, "-m", "not long")),
+    "quickstart": Part("the quickstart", "release", quickstart),
+    "releases": Part("released versions", "release", pytest("releases", 3)),
+    "unit-asan": Part("unit tests under AddressSanitizer and UBSan", "asan",
+                      ctest("build-asan", "-LE", "cluster|bench|sim", "-E", SLOW_WITH_ASAN)),
+    "cluster-long": Part("slow cluster tests", "release", pytest("cluster", 3, "-m", "long")),
+    "packages": Part("Debian packages and the container image", "release", packages),
+    "torture": Part("torture", "release", pytest("torture", 2)),
+    "fuzz": Part("fuzzers", None, fuzz),
+    "wal-asan": Part("the slowest unit tests under AddressSanitizer and UBSan", "asan",
+                     ctest("build-asan", "-R", SLOW_WITH_ASAN)),
+    "unit-tsan": Part("threads under ThreadSanitizer", "tsan",
+                      ctest("build-tsan", tests=THREAD_TESTS)),
+    "cluster-asan": Part("cluster tests under AddressSanitizer and UBSan", "asan",
+                         pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="asan")),
+    "cluster-tsan": Part("cluster tests under ThreadSanitizer", "tsan",
+                         pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="tsan")),
+    "clang": Part("warnings of clang", None, lambda steps: build(steps, "clang")),
+    "analyzer": Part("the path analyzer of clang-tidy", "release", lint("analyzer")),
+    "seeds": Part("more seeds of the simulator", "release", seeds),
+    "mutants": Part("deliberate bugs", None, mutants),
+    "shrink": Part("smaller runs for deliberate bugs", "release",
+                   ctest("build", tests=["sim_shrink"])),
+}
+SHORT = ["unit", "cluster", "quickstart"]
+CI = ["lint", "lint-c", "types", *SHORT, "releases", "unit-asan"]
+RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
+        "long": [name for name in PARTS if name not in CI]}
+# These have no timers. They start early, and use the processor time that other parts leave.
+BACKGROUND = ["clang", "analyzer", "seeds", "mutants"]
