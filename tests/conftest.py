@@ -189,7 +189,7 @@ def pytest_pyfunc_call(pyfuncitem):
     try:
         run_test(pyfuncitem, test)
     except (Exception, pytest.fail.Exception) as error:
-        cause = verdict.cause_of(error, logs_in(pathlib.Path(test.dir)))
+        cause = verdict.cause_of(error, logs_in(pathlib.Path(test.dir)), test.ended_nodes())
         pyfuncitem.user_properties.append(("cause", cause))
         raise
     return True

@@ -129,7 +129,7 @@ def test_bytes_that_are_not_text(t):
     first = c.cli("append", "--file", "-", stdin=b"k\xc3\xa9y\t" + value + b"\n").ok().json[0]
     record = c.read("--from", str(first["first_seq"]))[0]
     equal(record["key"], "kéy", "a key in UTF-8")
-    check("value_b64" in record and "value" not in record, f"not UTF-8: {record}")
+    sound("value_b64" in record and "value" not in record, f"not UTF-8: {record}")
     import base64
     equal(base64.b64decode(record["value_b64"]), value, "the bytes")
     text = 'tab\tin value, "quotes", back\\slash, \x01 control, üñí'

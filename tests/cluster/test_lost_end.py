@@ -5,7 +5,7 @@ import os
 import time
 import urllib.error
 
-from harness import Failure, check, equal, wait
+from harness import Failure, check, equal, sound, wait
 from http_port import fetch
 
 LINES = [f"k{i}\t{i:01000}" for i in range(1600)]
@@ -93,7 +93,7 @@ def test_a_single_member_starts_with_a_shorter_log_only_if_the_operator_accepts_
     c[1].start()
     c.ready()
     kept = data(c)
-    check(0 < len(kept) < len(LINES), f"a part is left: {len(kept)} records")
+    sound(0 < len(kept) < len(LINES), f"a part is left: {len(kept)} records")
     equal(kept, LINES[:len(kept)], "the records before the cut")
 
 

@@ -72,7 +72,7 @@ def test_three_flaky_tests_fail_the_run(t):
 
 
 def test_crashes_reports_and_wrong_records_are_not_repeated(t):
-    rules = {"sanitizer_reports": "sanitizer",
+    rules = {"sanitizer_reports": "sanitizer", "member_stops": "crash",
              **dict.fromkeys(["member_crashes", "command_crashes", "crashes_itself"], "crash"),
              **dict.fromkeys(["loses", "doubles", "changes", "loses_a_key", "client_asserts"],
                              "wrong-result")}
@@ -109,7 +109,9 @@ def test_the_last_lines_name_each_of_many_failures(t):
 
 def test_tests_that_do_not_run_are_failures(t):
     project = Project(t, "skips")
-    shows(project.run("tests/run.sh --ci cluster:sample.skips", 1), "list that: no such tool")
+    shows(project.run("tests/run.sh --ci cluster:sample.skips", 1), "list that: no such tool",
+          "again: tests/run.sh --ci cluster:sample.skips")
+    shows(project.run("tests/run.sh unit:one unit:typo", 1), "unit:typo: there is no such test")
     shows(project.run("tests/run.sh cluster:sample.typo", 1), "there is no test sample.typo")
     project.run("tests/run.sh typo", 2)
     (project.dir / "tests/lint.sh").write_text("echo ok lint first; exit 3")

@@ -204,7 +204,7 @@ class Result:
 
     def fails(self, *words):
         """Checks that the command ended with status 1, and that stderr contains all words."""
-        check(self.rc == 1, f"status 1 wanted: {self}")
+        check(self.rc == 1, f"status 1 wanted: {self}", None if self.rc else verdict.WRONG)
         for word in words:
             check(re.search(word, self.text), f"stderr should say {word!r}: {self}")
         return self
@@ -222,6 +222,7 @@ class Node:
         self.members = None
         self.program = None  # None: the replogd of this build
         self.process = None
+        self.awaited = None  # the last process whose end the test has waited for
         self.began_at = 0  # start of the current run in its log
         self.log_path = os.path.join(test.dir, f"{os.path.basename(directory)}-{port}.log")
 
@@ -276,6 +277,7 @@ class Node:
         return self.wait_end(timeout)
 
     def wait_end(self, timeout=20):
+        self.awaited = self.process
         try:
             return self.process.wait(timeout * SLOW * PATIENCE)
         except subprocess.TimeoutExpired:
@@ -637,6 +639,11 @@ class Test:
         target = os.path.join(self.dir, name)
         shutil.copytree(node.dir, target)
         return target
+
+    def ended_nodes(self):
+        """Returns the nodes that have stopped with an error, which the test has not expected."""
+        return [node for node in self.nodes if not self.nodes_may_end
+                and node.process not in (None, node.awaited) and (node.process.poll() or 0) > 0]
 
     def finish(self):
         """Ends all nodes, and fails if any process was ended by a signal such as SIGSEGV."""

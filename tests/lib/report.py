@@ -23,8 +23,8 @@ def name_of(nodeid):
 
 
 def logs_in(directory):
-    return sorted(path for pattern in ("*.log", "*.err") for path in directory.glob(pattern)
-                  if path.is_file())
+    return sorted(path for pattern in ("*.log", "*.err", "*/*/replogd.log")
+                  for path in directory.glob(pattern) if path.is_file())
 
 
 def cause_in(report):

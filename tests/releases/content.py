@@ -1,6 +1,6 @@
 """Fills a cluster of a release with every kind of data, and finds that data again later."""
 
-from harness import check, checkpoint_of, equal, wait
+from harness import checkpoint_of, equal, sound, wait
 from versions import current, missing
 
 SMALL_SEGMENTS = ["--segment-bytes", "128K"]
@@ -57,7 +57,7 @@ class Content:
             store = {pair["key"]: pair["value"]
                      for pair in c.cli("scan", "--stale", at=node).ok().json[:-1]
                      if not (other_prefix and pair["key"].startswith(other_prefix))}
-            check(store == self.store, f"the store of member {node.id} differs in the keys "
+            sound(store == self.store, f"the store of member {node.id} differs in the keys "
                   f"{sorted(key[:20] for key, _ in store.items() ^ self.store.items())[:9]}")
         if self.has_names:
             equal(missing(self.consumers, c.cli("consumer", "list").ok().json), [], "consumers")

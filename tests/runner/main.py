@@ -53,6 +53,8 @@ def select(parser, options):
         part, _, test = name.partition(":")
         if part not in known:
             parser.error(f"there is no part {part!r}: choose from {', '.join(known)}")
+        if options.hunt and part == "seeds" and test:
+            parser.error(f"a hunt draws its seeds: run {name} without --hunt")
         wanted.setdefault(part, []).append(test)
     if options.failed:
         among = wanted or RUNS.get(options.run, PARTS)
@@ -102,7 +104,7 @@ def main():
     parser = make_parser()
     options = parser.parse_intermixed_args()
     if not (selected := select(parser, options)):
-        print("nothing has failed the last time\n" + closing_line([]))
+        print("nothing has failed the last time; hunts do not count\n" + closing_line([]))
         return 0
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:

@@ -10,8 +10,7 @@ import sys
 import threading
 from collections.abc import Callable
 
-from results import SKIPPED, Result
-from verdict import OTHER, rule_of_output
+from results import FAILED, SKIPPED, Result
 
 PYTEST = [sys.executable, "-m", "pytest", "--color=no"]
 SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catches_up",
@@ -80,6 +79,8 @@ def ctest(directory, *selection, tests=()):
         only = ["-R", f"^({'|'.join(names)})$"] if names else selection
         steps.suite(1500, ["ctest", "--test-dir", directory, *only, "-j", "3", "--no-tests=error",
                            "--output-on-failure"], from_ctest, failure_status=8)
+        for name in sorted(set(names) - {result.test for result in steps.results}):
+            steps.results.append(Result(FAILED, steps.part, name, "there is no such test"))
     return run
 
 
@@ -101,13 +102,11 @@ def lint(*checks):
 
 
 def quickstart(steps):
-    if steps.single("quickstart", 600, ["bash", "deploy/quickstart.sh", "--no-install"]):
-        return
-    result = steps.results[-1]
-    output = "\n".join(result.details)
-    if found := re.search(r"quickstart failed (.*\n.*)", output):
-        rule = rule_of_output(output) or (OTHER if "not in time: " in found[1] else "")
-        result.text = f"{rule} {found[1]}"
+    """Is never repeated: a crash or a differing log shows only as a timeout there."""
+    if not steps.single("quickstart", 600, ["bash", "deploy/quickstart.sh", "--no-install"]):
+        result = steps.results[-1]
+        if found := re.search(r"quickstart failed (.*\n.*)", "\n".join(result.details)):
+            result.text = found[1]
 
 
 def packages(steps):
@@ -122,11 +121,8 @@ def packages(steps):
 
 
 def fuzz(steps, seconds=2):
-    if not shutil.which("clang"):
-        skip(steps, "no clang")
-    elif build(steps, "fuzz"):
-        steps.suite(900, ["bash", "tests/fuzz/run.sh", "--no-build", "--seconds", str(seconds),
-                          "--jobs", "2", "--seed", str(steps.seed or 1), *steps.tests])
+    steps.suite(1500, ["bash", "tests/fuzz/run.sh", "--seconds", str(seconds), "--jobs", "2",
+                       "--seed", str(steps.seed or 1), *steps.tests])
 
 
 def from_simulator(line):

@@ -52,6 +52,13 @@ def member_crashes(t):
         wait(node.alive, 0, "an answer")
 
 
+def member_stops(t):
+    if is_first_run(t):
+        node = t.cluster(1, extra=["--unknown"], start=False)[1].start()
+        node.process.wait()
+        wait(node.alive, 0, "an answer")
+
+
 def command_crashes(t):
     if is_first_run(t):
         t.run("sh", "-c", "kill -ABRT $$")

@@ -37,6 +37,7 @@ def refuse_unexpected_skips(results):
         if not any(re.search(pattern, f"{result.name}: {result.text}") for pattern in patterns):
             result.status = FAILED
             result.text = f"skipped, and {EXPECTED_SKIPS} does not list that: {result.text}"
+            result.details = [f"replay: tests/run.sh --ci {result.name}"]
 
 
 class Schedule:

@@ -15,7 +15,7 @@ LOWEST_PRIORITY = ["sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec 
 BACKGROUND_LIMIT_S = 9000  # a step in the background may get no processor for most of the run
 TIMED_OUT = 124  # the exit status of timeout
 
-_groups = set()
+_running = set()
 _lock = threading.Lock()
 
 
@@ -27,8 +27,10 @@ def signal_group(group, number):
 def end_all():
     """Ends the running steps, and keeps other threads from starting new ones."""
     _lock.acquire()
-    for group in list(_groups):
-        signal_group(group, signal.SIGTERM)
+    for process in list(_running):
+        signal_group(process.pid, signal.SIGTERM)
+        process.wait()  # timeout kills its command after 10 s
+        signal_group(process.pid, signal.SIGKILL)
 
 
 def lines_until_end(log, process):
@@ -71,12 +73,12 @@ class Steps:
                                            stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                                            env={**os.environ, **(env or {})},
                                            start_new_session=True)
-                _groups.add(process.pid)
+                _running.add(process)
             for line in lines_until_end(log, process):
                 lines.append(line)
                 on_line(line)
         signal_group(process.pid, signal.SIGKILL)
-        _groups.discard(process.pid)
+        _running.discard(process)
         return process.returncode, lines
 
     def fail(self, what, status, lines):
