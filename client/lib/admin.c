@@ -180,8 +180,8 @@ replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint6
 
 /* Decodes and releases a reply that is a consumer. `result` may be NULL. */
 static replog_status take_consumer(const struct client_reply *reply, const char *method,
-                                   replog_consumer_v2 *result, replog_error *err) {
-    replog_consumer_v2 got;
+                                   replog_consumer_v3 *result, replog_error *err) {
+    replog_consumer_v3 got;
     bool valid = consumer_decode_reply(reply->message->data, reply->message->size_bytes, &got);
     if (valid && result) *result = got;
     return client_finish_reply(reply, method, valid, err);
@@ -192,7 +192,7 @@ static replog_status move_consumer(replog_client *client, const char *log, struc
                                    uint32_t timeout_ms, replog_consumer *result,
                                    replog_error *err) {
     struct client_reply reply;
-    replog_consumer_v2 got;
+    replog_consumer_v3 got;
     replog_status status =
         client_unary_in(client, log, "CommitPosition", request, timeout_ms, false, &reply, err);
     buffer_free(request);
@@ -204,14 +204,14 @@ static replog_status move_consumer(replog_client *client, const char *log, struc
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,
                                      uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err) {
-    replog_consumer_v2 got = {.base = *wanted};
-    replog_status status = replog_create_consumer_v2(client, &got, timeout_ms, &got, err);
+    replog_consumer_v3 got = {.base = *wanted};
+    replog_status status = replog_create_consumer_v3(client, &got, timeout_ms, &got, err);
     if (!status && result) *result = got.base;
     return status;
 }
 
-replog_status replog_create_consumer_v2(replog_client *client, const replog_consumer_v2 *wanted,
-                                        uint32_t timeout_ms, replog_consumer_v2 *result,
+replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
+                                        uint32_t timeout_ms, replog_consumer_v3 *result,
                                         replog_error *err) {
     const replog_sharing *s = &wanted->sharing;
     struct buffer request = {0};
@@ -300,8 +300,26 @@ static replog_status list_all(replog_client *client, const char *log, const char
     return REPLOG_OK;
 }
 
-static bool next_consumer_v2(struct pb_reader *at, void *item) {
+static bool next_consumer_v3(struct pb_reader *at, void *item) {
     return list_consumers_decode(at, item);
+}
+
+replog_status replog_list_consumers_v3(replog_client *client, uint32_t timeout_ms,
+                                       replog_consumer_v3 **consumers, size_t *n,
+                                       replog_error *err) {
+    void *items;
+    replog_status status =
+        list_all(client, client_log_of(client), "ListConsumers", next_consumer_v3,
+                 sizeof(replog_consumer_v3), timeout_ms, &items, n, err);
+    if (!status) *consumers = items;
+    return status;
+}
+
+static bool next_consumer_v2(struct pb_reader *at, void *item) {
+    replog_consumer_v3 consumer;
+    if (!list_consumers_decode(at, &consumer)) return false;
+    *(replog_consumer_v2 *)item = (replog_consumer_v2){consumer.base, consumer.lag};
+    return true;
 }
 
 replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
@@ -316,7 +334,7 @@ replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_m
 }
 
 static bool next_consumer(struct pb_reader *at, void *item) {
-    replog_consumer_v2 consumer;
+    replog_consumer_v3 consumer;
     if (!list_consumers_decode(at, &consumer)) return false;
     *(replog_consumer *)item = consumer.base;
     return true;

@@ -444,6 +444,15 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
  * free(). */
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err);
+typedef struct replog_consumer_v2 {
+    replog_consumer base;
+    uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
+                     everything, or the member has version 0.3. In a named log: number of records */
+} replog_consumer_v2;
+/* Does the same as replog_list_consumers, with further results. */
+replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
+                                       replog_consumer_v2 **consumers, size_t *n,
+                                       replog_error *err);
 /* The settings of a shared consumer (see "Jobs"). All zero: it is not shared. */
 typedef struct replog_sharing {
     bool shared;
@@ -457,24 +466,23 @@ typedef struct replog_job_counts {
     uint64_t parked;    /* jobs that have had their last attempt */
     uint64_t oldest_ms; /* age of the oldest job that is waiting or open; 0: there is none */
 } replog_job_counts;
-typedef struct replog_consumer_v2 {
+typedef struct replog_consumer_v3 {
     replog_consumer base;
-    uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
-                     everything, or the member has version 0.3. In a named log: number of records */
+    uint64_t lag; /* as in replog_consumer_v2 */
     replog_sharing sharing;
     replog_job_counts jobs; /* only in a list */
-} replog_consumer_v2;
-/* Does the same as replog_list_consumers, with further results. */
-replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
-                                       replog_consumer_v2 **consumers, size_t *n,
+} replog_consumer_v3;
+/* Does the same as replog_list_consumers_v2, with further results. */
+replog_status replog_list_consumers_v3(replog_client *client, uint32_t timeout_ms,
+                                       replog_consumer_v3 **consumers, size_t *n,
                                        replog_error *err);
 /* Does the same as replog_create_consumer, with further settings. Ignores `lag` and `jobs`. A
  * shared consumer always has `hold`, without a limit.
  *
  *     ALREADY_EXISTS       it exists, and `shared` or a setting that is not zero differs
  *     FAILED_PRECONDITION  this is the first shared consumer, and a member is absent or too old */
-replog_status replog_create_consumer_v2(replog_client *client, const replog_consumer_v2 *wanted,
-                                        uint32_t timeout_ms, replog_consumer_v2 *result,
+replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
+                                        uint32_t timeout_ms, replog_consumer_v3 *result,
                                         replog_error *err);
 /* Deletes a consumer, so that it no longer holds back truncation. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,

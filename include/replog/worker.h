@@ -1,7 +1,7 @@
 /* replog/worker.h: workers, which process the jobs of a shared consumer.
  *
  * Each PUT or DELETE of the consumer's log is a job, and is leased to one worker at a time.
- * replog_create_consumer_v2 creates such a consumer.
+ * replog_create_consumer_v3 creates such a consumer.
  *
  *     replog_worker *w;
  *     replog_job job;

@@ -23,7 +23,7 @@ static void changed(struct replica_request *request, const struct replica_reply 
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     struct buffer out = {0};
-    replog_consumer_v2 consumer;
+    replog_consumer_v3 consumer;
     consumer_describe(&reply->consumer, &consumer);
     if (!u->log[0])
         consumer.base.lost =
@@ -95,7 +95,7 @@ struct listing {
 };
 
 static replog_status describe(struct server *s, const struct listing *l,
-                              const struct consumer *consumer, replog_consumer_v2 *one,
+                              const struct consumer *consumer, replog_consumer_v3 *one,
                               replog_error *err) {
     const struct log_state *log = l->log.id ? &l->log : NULL;
     consumer_describe(consumer, one);
@@ -115,7 +115,7 @@ static void answer_list(struct task *task) {
     struct buffer out = {0};
     replog_error err;
     for (size_t i = 0; i < n; i++) {
-        replog_consumer_v2 one;
+        replog_consumer_v3 one;
         if (describe(u->s, l, &l->consumers[i], &one, &err) != REPLOG_OK) {
             buffer_free(&out);
             unary_refuse(u, err.status, err.text);

@@ -18,13 +18,13 @@ void consumer_from_record(const struct consumer *consumer, replog_consumer *out)
     (void)snprintf(out->name, sizeof out->name, "%s", consumer->name);
 }
 
-void consumer_describe(const struct consumer *consumer, replog_consumer_v2 *out) {
-    *out = (replog_consumer_v2){.sharing = {consumer->is_shared, consumer->is_ordered,
+void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out) {
+    *out = (replog_consumer_v3){.sharing = {consumer->is_shared, consumer->is_ordered,
                                             consumer->lease_ms, consumer->attempts}};
     consumer_from_record(consumer, &out->base);
 }
 
-static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v2 *consumer,
+static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v3 *consumer,
                          bool has_jobs) {
     const replog_consumer *base = &consumer->base;
     const replog_sharing *sharing = &consumer->sharing;
@@ -41,11 +41,11 @@ static void encode_whole(struct buffer *out, uint32_t number, const replog_consu
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    encode_whole(out, number, &(replog_consumer_v2){.base = *consumer}, false);
+    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, false);
 }
 
-static void take_consumer(replog_consumer_v2 *consumer, const Replog__V1__Consumer *m) {
-    *consumer = (replog_consumer_v2){.base = {.next_seq = m->next_seq,
+static void take_consumer(replog_consumer_v3 *consumer, const Replog__V1__Consumer *m) {
+    *consumer = (replog_consumer_v3){.base = {.next_seq = m->next_seq,
                                               .hold = m->hold,
                                               .hold_limit_bytes = m->hold_limit_bytes,
                                               .lost = m->lost,
@@ -58,7 +58,7 @@ static void take_consumer(replog_consumer_v2 *consumer, const Replog__V1__Consum
                                              m->jobs->oldest_ms};
 }
 
-static bool decode_whole(const struct pb_field *field, replog_consumer_v2 *consumer) {
+static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consumer) {
     struct unpacked u = {0};
     take_consumer(consumer,
                   MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
@@ -66,7 +66,7 @@ static bool decode_whole(const struct pb_field *field, replog_consumer_v2 *consu
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
-    replog_consumer_v2 whole;
+    replog_consumer_v3 whole;
     bool ok = decode_whole(field, &whole);
     *consumer = whole.base;
     return ok;
@@ -74,9 +74,9 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
 
 /* ---- Requests */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer_v2 *consumer) {
+void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer) {
     encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER,
-                 &(replog_consumer_v2){.base = consumer->base, .sharing = consumer->sharing},
+                 &(replog_consumer_v3){.base = consumer->base, .sharing = consumer->sharing},
                  false);
 }
 
@@ -157,15 +157,15 @@ bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
 _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_COMMIT_POSITION_REPLY_CONSUMER,
                "CreateConsumerReply and CommitPositionReply are alike");
 
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v2 *consumer) {
+void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer) {
     encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, false);
 }
 
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v2 *consumer) {
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer) {
     struct unpacked u = {0};
     const Replog__V1__CreateConsumerReply *m =
         MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
-    *consumer = (replog_consumer_v2){0};
+    *consumer = (replog_consumer_v3){0};
     if (m->consumer) take_consumer(consumer, m->consumer);
     return message_finish(&u) && consumer->base.name[0];
 }
@@ -178,11 +178,11 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
     return false;
 }
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v2 *consumer) {
+void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer) {
     encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, consumer->sharing.shared);
 }
 
-bool list_consumers_decode(struct pb_reader *at, replog_consumer_v2 *consumer) {
+bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
     at->failed = !decode_whole(&f, consumer);

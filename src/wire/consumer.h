@@ -17,7 +17,7 @@
 /* Copies the fields that a consumer of the log has. Its `lost` also depends on the log. */
 void consumer_from_record(const struct consumer *consumer, replog_consumer *out);
 /* Does the same, with its settings as a shared consumer. */
-void consumer_describe(const struct consumer *consumer, replog_consumer_v2 *out);
+void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out);
 /* Appends a consumer as the field with this number. */
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer);
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
@@ -25,7 +25,7 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
 /* ---- CreateConsumer, CommitPosition, DeleteConsumer: the requests become CONSUMER records. Each
  * decoder also returns false if the name is not valid. */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer_v2 *consumer);
+void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer);
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
 /* Checks the settings of a decoded request. INVALID_ARGUMENT: they contradict each other, or are
@@ -44,15 +44,15 @@ void delete_consumer_encode_request(struct buffer *out, const char *name);
 bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
 /* Encodes the reply to CreateConsumer or CommitPosition. */
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v2 *consumer);
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v2 *consumer);
+void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer);
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer);
 
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v2 *consumer);
+void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
-bool list_consumers_decode(struct pb_reader *at, replog_consumer_v2 *consumer);
+bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer);
 
 /* ---- Sessions with a name */
 

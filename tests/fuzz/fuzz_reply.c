@@ -204,12 +204,12 @@ static void print_consumer(const replog_consumer *consumer) {
 static void names(struct fuzz *f) {
     struct slice bytes = fuzz_bytes(f, f->left);
     uint8_t *exact = fuzz_exact(bytes.data, bytes.size_bytes);
-    replog_consumer_v2 consumer;
+    replog_consumer_v3 consumer;
     replog_session session;
     struct open_session_reply opened;
     if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer.base);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
-    for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
+    for (replog_consumer_v3 listed; list_consumers_decode(&at, &listed);)
         print_consumer(&listed.base);
     at = pb_read(exact, bytes.size_bytes);
     while (list_sessions_decode(&at, &session))

@@ -40,7 +40,7 @@ static void delete_consumer(struct sim_tenant *t, unsigned log) {
 
 /* Some consumers with that name are not shared. They are deleted when they are in the way. */
 static void create_consumer(struct sim_tenant *t, const struct sim_queue *q) {
-    replog_consumer_v2 wanted = {.base.name = SIM_SHARED_NAME};
+    replog_consumer_v3 wanted = {.base.name = SIM_SHARED_NAME};
     struct buffer request = {0};
     if (sim_tenant_one_in(t, 2)) wanted.base.next_seq = draw_position(t);
     if (!sim_tenant_one_in(t, 10)) {
@@ -102,7 +102,7 @@ static void list_jobs(struct sim_tenant *t, const struct sim_queue *q) {
 }
 
 static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
-    replog_consumer_v2 consumer;
+    replog_consumer_v3 consumer;
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);

@@ -258,7 +258,7 @@ static void create_consumer(struct sim_tenant *t, unsigned log, const char *name
         wanted.hold_limit_bytes = sim_tenant_pick(t, 1000, 50000);
     if (sim_tenant_one_in(t, 3)) wanted.next_seq = draw_position(t, log);
     snprintf(wanted.name, sizeof wanted.name, "%s", name);
-    create_consumer_encode_request(&request, &(replog_consumer_v2){.base = wanted});
+    create_consumer_encode_request(&request, &(replog_consumer_v3){.base = wanted});
     (void)sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, log);
 }
 

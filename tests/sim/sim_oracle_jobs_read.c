@@ -166,7 +166,7 @@ static const struct oracle_queue *listed_queue(struct sim *sim, const struct sim
 }
 
 void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
-                             const replog_consumer_v2 *c) {
+                             const replog_consumer_v3 *c) {
     const struct oracle_queue *q = listed_queue(sim, before);
     if (!q) return;
     if (!c || !c->sharing.shared || c->sharing.ordered != q->sharing.ordered ||

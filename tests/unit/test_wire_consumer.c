@@ -33,7 +33,7 @@ static void create_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
     struct consumer_record record;
-    create_consumer_encode_request(&b, &(replog_consumer_v2){.base = audit});
+    create_consumer_encode_request(&b, &(replog_consumer_v3){.base = audit});
     Replog__V1__CreateConsumerRequest *q =
         reference_unpack(&replog__v1__create_consumer_request__descriptor, &b);
     assert_audit(q->consumer);
@@ -124,8 +124,8 @@ static void invalid_names_are_refused(void **state) {
 static void replies_with_one_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
-    replog_consumer_v2 got;
-    consumer_encode_reply(&b, &(replog_consumer_v2){.base = audit});
+    replog_consumer_v3 got;
+    consumer_encode_reply(&b, &(replog_consumer_v3){.base = audit});
     Replog__V1__CreateConsumerReply *created =
         reference_unpack(&replog__v1__create_consumer_reply__descriptor, &b);
     assert_audit(created->consumer);
@@ -158,9 +158,9 @@ static void lists_of_consumers(void **state) {
     (void)state;
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
-    replog_consumer_v2 got;
-    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
-    list_consumers_encode(&b, &(replog_consumer_v2){.base = other, .lag = 0});
+    replog_consumer_v3 got;
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = other, .lag = 0});
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -266,9 +266,9 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
         assert_true(name.size_bytes <= size_bytes);
     if (close_session_decode_request(bytes, size_bytes, &close))
         assert_true(close.name.size_bytes <= size_bytes);
-    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer_v2){0});
+    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer_v3){0});
     struct pb_reader at = pb_read(bytes, size_bytes);
-    for (replog_consumer_v2 listed; list_consumers_decode(&at, &listed);)
+    for (replog_consumer_v3 listed; list_consumers_decode(&at, &listed);)
         assert_true(strlen(listed.base.name) <= REPLOG_MAX_NAME_BYTES);
     at = pb_read(bytes, size_bytes);
     while (list_sessions_decode(&at, &session))
@@ -278,8 +278,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
-    list_consumers_encode(&b, &(replog_consumer_v2){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});

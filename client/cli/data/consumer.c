@@ -105,7 +105,7 @@ const char help_session[] =
 enum { PLAUSIBLE_HOLD_BYTES = 64 << 10, PLAUSIBLE_LEASE_MS = 1000 };
 
 /* Only a consumer from a list has its lag and the numbers of its jobs. */
-static void print_consumer(const struct cli *cli, const replog_consumer_v2 *whole, bool is_listed) {
+static void print_consumer(const struct cli *cli, const replog_consumer_v3 *whole, bool is_listed) {
     const replog_consumer *c = &whole->base;
     struct buffer line = {0};
     if (cli->json) {
@@ -129,11 +129,11 @@ static void print_consumer(const struct cli *cli, const replog_consumer_v2 *whol
 }
 
 static int list_consumers(struct cli *cli) {
-    replog_consumer_v2 *consumers;
+    replog_consumer_v3 *consumers;
     size_t n;
     replog_error err;
     replog_status status =
-        replog_list_consumers_v2(cli->client, cli->timeout_ms, &consumers, &n, &err);
+        replog_list_consumers_v3(cli->client, cli->timeout_ms, &consumers, &n, &err);
     if (status) return cli_failed(status, err.text);
     for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i], true);
     free(consumers);
@@ -166,14 +166,14 @@ static void compare(const replog_consumer *wanted, const replog_consumer *found)
         found->name, other, wanted->next_seq ? wanted->next_seq : found->next_seq);
 }
 
-static int create_consumer(struct cli *cli, const replog_consumer_v2 *wanted) {
+static int create_consumer(struct cli *cli, const replog_consumer_v3 *wanted) {
     const replog_consumer *c = &wanted->base;
-    replog_consumer_v2 result;
+    replog_consumer_v3 result;
     replog_error err;
     /* A new consumer of a named log begins at its creation, if the position is before that. */
     bool compares = c->next_seq != 1 || !cli->log || may_exist(cli, c->name);
     replog_status status =
-        replog_create_consumer_v2(cli->client, wanted, cli->timeout_ms, &result, &err);
+        replog_create_consumer_v3(cli->client, wanted, cli->timeout_ms, &result, &err);
     if (status) return cli_failed(status, err.text);
     if (compares) compare(c, &result.base);
     print_consumer(cli, &result, false);
@@ -189,9 +189,9 @@ static const struct {
                     [SKIP] = {"skip", 2, 2}};
 
 /* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
-static int run_consumer(struct cli *cli, enum verb verb, const replog_consumer_v2 *wanted) {
+static int run_consumer(struct cli *cli, enum verb verb, const replog_consumer_v3 *wanted) {
     const replog_consumer *c = &wanted->base;
-    replog_consumer_v2 result = {0};
+    replog_consumer_v3 result = {0};
     replog_error err;
     replog_status status;
     int failed = cli_connect(cli, NULL);
@@ -222,7 +222,7 @@ static int check_name(const char *command, const char *name, char copy[REPLOG_MA
 enum { HOLD = 256, HOLD_LIMIT, FROM, SHARED, ORDERED, LEASE_MS, ATTEMPTS };
 
 /* Takes an option of `create`. Returns false after an error message. */
-static bool take_option(int option, replog_consumer_v2 *c) {
+static bool take_option(int option, replog_consumer_v3 *c) {
     uint64_t n = 0;
     c->base.hold |= option == HOLD || option == HOLD_LIMIT || option == SHARED;
     c->sharing.shared |= option == SHARED;
@@ -245,7 +245,7 @@ static bool take_option(int option, replog_consumer_v2 *c) {
     return option != '?';
 }
 
-static int check_options(enum verb verb, const replog_consumer_v2 *c) {
+static int check_options(enum verb verb, const replog_consumer_v3 *c) {
     bool needs_shared = c->sharing.ordered || c->sharing.lease_ms || c->sharing.attempts;
     if ((c->base.hold || c->base.next_seq || needs_shared) && verb != CREATE)
         return cli_usage("consumer", "%s has no such option", verbs[verb].name);
@@ -265,7 +265,7 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
                                         {"lease-ms", required_argument, NULL, LEASE_MS},
                                         {"attempts", required_argument, NULL, ATTEMPTS},
                                         {0}};
-    replog_consumer_v2 c = {0};
+    replog_consumer_v3 c = {0};
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
         if (!take_option(option, &c)) return CLI_USAGE;
     if (cli->help) return CLI_DONE;

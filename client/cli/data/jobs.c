@@ -17,7 +17,7 @@ static void add_attempts(struct buffer *line, uint32_t n) {
     buffer_printf(line, "%" PRIu32 " attempt%s", n, n == 1 ? "" : "s");
 }
 
-static void describe_as_json(struct buffer *line, const replog_consumer_v2 *c, bool is_listed) {
+static void describe_as_json(struct buffer *line, const replog_consumer_v3 *c, bool is_listed) {
     buffer_printf(line, ",\"shared\":true,\"ordered\":%s", c->sharing.ordered ? "true" : "false");
     json_number_member(line, "lease_ms", c->sharing.lease_ms);
     json_number_member(line, "attempts", c->sharing.attempts);
@@ -28,7 +28,7 @@ static void describe_as_json(struct buffer *line, const replog_consumer_v2 *c, b
     json_number_member(line, "oldest_ms", c->jobs.oldest_ms);
 }
 
-void jobs_describe(const struct cli *cli, struct buffer *line, const replog_consumer_v2 *c,
+void jobs_describe(const struct cli *cli, struct buffer *line, const replog_consumer_v3 *c,
                    bool is_listed) {
     char text[QUANTITY_BYTES];
     if (cli->json) {

@@ -6,7 +6,7 @@
 
 /* Adds the settings of a shared consumer to its line, or to its open JSON object. With `is_listed`,
  * also adds the numbers of its jobs. */
-void jobs_describe(const struct cli *cli, struct buffer *line, const replog_consumer_v2 *consumer,
+void jobs_describe(const struct cli *cli, struct buffer *line, const replog_consumer_v3 *consumer,
                    bool is_listed);
 
 /* Run `consumer jobs`, `retry` and `skip` after cli_connect, and return the exit status. */

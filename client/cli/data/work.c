@@ -155,7 +155,7 @@ static int run_job(struct work *w, const replog_job *job) {
 /* ---- The loop */
 
 /* Warns if further jobs are parked. The exit status hides them, and they may block others. */
-static void warn_of_parked(struct work *w, const replog_consumer_v2 *c) {
+static void warn_of_parked(struct work *w, const replog_consumer_v3 *c) {
     uint64_t n = c->jobs.parked;
     bool is_more = n > w->n_parked;
     w->n_parked = n;
@@ -173,9 +173,9 @@ static void warn_of_parked(struct work *w, const replog_consumer_v2 *c) {
 
 /* Sets *is_empty if the consumer has no waiting or open job. */
 static replog_status count_jobs(struct work *w, bool *is_empty, replog_error *err) {
-    replog_consumer_v2 *all;
+    replog_consumer_v3 *all;
     size_t n;
-    replog_status status = replog_list_consumers_v2(w->cli->client, 0, &all, &n, err);
+    replog_status status = replog_list_consumers_v3(w->cli->client, 0, &all, &n, err);
     if (status) return status;
     for (size_t i = 0; i < n; i++) {
         if (strcmp(all[i].base.name, w->name) != 0) continue;

@@ -36,9 +36,9 @@ static replog_client *create_log(const char *name) {
 
 /* Creates the consumer, and jobs with the keys "0", "1" and so on. */
 static void prepare(int n_jobs, uint32_t lease_ms, uint32_t attempts) {
-    replog_consumer_v2 made,
+    replog_consumer_v3 made,
         wanted = {.base.name = "w", .sharing = {true, false, lease_ms, attempts}};
-    REQUIRE(!replog_create_consumer_v2(queue, &wanted, 0, &made, &err));
+    REQUIRE(!replog_create_consumer_v3(queue, &wanted, 0, &made, &err));
     REQUIRE(made.base.hold && made.sharing.shared && made.sharing.lease_ms);
     replog_batch *b = replog_batch_new();
     for (int i = 0; i < n_jobs; i++) {
@@ -64,9 +64,9 @@ static replog_job next(replog_worker *w, char key, uint32_t attempt) {
 }
 
 static bool has_counts(uint64_t unfinished, uint64_t parked) {
-    replog_consumer_v2 *all;
+    replog_consumer_v3 *all;
     size_t n;
-    REQUIRE(!replog_list_consumers_v2(queue, 0, &all, &n, &err) && n == 1);
+    REQUIRE(!replog_list_consumers_v3(queue, 0, &all, &n, &err) && n == 1);
     replog_job_counts counts = all->jobs;
     free(all);
     return counts.waiting + counts.open == unfinished && counts.parked == parked;
@@ -179,10 +179,10 @@ static void parked(void) {
 
 /* The jobs of one key take all open places, which are more than one reply lists. */
 static void pages(void) {
-    replog_consumer_v2 wanted = {.base.name = "w", .sharing = {.shared = true, .ordered = true}};
+    replog_consumer_v3 wanted = {.base.name = "w", .sharing = {.shared = true, .ordered = true}};
     replog_job_info *jobs;
     size_t n;
-    REQUIRE(!replog_create_consumer_v2(queue, &wanted, 0, NULL, &err));
+    REQUIRE(!replog_create_consumer_v3(queue, &wanted, 0, NULL, &err));
     replog_batch *b = replog_batch_new();
     for (unsigned i = 0; i < REPLOG_MAX_OPEN_JOBS; i++) replog_batch_put(b, "k", 1, "", 0, NULL);
     REQUIRE(!replog_append(queue, b, NULL, NULL, &err));
