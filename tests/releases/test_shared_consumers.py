@@ -31,4 +31,4 @@ def test_old_members_prevent_jobs_and_old_clients_do_not(t: Test) -> None:
     old.client_of(c).cli("read", "--consumer", "w").fails("is shared")
     c[1].stop()
     c[1].program = old.replogd
-    t.run(*c[1].argv()).fails("feature level 5", "0.4.0")
+    t.run(*c[1].argv()).fails("feature level 5", "0.5.0")

@@ -279,7 +279,7 @@ class Members:
         is_from_member = any(key.startswith("replog-") for key in trailers)
         call.outcome = trailers.get("replog-outcome")
         if call.is_named and status == "UNIMPLEMENTED" and not is_from_member:
-            text += "; named logs and shared consumers need version 0.4: upgrade all members"
+            text += "; named logs need version 0.4, shared consumers 0.5: upgrade all members"
             if details.startswith(NO_LOGS):
                 call.outcome = "not-applied"
         # A status proves nothing: a proxy may have made it after a member has processed the call.
