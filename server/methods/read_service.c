@@ -58,6 +58,7 @@ struct read {
     bool is_at_end;   /* of its named log, unless the watcher has news */
     bool needs_index; /* constant */
     bool started, over;
+    bool has_place;     /* the client or a time has fixed its first seq */
     bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
     bool has_gap;       /* the position has passed seqs of other logs since the last block */
     bool has_joined;    /* live_reads.h may have the stream */
@@ -324,6 +325,7 @@ static bool start(struct read *r) {
     struct read_outlet *o = &r->live.out;
     uint64_t index = r->index_seq;
     r->started = true;
+    r->has_place = o->ask.from_seq || o->ask.from_end || r->consumer[0];
     if (!find_place(r, &index) || !check_consumer(r)) return false;
     o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
     if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0, 0);
@@ -333,7 +335,7 @@ static bool start(struct read *r) {
         return false;
     }
     /* Only a position that the client has chosen can be wrong. */
-    bool is_chosen = o->ask.from_seq > 1 || !r->source.log.id;
+    bool is_chosen = o->ask.from_seq > 1 || (!r->source.log.id && (r->has_place || o->ask.local));
     if (is_chosen && o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
         (void)out_of_range(r, "from_seq", o->next_seq, "above what is committed, up to", index);
         return false;
@@ -384,6 +386,7 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
         o->next_seq = b->last_seq + 1;
         return;
     }
+    r->has_place |= o->ask.since_us != 0;
     o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
     pass_gap(r, h->first_seq - 1);
     if (o->next_seq > o->to_seq) return;
@@ -440,8 +443,12 @@ static bool send_chunk(struct read *r, size_t share_bytes) {
     return has_room;
 }
 
-static enum run_result failed(struct read *r, replog_status st, const replog_error *err) {
-    if (st == REPLOG_ABORTED) return RUN_AGAIN;
+static enum run_result failed(struct read *r, replog_status st, replog_error *err) {
+    const struct read_outlet *o = &r->live.out;
+    bool is_overtaken = st == REPLOG_OUT_OF_RANGE && o->next_seq < r->source.bounds.first_seq;
+    /* Until its first reply, a read from the beginning may as well have come after the trim. */
+    if (is_overtaken && !r->has_place && !o->sent_seq) st = find_begin(r, 0, err);
+    if (st == REPLOG_OK || st == REPLOG_ABORTED) return RUN_AGAIN;
     return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq") : finish(r, st, err->text);
 }
 

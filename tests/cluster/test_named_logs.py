@@ -3,7 +3,7 @@
 import time
 
 from faulty_system import FaultySystem
-from harness import SLOW, Loss, check, equal, sound, wait
+from harness import SLOW, Loss, check, checkpoint_of, equal, sound, wait
 from named_logs import SMALL_WAL, Logs
 from stock_grpc import fails, grpc, trailers_of
 
@@ -54,6 +54,21 @@ def test_a_reader_with_markers_that_pauses_at_a_gap_misses_nothing(t):
     time.sleep(7)  # a member frees the buffers of a reader that has been idle for 5 s
     records += [r for reply in replies for r in reply.records]
     equal([r.seq for r in records if r.op == logs.pb.PUT], seqs, "the records")
+
+
+def test_a_read_without_a_position_begins_again_until_its_first_reply(t):
+    """The prefix delays that reply, so that truncations overtake the reads."""
+    c, logs = alone(t, ["--segment-bytes", "1M"])
+    logs.create("a")
+    for log in ("", "a"):
+        seqs = logs.fill(log, 300, size=100_000)
+        wanted = [logs.put(log, b"wanted")]
+        checkpoint_of(c, wanted[0])
+        for upto in seqs[99::100]:
+            calls = [logs.open("Read", log=log, key_prefix=b"wanted") for _ in range(60)]
+            logs("Truncate", log=log, upto=upto + 1)
+            for call in calls:
+                equal([r.seq for reply in call for r in reply.records], wanted, "the records")
 
 
 def test_a_new_log_has_nothing_of_a_deleted_one(t):

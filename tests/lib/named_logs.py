@@ -1,6 +1,6 @@
 """Calls the service replog.v1.Logs with grpcio."""
 
-from stock_grpc import Stub, T, grpc
+from stock_grpc import Stub, T
 
 # Small segments, so that a few hundred KiB make the leader carry the default log.
 SMALL_WAL = ["--segment-bytes", "65536"]
@@ -50,14 +50,6 @@ class Logs:
                 for seq in range(reply.first_seq, reply.last_seq)]
 
     def read(self, log, **fields):
-        """A read without a position begins again if a truncation overtakes it."""
-        for _ in range(0 if fields else 20):
-            call = self.open("Read", log=log)
-            try:
-                return [r for m in call for r in m.records]
-            except grpc.RpcError:
-                if call.code() != grpc.StatusCode.OUT_OF_RANGE:
-                    raise
         return [r for m in self.open("Read", log=log, **fields) for r in m.records]
 
     def seqs(self, log, **fields):

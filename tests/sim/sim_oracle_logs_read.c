@@ -180,7 +180,7 @@ static bool was_lost(const struct oracle_log *log, const struct sim_log_read *re
 static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *read) {
     if (read->from > read->floor + 1 || (!read->follow && read->to > read->floor)) return true;
     if (read->consumer) return was_lost(log, read);
-    return read->from <= 1 ? log->n_dropped > 0 : read->from <= log->lost_seq;
+    return read->from == 1 ? log->n_dropped > 0 : read->from && read->from <= log->lost_seq;
 }
 
 /* Returns the seq at which the read had to begin; 0: it had to fail. */
