@@ -28,8 +28,7 @@ short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
-ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format
-    libinih-dev) # to build the released versions
+ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     python3-pip python3-setuptools python3-wheel python3-yaml gunicorn
@@ -40,6 +39,15 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
 packages=(debhelper)
 image=(mmdebstrap buildah)
 
+# Adds the packages that the builds of the released versions need.
+want_releases() {
+    local name names
+    names=$(grep '^ ' "$(dirname "$0")/../tests/releases/releases.txt")
+    for name in $names; do
+        [[ " ${wanted[*]} " == *" $name "* ]] || wanted+=("$name")
+    done
+}
+
 wanted=("${build[@]}")
 list_only=0
 unpacked=()
@@ -49,10 +57,14 @@ for arg in "$@"; do
     --image) wanted+=("${image[@]}") ;;
     --unit-tests) wanted+=("${unit_tests[@]}") ;;
     --short-tests) wanted+=("${unit_tests[@]}" "${short_tests[@]}") ;;
-    --ci-tests) wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}") ;;
+    --ci-tests)
+        wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}")
+        want_releases
+        ;;
     --tests)
         wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}" "${long_tests[@]}"
             "${packages[@]}" "${image[@]}")
+        want_releases
         unpacked=(nginx haproxy)
         ;;
     --list) list_only=1 ;;

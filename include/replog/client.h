@@ -480,7 +480,8 @@ replog_status replog_list_consumers_v3(replog_client *client, uint32_t timeout_m
  * shared consumer always has `hold`, without a limit.
  *
  *     ALREADY_EXISTS       it exists, and `shared` or a setting that is not zero differs
- *     FAILED_PRECONDITION  this is the first shared consumer, and a member is absent or too old */
+ *     FAILED_PRECONDITION  this is the first shared consumer, and a member is absent or too old
+ *     INVALID_ARGUMENT     also if it is shared, and the leader has version 0.4 */
 replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
                                         uint32_t timeout_ms, replog_consumer_v3 *result,
                                         replog_error *err);

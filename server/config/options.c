@@ -182,7 +182,8 @@ static const char *const releases[] = {
     /* 0.3 */
     "advertise join tls-cert tls-key tls-ca access absent-limit feature-level max-calls "
     "max-readers max-message-bytes max-metadata-bytes log-format",
-    NULL};
+    /* 0.4 */
+    "retain-beyond http-log-names handshake-ms leader-priority", NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {

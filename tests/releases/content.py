@@ -1,6 +1,8 @@
 """Fills a cluster of a release with every kind of data, and finds that data again later."""
 
 from harness import checkpoint_of, equal, sound, wait
+from many_logs import carry
+from named_logs import Logs
 from versions import current, missing
 
 SMALL_SEGMENTS = ["--segment-bytes", "128K"]
@@ -14,11 +16,46 @@ with replog.Client(sys.argv[1], session_name=sys.argv[2]) as client:
 SESSIONS = ("truncated", "in-the-log")
 
 
+def named_logs_of(c, node):
+    """Returns the settings, records, keys and consumers of the named logs on one member."""
+    found = {}
+    for info in c.cli("log", "list").ok().json:
+        log = ("--log", info["name"])
+        found[info["name"]] = {
+            "info": {key: value for key, value in info.items() if not key.endswith("_per_s")},
+            "records": c.read(*log, "--markers", at=node, local=True),
+            "keys": info["no_kv"] or c.cli(*log, "scan", "--stale", at=node).ok().json[:-1],
+            "consumers": c.cli(*log, "consumer", "list").ok().json}
+    return found
+
+
+def fill_named_logs(c):
+    """Creates logs with every kind of state, and lets the default log move into the store."""
+    def append(log, lines):
+        return c.cli("--log", log, "append", "--file", "-", "--batch", 10,
+                     stdin="\n".join(lines).encode()).ok().json[-1]["last_seq"]
+
+    for log in ("gone", "unused", "emptied", "a/keyed --retain-ms 30d",
+                "plain --no-kv --retain-bytes 1G"):
+        c.cli("log", "create", *log.split()).ok()
+    for log in ("emptied", "a/keyed"):
+        seq = append(log, [f"key{i}\tdropped from {log}" for i in range(30)])
+        c.cli("--log", log, "truncate", "--upto", seq).ok()
+    c.cli("--log", "a/keyed", "consumer", "create", "mailer", "--hold").ok()
+    for log in ("a/keyed", "plain") * 2:
+        append(log, [f"key{i}\t{log * i}" for i in range(20, 75)])
+    c.read("--log", "a/keyed", "--consumer", "mailer", "--count", 10)
+    for node in c.nodes:
+        carry(Logs(c.test, node), node, seq, "gone")
+    c.cli("log", "delete", "gone").ok()
+    c.cli("--log", "a/keyed", "append", "--delete", "key0").ok()
+
+
 class Content:
     """Data that only programs of the release have written. A part is in the store alone."""
 
     def __init__(self, old, c):
-        self.has_names, self.store = old.level >= 2, {}
+        self.has_names, self.store, self.logs = old.level >= 2, {}, None
         c = old.client_of(c)
         if self.has_names:
             old.python(WRITER, c.endpoints, SESSIONS[0])
@@ -37,9 +74,19 @@ class Content:
             old.python(WRITER, c.endpoints, SESSIONS[1])
             c.read("--consumer", "holds", "--to", cut + 200)
             c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
-            self.consumers = c.cli("consumer", "list").ok().json
-        c.wait_equal()
-        self.log = c.read("--markers", "--from", c.status()["first_seq"])
+            self.consumers = self.consumers_of(c)
+        first_seq = c.wait_equal()["first_seq"]
+        if old.level >= 4:
+            fill_named_logs(c)
+            c.cli("--log", "a/keyed", "get", "key1").ok()  # waits for the leader's store
+            self.logs = named_logs_of(c, c.leader())
+            equal([len(log["records"]) > 100 for log in self.logs.values()],
+                  [True, False, True, False], "which logs have records")
+        self.log = c.read("--markers", "--from", first_seq)
+
+    def consumers_of(self, c):
+        """Leaves out the lag, which rises with each append."""
+        return [{**consumer, "lag": None} for consumer in c.cli("consumer", "list").ok().json]
 
     def put(self, c, pairs, batch):
         self.store.update(pairs)
@@ -59,8 +106,12 @@ class Content:
                      if not (other_prefix and pair["key"].startswith(other_prefix))}
             sound(store == self.store, f"the store of member {node.id} differs in the keys "
                   f"{sorted(key[:20] for key, _ in store.items() ^ self.store.items())[:9]}")
+            if self.logs:
+                logs = named_logs_of(c, node)
+                equal(list(logs), list(self.logs), "the named logs")
+                equal(missing(self.logs, logs), [], f"the named logs of member {node.id}")
         if self.has_names:
-            equal(missing(self.consumers, c.cli("consumer", "list").ok().json), [], "consumers")
+            equal(missing(self.consumers, self.consumers_of(c)), [], "consumers")
 
     def check_cluster(self, c, other_prefix=None):
         """Also checks that sessions continue, and that the features of this version work."""

@@ -19,6 +19,14 @@ SCRIPT_OF_LEVEL_2 = ["append --if-absent d 5", "append --if-absent d 6", "append
                      "consumer list", "consumer delete one", "consumer delete one", "session list",
                      "member list", "init", "health", "verify", "log-level info", "backup saved",
                      "backup verify saved"]
+SCRIPT_OF_LEVEL_4 = ["log create a --retain-ms 1d", "log create a --retain-ms 1d", "log create a",
+                     "log create b --no-kv", "log create ..", "--log a append k 1",
+                     "--log a append --batch 2 --file -", "--log a get k", "--log b get k",
+                     "--log absent read", "--log a read --markers", "--log a read --count 1",
+                     "--log a scan --reverse", "--log a consumer create --hold one",
+                     "--log a consumer list", "log set a --retain-bytes 1G", "log set a",
+                     "log list", "log delete a", "log delete a --force", "log delete a", "status",
+                     "verify", "backup named", "backup verify named"]
 DATA = ("op", "key", "value", "value_b64")
 
 
@@ -28,7 +36,8 @@ def transcript(t, old, server, client):
     directory = pathlib.Path(t.dir, f"{server.name}-{client.name}")
     directory.mkdir()
     replog = (client.replog, "-e", c.endpoints)
-    for i, line in enumerate(SCRIPT + SCRIPT_OF_LEVEL_2 * (old.level >= 2)):
+    script = SCRIPT + SCRIPT_OF_LEVEL_2 * (old.level >= 2) + SCRIPT_OF_LEVEL_4 * (old.level >= 4)
+    for i, line in enumerate(script):
         got = t.run(*replog, "--json", *line.split(), stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)
         results[f"{i} {line}"] = {
             "exit status": got.rc,

@@ -29,6 +29,13 @@ def a_stopped_member_of(t, old):
     content.check_cluster(c)
 
 
+@for_releases(min_level=4)
+def data_without_named_logs_of(t, old):
+    old.level = 3
+    a_stopped_member_of(t, old)
+    backups_by_the_command_line_of(t, old)
+
+
 @for_releases()
 def members_killed_under_load_of(t, old):
     c = old.cluster(3, SMALL_SEGMENTS)

@@ -33,6 +33,11 @@ def metrics(node):
 def routes_and_metrics_of(t, old):
     clusters = [old.cluster(3, calm=True), t.cluster(3, http=True, calm=True)]
     for c in clusters:
+        if old.level >= 4:
+            c.cli("log", "create", "named").ok()
+            for log in ([], ["--log", "named"]):
+                c.cli(*log, "consumer", "create", "one").ok()
+                c.cli(*log, "append", "key", "value").ok()
         c.wait_equal()
     leaders = [c.leader() for c in clusters]
     followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]

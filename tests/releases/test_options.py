@@ -20,7 +20,10 @@ def options_of(program, *command):
              if not re.search(f"(unknown|unrecognized|ambiguous) option '?{name}",
                               answer(program, *command, name, "-Z", "-Z"))]
     check("--help" in names and len(names) >= 4, f"options of {command}: {names}")
-    return names
+    # The help also mentions options of other programs, which may abbreviate one of this program.
+    return [name for name in names if not any(
+        other.startswith(f"{name}-") and f"'{other}' needs" in answer(program, *command, name)
+        for other in names)]
 
 
 def add_spellings(spellings, names):

@@ -17,7 +17,7 @@ from versions import PROGRAMS, current, for_releases, lines_of, missing
 def c_sources(t, old):
     example = pathlib.Path(t.dir, "readme.c")
     example.write_text(old.examples("README.md", "c")[0])
-    return example, PROGRAMS / "client.c"
+    return example, PROGRAMS / "client.c", *[PROGRAMS / "named.c"] * (old.level >= 4)
 
 
 def output(t, c, *argv):
@@ -98,7 +98,8 @@ def grpc_programs_of(t, old):
     equal(missing(protocol(t, old), protocol(t, current(t))), [], "changes of replog.proto")
     t.run("protoc", "-I", old.source / "proto", f"--python_out={t.dir}", "replog.proto").ok()
     c = t.cluster(1)
-    for program in old.examples("README.md" if old.is_0_1 else "docs/guide.md", "python"):
+    document = {"0_1": "README.md", "0_3": "docs/guide.md"}.get(old.name, "docs/use/grpc.md")
+    for program in old.examples(document, "python"):
         program = re.sub(r"127\.0\.0\.1:740\d", c.endpoints, program)
         got = t.run(sys.executable, "-Bc", program, cwd=t.dir).ok()
         sound(b"bob" in got.out, got)
@@ -119,10 +120,11 @@ def old_node_modules(t, old):
     packages = node_modules()
 
     def fill(project):
+        shutil.copytree(old.source / "proto", project / "proto")
         package = shutil.copytree(old.source / "client/node", project / "node_modules/replog")
         (package / "node_modules").symlink_to(packages)
-        t.run("node", packages / "typescript/bin/tsc", cwd=package, timeout=90).ok()
-        shutil.copy(old.source / "proto/replog.proto", package / "dist")
+        t.run("npm", "run", "prepack" if old.name == "0_3" else "prepare", cwd=package,
+              timeout=90).ok()
 
     sources = [CLIENTS / "package.json", CLIENTS / "package-lock.json"]
     return cached(CACHE, sources, fill, f"node-{old.name}") / "node_modules"

@@ -5,7 +5,7 @@ from harness import Test, check, equal
 from versions import Version, for_releases
 
 
-@for_releases()
+@for_releases(max_level=3)
 def named_calls_of_python_fail_and_default_appends_go_on(t: Test, old: Version) -> None:
     c = old.cluster(1)
     appended = []

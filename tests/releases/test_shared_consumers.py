@@ -1,4 +1,4 @@
-"""Tests the first shared consumer during and after an upgrade from version 0.3."""
+"""Tests the first shared consumer during and after an upgrade from a release."""
 
 from content import goes_on
 from harness import Test, equal, sound
@@ -7,16 +7,17 @@ from named_logs import Logs
 from operations import takes_part
 from stock_grpc import fails
 from test_rolling import old_clients
-from versions import current, install, release
+from versions import Version, current, for_releases, install
 
 
-def test_old_members_prevent_jobs_and_old_clients_do_not(t: Test) -> None:
-    old, new = release(t, "0_3"), current(t)
+@for_releases(min_level=2)
+def jobs_wait_for_members_but_not_for_clients_of(t: Test, old: Version) -> None:
+    new, refusal = current(t), "INVALID_ARGUMENT" if old.level >= 4 else "UNIMPLEMENTED"
     c = old.cluster(3, calm=True)
     with old_clients(t, old, c) as load:
         for node in c.nodes:
             for asked in c.nodes:
-                fails(Jobs(Logs(t, asked), "").create, "UNIMPLEMENTED|FAILED_PRECONDITION")
+                fails(Jobs(Logs(t, asked), "").create, f"{refusal}|FAILED_PRECONDITION")
             install(node, new)
             takes_part(c, node)
         equal(c.cli("consumer", "list").ok().json, [], "the consumers")

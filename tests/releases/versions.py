@@ -11,9 +11,9 @@ from documents import ROOT
 from harness import check, equal, wait
 
 # The commit of each release, and its highest feature level. Level 2 came with backups, consumers,
-# named sessions, the shared library and the modules for Python and Node.
-RELEASES = {"0_1": ("3202c2c5f67d70a8c081224788a8cd0a9fc9a9e8", 1),
-            "0_3": ("7ad198f7fb788535cba315e93380bfaa5c260ed6", 2)}
+# named sessions, the shared library and the modules for Python and Node; level 4 with named logs.
+RELEASES = {name: (commit, int(level)) for name, commit, level in re.findall(
+    r"(?m)^(\w+) (\w+) (\d+)$", pathlib.Path(__file__).with_name("releases.txt").read_text())}
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 LIBRARIES = {"replog": "-lnng -lnghttp2 -lprotobuf-c -lssl -lcrypto -lxxhash -lpthread",
              "replog-wal": "-lxxhash -lpthread"}
@@ -73,15 +73,16 @@ def release(t, name):
     return Version(t, name, source, source / "build", level)
 
 
-def for_releases(min_level=1):
+def for_releases(min_level=1, max_level=sys.maxsize):
     """Defines a test for each release. The function receives the Test and the Version."""
     def define(function):
         for name, (_, level) in RELEASES.items():
             def test(t, name=name):
                 function(t, release(t, name))
             test.__module__ = function.__module__
-            if level >= min_level:
+            if min_level <= level <= max_level:
                 function.__globals__[f"test_{function.__name__}_{name}"] = test
+        return function
     return define
 
 

@@ -6,41 +6,45 @@
 
 #define SHARED_0_1 "endpoints json timeout help "
 #define SHARED_0_3 "tls-ca tls-cert tls-key "
+#define SHARED_0_4 "cluster-id log "
 #define SHARED     SHARED_0_1 SHARED_0_3 /* of a command that began in 0.3 */
 
 static const struct {
     const char *command;
-    const char *releases[3]; /* ends with NULL */
+    const char *releases[4]; /* ends with NULL */
 } released[] = {
-    {"", {SHARED_0_1 "version", SHARED_0_3}},
+    {"", {SHARED_0_1 "version", SHARED_0_3, SHARED_0_4}},
     {"append",
      {SHARED_0_1 "file batch ack delete",
-      SHARED_0_3 "value-file format skip whole-batches if-seq if-absent"}},
+      SHARED_0_3 "value-file format skip whole-batches if-seq if-absent", SHARED_0_4}},
     {"bench",
      {SHARED_0_1 "size batch inflight rate seconds warmup ack keyed read dir",
-      SHARED_0_3 "if-absent"}},
-    {"checkpoint", {SHARED_0_1, SHARED_0_3}},
-    {"dev", {SHARED_0_1 "nodes dir base-port", SHARED_0_3}},
-    {"get", {SHARED_0_1 "stale", SHARED_0_3 "raw"}},
-    {"read", {SHARED_0_1 "from to follow markers node", SHARED_0_3 "since new prefix consumer"}},
-    {"status", {SHARED_0_1, SHARED_0_3}},
-    {"truncate", {SHARED_0_1 "upto", SHARED_0_3 "yes"}},
-    {"wal", {SHARED_0_1 "at from", SHARED_0_3 "follow"}},
-    {"backup", {SHARED "follow stale"}},
-    {"consumer", {SHARED "hold hold-limit from"}},
-    {"health", {SHARED}},
-    {"init", {SHARED}},
-    {"log-level", {SHARED "seconds"}},
-    {"member", {SHARED "learner wait incarnation"}},
-    {"moved", {SHARED}},
-    {"recover", {SHARED}},
-    {"restore", {SHARED "dir id to-seq to-time"}},
-    {"scan", {SHARED "prefix from to stale"}},
-    {"session", {SHARED}},
-    {"tls", {SHARED "members role days"}},
-    {"top", {SHARED "interval count"}},
-    {"verify", {SHARED "at"}},
-    {"wal bench", {SHARED "threads size sync seconds warmup dir"}},
+      SHARED_0_3 "if-absent", SHARED_0_4 "clients fill get idle-readers logs readers"}},
+    {"checkpoint", {SHARED_0_1, SHARED_0_3, SHARED_0_4}},
+    {"dev", {SHARED_0_1 "nodes dir base-port", SHARED_0_3, SHARED_0_4}},
+    {"get", {SHARED_0_1 "stale", SHARED_0_3 "raw", SHARED_0_4}},
+    {"read",
+     {SHARED_0_1 "from to follow markers node", SHARED_0_3 "since new prefix consumer",
+      SHARED_0_4 "count"}},
+    {"status", {SHARED_0_1, SHARED_0_3, SHARED_0_4}},
+    {"truncate", {SHARED_0_1 "upto", SHARED_0_3 "yes", SHARED_0_4}},
+    {"wal", {SHARED_0_1 "at from", SHARED_0_3 "follow", SHARED_0_4}},
+    {"backup", {SHARED "follow stale", SHARED_0_4}},
+    {"consumer", {SHARED "hold hold-limit from", SHARED_0_4}},
+    {"health", {SHARED, SHARED_0_4}},
+    {"init", {SHARED, SHARED_0_4}},
+    {"log-level", {SHARED "seconds", SHARED_0_4}},
+    {"member", {SHARED "learner wait incarnation", SHARED_0_4}},
+    {"moved", {SHARED, SHARED_0_4}},
+    {"recover", {SHARED, SHARED_0_4 "rehearsal supersede"}},
+    {"restore", {SHARED "dir id to-seq to-time", SHARED_0_4}},
+    {"scan", {SHARED "prefix from to stale", SHARED_0_4 "limit reverse"}},
+    {"session", {SHARED, SHARED_0_4}},
+    {"tls", {SHARED "members role days", SHARED_0_4}},
+    {"top", {SHARED "interval count", SHARED_0_4}},
+    {"verify", {SHARED "at", SHARED_0_4}},
+    {"wal bench", {SHARED "threads size sync seconds warmup dir", SHARED_0_4}},
+    {"log", {SHARED SHARED_0_4 "force no-kv retain-bytes retain-ms"}},
 };
 
 const char *const *cli_released_options(const char *command) {
