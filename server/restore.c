@@ -99,15 +99,15 @@ static replog_status restore_archive(struct restore *r, const char *location, co
 }
 
 /* The arguments: FILE DIR ID TO_SEQ TO_US json|text. With CLUSTER CREDENTIALS after them, FILE is
- * the location of an archive. */
+ * the location of an archive. With "accept-gaps" instead, the file may have gaps. */
 int restore_main(int argc, char **argv) {
-    if (argc != 7 && argc != 9) {
+    if (argc < 7 || argc > 9) {
         (void)fprintf(stderr, "replogd restore: use 'replog restore'\n");
         return 2;
     }
     replog_error err;
     const char *archive = argc == 9 ? argv[1] : NULL;
-    bool is_file = argc == 7 && strcmp(argv[1], "-") != 0;
+    bool is_file = !archive && strcmp(argv[1], "-") != 0;
     int fd = is_file ? open(argv[1], O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
     replog_status status = REPLOG_OK;
     if (fd < 0) status = error_errno(&err, errno, "cannot open %s", argv[1]);
@@ -118,6 +118,7 @@ int restore_main(int argc, char **argv) {
                         .incarnation = random_u64() | 1,
                         .to_seq = strtoull(argv[4], NULL, 10),
                         .to_us = strtoull(argv[5], NULL, 10),
+                        .accepts_gaps = argc == 8,
                         .open_store = open_store,
                         .close_store = close_store,
                         .read = backup_read_fd,
@@ -127,6 +128,8 @@ int restore_main(int argc, char **argv) {
     if (status == REPLOG_OK)
         status =
             archive ? restore_archive(&r, archive, argv[7], argv[8], &err) : restore_run(&r, &err);
+    if (status == REPLOG_OK && r.gap.status)
+        show_warning(r.gap.text, "see 'A log has a gap' in recovery.md");
     if (status == REPLOG_OK)
         print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[8] : "");
     if (status == REPLOG_OK && fflush(stdout))

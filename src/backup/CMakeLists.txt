@@ -1,1 +1,1 @@
-replog_module(backup replog_wal replog_wire)
+replog_module(backup replog_state)

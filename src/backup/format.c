@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "record/control_record.h"
 #include "record/levels.h"
+#include "state/continuity.h"
 
 enum { POS_BYTES = 24, BEGIN_BYTES = 40, STORE_BYTES = 40 };
 
@@ -84,6 +85,8 @@ struct backup_reader {
     uint64_t offset;     /* of the next one */
     bool has_begun;
     struct seed_sum sum; /* of the store's entries so far */
+    struct continuity continuity;
+    replog_error *gap; /* NULL: a gap is an error */
     struct backup_summary summary;
 };
 
@@ -107,9 +110,15 @@ struct backup_reader *backup_reader_new(backup_read_fn *read, void *user) {
     return r;
 }
 
+void backup_reader_accept_gaps(struct backup_reader *r, replog_error *gap) {
+    r->gap = gap;
+    *gap = (replog_error){.text = ""};
+}
+
 void backup_reader_free(struct backup_reader *r) {
     if (!r) return;
     buffer_free(&r->bytes);
+    continuity_clear(&r->continuity);
     free(r);
 }
 
@@ -214,9 +223,27 @@ static replog_status take_begin(struct backup_reader *r, const struct slice *byt
     return REPLOG_OK;
 }
 
+/* Checks the logs with the next entry, or with NULL after the last one. */
+static replog_status check_logs(struct backup_reader *r, const struct store_op *entry,
+                                replog_error *err) {
+    replog_error why;
+    replog_status status = entry ? continuity_add(&r->continuity, r->sum.n_entries, entry, &why)
+                                 : continuity_end(&r->continuity, &why);
+    if (status == REPLOG_OK) return status;
+    if (!history_is_gap(why.text)) return error_set(err, status, "%s", why.text);
+    if (!r->gap)
+        return error_set(err, status, "%s: use another backup, or restore with --accept-gaps",
+                         why.text);
+    if (r->gap->status == REPLOG_OK) *r->gap = why;
+    return REPLOG_OK;
+}
+
 static replog_status take_entries(struct backup_reader *r, struct slice bytes, replog_error *err) {
     struct store_op entry;
-    while (seed_next_entry(&bytes, &entry, &r->sum)) continue;
+    while (seed_next_entry(&bytes, &entry, &r->sum)) {
+        replog_status status = check_logs(r, &entry, err);
+        if (status != REPLOG_OK) return status;
+    }
     return bytes.size_bytes ? damaged(r, err, "an entry of the store is malformed") : REPLOG_OK;
 }
 
@@ -230,6 +257,8 @@ static replog_status take_store(struct backup_reader *r, const struct slice *byt
     if (get_u64(bytes->data + POS_BYTES) != r->sum.n_entries ||
         get_u64(bytes->data + POS_BYTES + 8) != r->sum.hash)
         return damaged(r, err, "entries of the store are missing");
+    replog_status status = check_logs(r, NULL, err);
+    if (status != REPLOG_OK) return status;
     r->summary.store = pos;
     r->summary.store_us = r->summary.last_us;
     return REPLOG_OK;

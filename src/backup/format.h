@@ -78,6 +78,8 @@ replog_status backup_read_fd(void *fd, void *data, size_t size_bytes, size_t *go
                              replog_error *err);
 /* Returns NULL if out of memory. */
 struct backup_reader *backup_reader_new(backup_read_fn *read, void *user);
+/* Lets the reader pass logs that lack records. It stores the first such error in *gap. */
+void backup_reader_accept_gaps(struct backup_reader *reader, replog_error *gap);
 void backup_reader_free(struct backup_reader *reader);
 
 struct backup_item {
@@ -89,7 +91,7 @@ struct backup_item {
 /* Reads and checks the next item, which is valid until the next call: its hash, its place in the
  * order, and that it continues the log or the store. Uses memory for one item only. Errors:
  *   NOT_FOUND   the backup ends here, perhaps within an item; without an error text
- *   DATA_LOSS   an item is damaged; names its offset
+ *   DATA_LOSS   an item is damaged, and the text names its offset; or a log has a gap
  *   INVALID_ARGUMENT  this is no backup, or of a later version
  *   FAILED_PRECONDITION  a later version of replog is necessary, which the text names */
 replog_status backup_next(struct backup_reader *reader, struct backup_item *item,

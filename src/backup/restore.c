@@ -101,7 +101,8 @@ static replog_status take_item(struct run *x, const struct backup_item *item, re
     case BACKUP_ENTRIES:
         return add_entries(x, item->bytes, err);
     case BACKUP_STORE:
-        x->is_store_whole = true;
+        /* A log from seq 1 on has what the store lacks. */
+        x->is_store_whole = !x->r->gap.status || backup_reader_summary(x->reader)->base.seq > 0;
         return REPLOG_OK;
     default:
         return REPLOG_OK;
@@ -126,6 +127,7 @@ static replog_status check_range(const struct run *x, replog_error *err) {
 static replog_status copy(struct run *x, replog_error *err) {
     struct backup_item item;
     replog_status status;
+    if (x->r->accepts_gaps) backup_reader_accept_gaps(x->reader, &x->r->gap);
     for (;;) {
         status = backup_next(x->reader, &item, err);
         if (status != REPLOG_OK) break;
@@ -133,6 +135,7 @@ static replog_status copy(struct run *x, replog_error *err) {
         status = take_item(x, &item, err);
         if (status != REPLOG_OK) break;
     }
+    if (!x->is_store_whole) x->r->gap.status = REPLOG_OK;
     x->r->is_cut_off = status == REPLOG_NOT_FOUND && !backup_reader_summary(x->reader)->has_end;
     if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     if (status == REPLOG_OK && !x->wal)

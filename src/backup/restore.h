@@ -15,6 +15,7 @@ struct restore {
     /* Restores up to the last batch that ends at or below to_seq, and whose time is not after
      * to_us. UINT64_MAX: up to the end of the backup */
     uint64_t to_seq, to_us;
+    bool accepts_gaps; /* restores a store whose logs lack records */
     replog_status (*open_store)(void *ctx, const char *dir, struct store **store,
                                 replog_error *err);
     void (*close_store)(void *ctx, struct store *store);
@@ -26,6 +27,7 @@ struct restore {
     struct wal_pos last; /* the last record that was restored */
     uint64_t last_us;    /* its time */
     bool is_cut_off;     /* the backup ended early, and everything that it has was restored */
+    replog_error gap;    /* the first one that was accepted; status OK: none */
 };
 
 /* A file in `dir` while the restore is incomplete: replogd must not start. */

@@ -41,6 +41,7 @@ replog_status backup_source_add_blocks(struct backup_source *s, size_t max_bytes
 static void close_scan(struct backup_source *s) {
     if (s->scan) s->store->ops->scan_close(s->scan);
     s->scan = NULL;
+    continuity_clear(&s->continuity);
 }
 
 static replog_status open_store(struct backup_source *s, replog_error *err) {
@@ -63,7 +64,8 @@ static replog_status add_entries(struct backup_source *s, replog_error *err) {
     size_t start = backup_begin_entries(&s->bytes);
     while (status == REPLOG_OK && s->bytes.size_bytes - start < BACKUP_STEP_BYTES) {
         struct store_op entry;
-        status = s->store->ops->scan_next(s->scan, &entry, err);
+        status = continuity_scan_next(&s->continuity, s->sum.n_entries + 1, s->store, s->scan,
+                                      &entry, err);
         if (status == REPLOG_OK) seed_add_entry(&s->bytes, &entry, &s->sum);
         if (s->bytes.failed) return error_no_memory(err, "a backup");
     }

@@ -6,6 +6,7 @@
 #define REPLICA_BACKUP_SOURCE_H
 
 #include "replica/replica.h"
+#include "state/continuity.h"
 #include "wire/seed.h"
 
 enum { BACKUP_STEP_BYTES = 256 << 10 };
@@ -31,6 +32,7 @@ struct backup_source {
     struct store *store;
     struct store_scan *scan;
     struct seed_sum sum;
+    struct continuity continuity;
 };
 
 /* Appends BEGIN. `base` is the reply to the hold. */

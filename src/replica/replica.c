@@ -132,7 +132,19 @@ static bool may_replace_store(struct replica *r) {
            now_ms >= since_ms + LAST_STORE_WAIT_MS;
 }
 
+/* A gap comes from a copy, so all members may have it. If they replaced their stores, only one
+ * would be left, which fills no other. */
+static void report_gap(struct replica *r, const char *text) {
+    if (atomic_exchange(&r->has_gap, true)) return;
+    log_event(r->io->log, LOG_ERROR, "store_has_gap", log_text("error", text),
+              log_text("action", "run 'replog verify', and see 'A log has a gap' in recovery.md"));
+}
+
 void replica_report_store_damage(struct replica *r, const char *text) {
+    if (history_is_gap(text)) {
+        report_gap(r, text);
+        return;
+    }
     if (may_replace_store(r)) {
         replace_store(r, text);
         return;

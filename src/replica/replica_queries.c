@@ -40,7 +40,8 @@ struct store_lags replica_store_lags(const struct replica *r) {
 }
 
 bool replica_is_damaged(const struct replica *r) {
-    return atomic_load(&r->damaged) || atomic_load(&r->has_damaged_store);
+    return atomic_load(&r->damaged) || atomic_load(&r->has_damaged_store) ||
+           atomic_load(&r->has_gap);
 }
 
 void replica_report_damage(struct replica *r, const char *text) {

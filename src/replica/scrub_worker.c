@@ -8,6 +8,7 @@
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
 #include "replica/repair.h"
+#include "state/continuity.h"
 
 enum {
     NEXT_ROUND_MS = 6 * 3600 * 1000,
@@ -31,6 +32,8 @@ struct scrub_worker {
                          alone */
     bool is_at_store; /* the round has passed the log */
     struct buffer store_position;
+    bool is_at_history; /* it has passed the files of the store, too */
+    struct continuity_walk walk;
     struct repair *repair;
     atomic_bool is_clean;
     bool has_saved_successor;
@@ -118,7 +121,11 @@ static bool run_store_slice(struct scrub_worker *s) {
     replog_error err;
     uint64_t bytes = 0;
     if (!s->options.reads || !store->ops->check) return false;
-    replog_status status = store->ops->check(store, &s->store_position, &bytes, &err);
+    replog_status status = REPLOG_NOT_FOUND;
+    if (!s->is_at_history) status = store->ops->check(store, &s->store_position, &bytes, &err);
+    s->is_at_history = status == REPLOG_NOT_FOUND;
+    if (s->is_at_history && replica_store(s->options.replica))
+        status = continuity_walk_on(&s->walk, store, SLICE_BYTES, &err);
     stats_add(&s->options.stats->scrubbed_store_bytes, bytes);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) report(s, status, &err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->options.replica, err.text);
@@ -139,8 +146,8 @@ static uint64_t run_round(struct scrub_worker *s) {
     if (s->is_at_store && !run_store_slice(s)) {
         log_event(s->options.io->log, LOG_DEBUG, "scrub_finished", log_u64("next_seq", s->seq));
         buffer_free(&s->store_position);
-        s->is_at_store = false;
-        s->seq = 0;
+        s->is_at_store = s->is_at_history = false;
+        s->seq = s->walk.seq = 0;
         wait_ms = NEXT_ROUND_MS;
         if (!atomic_load(s->options.damaged)) s->checks_rest = false;
     }

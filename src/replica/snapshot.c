@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "state/continuity.h"
 #include "wire/seed.h"
 
 enum {
@@ -20,7 +21,8 @@ struct snapshot {
     uint64_t seq;
     struct mutex lock; /* held while entries are hashed */
     struct seed_sum sum;
-    bool is_done;
+    struct continuity continuity;
+    replog_error end; /* why the scan has ended; status OK: it has not */
 };
 
 struct snapshots {
@@ -41,6 +43,7 @@ struct snapshots *snapshots_new(struct store *store) {
 void snapshot_unref(struct snapshot *snapshot) {
     if (!snapshot || atomic_fetch_sub(&snapshot->refs, 1) != 1) return;
     snapshot->store->ops->scan_close(snapshot->scan);
+    continuity_clear(&snapshot->continuity);
     mutex_destroy(&snapshot->lock);
     free(snapshot);
 }
@@ -100,16 +103,17 @@ struct snapshot *snapshots_find(struct snapshots *s, uint64_t seq) {
 }
 
 replog_status snapshot_hash_some(struct snapshot *s, struct buffer *entries, replog_error *err) {
-    replog_status status = REPLOG_OK;
     buffer_clear(entries);
     mutex_lock(&s->lock);
-    if (s->is_done) status = REPLOG_NOT_FOUND;
+    replog_status status = s->end.status;
     while (status == REPLOG_OK && entries->size_bytes < STEP_BYTES) {
         struct store_op entry;
-        status = s->store->ops->scan_next(s->scan, &entry, err);
+        status = continuity_scan_next(&s->continuity, s->sum.n_entries + 1, s->store, s->scan,
+                                      &entry, &s->end);
         if (status == REPLOG_OK) seed_add_entry(entries, &entry, &s->sum);
     }
-    if (status == REPLOG_NOT_FOUND) s->is_done = true;
+    s->end.status = status;
+    if (status != REPLOG_OK) *err = s->end;
     mutex_unlock(&s->lock);
     return entries->failed ? error_no_memory(err, "the store's entries") : status;
 }

@@ -1,1 +1,1 @@
-replog_module(state replog_wal replog_store replog_wire)
+replog_module(state replog_wal replog_wire)

@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 
-enum { STATE = 'a', PIECES = 'o', GARBAGE = 'x' };
+enum { STATE = 'a', PIECES = ARCHIVED_PIECES, GARBAGE = 'x' };
 
 // clang-format off
 #define PIECE_NUMBERS(X) X(object.id) X(object.hash) X(log_id) X(offset) \
@@ -89,7 +89,7 @@ replog_status archived_get_state(struct store *store, struct archive_state *to, 
 static replog_status open_at(struct archived_cursor *c, struct store *store, uint8_t kind,
                              struct buffer *from, replog_error *err) {
     const uint8_t end = (uint8_t)(kind + 1);
-    struct store_range range = {{from->data, from->size_bytes}, {&end, 1}, false, true};
+    struct store_range range = {{from->data, from->size_bytes}, {&end, 1}, false, true, false};
     *c = (struct archived_cursor){.store = store};
     replog_status status =
         from->failed ? error_no_memory(err, "a scan of the store")
@@ -105,14 +105,18 @@ replog_status archived_open(struct archived_cursor *c, struct store *store, uint
     return open_at(c, store, PIECES, &from, err);
 }
 
+replog_status archived_decode_piece(const struct store_op *entry, struct archived_piece *to,
+                                    replog_error *err) {
+    struct cursor at = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
+    PIECE_NUMBERS(GET)
+    return finish(&at, err);
+}
+
 replog_status archived_next(struct archived_cursor *c, struct archived_piece *to,
                             replog_error *err) {
     struct store_op entry;
     replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
-    if (status != REPLOG_OK) return status;
-    struct cursor at = {.data = entry.value.data, .size_bytes = entry.value.size_bytes};
-    PIECE_NUMBERS(GET)
-    return finish(&at, err);
+    return status ? status : archived_decode_piece(&entry, to, err);
 }
 
 void archived_close(struct archived_cursor *c) {

@@ -34,6 +34,10 @@ void archived_delete_pieces(struct store_batch *b, const struct archive_range *r
 
 /* ---- Reads */
 
+enum { ARCHIVED_PIECES = 'o' };
+replog_status archived_decode_piece(const struct store_op *entry, struct archived_piece *piece,
+                                    replog_error *err);
+
 /* Sets *state to zeros if the archive was never enabled. */
 replog_status archived_get_state(struct store *store, struct archive_state *state,
                                  replog_error *err);

@@ -1,9 +1,9 @@
 #include "state/history.h"
 
+#include <inttypes.h>
+
 #include "base/error.h"
 #include "state/archived.h"
-
-enum { CATALOG = 'c' };
 
 /* ---- The form */
 
@@ -31,19 +31,20 @@ static replog_status malformed(replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS, "an entry of a named log in the store is malformed");
 }
 
-static replog_status decode_block(const struct store_op *entry, struct history_block *block,
-                                  replog_error *err) {
+replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
+                                   replog_error *err) {
     struct cursor c = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
     block->before.data_seq = entry->seq;
     block->before.bytes = cursor_u64(&c);
     block->before.records = cursor_u64(&c);
-    if (c.failed) return malformed(err);
+    if (c.failed || entry->key.size_bytes < HISTORY_PREFIX_BYTES) return malformed(err);
+    block->log_id = __builtin_bswap64(get_u64(entry->key.data + 1));
     block->bytes = c.data + c.offset;
     return block_check(block->bytes, c.size_bytes - c.offset, &block->header, err);
 }
 
 void history_put_name(struct buffer *out, struct slice name, const char *consumer) {
-    buffer_u8(out, CATALOG);
+    buffer_u8(out, HISTORY_CATALOG);
     buffer_append(out, name.data, name.size_bytes);
     if (!consumer) return;
     buffer_u8(out, 0);
@@ -83,6 +84,13 @@ static replog_status decode_state(struct slice name, struct slice value, struct 
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
 }
 
+replog_status history_decode_log(const struct store_op *entry, struct log_state *state,
+                                 replog_error *err) {
+    struct slice name = {entry->key.data + 1, entry->key.size_bytes - 1};
+    if (memchr(name.data, 0, name.size_bytes)) return REPLOG_NOT_FOUND;
+    return decode_state(name, entry->value, state, err);
+}
+
 /* ---- Access to the store */
 
 static struct slice slice_of(const struct buffer *b) {
@@ -98,10 +106,13 @@ static replog_status get(struct store *store, struct buffer *key, struct buffer 
     return status;
 }
 
-/* Opens a scan, and frees its bounds. */
-static replog_status open_scan(struct store *store, struct buffer bounds[2], bool is_reversed,
-                               struct store_scan **scan, uint64_t *applied_seq, replog_error *err) {
-    struct store_range range = {slice_of(&bounds[0]), slice_of(&bounds[1]), is_reversed, true};
+/* Opens a scan with the flags of `range`, and frees its bounds. */
+static replog_status open_scan(struct store *store, struct buffer bounds[2],
+                               struct store_range range, struct store_scan **scan,
+                               uint64_t *applied_seq, replog_error *err) {
+    range.from = slice_of(&bounds[0]);
+    range.to = slice_of(&bounds[1]);
+    range.is_of_logs = true;
     replog_status status = bounds[0].failed || bounds[1].failed
                                ? error_no_memory(err, "a scan of the store")
                                : store->ops->scan_open(store, &range, scan, applied_seq, err);
@@ -131,15 +142,34 @@ static replog_status load_entry(struct log_table *table, const struct store_op *
     return *last ? REPLOG_OK : error_no_memory(err, "the table of logs");
 }
 
-replog_status history_load(struct store *store, struct log_table *table, replog_error *err) {
+/* Opens a scan after the log with that name and its consumers; NULL: before all. */
+static replog_status open_catalog(struct store *store, const char *name, struct store_scan **scan,
+                                  replog_error *err) {
     struct buffer bounds[2] = {{0}};
+    uint64_t applied_seq;
+    history_put_name(&bounds[0], slice_of_text(name ? name : ""), NULL);
+    if (name) buffer_u8(&bounds[0], 1);
+    buffer_u8(&bounds[1], HISTORY_CATALOG + 1);
+    return open_scan(store, bounds, (struct store_range){0}, scan, &applied_seq, err);
+}
+
+replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
+                               replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    replog_status status = open_catalog(store, name, &scan, err);
+    if (status != REPLOG_OK) return status;
+    status = store->ops->scan_next(scan, &entry, err);
+    if (status == REPLOG_OK && history_decode_log(&entry, state, err)) status = malformed(err);
+    store->ops->scan_close(scan);
+    return status;
+}
+
+replog_status history_load(struct store *store, struct log_table *table, replog_error *err) {
     struct store_scan *scan = NULL;
     struct named_log *last = NULL;
     struct store_op entry;
-    uint64_t applied_seq;
-    buffer_u8(&bounds[0], CATALOG);
-    buffer_u8(&bounds[1], CATALOG + 1);
-    replog_status status = open_scan(store, bounds, false, &scan, &applied_seq, err);
+    replog_status status = open_catalog(store, NULL, &scan, err);
     if (status != REPLOG_OK) return status;
     while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &entry, err)) == REPLOG_OK)
         status = load_entry(table, &entry, &last, err);
@@ -215,7 +245,7 @@ replog_status history_scan_keys(struct store *store, struct slice name,
     buffer_append(&bounds[0], range->from.data, range->from.size_bytes);
     history_put_prefix(&bounds[1], HISTORY_KEYS, range->to.size_bytes ? log.id : log.id + 1);
     buffer_append(&bounds[1], range->to.data, range->to.size_bytes);
-    status = open_scan(store, bounds, range->is_reversed, scan, applied_seq, err);
+    status = open_scan(store, bounds, *range, scan, applied_seq, err);
     if (status != REPLOG_OK) return status;
     status = history_refresh(store, &log, err);
     if (status == REPLOG_OK) return status;
@@ -226,20 +256,79 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 
 /* ---- Blocks */
 
-replog_status history_open(struct history_cursor *c, struct store *store, uint64_t id, uint64_t seq,
-                           replog_error *err) {
+replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
+                          replog_error *err) {
+    return error_set(err, REPLOG_DATA_LOSS, HISTORY_GAP "seq %" PRIu64 " to %" PRIu64 " of %s%s",
+                     first_seq, last_seq, log[0] ? "log " : "the default log", log);
+}
+
+static replog_status read_block(struct history_cursor *c, struct history_block *block,
+                                replog_error *err) {
+    struct store_op entry;
+    replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
+    return status ? status : history_decode_block(&entry, block, err);
+}
+
+/* Opens the scan at next_seq, and reads its first block, if it has one. */
+static replog_status begin(struct history_cursor *c, bool may_skip_damage, replog_error *err) {
     struct buffer bounds[2] = {{0}};
-    *c = (struct history_cursor){.store = store};
-    history_put_block_key(&bounds[0], id, seq);
-    history_put_prefix(&bounds[1], HISTORY_BLOCKS, id + 1);
-    return open_scan(store, bounds, false, &c->scan, &c->applied_seq, err);
+    history_put_block_key(&bounds[0], c->log.id, c->next_seq);
+    history_put_prefix(&bounds[1], HISTORY_BLOCKS, c->log.id + 1);
+    replog_status status =
+        open_scan(c->store, bounds, (struct store_range){.may_skip_damage = may_skip_damage},
+                  &c->scan, &c->applied_seq, err);
+    if (status == REPLOG_OK) status = read_block(c, &c->first, err);
+    c->is_empty = status == REPLOG_NOT_FOUND;
+    return c->is_empty ? REPLOG_OK : status;
+}
+
+/* Reports missing blocks from next_seq on. A careful scan shows whether damage is the cause. */
+static replog_status missing(const struct history_cursor *c, uint64_t last_seq, replog_error *err) {
+    struct history_cursor careful = {.store = c->store, .log = c->log, .next_seq = c->next_seq};
+    replog_status status = begin(&careful, false, err);
+    bool is_there = !careful.is_empty && careful.first.header.first_seq <= last_seq;
+    history_close(&careful);
+    if (status != REPLOG_OK) return status;
+    if (is_there)
+        return error_set(err, REPLOG_UNAVAILABLE, "a scan of the store has skipped blocks");
+    return history_gap(c->log.name, c->next_seq, last_seq, err);
+}
+
+/* Checks that no record lies between next_seq and the first block, unless it has left the store. */
+static replog_status check_beginning(const struct history_cursor *c, replog_error *err) {
+    struct log_mark before = c->is_empty ? c->log.end : c->first.before;
+    struct log_state now = c->log;
+    if (c->applied_seq < c->log.last_seq)
+        return error_set(err, REPLOG_UNAVAILABLE, "the store is being filled");
+    if (before.data_seq < c->next_seq) return REPLOG_OK;
+    replog_status status = history_refresh(c->store, &now, err);
+    if (status != REPLOG_OK || before.bytes <= log_state_local_mark(&now).bytes) return status;
+    return missing(c, c->is_empty ? c->log.last_seq : c->first.header.first_seq - 1, err);
+}
+
+replog_status history_open(struct history_cursor *c, struct store *store,
+                           const struct log_state *log, uint64_t seq, replog_error *err) {
+    *c = (struct history_cursor){.store = store, .log = *log};
+    replog_status status = history_refresh(store, &c->log, err);
+    c->next_seq = max_u64(seq, log_state_local_seq(&c->log));
+    if (status == REPLOG_OK) status = begin(c, true, err);
+    c->next_bytes = c->first.before.bytes;
+    return status ? status : check_beginning(c, err);
 }
 
 replog_status history_next(struct history_cursor *c, struct history_block *block,
                            replog_error *err) {
-    struct store_op entry;
-    replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
-    return status ? status : decode_block(&entry, block, err);
+    if (c->is_empty) return REPLOG_NOT_FOUND;
+    *block = c->first;
+    c->first.bytes = NULL;
+    replog_status status = block->bytes ? REPLOG_OK : read_block(c, block, err);
+    if (status == REPLOG_NOT_FOUND && c->next_bytes < c->log.end.bytes)
+        return missing(c, c->log.last_seq, err);
+    if (status != REPLOG_OK) return status;
+    if (block->before.bytes != c->next_bytes) return missing(c, block->header.first_seq - 1, err);
+    c->next_seq = block_last_seq(&block->header) + 1;
+    c->next_bytes += block->header.length;
+    return REPLOG_OK;
 }
 
 void history_close(struct history_cursor *c) {
@@ -260,7 +349,7 @@ static replog_status probe(struct store *store, const struct log_state *state, u
     struct history_cursor c;
     struct history_block b = {0};
     struct archived_piece p;
-    replog_status status = history_open(&c, store, state->id, seq, err);
+    replog_status status = history_open(&c, store, state, seq, err);
     if (status == REPLOG_OK) status = history_next(&c, &b, err);
     history_close(&c);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;

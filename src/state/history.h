@@ -25,7 +25,7 @@
 
 /* ---- The form. Each function appends to `out`. */
 
-enum history_kind { HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
+enum history_kind { HISTORY_CATALOG = 'c', HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
 enum { HISTORY_PREFIX_BYTES = 9 };
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
@@ -42,6 +42,13 @@ replog_status history_load(struct store *store, struct log_table *table, replog_
 /* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
                                replog_error *err);
+/* Finds the log with the next higher name; the first one if `name` is NULL. NOT_FOUND: there is
+ * none, without an error text. */
+replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
+                               replog_error *err);
+/* Decodes an entry of HISTORY_CATALOG. NOT_FOUND: it is a consumer, without an error text. */
+replog_status history_decode_log(const struct store_op *entry, struct log_state *state,
+                                 replog_error *err);
 /* Finds the present state of a log again. NOT_FOUND: it was deleted. */
 replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err);
 /* Reads a key of a log, like `get` of store.h. */
@@ -59,20 +66,40 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 
 /* ---- Blocks */
 
-struct history_cursor {
-    struct store *store;
-    struct store_scan *scan; /* NULL: it is closed */
-    uint64_t applied_seq;    /* it sees the store as of this seq */
-};
+/* Begins the text of errors about a gap: the files are intact, but entries are missing. */
+#define HISTORY_GAP "the store lacks "
+static inline bool history_is_gap(const char *text) {
+    return strncmp(text, HISTORY_GAP, strlen(HISTORY_GAP)) == 0;
+}
+/* Returns DATA_LOSS with such a text. */
+replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
+                          replog_error *err);
+
 struct history_block {
+    uint64_t log_id;
     struct log_mark before;
     struct block_header header;
     const uint8_t *bytes; /* checked; valid until the next call for the cursor */
 };
-/* Opens a cursor at the first block that ends at `seq` or later. It does not notice missing blocks:
- * call history_refresh afterwards, and compare the beginning of the log and of its local part. */
-replog_status history_open(struct history_cursor *c, struct store *store, uint64_t id, uint64_t seq,
-                           replog_error *err);
+/* Decodes an entry of HISTORY_BLOCKS. */
+replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
+                                   replog_error *err);
+
+struct history_cursor {
+    struct store *store;
+    struct store_scan *scan;       /* NULL: it is closed */
+    uint64_t applied_seq;          /* it sees the store as of this seq */
+    struct log_state log;          /* shortly before that */
+    uint64_t next_seq, next_bytes; /* where the next block has to continue the log */
+    struct history_block first;    /* if it has bytes, history_next has not returned it yet */
+    bool is_empty;
+};
+/* Opens a cursor at the first block that ends at `seq` or later. Uses the name and the id of `log`.
+ * The cursor fails at a gap. Blocks that were dropped or archived are none: call history_refresh
+ * afterwards, and compare the beginning of the log and of its local part. Close the cursor also
+ * after an error. NOT_FOUND: the store does not have that log. */
+replog_status history_open(struct history_cursor *c, struct store *store,
+                           const struct log_state *log, uint64_t seq, replog_error *err);
 /* Returns the next block. NOT_FOUND: there is none, without an error text. */
 replog_status history_next(struct history_cursor *c, struct history_block *block,
                            replog_error *err);

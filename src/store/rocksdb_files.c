@@ -163,10 +163,8 @@ replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *by
     struct buffer next = {0}, stop = {0};
     char *text = NULL;
     enter_files(r, (struct slice){position->data, position->size_bytes}, &next);
-    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_fill_cache(options, 0);
-    if (next.size_bytes)
-        rocksdb_readoptions_set_iterate_upper_bound(options, (char *)next.data, next.size_bytes);
+    rocksdb_readoptions_t *options =
+        rocks_witness_options((struct slice){next.data, next.size_bytes});
     rocksdb_iterator_t *it = rocksdb_create_iterator(r->db, options);
     rocksdb_iter_seek(it, position->size_bytes ? (char *)position->data : "", position->size_bytes);
     for (*bytes = 0; rocksdb_iter_valid(it) && !stop.size_bytes; rocksdb_iter_next(it)) {

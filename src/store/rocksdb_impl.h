@@ -34,7 +34,7 @@ struct store_rocksdb {
     rocksdb_options_t *options;
     rocksdb_cache_t *cache;
     rocksdb_writeoptions_t *write_options;
-    rocksdb_readoptions_t *read_options, *scan_options, *durable_options;
+    rocksdb_readoptions_t *read_options, *durable_options;
     rocksdb_flushoptions_t *flush_options, *start_options;
     uint64_t memory_bytes;
     uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
@@ -57,6 +57,31 @@ static inline struct store_rocksdb *rocks_of(const struct store *s) {
 /* Converts an error message of RocksDB into a status. Frees `text`. May read a file. */
 replog_status rocks_fail(const struct store_rocksdb *r, replog_error *err, char *text,
                          const char *what);
+
+/* ---- rocksdb_iterator.c */
+
+/* Sees the store as of its opening. */
+struct rocks_iterator {
+    const struct store_rocksdb *store;
+    rocksdb_readoptions_t *options, *witness_options;
+    rocksdb_iterator_t *main, *witness; /* the second one may be NULL */
+    struct slice first;                 /* the lowest key of a reversed walk */
+    bool is_reversed;
+    replog_status status;    /* of the last move */
+    struct slice key, value; /* after a move with OK, until the next one */
+};
+/* Borrows both keys; `end` is excluded. Without a witness, damage may cause wrong entries. */
+void rocks_iterator_open(struct rocks_iterator *it, const struct store_rocksdb *r,
+                         struct slice first, struct slice end, bool wants_witness);
+void rocks_iterator_close(struct rocks_iterator *it);
+/* Moves to `key`, or to the next one. NOT_FOUND: there is none, without an error text. */
+replog_status rocks_iterator_seek(struct rocks_iterator *it, struct slice key, replog_error *err);
+/* Moves to the last key, and reverses the direction. */
+replog_status rocks_iterator_seek_last(struct rocks_iterator *it, replog_error *err);
+replog_status rocks_iterator_next(struct rocks_iterator *it, replog_error *err);
+/* Returns options for an iterator that reports all errors, but may return deleted ranges. They
+ * borrow `end`; empty: there is none. */
+rocksdb_readoptions_t *rocks_witness_options(struct slice end);
 
 /* ---- rocksdb_files.c */
 

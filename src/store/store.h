@@ -40,6 +40,9 @@ struct store_range {
     struct slice from, to; /* `to` is excluded; empty: no end */
     bool is_reversed;      /* the last key comes first */
     bool is_of_logs;       /* entries of named logs instead of user keys */
+    /* The caller notices missing entries. The scan may then be faster, but omit entries of a
+     * damaged store without an error. */
+    bool may_skip_damage;
 };
 
 struct store_ops {

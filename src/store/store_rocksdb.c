@@ -196,23 +196,16 @@ typedef replog_status (*entry_fn)(struct slice key, struct slice value, void *us
 /* Calls fn for each entry whose key begins with `prefix`, in key order, without that prefix. */
 static replog_status walk(struct store_rocksdb *r, char prefix, entry_fn fn, void *user,
                           replog_error *err) {
-    rocksdb_iterator_t *it = rocksdb_create_iterator(r->db, r->scan_options);
-    replog_status status = REPLOG_OK;
-    for (rocksdb_iter_seek(it, &prefix, 1); !status && rocksdb_iter_valid(it);
-         rocksdb_iter_next(it)) {
-        size_t key_bytes, value_bytes;
-        const char *key = rocksdb_iter_key(it, &key_bytes);
-        const char *value = rocksdb_iter_value(it, &value_bytes);
-        if (!key_bytes || key[0] != prefix) break;
-        status = fn((struct slice){(const uint8_t *)key + 1, key_bytes - 1},
-                    (struct slice){(const uint8_t *)value, value_bytes}, user, err);
+    const uint8_t first = (uint8_t)prefix, end = (uint8_t)(prefix + 1);
+    struct rocks_iterator it;
+    rocks_iterator_open(&it, r, (struct slice){&first, 1}, (struct slice){&end, 1}, true);
+    replog_status status = rocks_iterator_seek(&it, it.first, err);
+    while (status == REPLOG_OK) {
+        status = fn((struct slice){it.key.data + 1, it.key.size_bytes - 1}, it.value, user, err);
+        if (status == REPLOG_OK) status = rocks_iterator_next(&it, err);
     }
-    char *text = NULL;
-    rocksdb_iter_get_error(it, &text);
-    rocksdb_iter_destroy(it);
-    if (text && !status) return rocks_fail(r, err, text, "scan");
-    if (text) rocksdb_free(text);
-    return status;
+    rocks_iterator_close(&it);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
 struct meta_call {
@@ -258,21 +251,19 @@ static replog_status rocks_each(struct store *s,
 }
 
 struct store_scan {
-    const struct store_rocksdb *store;
-    rocksdb_readoptions_t *options;
-    rocksdb_iterator_t *iterator; /* sees the store as of its creation */
+    struct rocks_iterator iterator;
     bool is_started, is_reversed;
-    size_t first_bytes, end_bytes;
-    char bounds[]; /* the first key, and the end, which the options point to */
+    uint8_t bounds[]; /* the first key, and the end, which the iterator points to */
 };
 
-static void put_bound(char *bound, char prefix, struct slice key) {
-    bound[0] = prefix;
+static struct slice put_bound(uint8_t *bound, char prefix, struct slice key) {
+    bound[0] = (uint8_t)prefix;
     if (key.size_bytes) memcpy(bound + 1, key.data, key.size_bytes);
+    return (struct slice){bound, key.size_bytes + 1};
 }
 
-/* Returns a scan without an iterator. Returns NULL if out of memory. */
-static struct store_scan *scan_new(const struct store_range *range) {
+/* Returns NULL if out of memory. */
+static struct store_scan *scan_new(const struct store_rocksdb *r, const struct store_range *range) {
     static const struct store_range all;
     char prefix = range && range->is_of_logs ? PREFIX_LOG : PREFIX_USER;
     char end_prefix = (char)(!range ? PREFIX_META + 1 : prefix + !range->to.size_bytes);
@@ -281,78 +272,47 @@ static struct store_scan *scan_new(const struct store_range *range) {
         calloc(1, sizeof *scan + range->from.size_bytes + range->to.size_bytes + 2);
     if (!scan) return NULL;
     scan->is_reversed = range->is_reversed;
-    scan->first_bytes = range->from.size_bytes + 1;
-    scan->end_bytes = range->to.size_bytes + 1;
-    put_bound(scan->bounds, prefix, range->from);
-    put_bound(scan->bounds + scan->first_bytes, end_prefix, range->to);
-    scan->options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_fill_cache(scan->options, 0);
-    /* Otherwise the iterator would also read entries after the end, if those at the end are
-     * deleted. */
-    rocksdb_readoptions_set_iterate_upper_bound(scan->options, scan->bounds + scan->first_bytes,
-                                                scan->end_bytes);
+    struct slice first = put_bound(scan->bounds, prefix, range->from);
+    struct slice end = put_bound(scan->bounds + first.size_bytes, end_prefix, range->to);
+    rocks_iterator_open(&scan->iterator, r, first, end, !range->may_skip_damage);
     return scan;
 }
 
 static void rocks_scan_close(struct store_scan *scan) {
     if (!scan) return;
-    rocksdb_iter_destroy(scan->iterator);
-    rocksdb_readoptions_destroy(scan->options);
+    rocks_iterator_close(&scan->iterator);
     free(scan);
 }
 
 static replog_status rocks_scan_open(struct store *s, const struct store_range *range,
                                      struct store_scan **scan, uint64_t *applied_seq,
                                      replog_error *err) {
-    struct store_scan *made = scan_new(range);
+    const struct slice key = {(const uint8_t *)applied_key, sizeof applied_key};
+    struct store_scan *made = scan_new(rocks_of(s), range);
     if (!made) return error_no_memory(err, "a scan of the store");
-    made->store = rocks_of(s);
-    made->iterator = rocksdb_create_iterator(made->store->db, made->options);
-    rocksdb_iter_seek(made->iterator, applied_key, sizeof applied_key);
-    char *text = NULL;
-    rocksdb_iter_get_error(made->iterator, &text);
-    if (text) {
+    struct rocks_iterator *it = &made->iterator;
+    replog_status status = rocks_iterator_seek(it, key, err);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) {
         rocks_scan_close(made);
-        return rocks_fail(rocks_of(s), err, text, "scan");
+        return status;
     }
-    size_t key_bytes = 0, value_bytes = 0;
-    const char *key = NULL, *value = NULL;
-    if (rocksdb_iter_valid(made->iterator)) {
-        key = rocksdb_iter_key(made->iterator, &key_bytes);
-        value = rocksdb_iter_value(made->iterator, &value_bytes);
-    }
-    bool is_there = key && key_bytes == 1 && key[0] == applied_key[0] && value_bytes == SEQ_BYTES;
-    *applied_seq = is_there ? get_u64((const uint8_t *)value) : 0;
+    bool is_there =
+        !status && slice_compare(it->key, key) == 0 && it->value.size_bytes == SEQ_BYTES;
+    *applied_seq = is_there ? get_u64(it->value.data) : 0;
     *scan = made;
     return REPLOG_OK;
 }
 
-/* The iterator has no lower bound, because it also reads the applied seq. */
-static bool is_in_range(const struct store_scan *scan) {
-    if (!rocksdb_iter_valid(scan->iterator)) return false;
-    if (!scan->is_reversed) return true;
-    struct slice key, first = {(const uint8_t *)scan->bounds, scan->first_bytes};
-    key.data = (const uint8_t *)rocksdb_iter_key(scan->iterator, &key.size_bytes);
-    return slice_compare(key, first) >= 0;
-}
-
 static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *entry,
                                      replog_error *err) {
-    if (scan->is_started)
-        (scan->is_reversed ? rocksdb_iter_prev : rocksdb_iter_next)(scan->iterator);
-    else if (scan->is_reversed)
-        rocksdb_iter_seek_to_last(scan->iterator); /* below the upper bound */
-    else
-        rocksdb_iter_seek(scan->iterator, scan->bounds, scan->first_bytes);
+    struct rocks_iterator *it = &scan->iterator;
+    replog_status status = scan->is_started    ? rocks_iterator_next(it, err)
+                           : scan->is_reversed ? rocks_iterator_seek_last(it, err)
+                                               : rocks_iterator_seek(it, it->first, err);
     scan->is_started = true;
-    if (!is_in_range(scan)) {
-        char *text = NULL;
-        rocksdb_iter_get_error(scan->iterator, &text);
-        return text ? rocks_fail(scan->store, err, text, "scan") : REPLOG_NOT_FOUND;
-    }
-    size_t key_bytes, value_bytes;
-    const uint8_t *key = (const uint8_t *)rocksdb_iter_key(scan->iterator, &key_bytes);
-    const uint8_t *value = (const uint8_t *)rocksdb_iter_value(scan->iterator, &value_bytes);
+    if (status != REPLOG_OK) return status;
+    size_t key_bytes = it->key.size_bytes, value_bytes = it->value.size_bytes;
+    const uint8_t *key = it->key.data, *value = it->value.data;
     bool is_meta = key[0] == PREFIX_META;
     if (!is_meta && value_bytes < SEQ_BYTES)
         return error_set(err, REPLOG_DATA_LOSS,
@@ -369,17 +329,14 @@ static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *e
 
 static replog_status rocks_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                        replog_error *err) {
-    size_t key_bytes = last->key.size_bytes + 1, found_bytes = 0;
-    char *key = malloc(key_bytes), *text = NULL;
-    if (!key) return error_no_memory(err, "a key of %zu bytes", key_bytes);
-    put_bound(key, prefix_of(last->type), last->key);
-    rocksdb_iter_seek(scan->iterator, key, key_bytes);
-    scan->is_started = rocksdb_iter_valid(scan->iterator);
-    const char *found = scan->is_started ? rocksdb_iter_key(scan->iterator, &found_bytes) : NULL;
-    bool is_there = found && found_bytes == key_bytes && memcmp(found, key, key_bytes) == 0;
-    free(key);
-    rocksdb_iter_get_error(scan->iterator, &text);
-    if (text) return rocks_fail(scan->store, err, text, "scan");
+    uint8_t *bytes = malloc(last->key.size_bytes + 1);
+    if (!bytes) return error_no_memory(err, "a key of %zu bytes", last->key.size_bytes);
+    struct slice key = put_bound(bytes, prefix_of(last->type), last->key);
+    replog_status status = rocks_iterator_seek(&scan->iterator, key, err);
+    scan->is_started = true;
+    bool is_there = status == REPLOG_OK && slice_compare(scan->iterator.key, key) == 0;
+    free(bytes);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
     return is_there ? REPLOG_OK : error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
 }
 
@@ -414,7 +371,6 @@ static void rocks_close(struct store *s) {
     if (r->flush_options) rocksdb_flushoptions_destroy(r->flush_options);
     if (r->start_options) rocksdb_flushoptions_destroy(r->start_options);
     if (r->durable_options) rocksdb_readoptions_destroy(r->durable_options);
-    if (r->scan_options) rocksdb_readoptions_destroy(r->scan_options);
     if (r->read_options) rocksdb_readoptions_destroy(r->read_options);
     if (r->write_options) rocksdb_writeoptions_destroy(r->write_options);
     if (r->cache) rocksdb_cache_destroy(r->cache);
@@ -584,8 +540,6 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     r->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(r->write_options, 1);
     r->read_options = rocksdb_readoptions_create();
-    r->scan_options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_fill_cache(r->scan_options, 0);
     r->flush_options = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(r->flush_options, 1);
     r->start_options = rocksdb_flushoptions_create();

@@ -1,11 +1,11 @@
 """Tests the streams between members. A standard gRPC client takes the place of a member."""
 
 import contextlib
-import ctypes
 import queue
 import struct
 import time
 
+from damage import hash64
 from harness import PATIENCE, SLOW, check, equal, needs, sound, wait
 from operations import LEVEL
 from stock_grpc import grpc, messages_of
@@ -100,17 +100,11 @@ def test_only_the_last_stream_of_a_member_counts_and_the_others_are_told(t):
 def block(seq, term, chain):
     """Returns a block in the format of src/record/block.h, with one plain record. `chain` is the
     hash of the previous block."""
-    try:
-        hash64 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
-    except OSError:
-        hash64 = None
-    needs(hash64, "no libxxhash.so.0")
-    hash64.restype, hash64.argtypes = ctypes.c_uint64, [ctypes.c_char_p, ctypes.c_size_t]
     value = LIE.encode()
     record = b"\1\0\0\0" + struct.pack("<I", len(value)) + value
     rest = struct.pack("<4sHHIIQQQQQQQ", b"RLB1", 1, 0, 80 + len(record), 1, seq, term, 0, 0, 0, 0,
                        chain) + record
-    return struct.pack("<Q", hash64(rest, len(rest))) + rest
+    return struct.pack("<Q", hash64(rest)) + rest
 
 
 def place_of(t, node):

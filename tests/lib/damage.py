@@ -1,8 +1,20 @@
 """Damages the files of a member."""
 
+import ctypes
 import os
 
-from harness import Failure
+from harness import Failure, needs
+
+
+def hash64(data):
+    """Returns the hash of src/base/hash.h, for forged blocks and files."""
+    try:
+        function = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    except OSError:
+        function = None
+    needs(function, "no libxxhash.so.0")
+    function.restype, function.argtypes = ctypes.c_uint64, [ctypes.c_char_p, ctypes.c_size_t]
+    return function(data, len(data))
 
 
 def flip(path, offset, count=8):

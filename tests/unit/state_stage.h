@@ -146,13 +146,20 @@ static inline struct history_place find(struct stage *s, const char *log, enum h
     return place;
 }
 
+/* Counts the entries themselves, so also those that should have been deleted. */
 static inline unsigned count_blocks(struct stage *s, uint64_t id) {
-    struct history_cursor cursor;
+    struct store_range blocks = {slice_of_text("r"), slice_of_text("s"), .is_of_logs = true};
     struct history_block block;
+    struct store_scan *scan;
+    struct store_op entry;
+    uint64_t seq;
     unsigned n = 0;
-    world_ok(s->w, history_open(&cursor, s->store, id, 0, &s->w->err));
-    while (history_next(&cursor, &block, NULL) == REPLOG_OK) n++;
-    history_close(&cursor);
+    world_ok(s->w, s->store->ops->scan_open(s->store, &blocks, &scan, &seq, &s->w->err));
+    while (s->store->ops->scan_next(scan, &entry, NULL) == REPLOG_OK) {
+        world_ok(s->w, history_decode_block(&entry, &block, &s->w->err));
+        n += block.log_id == id;
+    }
+    s->store->ops->scan_close(scan);
     return n;
 }
 

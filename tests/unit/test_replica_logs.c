@@ -335,6 +335,48 @@ static void a_member_that_is_being_seeded_refuses_reads(void **state) {
     assert_int_equal(answer.n_records, 10);
 }
 
+/* ---- Gaps */
+
+/* Fills the log "log" with five blocks, and takes one out of a member's store. Returns its seq. */
+static uint64_t fill_with_gap(uint64_t id, unsigned number) {
+    struct store *store = member(id)->disk.store;
+    struct buffer key = {0};
+    create("log", 0);
+    append("log", 5, 100);
+    assert_true(world_settle(w, 5000));
+    uint64_t seq = stored("log").first_seq + number;
+    history_put_block_key(&key, stored("log").id, seq);
+    const struct store_op op = {.type = STORE_LOG_DELETE, .key = {key.data, key.size_bytes}};
+    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
+    buffer_free(&key);
+    sim_member_damaged(member(id), SIM_DISK_DAMAGED);
+    return seq;
+}
+
+static void a_read_fails_at_a_gap(void **state) {
+    (void)state;
+    (void)fill_with_gap(follower, 2);
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(answer.n_records, 2);
+}
+
+static void a_read_fails_at_a_missing_end(void **state) {
+    (void)state;
+    (void)fill_with_gap(follower, 4);
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(answer.n_records, 4);
+}
+
+static void a_gap_of_the_leader_does_not_widen_a_trim(void **state) {
+    (void)state;
+    const struct log_record record = {.change = LOG_TRUNCATE, .seq = fill_with_gap(leader, 2) - 1};
+    (void)world_post(
+        w, leader,
+        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "log", .record = &record}});
+    world_run(w, 15000);
+    assert_in_range(stored("log").dropped.records, 0, 2);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
@@ -348,6 +390,9 @@ int main(void) {
         TEST(carried_markers_expire_in_few_steps),
         TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
         TEST(a_member_that_is_being_seeded_refuses_reads),
+        TEST(a_read_fails_at_a_gap),
+        TEST(a_read_fails_at_a_missing_end),
+        TEST(a_gap_of_the_leader_does_not_widen_a_trim),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,10 +18,11 @@ static struct archive_record plan(struct stage *s, const char *log, uint64_t fir
     struct archive_record r = {.change = ARCHIVE_ADD};
     struct history_cursor cursor;
     struct history_block b;
-    r.add.log_id = state_of(s, log).id;
+    struct log_state state = state_of(s, log);
+    r.add.log_id = state.id;
     r.add.after_seq = first_seq - 1;
     r.add.upto_seq = last_seq;
-    world_ok(s->w, history_open(&cursor, s->store, r.add.log_id, first_seq, &s->w->err));
+    world_ok(s->w, history_open(&cursor, s->store, &state, first_seq, &s->w->err));
     while (history_next(&cursor, &b, NULL) == REPLOG_OK && b.header.first_seq <= last_seq) {
         if (r.n == 0) r.add.before = b.before;
         r.pieces[r.n++] = (struct archive_piece){b.header.first_seq, block_last_seq(&b.header),

@@ -11,7 +11,7 @@
 #include "client/cli/common/cli.h"
 
 const char help_restore[] =
-    "usage: replog restore FILE --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
+    "usage: replog restore FILE --dir DIR --id N [--to-seq SEQ | --to-time TIME] [--accept-gaps]\n"
     "       replog restore --archive LOCATION [--archive-credentials FILE] [--cluster-id ID]\n"
     "                      --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
     "\n"
@@ -24,6 +24,7 @@ const char help_restore[] =
     "                      record. Default: the end of the backup\n"
     "      --to-time TIME  the state at that time, such as 2026-12-21T14:05:00Z, or in another\n"
     "                      form of 'replog read --since'\n"
+    "      --accept-gaps   restores a FILE although its logs lack records\n"
     "      --archive LOCATION  restores from the archive. replogd needs the same option\n"
     "                      afterwards\n"
     "      --archive-credentials FILE  as for replogd; default: the variables AWS_*\n"
@@ -44,12 +45,14 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                                         {"to-time", required_argument, NULL, 't'},
                                         {"archive", required_argument, NULL, 'a'},
                                         {"archive-credentials", required_argument, NULL, 'c'},
+                                        {"accept-gaps", no_argument, NULL, 'g'},
                                         {0}};
     uint64_t id = 0, to_seq = UINT64_MAX, to_us = UINT64_MAX;
-    char *dir = NULL, *archive = NULL, *credentials = NULL;
+    char *dir = NULL, *archive = NULL, *credentials = NULL, *gaps = NULL;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
+        if (option == 'g') gaps = "accept-gaps";
         if (option == 'a') archive = optarg;
         if (option == 'c') credentials = optarg;
         if (option == 'i' && !cli_number("--id", optarg, 1, UINT64_MAX, &id)) return CLI_USAGE;
@@ -65,6 +68,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
         return cli_usage("restore", "expected one FILE, or --archive LOCATION");
     if (credentials && !archive)
         return cli_usage("restore", "--archive-credentials needs --archive");
+    if (gaps && archive) return cli_usage("restore", "--accept-gaps needs a FILE");
     if (!dir || !id)
         return cli_usage("restore", "missing option: %s", dir ? "--id N" : "--dir DIR");
     char replogd[PATH_MAX], numbers[4][24];
@@ -81,8 +85,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                     numbers[1],
                     numbers[2],
                     cli->json ? "json" : "text",
-                    archive ? numbers[3] : NULL,
-                    credentials ? credentials : "",
+                    archive ? numbers[3] : gaps,
+                    archive && !credentials ? "" : credentials,
                     NULL};
     (void)execvp(replogd, args);
     cli_failedf(REPLOG_UNAVAILABLE, "cannot run %s: %s", replogd, strerror(errno));

@@ -76,7 +76,7 @@ static replog_status read_store(struct mover *m, replog_error *err) {
     if (!store) return give_up(m);
     r->add.after_seq = log_state_local_seq(&m->log) - 1;
     r->add.before = log_state_local_mark(&m->log);
-    replog_status status = history_open(&c, store, m->log.id, r->add.after_seq + 1, err);
+    replog_status status = history_open(&c, store, &m->log, r->add.after_seq + 1, err);
     while (status == REPLOG_OK && m->blocks.size_bytes < max_bytes &&
            (status = history_next(&c, &b, err)) == REPLOG_OK) {
         if (b.before.bytes != r->add.before.bytes + m->blocks.size_bytes) status = REPLOG_NOT_FOUND;

@@ -47,7 +47,8 @@ static replog_status gather(struct sending *s, replog_error *err) {
     buffer_clear(&s->entries);
     while (s->entries.size_bytes < CHUNK_BYTES && status == REPLOG_OK) {
         struct store_op entry;
-        status = s->store->ops->scan_next(seed->scan, &entry, err);
+        status = continuity_scan_next(&seed->continuity, seed->sum.n_entries + 1, s->store,
+                                      seed->scan, &entry, err);
         if (status == REPLOG_OK) seed_add_entry(&s->entries, &entry, &seed->sum);
     }
     seed->sums[seed->n_messages++ % SEED_SUMS] = seed->sum;

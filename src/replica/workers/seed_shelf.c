@@ -31,6 +31,7 @@ struct seed_shelf *seed_shelf_new(struct store *store) {
 
 static void clear(const struct seed_shelf *s, struct place *p) {
     if (p->seed.scan) s->store->ops->scan_close(p->seed.scan);
+    continuity_clear(&p->seed.continuity);
     memset(p, 0, sizeof *p);
 }
 

@@ -4,6 +4,7 @@
 #define REPLICA_WORKERS_SEED_SHELF_H
 
 #include "rpc/rpc.h"
+#include "state/continuity.h"
 #include "wire/seed.h"
 
 /* More messages than flow control lets a receiver lack. */
@@ -16,6 +17,7 @@ struct seed {
     struct wal_pos pos;      /* the scan shows the store as of here */
     uint64_t total_bytes;
     struct seed_sum sum;
+    struct continuity continuity;
     struct seed_sum sums[SEED_SUMS]; /* `sum` after each of the last messages; a ring */
     unsigned n_messages;
 };

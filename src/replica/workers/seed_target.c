@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "rpc/intake.h"
+#include "state/continuity.h"
 #include "wire/seed.h"
 
 struct seed_target {
@@ -28,6 +29,7 @@ struct seed_target {
     bool is_cleared, is_received;
     struct wal_pos pos;
     struct seed_sum sum;
+    struct continuity continuity; /* a source of version 0.4 does not check it */
     struct store_op *ops;
     size_t n_ops, capacity;
     uint64_t stuck_seq, stuck_ms; /* end of the log, and since when it is there */
@@ -69,6 +71,7 @@ void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint6
     } else {
         t->source = channel;
         t->is_cleared = false;
+        continuity_clear(&t->continuity);
         t->sum = (struct seed_sum){0};
         atomic_store(&t->received_bytes, 0);
     }
@@ -126,6 +129,8 @@ static replog_status decode(struct seed_target *t, struct slice message, struct 
         if (!ARRAY_GROW(t->ops, t->n_ops, t->capacity)) return error_no_memory(err, "the store");
         t->ops[t->n_ops++] = op;
         has_op = false;
+        replog_status status = continuity_add(&t->continuity, sum->n_entries, &op, err);
+        if (status != REPLOG_OK) return status;
     }
     if (reply->entries.size_bytes > 0)
         return error_set(err, REPLOG_DATA_LOSS, "an entry of the transfer is malformed");
@@ -133,7 +138,7 @@ static replog_status decode(struct seed_target *t, struct slice message, struct 
     if (is_last && (reply->sum.n_entries != sum->n_entries || reply->sum.hash != sum->hash))
         return error_set(err, REPLOG_DATA_LOSS,
                          "the store arrived with another hash than it was sent with");
-    return REPLOG_OK;
+    return is_last ? continuity_end(&t->continuity, err) : REPLOG_OK;
 }
 
 static enum seed_state write_piece(struct seed_target *t, struct slice message, replog_error *err) {
@@ -198,6 +203,7 @@ enum seed_state seed_target_step(struct seed_target *t, replog_error *err) {
 void seed_target_free(struct seed_target *t) {
     if (!t) return;
     intake_free(t->intake);
+    continuity_clear(&t->continuity);
     free(t->ops);
     buffer_free(&t->last);
     mutex_destroy(&t->lock);

@@ -1,0 +1,141 @@
+#include "state/continuity.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "state/archived.h"
+
+enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log count in a walk */
+
+struct continuity_log {
+    uint64_t id; /* must be the first field */
+    uint64_t next_seq, next_bytes, last_seq, end_bytes;
+    char name[REPLOG_MAX_NAME_BYTES + 1];
+};
+
+/* ---- Scans of everything: the logs come first, then their pieces, then their blocks */
+
+static replog_status add_log(struct continuity *c, const struct store_op *entry,
+                             replog_error *err) {
+    struct log_state s = {0};
+    replog_status status = history_decode_log(entry, &s, err);
+    if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    if (c->n > REPLOG_MAX_LOGS || c->is_sorted)
+        return error_set(err, REPLOG_DATA_LOSS, "the store has too many logs, or a wrong order");
+    if (!ARRAY_GROW(c->logs, c->n, c->capacity)) return error_no_memory(err, "a check of the logs");
+    struct continuity_log *log = &c->logs[c->n++];
+    *log = (struct continuity_log){s.id, s.first_seq, s.dropped.bytes, s.last_seq, s.end.bytes, ""};
+    memcpy(log->name, s.name, sizeof log->name);
+    return REPLOG_OK;
+}
+
+static int compare_ids(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static struct continuity_log *find_log(struct continuity *c, uint64_t id) {
+    if (c->n == 0) return NULL;
+    if (!c->is_sorted) qsort(c->logs, c->n, sizeof *c->logs, compare_ids);
+    c->is_sorted = true;
+    return bsearch(&id, c->logs, c->n, sizeof *c->logs, compare_ids);
+}
+
+/* A piece may begin or end before the log does. */
+static replog_status advance(struct continuity_log *log, struct log_mark before, uint64_t bytes,
+                             uint64_t first_seq, uint64_t last_seq, replog_error *err) {
+    if (before.bytes > log->next_bytes)
+        return history_gap(log->name, log->next_seq, first_seq - 1, err);
+    log->next_bytes = max_u64(log->next_bytes, before.bytes + bytes);
+    log->next_seq = max_u64(log->next_seq, last_seq + 1);
+    return REPLOG_OK;
+}
+
+/* The pieces of a deleted log stay until they are retired. */
+static replog_status add_piece(struct continuity *c, const struct store_op *entry,
+                               replog_error *err) {
+    struct archived_piece p = {0};
+    replog_status status = archived_decode_piece(entry, &p, err);
+    struct continuity_log *log = status ? NULL : find_log(c, p.log_id);
+    if (!log) return status;
+    return advance(log, p.before, p.piece.part.bytes, p.piece.first_seq, p.piece.last_seq, err);
+}
+
+static replog_status add_block(struct continuity *c, const struct store_op *entry,
+                               replog_error *err) {
+    struct history_block b = {0};
+    replog_status status = history_decode_block(entry, &b, err);
+    if (status != REPLOG_OK) return status;
+    struct continuity_log *log = find_log(c, b.log_id);
+    if (!log)
+        return error_set(err, REPLOG_DATA_LOSS, HISTORY_GAP "the log with the id %" PRIu64,
+                         b.log_id);
+    return advance(log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
+                   err);
+}
+
+replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
+                             replog_error *err) {
+    if (number <= c->n_entries) return REPLOG_OK;
+    int kind = entry->type == STORE_LOG_PUT && entry->key.size_bytes ? entry->key.data[0] : 0;
+    replog_status status = REPLOG_OK;
+    if (kind == HISTORY_CATALOG) status = add_log(c, entry, err);
+    if (kind == ARCHIVED_PIECES) status = add_piece(c, entry, err);
+    if (kind == HISTORY_BLOCKS) status = add_block(c, entry, err);
+    if (status == REPLOG_OK) c->n_entries = number;
+    return status;
+}
+
+replog_status continuity_end(const struct continuity *c, replog_error *err) {
+    for (size_t i = 0; i < c->n; i++) {
+        const struct continuity_log *log = &c->logs[i];
+        if (log->next_bytes < log->end_bytes)
+            return history_gap(log->name, log->next_seq, log->last_seq, err);
+    }
+    return REPLOG_OK;
+}
+
+replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct store *store,
+                                   struct store_scan *scan, struct store_op *entry,
+                                   replog_error *err) {
+    replog_status status = store->ops->scan_next(scan, entry, err);
+    if (status == REPLOG_OK) return continuity_add(c, number, entry, err);
+    return status == REPLOG_NOT_FOUND && continuity_end(c, err) ? REPLOG_DATA_LOSS : status;
+}
+
+void continuity_clear(struct continuity *c) {
+    free(c->logs);
+    *c = (struct continuity){0};
+}
+
+/* ---- Walks */
+
+static replog_status walk_log(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
+                              uint64_t *bytes, replog_error *err) {
+    struct history_cursor c;
+    struct history_block b;
+    replog_status status = history_open(&c, store, &w->log, w->seq, err);
+    while (!status && *bytes < max_bytes && !(status = history_next(&c, &b, err))) {
+        w->seq = block_last_seq(&b.header) + 1;
+        *bytes += b.header.length;
+    }
+    history_close(&c);
+    if (status != REPLOG_NOT_FOUND) return status;
+    w->seq = UINT64_MAX;
+    return REPLOG_OK;
+}
+
+replog_status continuity_walk_on(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
+                                 replog_error *err) {
+    replog_status status = REPLOG_OK;
+    for (uint64_t bytes = 0; !status && bytes < max_bytes; bytes += LOG_COST_BYTES) {
+        if (w->seq == 0 || w->seq > w->log.last_seq) {
+            status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
+            w->seq = log_state_local_seq(&w->log);
+        }
+        if (status == REPLOG_OK) status = walk_log(w, store, max_bytes, &bytes, err);
+    }
+    return status;
+}

@@ -1,0 +1,126 @@
+"""Tests copies of a store whose logs lack blocks, as version 0.4.0 made them of a damaged one."""
+
+import pathlib
+import shutil
+import struct
+
+from damage import hash64
+from harness import check, equal, wait
+from many_logs import carry, check_content, content
+from named_logs import SMALL_WAL, Logs
+from operations import change, join, restored
+
+ENTRIES, STORE, HEADER_BYTES, ENTRY_HEADER_BYTES = 2, 3, 20, 17  # src/backup/format.h
+
+
+def split(data, size_of):
+    while data:
+        size = size_of(data)
+        yield data[:size]
+        data = data[size:]
+
+
+def without(path, value):
+    """Copies a backup with right hashes, but without the entry of the store that has a value."""
+    out, n, total, n_omitted = b"", 0, 0, 0
+    for item in split(path.read_bytes(), lambda b: struct.unpack_from("<I", b, 16)[0]):
+        kind, body = item[8:12] == b"RLK1" and item[14], item[HEADER_BYTES:]
+        if kind == ENTRIES:
+            entries = list(split(
+                body, lambda b: ENTRY_HEADER_BYTES + sum(struct.unpack_from("<II", b, 1))))
+            kept = [entry for entry in entries if value not in entry]
+            for entry in kept:
+                n, total = n + 1, hash64(struct.pack("<QQ", total, hash64(entry)))
+            body, n_omitted = b"".join(kept), n_omitted + len(entries) - len(kept)
+        elif kind == STORE:
+            body = body[:-16] + struct.pack("<QQ", n, total)
+        rest = item[8:16] + struct.pack("<I", HEADER_BYTES + len(body)) + body
+        out += struct.pack("<Q", hash64(rest)) + rest if kind else item
+    equal(n_omitted, 1, f"entries with {value}")
+    copy = path.with_name(value.decode())
+    copy.write_bytes(out)
+    return copy
+
+
+def backed_up(t, is_carried=True):
+    """Returns a cluster, its backup, and the seqs of the values "record N of LOG."."""
+    c, path = t.cluster(1, SMALL_WAL), pathlib.Path(t.dir, "backup")
+    logs, seqs = Logs(t, c[1]), {}
+    for log in ("orders", "busy"):
+        logs.create(log)
+    for log, n in ((log, n) for n in range(3) for log in ("orders", "")):
+        seqs[log, n] = logs.put(log, b"", f"record {n} of {log}.".encode())
+    if is_carried:
+        carry(logs, c[1], seqs["", 2])
+    c.cli("backup", path).ok()
+    return c, path, seqs
+
+
+def test_each_missing_block_is_found_in_a_backup_and_in_a_store(t):
+    _, whole, seqs = backed_up(t)
+    for (log, n), seq in seqs.items():
+        path = without(whole, f"record {n} of {log}.".encode())
+        error = ("DATA_LOSS", rf"lacks seq \d+ to \d+ of {f'log {log}' if log else 'the default'}")
+        t.run(t.replog, "backup", "verify", path).fails(*error)
+        t.run(t.replog, "restore", path, "--dir", f"{t.dir}/no", "--id", 1).fails(*error)
+        c, _ = restored(t, path, f"restored{seq}", "--accept-gaps")
+        read = ["--log", log] * bool(log) + ["read"]
+        got = c.cli(*read).fails(*error).json
+        equal([r["seq"] for r in got if r["value"] != "ready"], [seqs[log, i] for i in range(n)],
+              "the records before the gap")
+        c.cli(*read, "--from", seq).fails(*error)
+        c.cli(*read, "--from", seq + 1).ok()
+        c.cli("backup", f"{t.dir}/again", call_ms=1000).fails(error[1])
+        check(b"lacks seq" in c.cli("verify").fails().out, "verify names the gap")
+        c[1].kill()
+
+
+def test_the_scrub_finds_a_gap_which_no_member_copies_and_a_truncation_ends(t):
+    _, whole, seqs = backed_up(t)
+    c, _ = restored(t, without(whole, b"record 1 of orders."), "restored", "--accept-gaps")
+    c[1].stop()
+    c[1].extra = ["--scrub-start-ms", "100"]
+    c.start().ready()
+    wait(lambda: "store_has_gap" in c[1].log(), 10, "the scrub finds the gap")
+    equal(c.member(1)["state"], "damaged", "the state")
+    c.cli("log", "list").ok()
+    join(c, t.node(2))
+    change(c, "add", "2")
+    wait(lambda: "lacks seq" in c[2].log(), 10, "the new member gets no store")
+    change(c, "remove", "2")
+    c.nodes.pop().kill()
+    c.cli("--log", "orders", "truncate", "--upto", seqs["orders", 2] - 1).ok()
+    c[1].stop()
+    c.start().ready()
+    equal([r["seq"] for r in c.read("--log", "orders")], [seqs["orders", 2]], "the records")
+    c.cli("verify").ok()
+
+
+def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
+    c, whole, seqs = backed_up(t)
+    for node in (t.node(2), t.node(3)):
+        join(c, node)
+        change(c, "add", str(node.id), "--wait")
+    wanted, store = content(Logs(t, c[1])), pathlib.Path(c[3].dir, "store")
+    c.cli("backup", whole).ok()
+    c.wait_equal()
+    c[3].stop()
+    t.run(t.replog, "restore", without(whole, b"record 1 of orders."), "--accept-gaps",
+          "--dir", f"{t.dir}/gap", "--id", 1).ok()
+    shutil.rmtree(store)
+    shutil.move(f"{t.dir}/gap/store", store)
+    c[3].start()
+    c.wait_equal()
+    c.cli("--log", "orders", "read", "--node", at=c[3]).fails("lacks seq")
+    equal([r["seq"] for r in c.read("--log", "orders", at=f"{c[3].address},{c[1].address}")],
+          [seqs["orders", n] for n in range(3)], "the records")
+    c[3].stop()
+    store.rename(f"{store}.old")
+    check_content(t, c[3].start(), wanted)
+    c.cli("verify").ok()
+
+
+def test_a_wal_from_seq_1_on_closes_the_gap_of_a_backup(t):
+    c, whole, _ = backed_up(t, is_carried=False)
+    new, _ = restored(t, without(whole, b"record 1 of orders."), "restored", "--accept-gaps")
+    check_content(t, new[1], content(Logs(t, c[1])))

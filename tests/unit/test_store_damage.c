@@ -1,0 +1,166 @@
+/* Damages each file of a store in RocksDB in turn. Every scan must then be right, or fail before
+ * its first wrong entry. */
+#include <fcntl.h>
+#include <glob.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <sys/resource.h>
+
+#include <cmocka.h>
+
+#include "base/hash.h"
+#include "store/rocksdb_impl.h"
+#include "tmp_dir.h"
+
+enum { FILES = 24, FILE_KEYS = 40, KEYS = FILES * FILE_KEYS, VALUE_WORDS = 64, PLACES = 8 };
+
+static char dir[TMP_DIR_BYTES];
+static uint64_t seqs[KEYS]; /* of each key; 0: it is deleted */
+
+static struct store *open_store(void) {
+    struct store *store = NULL;
+    (void)store_rocksdb_open(&(struct store_rocksdb_options){.dir = dir}, &store, NULL);
+    return store;
+}
+
+static struct slice key_of(uint8_t bytes[2], unsigned n) {
+    bytes[0] = (uint8_t)(n >> 8);
+    bytes[1] = (uint8_t)n;
+    return (struct slice){bytes, 2};
+}
+
+static void put(struct store *store, unsigned n) {
+    uint64_t value[VALUE_WORDS], rng = n + 1;
+    uint8_t key[2];
+    for (int i = 0; i < VALUE_WORDS; i++) value[i] = rng = hash64(&rng, sizeof rng);
+    struct store_op op = {
+        STORE_LOG_PUT, ++seqs[n], key_of(key, n), {(const uint8_t *)value, sizeof value}};
+    assert_int_equal(store->ops->write(store, &op, 1, 0, NULL), REPLOG_OK);
+}
+
+static void delete_range(struct store *store, unsigned from, unsigned to) {
+    uint8_t keys[2][2];
+    struct store_op op = {STORE_LOG_DELETE_RANGE, 0, key_of(keys[0], from), key_of(keys[1], to)};
+    assert_int_equal(store->ops->write(store, &op, 1, 0, NULL), REPLOG_OK);
+    while (from < to) seqs[from++] = 0;
+}
+
+/* Makes a last level of many files, and two files above it with newer keys and deleted ranges. */
+static int fill(void **state) {
+    (void)state;
+    uint64_t seq;
+    tmp_dir_make(dir);
+    struct store *store = open_store();
+    for (unsigned n = 0; n < KEYS; n++) {
+        put(store, n);
+        if (n % FILE_KEYS == FILE_KEYS - 1)
+            rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
+    }
+    for (unsigned n = 30; n + 15 < KEYS; n += 70) delete_range(store, n, n + 15);
+    assert_int_equal(store->ops->flush(store, &seq, NULL), REPLOG_OK);
+    for (unsigned n = 0; n < KEYS; n += 9) put(store, n);
+    store_close(store);
+    return 0;
+}
+
+static int finish(void **state) {
+    (void)state;
+    tmp_dir_remove(dir);
+    return 0;
+}
+
+/* Returns the error of the scan. */
+static replog_status check_scan(struct store *store, const struct store_range *range) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    uint64_t seq;
+    uint8_t key[2];
+    replog_status status = store->ops->scan_open(store, range, &scan, &seq, NULL);
+    for (unsigned i = 0; i < KEYS && status == REPLOG_OK; i++) {
+        unsigned n = range && range->is_reversed ? KEYS - 1 - i : i;
+        if (!seqs[n]) continue;
+        status = store->ops->scan_next(scan, &entry, NULL);
+        assert_int_not_equal(status, REPLOG_NOT_FOUND);
+        if (status != REPLOG_OK) break;
+        assert_int_equal(slice_compare(entry.key, key_of(key, n)), 0);
+        assert_int_equal(entry.seq, seqs[n]);
+    }
+    if (scan) assert_int_not_equal(store->ops->scan_next(scan, &entry, NULL), REPLOG_OK);
+    store->ops->scan_close(scan);
+    return status;
+}
+
+/* Returns true if the store opens, and a scan fails. The scrub must then fail, too. */
+static bool has_failing_scan(void) {
+    struct store *store = open_store();
+    struct buffer position = {0};
+    uint64_t bytes;
+    if (!store) return false;
+    bool has_failed = check_scan(store, NULL) != REPLOG_OK;
+    (void)check_scan(store, &(struct store_range){.is_of_logs = true});
+    (void)check_scan(store, &(struct store_range){.is_of_logs = true, .is_reversed = true});
+    replog_status status = REPLOG_OK;
+    while (status == REPLOG_OK) status = store->ops->check(store, &position, &bytes, NULL);
+    if (has_failed) assert_int_equal(status, REPLOG_DATA_LOSS);
+    buffer_free(&position);
+    store_close(store);
+    return has_failed;
+}
+
+static void flip(const char *path, unsigned place) {
+    uint8_t byte = 0;
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    off_t offset = (lseek(fd, 0, SEEK_END) - 1) * place / (PLACES - 1);
+    assert_int_equal(pread(fd, &byte, 1, offset), 1);
+    byte ^= 0x55;
+    assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
+    (void)close(fd);
+}
+
+static void no_damaged_or_missing_table_makes_a_scan_wrong(void **state) {
+    (void)state;
+    char pattern[TMP_PATH_BYTES], aside[TMP_PATH_BYTES];
+    glob_t files;
+    unsigned n_failed = 0;
+    tmp_dir_path(pattern, dir, "*.sst");
+    tmp_dir_path(aside, dir, "aside");
+    assert_int_equal(glob(pattern, 0, NULL, &files), 0);
+    assert_int_equal(files.gl_pathc, FILES + 2);
+    assert_false(has_failing_scan());
+    for (char **path = files.gl_pathv; *path; path++) {
+        for (unsigned place = 0; place < PLACES; place++) {
+            flip(*path, place);
+            n_failed += has_failing_scan();
+            flip(*path, place);
+        }
+        assert_int_equal(rename(*path, aside), 0);
+        assert_null(open_store());
+        assert_int_equal(rename(aside, *path), 0);
+    }
+    assert_true(n_failed > FILES * PLACES / 2);
+    globfree(&files);
+}
+
+/* RocksDB opens only some tables at its start. */
+static void a_lack_of_descriptors_is_an_error_and_no_damage(void **state) {
+    (void)state;
+    const struct store_range range = {.is_of_logs = true, .may_skip_damage = true};
+    struct store *store = open_store();
+    struct rlimit limit;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
+    replog_status status = check_scan(store, &range);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(status, REPLOG_UNAVAILABLE);
+    assert_int_equal(check_scan(store, &range), REPLOG_OK);
+    store_close(store);
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
+        cmocka_unit_test(a_lack_of_descriptors_is_an_error_and_no_damage),
+    };
+    return cmocka_run_group_tests(tests, fill, finish);
+}
