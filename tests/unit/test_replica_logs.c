@@ -249,6 +249,23 @@ static void carried_markers_expire_in_few_steps(void **state) {
     assert_in_range(world_snapshot(w, leader).last_seq - before_seq, 1, 10);
 }
 
+static void set_limits(struct core_limits limits) {
+    sim_node_post(w->sim, leader, &(struct core_event){.type = CORE_EV_LIMITS, .limits = limits});
+    world_run(w, 10000);
+}
+
+static void a_higher_retain_bytes_applies_at_once(void **state) {
+    (void)state;
+    fill_wal();
+    end_hold(leader);
+    set_limits((struct core_limits){
+        .retain_bytes = 1000, .retain_ms = UINT32_MAX, .retention_needs_both = true});
+    set_limits((struct core_limits){.retain_bytes = UINT32_MAX});
+    assert_false(is_trimmed(""));
+    set_limits((struct core_limits){.retain_bytes = 1000});
+    assert_true(is_trimmed(""));
+}
+
 /* ---- Sessions */
 
 static uint64_t open_session(uint64_t owner) {
@@ -388,6 +405,7 @@ int main(void) {
         TEST(a_carry_waits_until_the_last_one_is_applied),
         TEST(carrying_slows_down_while_a_store_lags),
         TEST(carried_markers_expire_in_few_steps),
+        TEST(a_higher_retain_bytes_applies_at_once),
         TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
         TEST(a_member_that_is_being_seeded_refuses_reads),
         TEST(a_read_fails_at_a_gap),

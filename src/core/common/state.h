@@ -566,6 +566,7 @@ struct keeper {
     /* Of the carried part of the default log: retain_bytes permits to drop it up to size_seq. The
      * consumers that need the seq after held_seq hold back held_bytes of it. */
     uint64_t size_seq, held_seq, held_bytes;
+    uint64_t asked_bytes, answered_bytes; /* retain_bytes of the last question, and of size_seq */
 };
 
 /* ---- carry.c */

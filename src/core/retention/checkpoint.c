@@ -403,7 +403,8 @@ static void apply_retention(struct core *c) {
     uint64_t upto = 0;
     if (c->options.retain_bytes) {
         struct wal_retention by_size = {.keep_bytes = c->options.retain_bytes};
-        upto = max_u64(wal_retention_seq(c->wal, &by_size), c->keeper.size_seq);
+        bool is_current = c->keeper.answered_bytes == c->options.retain_bytes;
+        upto = max_u64(wal_retention_seq(c->wal, &by_size), is_current ? c->keeper.size_seq : 0);
     }
     uint64_t old_seq = expired_seq(c);
     bool has_both = c->options.retain_bytes && c->options.retain_ms;

@@ -42,7 +42,7 @@ static void ask_named(struct core *c, const struct named_log *log, uint64_t unne
 
 /* The store has to keep the part of retain_bytes that is not in the WAL. */
 static void ask_default(struct core *c, const struct log_state *s, struct log_cut *cut) {
-    uint64_t keep_bytes = c->options.retain_bytes;
+    uint64_t keep_bytes = c->keeper.asked_bytes = c->options.retain_bytes;
     uint64_t wal_bytes =
         keep_bytes ? wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), UINT64_MAX).own_bytes
                    : 0;
@@ -74,7 +74,7 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     }
     bool store_lags = c->replay.applied_seq < s->carried_at;
     uint64_t parts[] = {cut->upto_seq, cut->upto_bytes,    cut->hold_seq, cut->limit_seq,
-                        s->first_seq,  notes->changed_seq, store_lags};
+                        s->first_seq,  notes->changed_seq, store_lags,    c->options.retain_bytes};
     uint64_t question = hash64(parts, sizeof parts);
     if (question == notes->settled_question) return;
     for (unsigned i = 0; i < k->n_cuts; i++)
@@ -188,6 +188,7 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
     } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
         trim.seq = min_u64(trim.seq, cut->limit_seq + 1);
         k->size_seq = cut->size_seq;
+        k->answered_bytes = k->asked_bytes;
         k->held_seq = cut->hold_seq;
         k->held_bytes = cut->held_bytes;
     }
