@@ -431,7 +431,7 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
         if (log) oracle_log_add(o, log, &b, header, bytes);
         if (!log) o->last_data_seq = b.data_seq;
         oracle_jobs_add(o, &b, header);
-    } else if (b.is_foreign) {
+    } else if (b.is_foreign && first.op != REPLOG_OP_SESSION) {
         oracle_note_foreign(o, header, bytes, &first);
     } else {
         oracle_note_control(o, header, &first);

@@ -21,15 +21,24 @@ enum reader { BACKUP, SCAN };
 static struct world *w;
 static uint64_t leader, follower;
 
-static int start(void **state) {
-    (void)state;
+static int start_with(unsigned max_sessions) {
     w = world_new(3, 1);
     w->options->stall_ms = 60000; /* a store that applies nothing counts as slow, not as stuck */
-    w->sim->max_sessions = MAX_SESSIONS;
+    w->sim->max_sessions = max_sessions;
     world_start_all(w);
     leader = world_leader(w, 10000);
     follower = leader % 3 + 1;
     return leader && world_settle(w, 5000) ? 0 : -1;
+}
+
+static int start(void **state) {
+    (void)state;
+    return start_with(MAX_SESSIONS);
+}
+
+static int start_for_many(void **state) {
+    (void)state;
+    return start_with(1000);
 }
 
 static int finish(void **state) {
@@ -285,6 +294,16 @@ static void a_tenant_that_uses_all_sessions_locks_nobody_out(void **state) {
     assert_true(world_settle(w, 5000));
 }
 
+static void sessions_do_not_displace_records_of_the_default_log(void **state) {
+    (void)state;
+    append(NULL, 1, 1);
+    create("log", 0);
+    set_limits((struct core_limits){.retain_bytes = 200000});
+    for (unsigned i = 0; i < 200; i++) succeeds(open_session(0));
+    world_run(w, 10000);
+    assert_int_equal(world_snapshot(w, leader).drop_upto, 0);
+}
+
 /* ---- Reads */
 
 static struct answer {
@@ -407,6 +426,8 @@ int main(void) {
         TEST(carried_markers_expire_in_few_steps),
         TEST(a_higher_retain_bytes_applies_at_once),
         TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
+        cmocka_unit_test_setup_teardown(sessions_do_not_displace_records_of_the_default_log,
+                                        start_for_many, finish),
         TEST(a_member_that_is_being_seeded_refuses_reads),
         TEST(a_read_fails_at_a_gap),
         TEST(a_read_fails_at_a_missing_end),

@@ -493,7 +493,9 @@ void admission_resume(struct core *c, const struct core_event *event, struct cor
 
 /* ---- Sessions */
 
-/* Appends a SESSION record, and answers once it is committed. No read returns those of an owner. */
+/* Appends a SESSION record, and answers once it is committed. One with an empty name belongs to no
+ * log, and no read returns it. That hides tenants, and keeps the clients of other logs from using
+ * up the retain_bytes of the default log. */
 static void change_session(struct core *c, const struct core_event *event,
                            const struct session_record *record, struct core_effects *fx) {
     struct buffer value = {0};
@@ -506,6 +508,7 @@ static void change_session(struct core *c, const struct core_event *event,
     session_record_encode(record, &value);
     struct slice bytes = {value.data, value.size_bytes};
     const char *log = session_owner_is_set(event->owner) ? "" : NULL;
+    if (c->options.retain_bytes && core_has_logs(c)) log = "";
     if (!value.failed) p.last_seq = local_log_append_named(c, log, REPLOG_OP_SESSION, bytes, fx);
     buffer_free(&value);
     p.first_seq = p.last_seq;
