@@ -177,6 +177,15 @@ static replog_status make_dirs(struct run *x, replog_error *err) {
     return disk->sync_dir(disk->ctx, x->r->dir, err);
 }
 
+/* Deletes the ages of an earlier cluster's records. Before version 0.5, their file names no WAL. */
+static replog_status remove_ages(const struct restore *r, replog_error *err) {
+    char path[PATH_BYTES];
+    (void)snprintf(path, sizeof path, "%s/ages", r->dir);
+    replog_status status = r->disk->unlink(r->disk->ctx, path, err);
+    if (status == REPLOG_OK) status = r->disk->sync_dir(r->disk->ctx, r->dir, err);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 /* Makes the result valid. */
 static replog_status finish(struct run *x, replog_error *err) {
     const struct restore *r = x->r;
@@ -202,6 +211,7 @@ replog_status restore_run(struct restore *r, replog_error *err) {
     if (status == REPLOG_OK) {
         status = copy(x, err);
         close_store(x);
+        if (status == REPLOG_OK) status = remove_ages(r, err);
         if (status == REPLOG_OK) status = finish(x, err);
         wal_close(x->wal);
         if (status != REPLOG_OK) remove_remains(x);

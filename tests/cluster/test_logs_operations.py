@@ -6,10 +6,11 @@ import os
 import pathlib
 import random
 import shutil
+import struct
 import signal
 import subprocess
 
-from damage import flip, flip_a_record
+from damage import flip, flip_a_record, hash64
 from harness import Cluster, Node, Test, check, checkpoint_of, equal, spawn, wait
 from http_port import metric
 from many_logs import carry, check_content, content, create, fill
@@ -52,6 +53,40 @@ def test_a_new_member_gets_all_logs_and_can_lead(t: Test) -> None:
     change(c, "remove", "1")
     check_content(t, new, wanted)
     equal(c.status(at=new)["first_seq"], 1, "the first seq of the default log")
+
+
+def test_restored_records_do_not_get_the_ages_of_an_earlier_cluster(t: Test) -> None:
+    c, path = t.cluster(1), os.path.join(t.dir, "backup")
+    logs, ages = Logs(t, c[1]), pathlib.Path(c[1].dir, "ages")
+    logs.create("orders", retain_ms=10**7)
+    seqs = logs.fill("orders", 20)
+    c.cli("backup", path).ok()
+
+    def stop_and_age(names_wal: bool) -> None:
+        """Lets the file say that the first batch is old (src/core/common/ages.c)."""
+        c.stop()
+        points = ages.read_bytes()[8:24] * names_wal + struct.pack("<QQ", seqs[9], 10**8)
+        data = b"RLA1" + struct.pack("<I", len(points) // 16) + points
+        ages.write_bytes(data + struct.pack("<Q", hash64(data)))
+
+    def start_and_trim() -> list[int]:
+        c.start().ready()
+        logs = Logs(t, c[1])
+        logs.create("brief", retain_ms=1)
+        checkpoint_of(c, logs.put("brief", b""))
+        wait(lambda: not logs.seqs("brief"), 20, "the retention has run")
+        return logs.seqs("orders")
+
+    stop_and_age(names_wal=True)
+    equal(start_and_trim(), seqs[10:], "the records with their own ages")
+    for target in (c[1].dir, f"{t.dir}/elsewhere"):
+        stop_and_age(names_wal=target != c[1].dir)
+        for part in ("wal", "store"):
+            shutil.rmtree(f"{c[1].dir}/{part}")
+        t.run(t.replog, "restore", path, "--dir", target, "--id", 1).ok()
+        for part in ("wal", "store"):
+            os.rename(f"{target}/{part}", f"{c[1].dir}/{part}")
+        equal(start_and_trim(), seqs, f"the records after a restore to {target}")
 
 
 def test_a_backup_restores_all_logs(t: Test) -> None:

@@ -1,5 +1,6 @@
 /* The file: magic "RLA1" (4 bytes), number of points (4), for each point its seq (8) and its age in
- * milliseconds (8), and the hash of everything before it (8). Integers are little-endian. */
+ * milliseconds (8), and the hash of everything before it (8). Integers are little-endian.
+ * A point with the seq 0 has the incarnation instead of an age. Versions before 0.5 ignore it. */
 #include "core/common/ages.h"
 
 #include "base/hash.h"
@@ -90,8 +91,12 @@ uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms) {
 void ages_encode(const struct ages *a, uint64_t now_ms, struct buffer *out) {
     size_t start = out->size_bytes;
     buffer_append(out, magic, sizeof magic);
-    buffer_u32(out, a->n);
-    for (unsigned i = 0; i < a->n; i++) {
+    /* If the list is full, the youngest point makes room for the incarnation. */
+    unsigned n = a->n - (a->n == (a->is_fine ? AGES_MAX_POINTS : AGES_COARSE_POINTS));
+    buffer_u32(out, n + 1);
+    buffer_u64(out, 0);
+    buffer_u64(out, a->incarnation);
+    for (unsigned i = 0; i < n; i++) {
         buffer_u64(out, a->points[i].seq);
         buffer_u64(out, (uint64_t)((int64_t)now_ms - a->points[i].since_ms));
     }
@@ -107,6 +112,7 @@ bool ages_decode(struct ages *a, struct slice bytes, uint64_t now_ms) {
     if (n > AGES_COARSE_POINTS) a->is_fine = true;
     for (size_t i = 0; i < n; i++) {
         const uint8_t *point = bytes.data + HEAD_BYTES + i * POINT_BYTES;
+        if (get_u64(point) == 0) a->incarnation = get_u64(point + 8);
         ages_learn(a, get_u64(point), get_u64(point + 8), now_ms);
     }
     return true;

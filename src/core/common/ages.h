@@ -21,8 +21,9 @@ enum { AGES_COARSE_POINTS = 64, AGES_MAX_POINTS = 512 };
 
 /* Times are those of the process's monotonic clock, and negative before it began. */
 struct ages {
-    uint64_t n_changes; /* of the points */
-    bool is_fine;       /* all ages matter (ages_note_fine), and there may be more points */
+    uint64_t n_changes;   /* of the points */
+    bool is_fine;         /* all ages matter (ages_note_fine), and there may be more points */
+    uint64_t incarnation; /* in a file: of the WAL whose records these are; 0: unknown */
     unsigned n;
     struct {
         uint64_t seq;

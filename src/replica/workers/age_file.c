@@ -6,21 +6,24 @@
 #include "base/clock.h"
 #include "base/thread.h"
 
-enum { PATH_BYTES = 4096, SAVE_EVERY_MS = 60000, RETRY_MS = 1000, MAX_BYTES = 4096 };
+enum { PATH_BYTES = 4096, SAVE_EVERY_MS = 60000, RETRY_MS = 1000 };
+enum { MAX_BYTES = sizeof(struct ages) }; /* the file is smaller */
 
 struct age_file {
     const struct disk *disk;
     char dir[PATH_BYTES];
+    uint64_t incarnation;
     uint64_t due_ms;   /* time of the next attempt */
     struct mutex lock; /* guards the fields below */
     struct ages ages;
     bool is_changed;
 };
 
-struct age_file *age_file_new(const struct disk *disk, const char *dir) {
+struct age_file *age_file_new(const struct disk *disk, const char *dir, uint64_t incarnation) {
     struct age_file *f = calloc(1, sizeof *f);
     if (!f) return NULL;
     f->disk = disk;
+    f->incarnation = incarnation;
     (void)snprintf(f->dir, sizeof f->dir, "%s", dir);
     f->due_ms = clock_mono_ms() + SAVE_EVERY_MS;
     f->is_changed = true;
@@ -44,7 +47,8 @@ bool age_file_load(struct age_file *f, struct ages *ages, uint64_t now_ms) {
     if (f->disk->open(f->disk->ctx, path, DISK_READ, &file, &ignored)) return false;
     bool is_read = f->disk->read(file, bytes, sizeof bytes, 0, &got, &ignored) == REPLOG_OK;
     f->disk->close(file);
-    return is_read && ages_decode(ages, (struct slice){bytes, got}, now_ms);
+    if (!is_read || !ages_decode(ages, (struct slice){bytes, got}, now_ms)) return false;
+    return ages->incarnation == f->incarnation || ages->incarnation == 0;
 }
 
 void age_file_set(struct age_file *f, const struct ages *ages) {
@@ -73,6 +77,7 @@ uint64_t age_file_save(struct age_file *f, bool at_once) {
     mutex_unlock(&f->lock);
     if (!is_changed) return SAVE_EVERY_MS;
     struct buffer content = {0};
+    ages.incarnation = f->incarnation;
     ages_encode(&ages, now_ms, &content);
     if (content.failed || !write_file(f, &content)) {
         mutex_lock(&f->lock);

@@ -9,10 +9,12 @@
 
 struct age_file;
 
-/* Returns NULL if out of memory. `dir` is the member's directory. Borrows `disk`. */
-struct age_file *age_file_new(const struct disk *disk, const char *dir);
+/* Returns NULL if out of memory. `dir` is the member's directory, and `incarnation` that of
+ * its WAL. Borrows `disk`. */
+struct age_file *age_file_new(const struct disk *disk, const char *dir, uint64_t incarnation);
 void age_file_free(struct age_file *f); /* NULL is ignored */
-/* Reads the file. Returns false if there is none, or if it is damaged. Not thread-safe. */
+/* Reads the file. Returns false if there is none, or if it is damaged or of another WAL.
+ * Not thread-safe. */
 bool age_file_load(struct age_file *f, struct ages *ages, uint64_t now_ms);
 /* Notes ages that have to be saved. Any thread; does not wait for the disk. */
 void age_file_set(struct age_file *f, const struct ages *ages);
