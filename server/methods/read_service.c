@@ -300,14 +300,20 @@ static enum run_result below_log(struct read *r, const char *what) {
                         r->source.bounds.first_seq);
 }
 
+/* Returns the last seq that this member could read at its last look. */
+static uint64_t own_index(const struct read *r) {
+    return r->source.log.id ? r->source.stored_seq : replica_readable_seq(r->s->replica);
+}
+
 /* Finds the log and the first seq. Returns false if the stream was ended. */
 static bool find_place(struct read *r, uint64_t *index) {
     struct read_outlet *o = &r->live.out;
     replog_error err;
     replog_status status = read_source_begin(&r->source, o->ask.log_id, &err);
     o->ask.log_id = r->source.log.id;
-    if (!r->needs_index)
-        *index = r->source.log.id ? r->source.stored_seq : replica_readable_seq(r->s->replica);
+    bool is_overtaken = !r->has_place && r->source.bounds.first_seq > *index;
+    if (!r->needs_index) *index = own_index(r);
+    if (is_overtaken) *index = max_u64(*index, own_index(r));
     if (status == REPLOG_OK) status = find_begin(r, *index, &err);
     if (status != REPLOG_OK) {
         (void)finish(r, status, err.text);
@@ -335,7 +341,7 @@ static bool start(struct read *r) {
         return false;
     }
     /* Only a position that the client has chosen can be wrong. */
-    bool is_chosen = o->ask.from_seq > 1 || (!r->source.log.id && (r->has_place || o->ask.local));
+    bool is_chosen = o->ask.from_seq > 1 || !r->source.log.id;
     if (is_chosen && o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
         (void)out_of_range(r, "from_seq", o->next_seq, "above what is committed, up to", index);
         return false;
@@ -444,10 +450,13 @@ static bool send_chunk(struct read *r, size_t share_bytes) {
 }
 
 static enum run_result failed(struct read *r, replog_status st, replog_error *err) {
-    const struct read_outlet *o = &r->live.out;
+    struct read_outlet *o = &r->live.out;
     bool is_overtaken = st == REPLOG_OUT_OF_RANGE && o->next_seq < r->source.bounds.first_seq;
     /* Until its first reply, a read from the beginning may as well have come after the trim. */
-    if (is_overtaken && !r->has_place && !o->sent_seq) st = find_begin(r, 0, err);
+    if (is_overtaken && !r->has_place && !o->sent_seq) {
+        st = find_begin(r, 0, err);
+        if (!o->ask.to_seq) o->to_seq = max_u64(o->to_seq, own_index(r));
+    }
     if (st == REPLOG_OK || st == REPLOG_ABORTED) return RUN_AGAIN;
     return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq") : finish(r, st, err->text);
 }
