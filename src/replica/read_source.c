@@ -74,9 +74,12 @@ static replog_status open_cold(struct read_source *s, struct store *store, uint6
     replog_status found =
         checked(s, archived_find(store, s->log.id, max_u64(seq, s->log.first_seq), &p, err), err);
     if (found != REPLOG_OK && found != REPLOG_NOT_FOUND) return found;
+    uint64_t passed_seq = found == REPLOG_OK ? p.before.data_seq : s->log.archived.data_seq;
     replog_status status = look(s, &store, err);
     if (status != REPLOG_OK) return status;
     if (read_source_lacks(s, seq)) return REPLOG_OUT_OF_RANGE;
+    if (passed_seq >= max_u64(seq, s->log.first_seq))
+        return checked(s, history_gap(s->log.name, seq, passed_seq, err), err);
     if (found != REPLOG_OK) return REPLOG_ABORTED;
     s->cold_end_seq = p.piece.last_seq;
     return cold_cache_get(replica_cold_cache(s->replica), store, &p, s->waiter, &s->cold,

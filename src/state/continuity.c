@@ -69,9 +69,11 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
     replog_status status = history_decode_block(entry, &b, err);
     if (status != REPLOG_OK) return status;
     struct continuity_log *log = find_log(c, b.log_id);
-    if (!log)
-        return error_set(err, REPLOG_DATA_LOSS, HISTORY_GAP "the log with the id %" PRIu64,
-                         b.log_id);
+    /* A copy may have no state of the log, or an older one than its blocks. */
+    if (!log || (b.header.first_seq >= log->next_seq &&
+                 (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes)))
+        return error_set(err, REPLOG_DATA_LOSS,
+                         HISTORY_GAP "the state of the log with the id %" PRIu64, b.log_id);
     return advance(log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
                    err);
 }
