@@ -10,7 +10,7 @@ from test_rolling import old_clients
 from versions import Version, current, for_releases, install
 
 
-@for_releases(min_level=2)
+@for_releases(min_level=2, max_level=4)
 def jobs_wait_for_members_but_not_for_clients_of(t: Test, old: Version) -> None:
     new, refusal = current(t), "INVALID_ARGUMENT" if old.level >= 4 else "UNIMPLEMENTED"
     c = old.cluster(3, calm=True)

@@ -12,8 +12,8 @@ from harness import check, equal, wait
 
 # The commit of each release, and its highest feature level. Level 2 came with backups, consumers,
 # named sessions, the shared library and the modules for Python and Node; level 4 with named logs.
-RELEASES = {name: (commit, int(level)) for name, commit, level in re.findall(
-    r"(?m)^(\w+) (\w+) (\d+)$", pathlib.Path(__file__).with_name("releases.txt").read_text())}
+RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
+    r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 LIBRARIES = {"replog": "-lnng -lnghttp2 -lprotobuf-c -lssl -lcrypto -lxxhash -lpthread",
              "replog-wal": "-lxxhash -lpthread"}
