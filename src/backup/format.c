@@ -231,9 +231,7 @@ static replog_status check_logs(struct backup_reader *r, const struct store_op *
                                  : continuity_end(&r->continuity, &why);
     if (status == REPLOG_OK) return status;
     if (!history_is_gap(why.text)) return error_set(err, status, "%s", why.text);
-    if (!r->gap)
-        return error_set(err, status, "%s: use another backup, or restore with --accept-gaps",
-                         why.text);
+    if (!r->gap) return error_set(err, status, "%s: " BACKUP_GAP_ADVICE, why.text);
     if (r->gap->status == REPLOG_OK) *r->gap = why;
     return REPLOG_OK;
 }

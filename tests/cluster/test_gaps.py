@@ -61,7 +61,8 @@ def test_each_missing_block_is_found_in_a_backup_and_in_a_store(t):
     for (log, n), seq in seqs.items():
         path = without(whole, f"record {n} of {log}.".encode())
         error = ("DATA_LOSS", rf"lacks seq \d+ to \d+ of {f'log {log}' if log else 'the default'}")
-        t.run(t.replog, "backup", "verify", path).fails(*error)
+        verified = t.run(t.replog, "backup", "verify", path).fails(*error)
+        check(b"can be restored to seq" in verified.out, f"it reads all of the file: {verified}")
         t.run(t.replog, "restore", path, "--dir", f"{t.dir}/no", "--id", 1).fails(*error)
         c, _ = restored(t, path, f"restored{seq}", "--accept-gaps")
         read = ["--log", log] * bool(log) + ["read"]

@@ -59,6 +59,8 @@ int cli_verify_backup(const struct cli *cli, const char *path) {
     if (!reader) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     struct backup_item item;
     replog_status status;
+    replog_error gap;
+    backup_reader_accept_gaps(reader, &gap); /* to check the rest, too */
     do status = backup_next(reader, &item, &err);
     while (status == REPLOG_OK);
     const struct backup_summary *s = backup_reader_summary(reader);
@@ -69,6 +71,8 @@ int cli_verify_backup(const struct cli *cli, const char *path) {
     int result = CLI_DONE;
     if (status != REPLOG_NOT_FOUND)
         result = cli_failed(status, err.text);
+    else if (gap.status)
+        result = cli_failedf(gap.status, "%s: " BACKUP_GAP_ADVICE, gap.text);
     else if (!s->has_end && flock(fd, LOCK_SH | LOCK_NB) == 0)
         result = cli_failed(REPLOG_ABORTED, "the backup was cut off");
     else if (!s->has_end && !cli->json)
