@@ -28,7 +28,9 @@ def remember(part, tests, failed):
     if now := set(failed) | (earlier if tests else set()):
         failures[part] = sorted(now)
     FAILURES.parent.mkdir(exist_ok=True)
-    FAILURES.write_text(json.dumps(failures))
+    new = FAILURES.with_suffix(".new")
+    new.write_text(json.dumps(failures))
+    new.replace(FAILURES)
 
 
 def refuse_unexpected_skips(results):
