@@ -89,6 +89,14 @@ def wait(condition, timeout, what, interval=0.03, error=Failure):
         time.sleep(interval)
 
 
+def becomes(get, wanted, timeout, what):
+    """Like equal(), for a figure that a member shows after a delay. get() returns it."""
+    try:
+        wait(lambda: get() == wanted, timeout, what)
+    except Failure:
+        equal(get(), wanted, what)
+
+
 _libc = ctypes.CDLL(None, use_errno=True)
 
 

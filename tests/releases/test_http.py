@@ -5,12 +5,15 @@ import http.client
 import json
 import re
 
-from harness import check, equal, wait
+from harness import becomes, check, equal, wait
 from http_port import fetch, scrape
 from versions import for_releases, missing, types_of
 
 PATHS = ["/", "/health", "/metrics", "/absent"]
 PATHS_OF_LEVEL_2 = ["/live", "/ready", "/leader", "/status.json"]
+# Members take these figures from time to time, so they appear after a delay.
+SAMPLED = ["replog_consumer_lag_seqs{", "replog_named_log_bytes{", "replog_round_trip_seconds{",
+           "replog_disk_size_bytes"]
 
 
 def answer(node, method, path):
@@ -29,6 +32,19 @@ def metrics(node):
     return {*series, *types}
 
 
+def status_types(leader):
+    """Returns the types in /status.json. A member's depend on whether it leads, not on its id."""
+    status = json.loads(fetch(leader, "/status.json"))
+    status["members"] = {"leader" if m["id"] == leader.id else "follower": m
+                         for m in status["members"]}
+    return types_of(status)
+
+
+def has_all_figures(node):
+    shown = "\n".join(scrape(node))
+    return all(name in shown for name in SAMPLED)
+
+
 @for_releases()
 def routes_and_metrics_of(t, old):
     clusters = [old.cluster(3, calm=True), t.cluster(3, http=True, calm=True)]
@@ -42,6 +58,8 @@ def routes_and_metrics_of(t, old):
     leaders = [c.leader() for c in clusters]
     followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]
     for before, after in (leaders, followers):
+        if old.level >= 4:
+            wait(lambda: has_all_figures(before), 20, "the release shows all its figures")
         for path in PATHS + PATHS_OF_LEVEL_2 * (old.level >= 2):
             for method in ("GET", "HEAD", "POST"):
                 wait(lambda: answer(before, method, path) == answer(after, method, path), 5,
@@ -51,7 +69,6 @@ def routes_and_metrics_of(t, old):
         wanted = {name for name in metrics(before) if "held_by" not in name
                   and not (old.is_0_1 and before in followers and "_peer_" in name)}
         check(len(wanted) > 20, f"metrics: {wanted}")
-        equal(wanted - metrics(after), set(), "lost metrics")
+        becomes(lambda: wanted - metrics(after), set(), 20, "lost metrics")
     if old.level >= 2:
-        wanted, got = (types_of(json.loads(fetch(node, "/status.json"))) for node in leaders)
-        equal(missing(wanted, got), [], "changes of /status.json")
+        becomes(lambda: missing(*map(status_types, leaders)), [], 20, "changes of /status.json")
