@@ -38,6 +38,7 @@
 #include "core/retention/archiving.h"
 #include "core/retention/carry.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/default_log.h"
 #include "core/retention/holds.h"
 #include "core/retention/keeper.h"
 #include "core/retention/space.h"
@@ -153,7 +154,8 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     archive_advance(c, fx);
     keeper_tick(c, fx);
     carry_tick(c, fx);
-    checkpoint_tick(c, fx);
+    default_log_tick(c, fx);
+    checkpoint_advance(c, fx);
     upgrade_tick(c, fx); /* precedes ADMIT, which changes_tick sends */
     changes_tick(c, fx);
     seeding_tick(c, fx);
@@ -334,6 +336,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_LIMITS:
         core_set_limits(&c->options, &event->limits);
         set_defaults(&c->options);
+        default_log_tick(c, fx);
         break;
     }
 }
@@ -424,7 +427,7 @@ unsigned core_holding(const struct core *c, struct replica_holding out[REPLICA_M
     unsigned n = 0;
     for (size_t i = 0; i < consumer_table_count(table) && n < REPLICA_MAX_HOLDING; i++) {
         const struct consumer *consumer = consumer_table_at(table, i);
-        if (!consumer_holds_below(consumer, c->log.committed.drop_upto)) continue;
+        if (!consumer_holds_below(consumer, checkpoint_shown_seq(c))) continue;
         out[n].next_seq = consumer->next_seq;
         memcpy(out[n++].consumer, consumer->name, sizeof consumer->name);
     }
@@ -552,7 +555,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->store_lag_ms = c->replay.lag_ms;
     out->checkpoint_seq = c->checkpoints.durable_seq;
     out->safe_seq = l->committed.safe_seq;
-    out->drop_upto = l->committed.drop_upto;
+    out->drop_upto = checkpoint_shown_seq(c);
+    out->logs_held_bytes = c->keeper.logs_held_bytes;
     view_peers(c, out);
     if (out->drop_upto > out->safe_seq)
         checkpoint_fill_holders((struct core *)c, out->drop_upto, HOLD_WAL, out->held_by,

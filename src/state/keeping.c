@@ -7,16 +7,36 @@ enum { SEARCHED_BYTES = 16 << 20 };
 
 /* ---- Cuts */
 
+uint64_t keeping_excess_bytes(const struct log_state *log) {
+    uint64_t bytes = log->end.bytes - log->dropped.bytes;
+    return log->retain_bytes && bytes > log->retain_bytes ? bytes - log->retain_bytes : 0;
+}
+
+/* No seq exceeds the end of the log, so that the question about an idle log stays the same. */
+void keeping_ask(const struct log_state *log, const struct consumer_table *consumers,
+                 const struct ages *ages, uint64_t now_ms, struct log_cut *cut) {
+    uint64_t old_seq = log->retain_ms ? ages_find(ages, log->retain_ms, now_ms) : 0;
+    uint64_t hold_seq = consumer_table_limit(consumers);
+    cut->log = *log;
+    cut->settings = (struct retention_settings){log->retain_bytes, log->retain_ms, false};
+    cut->facts = (struct retention_facts){.requested_seq = min_u64(log->drop_upto, log->last_seq),
+                                          .size.limit = log->retain_bytes,
+                                          .age = {log->retain_ms, min_u64(old_seq, log->last_seq)},
+                                          .hold_seq = min_u64(hold_seq, log->last_seq),
+                                          .limit_seq = log->last_seq};
+    cut->upto_bytes = keeping_excess_bytes(log) ? log->end.bytes - log->retain_bytes : 0;
+}
+
 /* `stored` is the state of the log in the store. */
 static replog_status find_size_seq(struct store *store, const struct log_state *stored,
                                    struct log_cut *cut) {
     struct history_place place;
-    cut->size_seq = 0;
+    cut->facts.size.seq = 0;
     if (cut->upto_bytes <= stored->dropped.bytes) return REPLOG_OK;
     replog_status status =
         history_find(store, stored, HISTORY_BY_BYTES, cut->upto_bytes, &place, &cut->error);
     if (place.before.bytes > stored->dropped.bytes)
-        cut->size_seq = stored->id ? place.before.data_seq : place.seq - 1;
+        cut->facts.size.seq = stored->id ? place.before.data_seq : place.seq - 1;
     return status;
 }
 
@@ -27,30 +47,30 @@ static replog_status find_unheld_bytes(struct store *store, const struct log_sta
     struct history_place held;
     struct archived_piece p;
     replog_status status =
-        history_find(store, stored, HISTORY_BY_SEQ, cut->hold_seq, &held, &cut->error);
+        history_find(store, stored, HISTORY_BY_SEQ, cut->facts.hold_seq, &held, &cut->error);
     *bytes = held.before.bytes;
     if (status != REPLOG_OK) return status;
-    status = archived_find(store, stored->id, cut->hold_seq + 1, &p, &cut->error);
-    if (status == REPLOG_OK && p.piece.first_seq <= cut->hold_seq)
+    status = archived_find(store, stored->id, cut->facts.hold_seq + 1, &p, &cut->error);
+    if (status == REPLOG_OK && p.piece.first_seq <= cut->facts.hold_seq)
         *bytes = max_u64(*bytes, p.before.bytes + p.piece.part.bytes);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
 static replog_status find_places(struct store *store, const struct log_state *stored,
                                  struct log_cut *cut) {
-    struct history_place wanted;
+    struct retention_verdict v = cut->verdict;
     uint64_t unheld_bytes;
-    uint64_t seq = cut->wanted_seq < cut->hold_seq ? cut->wanted_seq : cut->hold_seq;
     replog_status status =
-        history_find(store, stored, HISTORY_BY_SEQ, seq < cut->limit_seq ? seq : cut->limit_seq,
-                     &cut->place, &cut->error);
+        history_find(store, stored, HISTORY_BY_SEQ, v.drop_seq, &cut->place, &cut->error);
+    cut->wanted = cut->place;
     cut->held_bytes = 0;
-    if (status != REPLOG_OK || cut->wanted_seq <= cut->hold_seq) return status;
+    if (status != REPLOG_OK || v.wanted_seq <= cut->facts.hold_seq) return status;
     status = find_unheld_bytes(store, stored, cut, &unheld_bytes);
     if (status == REPLOG_OK)
-        status = history_find(store, stored, HISTORY_BY_SEQ, cut->wanted_seq, &wanted, &cut->error);
-    if (status == REPLOG_OK && wanted.before.bytes > unheld_bytes)
-        cut->held_bytes = wanted.before.bytes - unheld_bytes;
+        status =
+            history_find(store, stored, HISTORY_BY_SEQ, v.wanted_seq, &cut->wanted, &cut->error);
+    if (status == REPLOG_OK && cut->wanted.before.bytes > unheld_bytes)
+        cut->held_bytes = cut->wanted.before.bytes - unheld_bytes;
     return status;
 }
 
@@ -58,12 +78,12 @@ void keeping_find_cut(struct store *store, struct log_cut *cut) {
     struct log_state stored = cut->log;
     replog_status status = history_refresh(store, &stored, &cut->error);
     if (status == REPLOG_OK) status = find_size_seq(store, &stored, cut);
-    cut->wanted_seq = stored.id && cut->size_seq > cut->upto_seq ? cut->size_seq : cut->upto_seq;
+    cut->verdict = retention_decide(cut->settings, cut->facts);
     if (status == REPLOG_OK) status = find_places(store, &stored, cut);
     /* Without more of the log, the answer is incomplete. */
     if (status == REPLOG_OK && stored.id && cut->upto_bytes > stored.end.bytes &&
-        cut->wanted_seq <= stored.last_seq)
-        cut->wanted_seq = cut->log.last_seq;
+        cut->verdict.wanted_seq <= stored.last_seq)
+        cut->verdict.wanted_seq = cut->log.last_seq;
     cut->error.status = status;
 }
 

@@ -4,22 +4,27 @@
 #ifndef STATE_KEEPING_H
 #define STATE_KEEPING_H
 
+#include "state/ages.h"
 #include "state/history.h"
+#include "state/retention.h"
 #include "wal/wal.h"
 
 struct log_cut {
     struct log_state log; /* as of the commit seq. The store may have less of it */
-    uint64_t upto_seq;    /* the records up to here should go */
-    uint64_t upto_bytes;  /* so should the blocks within these first bytes that the log ever had */
-    uint64_t hold_seq;    /* consumers need the records after this one */
-    uint64_t limit_seq;   /* members and scans need those after this one */
+    struct retention_settings settings;
+    struct retention_facts facts; /* size.seq is a result */
+    uint64_t upto_bytes; /* the blocks within these first bytes of the log exceed size.limit */
     /* Results */
-    replog_error error;  /* status OK: the next ones are set */
-    uint64_t size_seq;   /* the last seq that goes for upto_bytes; 0: none */
-    uint64_t wanted_seq; /* the same for both reasons; in the default log, only for upto_seq */
-    uint64_t held_bytes; /* of the blocks between hold_seq and wanted_seq */
-    struct history_place place; /* where the log may begin now */
+    replog_error error; /* status OK: the next ones are set */
+    struct retention_verdict verdict;
+    struct history_place place, wanted; /* where the log may begin now; and without its consumers */
+    uint64_t held_bytes;                /* of the blocks between hold_seq and wanted_seq */
 };
+/* Returns by how much a named log exceeds its retain_bytes. */
+uint64_t keeping_excess_bytes(const struct log_state *log);
+/* Prepares the cut of a named log, as if no member or scan needed it. Does not wait. */
+void keeping_ask(const struct log_state *log, const struct consumer_table *consumers,
+                 const struct ages *ages, uint64_t now_ms, struct log_cut *cut);
 /* Sets the results. */
 void keeping_find_cut(struct store *store, struct log_cut *cut);
 

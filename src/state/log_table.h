@@ -101,6 +101,11 @@ struct log_notes {
     /* Of the keeper: the last question that had no record as its result, the seq up to which that
      * could have dropped the log, and the seq up to which it should be dropped. */
     uint64_t settled_question, settled_seq, wanted_seq;
+    uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
+    struct drop_lines {
+        uint64_t settings_hash, since_ms;
+        unsigned reasons; /* a bit for each one that was logged since then */
+    } lines;
     struct log_sample {
         uint64_t ms, bytes, records;
     } samples[2]; /* of `end`, for the rates; the older one first */

@@ -96,6 +96,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     if (msg->wall_ms) {
         pb_put_varint(out, PB_PEER_MESSAGE_WALL_MS, msg->wall_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_OLD_SEQ, msg->old_seq);
+        pb_put_varint(out, PB_PEER_MESSAGE_WANTED_SEQ, msg->wanted_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_N_ONLINE, msg->n_online);
     }
@@ -201,6 +202,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->safe_seq);
     case PB_PEER_MESSAGE_DROP_UPTO:
         return pb_get_u64(f, &msg->drop_upto);
+    case PB_PEER_MESSAGE_WANTED_SEQ:
+        return pb_get_u64(f, &msg->wanted_seq);
     case PB_PEER_MESSAGE_FLUSH_SEQ:
         return pb_get_u64(f, &msg->flush_seq);
     case PB_PEER_MESSAGE_CHECKPOINT_SEQ:

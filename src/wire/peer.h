@@ -49,6 +49,7 @@ struct peer_msg {
     uint64_t safe_seq, drop_upto; /* from the leader: the last committed CHECKPOINT */
     uint64_t flush_seq;           /* from the leader: flush the store until it is durable up to
                                      here; 0: no request */
+    uint64_t wanted_seq;          /* from the leader, with wall_ms: see peer.proto */
     uint64_t checkpoint_seq, applied_seq, incarnation; /* of the sender */
     uint64_t hold_seq;    /* the sender needs the log from here on, for a backup or a scan; 0: no */
     uint64_t scan_seq;    /* the same for scans alone, from LEVEL_LOGS on */

@@ -82,11 +82,18 @@ bool sim_is_ahead(struct sim *sim) {
 }
 struct sim_moment sim_moment_now(struct sim *sim) {
     (void)sim;
-    return (struct sim_moment){{0}};
+    return (struct sim_moment){0};
 }
 struct sim_moment sim_moment_written(struct sim *sim, uint64_t seq) {
     (void)seq;
     return sim_moment_now(sim);
+}
+uint64_t sim_relayed_age_ms(struct sim *sim, uint64_t seq) {
+    return sim_age_ms(sim, seq);
+}
+struct retention_settings sim_leader_retention(struct sim *sim, uint64_t term, uint64_t seq) {
+    (void)sim, (void)term, (void)seq;
+    return (struct retention_settings){0};
 }
 bool sim_must_progress(const struct sim *sim) {
     (void)sim;

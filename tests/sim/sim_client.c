@@ -250,7 +250,6 @@ static struct sim_client *client_new(struct sim *sim, bool verifies) {
 void sim_clients_start(struct sim *sim) {
     sim_oracle_begin(sim, sim_drops_records(sim));
     sim->logs_model = &sim_oracle_logs_model;
-    sim_oracle_retention_set(sim, sim->core_options.retain_bytes, sim->core_options.retain_ms);
     all.n = 0;
     sim_backup_begin(sim);
     sim_scan_begin(sim);

@@ -55,7 +55,8 @@ struct sim_member {
 
     /* clocks: their readings at the true time `clock_at_us`, and their speed */
     uint64_t clock_at_us, mono_us, wall_us;
-    uint64_t rate_ppm;
+    uint64_t rate_ppm, gained_us;
+    struct retention_settings retention; /* that its process has read */
 };
 
 struct sim_member *sim_member_new(struct sim *sim, uint64_t id);
@@ -87,6 +88,7 @@ void sim_member_wiped(struct sim_member *m);
 void sim_member_repaired(struct sim_member *m);
 /* Returns true if another member has a complete store, so that this one may lose its own. */
 bool sim_is_spare(const struct sim *sim, const struct sim_member *m);
+uint64_t sim_member_gained_us(const struct sim_member *m); /* by jumps and high rates */
 uint64_t sim_member_mono_ms(const struct sim_member *m);
 /* Returns how much true time passes while this member's clock advances by `ms`. */
 uint64_t sim_member_true_us(const struct sim_member *m, uint64_t ms);

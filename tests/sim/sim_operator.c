@@ -169,6 +169,9 @@ static struct core_limits draw_limits(uint64_t *rng, bool retains) {
     if (rng_next(rng) & 1) l.checkpoint_bytes = rng_between(rng, 2000, 200000);
     if (retains && rng_next(rng) & 1) l.retain_bytes = rng_between(rng, 50000, 400000);
     if (retains && rng_next(rng) & 1) l.retain_ms = rng_between(rng, 500, 5000);
+    if (retains && rng_next(rng) % 4 == 0) l.retain_bytes = UINT64_C(1) << 40;
+    if (retains && rng_next(rng) % 4 == 0) l.retain_ms = SIM_LONG_RETENTION_MS;
+    l.retention_needs_both = retains && rng_next(rng) & 1;
     return l;
 }
 
@@ -177,7 +180,6 @@ static void change_settings(struct sim *sim, void *arg, uint64_t rng) {
     struct core_event ev = {.type = CORE_EV_LIMITS, .limits = draw_limits(&rng, arg != NULL)};
     ev.limits.local_bytes = sim->core_options.local_bytes;
     sim_trace(sim, 0, "the settings change");
-    sim_oracle_retention_set(sim, ev.limits.retain_bytes, ev.limits.retain_ms);
     core_set_limits(&sim->core_options, &ev.limits);
     for (uint64_t id = 1; id <= sim->n_nodes; id++) { /* the operator forgets some members */
         ev.limits.priority = sim->priorities[id];
@@ -188,7 +190,7 @@ static void change_settings(struct sim *sim, void *arg, uint64_t rng) {
 
 static void begin_settings(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "settings");
-    if (rng_between(&rng, 1, 100) > 30) return;
+    if (rng_between(&rng, 1, 100) > (sim_drops_records(sim) ? 60 : 30)) return;
     sim_after(sim, rng_between(&rng, 0, 4000000), change_settings,
               sim_drops_records(sim) ? sim : NULL, rng_next(&rng));
 }

@@ -151,8 +151,6 @@ struct oracle {
                        appends follow it */
     uint64_t most_truncated; /* the highest `upto` of all requests */
     uint64_t most_requested; /* the same, even if members truncate the log by themselves */
-    uint64_t retain_bytes;   /* the lowest setting so far; 0: there was none */
-    bool expires;            /* there was a short retain_ms */
     uint64_t highest_first_seq, highest_base_seq; /* of the default log, and of a WAL */
     struct oracle_log *logs;                      /* the newest named log */
     bool may_have_logs;                           /* also ones that are not known after a loss */
@@ -210,8 +208,9 @@ void oracle_note_foreign(struct oracle *o, const struct block_header *h, const u
 void oracle_log_rejected(struct oracle *o, const struct block_header *h, const replog_record *r);
 struct oracle_move oracle_log_consumer(const struct oracle_log *log, unsigned consumer,
                                        uint64_t as_of_seq);
-/* Checks that named logs are not the reason for the drop_upto of a CHECKPOINT. */
-void oracle_check_retention(const struct oracle *o, uint64_t drop_upto);
+/* Checks that a request or the leader's settings permit the drop_upto of a CHECKPOINT. */
+void oracle_check_retention(const struct oracle *o, const struct block_header *h,
+                            struct checkpoint_record record);
 /* Returns true if the stores have a carried block that ends at `upto` or before. */
 bool oracle_has_carried(const struct oracle *o, uint64_t upto);
 

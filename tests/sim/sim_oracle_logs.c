@@ -299,10 +299,10 @@ static void note_work(struct oracle *o, unsigned name, const replog_record *r) {
 /* ---- LOG records */
 
 /* Returns true if truncation or retention permit to drop the block. */
-static bool may_go(const struct oracle_log *log, const struct oracle_part *p) {
+static bool may_go(const struct oracle_log *log, const struct oracle_part *p, uint64_t age_ms) {
     return p->block.data_seq <= log->drop_upto ||
            (log->retain_bytes && log->bytes - p->bytes >= log->retain_bytes) ||
-           (log->retain_ms && log->retain_ms < SIM_LONG_RETENTION_MS);
+           (log->retain_ms && age_ms >= log->retain_ms);
 }
 
 /* Has no effect if a consumer that is newer than the leader's decision holds the records. */
@@ -318,7 +318,7 @@ static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
         r->mark.records != last->records)
         sim_fail(o->sim, "[trim] the TRIM at %" PRIu64 " does not end at a block of log '%s'", seq,
                  sim_log_name(log->name));
-    if (!may_go(log, last))
+    if (!may_go(log, last, sim_relayed_age_ms(o->sim, last->block.data_seq)))
         sim_fail(o->sim,
                  "[trim] the TRIM at %" PRIu64 " drops seq %" PRIu64 " of log '%s', which neither "
                  "its retention nor a truncation permits",
@@ -424,24 +424,27 @@ static void note_carry(struct oracle *o, const replog_record *record) {
         oracle_carry(o, record->seq, r.after_seq, r.upto_seq, &r.blocks);
 }
 
-void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms) {
-    struct oracle *o = oracle_of(sim);
-    if (retain_bytes && (!o->retain_bytes || retain_bytes < o->retain_bytes))
-        o->retain_bytes = retain_bytes;
-    o->expires |= retain_ms && retain_ms < SIM_LONG_RETENTION_MS;
-}
-
-void oracle_check_retention(const struct oracle *o, uint64_t drop_upto) {
-    uint64_t bytes = RESTARTS_BYTES;
-    if (!o->logs || o->expires || drop_upto <= o->drop_upto || drop_upto <= o->most_requested)
-        return;
-    for (size_t i = o->n_blocks; i-- > 0 && o->blocks[i].last_seq > drop_upto;)
+void oracle_check_retention(const struct oracle *o, const struct block_header *h,
+                            struct checkpoint_record record) {
+    uint64_t bytes = RESTARTS_BYTES, upto = record.drop_upto;
+    if (upto <= o->drop_upto || upto <= o->most_requested) return;
+    struct retention_settings s = sim_leader_retention(o->sim, h->term, h->first_seq);
+    uint64_t age_ms = sim_relayed_age_ms(o->sim, upto);
+    for (size_t i = o->n_blocks; i-- > 0 && o->blocks[i].last_seq > upto;)
         if (!o->blocks[i].is_foreign) bytes += o->blocks[i].length + PADDING_BYTES;
-    if (!o->retain_bytes || bytes < o->retain_bytes)
+    int n_exceeded =
+        (s.retain_bytes && bytes >= s.retain_bytes) + (s.retain_ms && age_ms >= s.retain_ms);
+    if (n_exceeded < (s.needs_both && s.retain_bytes && s.retain_ms ? 2 : 1))
         sim_fail(o->sim,
-                 "[neighbour] the default log is dropped up to %" PRIu64 " without a request, and "
-                 "keeps at most %" PRIu64 " bytes; its retain_bytes is %" PRIu64,
-                 drop_upto, bytes, o->retain_bytes);
+                 "[early] the default log is dropped up to %" PRIu64
+                 " without a request, at %" PRIu64 " bytes and %" PRIu64
+                 " ms at most; the leader retains %" PRIu64 " bytes %s %" PRIu64 " ms",
+                 upto, bytes, age_ms, s.retain_bytes, s.needs_both ? "and" : "or", s.retain_ms);
+    if (upto > record.safe_seq)
+        sim_fail(o->sim,
+                 "[early] the retention commits to drop up to %" PRIu64
+                 ", which has to wait after %" PRIu64,
+                 upto, record.safe_seq);
 }
 
 static uint64_t needed_seq(struct sim *sim, uint64_t base_seq) {
@@ -508,7 +511,7 @@ const char *sim_oracle_untrimmed_log(struct sim *sim) {
     for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
         if (log->deleted_seq != UINT64_MAX || log->n_dropped == log->n) continue;
         const struct oracle_part *first = first_unit(log);
-        if (may_go(log, first) && first->block.data_seq < held_seq(log))
+        if (may_go(log, first, SIM_LONG_RETENTION_MS - 1) && first->block.data_seq < held_seq(log))
             return sim_log_name(log->name);
     }
     return oracle_has_carried(o, o->dropped_seq) ? sim_log_name(0) : NULL;

@@ -62,8 +62,6 @@ static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct sli
 
 void sim_oracle_create_asked(struct sim *sim); /* also for the archive */
 void sim_oracle_delete_asked(struct sim *sim, uint64_t id, bool is_forced);
-/* Notes a retention of the default log that some member has, or may get. */
-void sim_oracle_retention_set(struct sim *sim, uint64_t retain_bytes, uint64_t retain_ms);
 
 /* ---- Answers (sim_oracle_logs_read.c) */
 

@@ -150,10 +150,11 @@ void oracle_move_shared(struct oracle *o, uint64_t next_seq) {
     drop(o);
 }
 
-static void note_checkpoint(struct oracle *o, const replog_record *r) {
+static void note_checkpoint(struct oracle *o, const struct block_header *h,
+                            const replog_record *r) {
     struct checkpoint_record record;
     CHECK(checkpoint_decode((struct slice){r->value, r->value_bytes}, &record, NULL) == REPLOG_OK);
-    oracle_check_retention(o, record.drop_upto);
+    oracle_check_retention(o, h, record);
     o->safe_seq = record.safe_seq;
     o->drop_upto = record.drop_upto;
     drop(o);
@@ -173,7 +174,7 @@ void oracle_note_control(struct oracle *o, const struct block_header *h, const r
     if (r->op == REPLOG_OP_REJECTED && h->session) note_rejected(o, h);
     if (r->op == REPLOG_OP_REJECTED) oracle_log_rejected(o, h, r);
     if (r->op == REPLOG_OP_CONSUMER) note_consumer(o, r);
-    if (r->op == REPLOG_OP_CHECKPOINT) note_checkpoint(o, r);
+    if (r->op == REPLOG_OP_CHECKPOINT) note_checkpoint(o, h, r);
     if (r->op == REPLOG_OP_CONFIG) note_config(o, r);
 }
 

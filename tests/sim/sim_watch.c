@@ -38,6 +38,7 @@ void sim_watch_free(struct sim_watch *w) {
     free(w->votes);
     free(w->model);
     free(w->reaches);
+    free(w->reigns);
     sim_reuse_free(&w->reuse);
     watch_sessions_free(w->sessions);
     free(w);
@@ -501,7 +502,7 @@ static void check_hold(struct sim_member *m, uint64_t upto) {
 void sim_watch_effect(struct sim_member *m, const struct core_effect *fx) {
     if (m->sim->unchecked) return;
     if (fx->type == CORE_FX_TRIM_HEAD) check_hold(m, fx->trim_head.upto);
-    if (fx->type == CORE_FX_WRITE) watch_time_written(m->sim, fx->write.last_seq);
+    if (fx->type == CORE_FX_WRITE) watch_time_written(m, fx->write.last_seq);
     if (fx->type == CORE_FX_SAVE_LEVEL) watch_check_level(m, fx->save_level);
     if (fx->type == CORE_FX_PUBLISH) watch_record(m)->changed = true;
     if (fx->type == CORE_FX_REFUSE) check_refusal(m, fx->refuse.text);

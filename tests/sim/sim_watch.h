@@ -31,6 +31,8 @@ void sim_watch_received(struct sim_member *m, uint64_t incarnation);
 void sim_watch_event(struct sim_member *m, const struct core_event *ev);
 /* Checks the log after each step of the worker that writes it. */
 void sim_watch_written(struct sim_member *m);
+/* Notes the settings that the member is about to take. */
+void sim_watch_limits(struct sim_member *m, const struct core_limits *limits);
 /* Checks what the member does about a full disk. The callers are those of the functions above with
  * the same endings. */
 void sim_watch_space_turn(struct sim_member *m);

@@ -85,6 +85,11 @@ struct sim_watch {
     struct session_watch *sessions;
     struct reach *reaches;
     size_t n_reaches, reaches_capacity;
+    struct reign {
+        uint64_t term, first_seq;
+        struct retention_settings retention;
+    } * reigns;
+    size_t n_reigns, reigns_capacity;
     uint64_t cluster_id;        /* of the run */
     bool lost;                  /* see sim_has_lost; the truth then contains only what is certain */
     bool may_have_gap;          /* a leader has ended its hold of the WAL for the archive */
@@ -122,7 +127,7 @@ void watch_sessions_committed(struct sim *sim, const struct block_header *h, con
 /* ---- sim_watch_time.c */
 
 /* Notes that a member writes its log up to `seq`. */
-void watch_time_written(struct sim *sim, uint64_t seq);
+void watch_time_written(struct sim_member *m, uint64_t seq);
 
 /* ---- sim_watch_versions.c */
 

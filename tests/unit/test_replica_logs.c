@@ -185,6 +185,24 @@ static void the_logs_with_the_largest_excess_are_trimmed_first(void **state) {
     assert_int_equal(count_trimmed(1), N_LOGS);
 }
 
+static void many_logs_expire_in_time(void **state) {
+    (void)state;
+    const struct log_record record = {.change = LOG_CREATE, .retain_ms = 2000};
+    for (unsigned i = 0; i < N_LOGS; i++)
+        succeeds(world_post(
+            w, leader,
+            (struct core_event){.type = CORE_EV_LOG, .log = {name_of(i), &record, false}}));
+    hold(leader, SCAN);
+    for (unsigned i = 0; i < N_LOGS; i++) append(name_of(i), 1, 1);
+    world_run(w, 4000);
+    flush_stores();
+    assert_int_equal(count_trimmed(1), 0);
+    end_hold(leader);
+    for (int i = 0; i < 30 && count_trimmed(1) == 0; i++) world_run(w, 100);
+    world_run(w, 600);
+    assert_int_equal(count_trimmed(1), N_LOGS);
+}
+
 /* ---- CARRY */
 
 enum { N_SEGMENTS = 30, MOST_SEQS = 4 * (N_SEGMENTS - 5) }; /* the last segments may stay */
@@ -420,6 +438,7 @@ int main(void) {
         TEST(a_scan_holds_named_logs),
         TEST(nothing_is_trimmed_during_a_transfer),
         TEST(the_logs_with_the_largest_excess_are_trimmed_first),
+        TEST(many_logs_expire_in_time),
         TEST(the_wal_shrinks_without_a_truncation),
         TEST(a_carry_waits_until_the_last_one_is_applied),
         TEST(carrying_slows_down_while_a_store_lags),

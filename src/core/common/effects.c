@@ -122,6 +122,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     times_send(c, p, msg);
     if ((msg->wall_ms || msg->blocks.blob) && core_is_leader(c)) msg->sent_ms = c->now_ms;
     if (msg->wall_ms) {
+        msg->wanted_seq = c->default_log.wanted_seq;
         msg->priority = c->options.priority;
         msg->seeks_lead = c->handover_claim.is_made;
     }

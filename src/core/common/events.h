@@ -4,7 +4,7 @@
 #define CORE_COMMON_EVENTS_H
 
 #include "base/logger.h"
-#include "core/common/ages.h"
+#include "state/ages.h"
 #include "raft/raft.h"
 #include "state/apply.h"
 #include "state/job_fetch.h"

@@ -535,18 +535,30 @@ struct checkpointing {
     uint64_t bytes_since_flush, last_flush_ms;
     uint64_t flush_target;                /* flush until durable_seq reaches this */
     struct checkpoint_record from_leader; /* the committed CHECKPOINT that the leader announced */
-    /* On the leader: clients or the retention policy have requested to drop the log up to here. The
-     * CHECKPOINT record that stores the request may not be written yet. */
+    uint64_t leader_wanted_seq;           /* likewise, its wanted_seq of struct default_log */
+    /* On the leader: clients have requested to drop the log up to here. The CHECKPOINT record that
+     * stores the request may not be written yet. */
     uint64_t drop_requested;
     uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
                                          one */
-    uint64_t last_retention_ms, last_expiry_ms;
-    uint64_t marked_until_ms; /* until then, only requests cause a CHECKPOINT record */
+    uint64_t marked_until_ms;         /* until then, only requests cause a CHECKPOINT record */
     /* The log up to carried_seq is no longer needed once all stores have the CARRY at carried_at.
      * They have for freed_seq, and this member may trim its log up to free_upto. */
     uint64_t carried_seq, carried_at, freed_seq, free_upto;
     struct checkpoint_wait waits[CHECKPOINT_MAX_WAITS];
     unsigned n_waits;
+};
+
+/* ---- default_log.c */
+
+/* All zero unless this member leads. */
+struct default_log {
+    uint64_t term;
+    struct retention_measure size, age;
+    uint64_t due_ms, stepped_ms; /* of the next measurement, and of the last step of `age` */
+    uint64_t wanted_seq;         /* the records up to here exceed the present retention */
+    uint64_t settled_ms;         /* the last time at which nothing was left that could go */
+    uint64_t reported_seq;       /* the drops up to here have passed drops_report */
 };
 
 /* ---- keeper.c */
@@ -560,13 +572,15 @@ struct keeper {
     uint64_t round_ms, extra_ms; /* of the last regular round, and of the last of any kind */
     bool is_hurried;             /* a client waits for a truncation */
     size_t next_log;             /* the number of the log whose turn it is */
+    size_t n_unswept;            /* the logs below this number may have expired records */
     uint64_t record_seq;         /* of the last record that it has appended in `term` */
     uint64_t flushed_ms;         /* of its last request for a flush */
     uint64_t wanted_seq;         /* the last seq that any named log should drop */
-    /* Of the carried part of the default log: retain_bytes permits to drop it up to size_seq. The
-     * consumers that need the seq after held_seq hold back held_bytes of it. */
-    uint64_t size_seq, held_seq, held_bytes;
-    uint64_t asked_bytes, answered_bytes; /* retain_bytes of the last question, and of size_seq */
+    uint64_t logs_held_bytes;    /* what the consumers of all named logs hold back */
+    /* Of the carried part of the default log. The consumers that need the seq after held_seq hold
+     * back held_bytes of it. */
+    struct retention_measure carried_size;
+    uint64_t held_seq, held_bytes;
 };
 
 /* ---- carry.c */
@@ -683,6 +697,7 @@ struct core {
     struct vitals vitals;
     struct holds holds;
     struct checkpointing checkpoints;
+    struct default_log default_log;
     struct keeper keeper;
     struct carry carry;
     struct archiving archiving;

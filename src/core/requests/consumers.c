@@ -24,6 +24,7 @@
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/drops.h"
 #include "core/retention/keeper.h"
 
 enum { MAX_WAITS = 1024, LOOK_EVERY_MS = 50 };
@@ -286,19 +287,14 @@ void consumers_free(struct core *c) {
 
 /* ---- Consumers that hold back a truncation */
 
-/* Decides what to do about a consumer that holds back records up to `upto`. Returns false if it may
- * go on. */
-static bool has_to_change(struct core *c, const struct consumer *consumer, uint64_t upto,
-                          struct consumer_record *record) {
-    *record = (struct consumer_record){.change = CONSUMER_MOVE, .consumer = *consumer};
-    record->consumer.next_seq = upto + 1;
-    if (consumer->next_seq > c->log.last_data_seq) return true;
-    uint64_t held_bytes = keeper_held_bytes(c, consumer, upto);
-    if (!consumer->hold_limit_bytes || held_bytes <= consumer->hold_limit_bytes) return false;
-    record->change = CONSUMER_GIVE_UP;
-    log_event(c->options.log, LOG_WARN, "consumer_given_up", log_text("consumer", consumer->name),
-              log_u64("next_seq", consumer->next_seq), log_u64("held_bytes", held_bytes));
-    return true;
+static void settle_holder(struct core *c, const struct consumer *consumer, uint64_t upto,
+                          struct core_effects *fx) {
+    struct consumer_record move = {.change = CONSUMER_MOVE, .consumer = *consumer};
+    move.consumer.next_seq = upto + 1;
+    if (consumer->next_seq > c->log.last_data_seq)
+        (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
+    else
+        (void)drops_give_up(c, "", consumer, keeper_held_bytes(c, consumer, upto), fx);
 }
 
 /* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
@@ -317,9 +313,7 @@ void consumers_tick(struct core *c, struct core_effects *fx) {
     if (consumer_table_limit(table) >= upto) return;
     for (size_t i = 0; i < consumer_table_count(table); i++) {
         const struct consumer *consumer = consumer_table_at(table, i);
-        struct consumer_record record;
-        if (consumer_holds_below(consumer, upto) && !is_changing(c, consumer->name) &&
-            has_to_change(c, consumer, upto, &record))
-            (void)local_log_append_consumer(c, "", &record, fx); /* out of memory: again later */
+        if (consumer_holds_below(consumer, upto) && !is_changing(c, consumer->name))
+            settle_holder(c, consumer, upto, fx);
     }
 }

@@ -17,12 +17,10 @@
 #include "core/common/effects.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
-#include "core/common/times.h"
 #include "core/log/local_log.h"
 
 enum {
     ADMIN_WAIT_MS = 5000,
-    RETENTION_EVERY_MS = 1000,
     /* Verify fetches the snapshots of its record before the next one replaces them. */
     MARK_MS = 1000
 };
@@ -84,8 +82,18 @@ uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
     return max_u64(max_u64(c->keeper.wanted_seq, c->carry.wanted_seq), c->archiving.wanted_seq);
 }
 
-uint64_t checkpoint_wanted_seq(const struct core *c) {
+static uint64_t requested_seq(const struct core *c) {
     return max_u64(c->checkpoints.drop_requested, c->log.logged.drop_upto);
+}
+
+uint64_t checkpoint_wanted_seq(const struct core *c) {
+    return max_u64(requested_seq(c), c->default_log.wanted_seq);
+}
+
+uint64_t checkpoint_shown_seq(const struct core *c) {
+    return max_u64(c->log.committed.drop_upto, c->role == RAFT_LEADER
+                                                   ? c->default_log.wanted_seq
+                                                   : c->checkpoints.leader_wanted_seq);
 }
 
 uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m) {
@@ -157,7 +165,7 @@ static uint64_t write_record(struct core *c, struct core_effects *fx) {
      * reach it before it counts. */
     struct checkpoint_record m = {
         .safe_seq = max_u64(min_u64(safe_seq(c), checkpoint_limit(c)), c->log.logged.safe_seq),
-        .drop_upto = checkpoint_wanted_seq(c)};
+        .drop_upto = requested_seq(c)};
     uint8_t value[16];
     checkpoint_encode(&m, value);
     return local_log_append_control(c, REPLOG_OP_CHECKPOINT, (struct slice){value, sizeof value},
@@ -170,11 +178,24 @@ static bool record_in_flight(const struct core *c) {
     return false;
 }
 
+static bool may_write_record(struct core *c) {
+    return core_may_propose(c) && !c->consensus.in_step && !record_in_flight(c) &&
+           c->now_ms >= c->checkpoints.marked_until_ms;
+}
+
+bool checkpoint_drop(struct core *c, uint64_t upto, struct core_effects *fx) {
+    if (!may_write_record(c)) return false;
+    uint64_t before_seq = c->checkpoints.drop_requested;
+    c->checkpoints.drop_requested = max_u64(before_seq, upto);
+    if (write_record(c, fx)) return true;
+    c->checkpoints.drop_requested = before_seq;
+    return false;
+}
+
 /* Appends a CHECKPOINT record if it permits further trimming, or if a request to drop the log is
  * not stored in one yet. */
 static void maybe_write_record(struct core *c, struct core_effects *fx) {
-    if (!core_may_propose(c) || c->consensus.in_step || record_in_flight(c)) return;
-    if (c->now_ms < c->checkpoints.marked_until_ms) return;
+    if (!may_write_record(c)) return;
     const struct checkpoint_record *old = &c->log.logged;
     bool asked = c->checkpoints.drop_requested > old->drop_upto;
     if (awaits_safe_carry(c)) {
@@ -183,7 +204,7 @@ static void maybe_write_record(struct core *c, struct core_effects *fx) {
     }
     if (!asked && old->safe_seq >= old->drop_upto) return; /* nothing is left to be dropped */
     bool useful = min_u64(safe_seq(c), checkpoint_limit(c)) > old->safe_seq &&
-                  old->safe_seq < checkpoint_wanted_seq(c);
+                  old->safe_seq < requested_seq(c);
     if (asked || useful) write_record(c, fx);
 }
 
@@ -328,6 +349,7 @@ void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct c
     struct checkpointing *k = &c->checkpoints;
     k->from_leader = (struct checkpoint_record){msg->safe_seq, msg->drop_upto};
     k->flush_target = msg->flush_seq;
+    if (msg->wall_ms) k->leader_wanted_seq = msg->wanted_seq;
     checkpoint_advance(c, fx);
 }
 
@@ -374,51 +396,5 @@ void checkpoint_leader_lost(struct core *c, struct core_effects *fx) {
                 "this member is no longer the leader; retry");
     c->checkpoints.n_waits = 0;
     c->checkpoints.flush_target = 0;
-    c->checkpoints.drop_requested = 0;
-}
-
-/* Returns the seq up to which retain_ms permits to drop the log; 0: nothing. Each step costs a
- * flush and a record, so it takes whole segments, and others only ten times within retain_ms. */
-static uint64_t expired_seq(struct core *c) {
-    struct checkpointing *k = &c->checkpoints;
-    struct wal_retention by_age = {.upto_seq = c->options.retain_ms ? times_old_seq(c) : 0};
-    if (by_age.upto_seq == 0) return 0;
-    uint64_t wanted_seq = checkpoint_wanted_seq(c), since_ms = c->now_ms - k->last_expiry_ms;
-    bool has_data = c->log.last_data_seq > wanted_seq;
-    if (has_data && since_ms >= c->options.retain_ms / 10) {
-        k->last_expiry_ms = c->now_ms;
-        return by_age.upto_seq;
-    }
-    /* Without data, each CHECKPOINT record would only make way for the next one. Those in the
-     * carried part go in steps of retain_ms, because their successors may be carried, too. */
-    uint64_t carried_seq = min_u64(by_age.upto_seq, core_carried(c)->last_seq);
-    if (!has_data && since_ms < c->options.retain_ms) carried_seq = 0;
-    if (!has_data && carried_seq > wanted_seq) k->last_expiry_ms = c->now_ms;
-    return max_u64(wal_retention_seq(c->wal, &by_age), carried_seq);
-}
-
-/* Requests truncation of the records that exceed retain_bytes or retain_ms, or both. */
-static void apply_retention(struct core *c) {
-    struct checkpointing *k = &c->checkpoints;
-    uint64_t upto = 0;
-    if (c->options.retain_bytes) {
-        struct wal_retention by_size = {.keep_bytes = c->options.retain_bytes};
-        bool is_current = c->keeper.answered_bytes == c->options.retain_bytes;
-        upto = max_u64(wal_retention_seq(c->wal, &by_size), is_current ? c->keeper.size_seq : 0);
-    }
-    uint64_t old_seq = expired_seq(c);
-    bool has_both = c->options.retain_bytes && c->options.retain_ms;
-    upto = has_both && c->options.retention_needs_both ? min_u64(upto, old_seq)
-                                                       : max_u64(upto, old_seq);
-    k->drop_requested = max_u64(k->drop_requested, min_u64(upto, raft_commit(c->raft)));
-    checkpoint_want_flush(c, k->drop_requested);
-}
-
-void checkpoint_tick(struct core *c, struct core_effects *fx) {
-    if (!c->raft) return;
-    if (core_can_serve(c) && c->now_ms - c->checkpoints.last_retention_ms >= RETENTION_EVERY_MS) {
-        c->checkpoints.last_retention_ms = c->now_ms;
-        apply_retention(c);
-    }
-    checkpoint_advance(c, fx);
+    c->checkpoints.drop_requested = c->checkpoints.leader_wanted_seq = 0;
 }

@@ -12,14 +12,16 @@ void checkpoint_seeded(struct core *c, uint64_t seq);
 /* Has the store flushed until it is durable up to seq. A leader asks that of all members. */
 void checkpoint_want_flush(struct core *c, uint64_t seq);
 void checkpoint_request(struct core *c, const struct core_event *event, struct core_effects *fx);
-void checkpoint_tick(struct core *c, struct core_effects *fx);
+/* Appends a CHECKPOINT record that drops the default log up to `upto`. Returns false, and remembers
+ * nothing, if that is not possible now. */
+bool checkpoint_drop(struct core *c, uint64_t upto, struct core_effects *fx);
 /* Starts all actions that are possible now: flushes, CHECKPOINT records, trimming, replies. Called
  * after each event that may permit one. */
 void checkpoint_advance(struct core *c, struct core_effects *fx);
 void checkpoint_applied(struct core *c, uint64_t bytes);
 void checkpoint_flushed(struct core *c, uint64_t seq);
 void checkpoint_trimmed(struct core *c);
-/* Processes the checkpoint fields in a message of the leader: safe_seq, drop_upto and flush_seq. */
+/* Processes the checkpoint fields in a message of the leader. */
 void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
 /* Fails all waiting calls, because this member has stepped down. */
 void checkpoint_leader_lost(struct core *c, struct core_effects *fx);
@@ -34,6 +36,8 @@ uint64_t checkpoint_logs_unneeded_seq(struct core *c);
 uint64_t checkpoint_logs_wanted_seq(const struct core *c);
 /* Returns the last seq that somebody wants to drop of the default log. */
 uint64_t checkpoint_wanted_seq(const struct core *c);
+/* Returns the same for status and metrics: on any member, and without uncommitted requests. */
+uint64_t checkpoint_shown_seq(const struct core *c);
 /* Returns the size of the log that could be dropped without this member; 0 if it is online. */
 uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m);
 /* Makes truncation wait for the member, which needs the whole log. Returns false if the log is

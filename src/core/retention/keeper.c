@@ -5,110 +5,127 @@
  * loses records only in this way. The default log is dropped by CHECKPOINT records, and TRIM
  * follows them.
  *
- * The rounds are limited, because each TRIM leaves a range deletion in the store. */
+ * The rounds are limited, because each TRIM leaves a range deletion in the store. Further rounds
+ * follow only while a client waits, or while a sweep over all logs finds expired records. */
 #include "core/retention/keeper.h"
 
 #include "base/hash.h"
-#include "base/logger.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/drops.h"
 
 enum {
     ROUND_MS = 1000,
-    EXTRA_MS = 30,  /* the shortest time between two rounds while a client waits */
+    EXTRA_MS = 30,  /* the shortest time between two rounds */
     FLUSH_MS = 5000 /* between two flushes for retention: each one leaves a small file */
 };
 
 /* ---- Questions */
 
-/* Returns by how much a named log exceeds its retain_bytes. */
-static uint64_t excess_bytes(const struct log_state *s) {
-    uint64_t bytes = s->end.bytes - s->dropped.bytes;
-    return s->retain_bytes && bytes > s->retain_bytes ? bytes - s->retain_bytes : 0;
-}
-
-static void ask_named(struct core *c, const struct named_log *log, uint64_t unneeded_seq,
-                      struct log_cut *cut) {
-    const struct log_state *s = &log->state;
-    uint64_t old_seq = s->retain_ms ? ages_find(&c->times.ages, s->retain_ms, c->now_ms) : 0;
-    cut->upto_seq = max_u64(s->drop_upto, old_seq);
-    cut->upto_bytes = excess_bytes(s) ? s->end.bytes - s->retain_bytes : 0;
-    cut->hold_seq = consumer_table_limit(log->consumers);
-    cut->limit_seq = unneeded_seq;
-}
-
-/* The store has to keep the part of retain_bytes that is not in the WAL. */
+/* The cut has no settings, because default_log.c decides. It measures the size for that: the store
+ * has to keep the part of retain_bytes that is not in the WAL. */
 static void ask_default(struct core *c, const struct log_state *s, struct log_cut *cut) {
-    uint64_t keep_bytes = c->keeper.asked_bytes = c->options.retain_bytes;
+    uint64_t keep_bytes = c->options.retain_bytes;
     uint64_t wal_bytes =
         keep_bytes ? wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), UINT64_MAX).own_bytes
                    : 0;
     uint64_t rest_bytes = keep_bytes > wal_bytes ? keep_bytes - wal_bytes : 0;
-    cut->upto_seq = checkpoint_wanted_seq(c);
-    cut->upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0;
-    cut->hold_seq = consumer_table_limit(c->log.consumers);
-    cut->limit_seq =
-        min_u64(consumer_table_dropped_seq(c->log.consumers), holds_limit(c, HOLD_WAL));
+    *cut = (struct log_cut){
+        .log = *s,
+        .facts = {.requested_seq = min_u64(checkpoint_wanted_seq(c), s->last_seq),
+                  .size.limit = keep_bytes,
+                  .hold_seq = min_u64(consumer_table_limit(c->log.consumers), s->last_seq)},
+        .upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0};
 }
 
-/* Adds a log to the round if something may have to go, and the question is new. */
-static void consider(struct core *c, struct named_log *log, uint64_t unneeded_seq) {
-    struct keeper *k = &c->keeper;
+/* Prepares a cut, with a verdict that ignores the size. Returns false if nothing has to go. */
+static bool ask(struct core *c, struct named_log *log, uint64_t unneeded_seq, struct log_cut *cut) {
     const struct log_state *s = &log->state;
-    struct log_notes *notes = catalog_notes(c, log);
-    if (k->n_cuts == KEEPER_MAX_CUTS || s->first_seq > s->last_seq || notes->is_deleted) return;
-    struct log_cut *cut = &k->cuts[k->n_cuts];
+    if (s->first_seq > s->last_seq || catalog_notes(c, log)->is_deleted) return false;
     if (s->id)
-        ask_named(c, log, unneeded_seq, cut);
+        keeping_ask(s, log->consumers, &c->times.ages, c->now_ms, cut);
     else
         ask_default(c, s, cut);
-    cut->upto_seq = min_u64(cut->upto_seq, s->last_seq);
-    cut->hold_seq = min_u64(cut->hold_seq, s->last_seq);
-    cut->limit_seq = min_u64(cut->limit_seq, s->last_seq);
-    if (cut->upto_seq < s->first_seq && cut->upto_bytes <= s->dropped.bytes) {
-        notes->wanted_seq = 0;
-        return;
-    }
+    cut->facts.limit_seq = min_u64(unneeded_seq, s->last_seq);
+    cut->verdict = retention_decide(cut->settings, cut->facts);
+    return cut->verdict.wanted_seq >= s->first_seq || cut->upto_bytes > s->dropped.bytes;
+}
+
+enum selection { ANY_LOG, ONLY_RIPE /* records can go now, whatever the size is */ };
+
+/* Adds a log to the round if something may have to go, and the question is new. */
+static void consider(struct core *c, struct named_log *log, uint64_t unneeded_seq,
+                     enum selection selection) {
+    struct keeper *k = &c->keeper;
+    const struct log_state *s = &log->state;
+    struct log_cut *cut = &k->cuts[k->n_cuts];
+    if (k->n_cuts == KEEPER_MAX_CUTS || !ask(c, log, unneeded_seq, cut)) return;
+    if (selection == ONLY_RIPE && cut->verdict.drop_seq < s->first_seq) return;
     bool store_lags = c->replay.applied_seq < s->carried_at;
-    uint64_t parts[] = {cut->upto_seq, cut->upto_bytes,    cut->hold_seq, cut->limit_seq,
-                        s->first_seq,  notes->changed_seq, store_lags,    c->options.retain_bytes};
+    uint64_t parts[] = {hash64(&cut->facts, sizeof cut->facts), cut->upto_bytes, s->first_seq,
+                        log->notes.changed_seq, store_lags};
     uint64_t question = hash64(parts, sizeof parts);
-    if (question == notes->settled_question) return;
+    if (question == log->notes.settled_question) return;
     for (unsigned i = 0; i < k->n_cuts; i++)
         if (k->cuts[i].log.id == s->id) return;
-    cut->log = *s;
     k->questions[k->n_cuts++] = question;
 }
 
-/* Requested truncations come first, then the logs with a large part of all excess. The others take
- * turns, so that none waits for ever. */
-static void choose(struct core *c, bool only_requested) {
+/* Adds up what the named logs want to drop, and returns their excess. */
+static uint64_t survey(struct core *c) {
+    struct keeper *k = &c->keeper;
+    struct named_log *log;
+    struct log_cut cut;
+    uint64_t excess_bytes = k->wanted_seq = k->logs_held_bytes = 0;
+    for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++) {
+        struct log_notes *notes = catalog_notes(c, log);
+        if (!ask(c, log, 0, &cut)) {
+            notes->wanted_seq = notes->held_bytes = 0;
+            continue;
+        }
+        k->wanted_seq = max_u64(k->wanted_seq, max_u64(cut.verdict.wanted_seq, notes->wanted_seq));
+        k->logs_held_bytes += notes->held_bytes;
+        excess_bytes += keeping_excess_bytes(&log->state);
+    }
+    return excess_bytes;
+}
+
+static void choose_requested(struct core *c, uint64_t unneeded_seq) {
+    struct named_log *log = log_table_default(c->catalog.table);
+    uint64_t dropped_seq = consumer_table_dropped_seq(c->log.consumers);
+    consider(c, log, min_u64(dropped_seq, holds_limit(c, HOLD_WAL)), ANY_LOG);
+    for (size_t i = 0;
+         c->keeper.n_cuts < KEEPER_MAX_CUTS / 4 && (log = log_table_at(c->catalog.table, i)); i++)
+        if (log->state.drop_upto >= log->state.first_seq) consider(c, log, unneeded_seq, ANY_LOG);
+}
+
+/* The logs with a large part of all excess come first. The others take turns, so that none waits
+ * for ever. A sweep begins if the round has no room for all. */
+static void choose_regular(struct core *c, uint64_t unneeded_seq) {
     struct keeper *k = &c->keeper;
     const struct log_table *table = c->catalog.table;
     size_t n = log_table_count(table);
-    uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c), total_bytes = 0;
-    consider(c, log_table_default(table), 0);
-    k->wanted_seq = 0;
+    uint64_t total_bytes = survey(c);
     for (size_t i = 0; i < n; i++) {
         struct named_log *log = log_table_at(table, i);
-        const struct log_state *s = &log->state;
-        total_bytes += excess_bytes(s);
-        k->wanted_seq = max_u64(k->wanted_seq, catalog_notes(c, log)->wanted_seq);
-        if (s->drop_upto >= s->first_seq && k->n_cuts < KEEPER_MAX_CUTS / 4)
-            consider(c, log, unneeded_seq);
-    }
-    if (only_requested) return;
-    for (size_t i = 0; i < n; i++) {
-        struct named_log *log = log_table_at(table, i);
-        if (excess_bytes(&log->state) > total_bytes / (KEEPER_MAX_CUTS / 2))
-            consider(c, log, unneeded_seq);
+        if (keeping_excess_bytes(&log->state) > total_bytes / (KEEPER_MAX_CUTS / 2))
+            consider(c, log, unneeded_seq, ANY_LOG);
     }
     for (size_t i = 0; i < n && k->n_cuts < KEEPER_MAX_CUTS; i++) {
         k->next_log = (k->next_log + 1) % n;
-        consider(c, log_table_at(table, k->next_log), unneeded_seq);
+        consider(c, log_table_at(table, k->next_log), unneeded_seq, ANY_LOG);
+    }
+    if (k->n_cuts == KEEPER_MAX_CUTS && k->n_unswept == 0) k->n_unswept = n;
+}
+
+static void sweep(struct core *c, uint64_t unneeded_seq) {
+    struct keeper *k = &c->keeper;
+    while (k->n_unswept > 0 && k->n_cuts < KEEPER_MAX_CUTS) {
+        struct named_log *log = log_table_at(c->catalog.table, --k->n_unswept);
+        if (log) consider(c, log, unneeded_seq, ONLY_RIPE);
     }
 }
 
@@ -121,16 +138,19 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
     bool is_hurried = k->is_hurried || c->checkpoints.n_waits > 0;
     k->is_hurried = false;
     if (!core_can_serve(c) || k->term != raft_term(c->raft))
-        k->record_seq = k->wanted_seq = k->size_seq = k->held_bytes = 0;
+        k->record_seq = k->wanted_seq = k->carried_size.seq = k->held_bytes = k->logs_held_bytes =
+            0;
     if (!core_may_propose(c) || !core_has_logs(c) || k->n_cuts > 0) return;
     k->term = raft_term(c->raft);
     bool is_regular = c->now_ms - k->round_ms >= ROUND_MS;
-    if (c->replay.applied_seq < k->record_seq ||
-        !(is_regular || (is_hurried && c->now_ms - k->extra_ms >= EXTRA_MS)))
-        return;
+    bool is_extra = (is_hurried || k->n_unswept > 0) && c->now_ms - k->extra_ms >= EXTRA_MS;
+    if (c->replay.applied_seq < k->record_seq || !(is_regular || is_extra)) return;
+    uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c);
     k->extra_ms = c->now_ms;
     if (is_regular) k->round_ms = c->now_ms;
-    choose(c, !is_regular);
+    if (is_regular || is_hurried) choose_requested(c, unneeded_seq);
+    if (is_regular) choose_regular(c, unneeded_seq);
+    sweep(c, unneeded_seq);
     if (k->wanted_seq > checkpoint_lowest(c, true) && c->now_ms - k->flushed_ms >= FLUSH_MS) {
         k->flushed_ms = c->now_ms;
         checkpoint_want_flush(c, k->wanted_seq);
@@ -148,20 +168,10 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
 static bool give_up(struct core *c, const struct named_log *log, const struct log_cut *cut,
                     struct core_effects *fx) {
     const struct consumer *consumer;
-    uint64_t hash = log_name_hash(slice_of_text(log->state.name));
     bool any = false;
-    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
-        if (!consumer_holds_below(consumer, cut->hold_seq + 1) || !consumer->hold_limit_bytes ||
-            cut->held_bytes <= consumer->hold_limit_bytes)
-            continue;
-        any = true;
-        if (core_next_consumer_change(c, hash, consumer->name, &(size_t){0})) continue;
-        log_event(c->options.log, LOG_WARN, "consumer_given_up", log_text("log", log->state.name),
-                  log_text("consumer", consumer->name), log_u64("next_seq", consumer->next_seq),
-                  log_u64("held_bytes", cut->held_bytes));
-        (void)local_log_append_consumer(c, log->state.name,
-                                        &(struct consumer_record){CONSUMER_GIVE_UP, *consumer}, fx);
-    }
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+        if (consumer_holds_below(consumer, cut->facts.hold_seq + 1))
+            any |= drops_give_up(c, log->state.name, consumer, cut->held_bytes, fx);
     return any;
 }
 
@@ -183,23 +193,27 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
         .change = LOG_TRIM, .id = log->state.id, .seq = cut->place.seq, .mark = cut->place.before};
     bool is_settled = true;
     if (trim.id) {
-        log->notes.wanted_seq = cut->wanted_seq;
+        log->notes.wanted_seq = cut->verdict.wanted_seq;
+        log->notes.held_bytes = cut->held_bytes;
         is_settled = !give_up(c, log, cut, fx);
     } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
-        trim.seq = min_u64(trim.seq, cut->limit_seq + 1);
-        k->size_seq = cut->size_seq;
-        k->answered_bytes = k->asked_bytes;
-        k->held_seq = cut->hold_seq;
+        trim.seq = min_u64(trim.seq, cut->facts.limit_seq + 1);
+        k->carried_size = cut->facts.size;
+        k->held_seq = cut->facts.hold_seq;
         k->held_bytes = cut->held_bytes;
     }
     if (trim.mark.bytes > log->state.dropped.bytes || trim.seq > log->state.first_seq) {
         uint64_t limit_seq = trim.id ? checkpoint_logs_limit(c) : checkpoint_limit(c);
-        if (trim.mark.data_seq <= limit_seq || trim.mark.bytes == log->state.dropped.bytes)
-            k->record_seq =
-                max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
+        bool drops = trim.mark.bytes != log->state.dropped.bytes;
+        if (drops && trim.mark.data_seq > limit_seq) return;
+        if (drops && trim.id)
+            drops_report(c, log, trim.mark.data_seq, cut->verdict.reason, cut->settings);
+        k->record_seq =
+            max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
     } else if (is_settled) {
         log->notes.settled_question = question;
-        log->notes.settled_seq = min_u64(cut->wanted_seq, min_u64(cut->hold_seq, cut->limit_seq));
+        log->notes.settled_seq =
+            min_u64(cut->verdict.wanted_seq, min_u64(cut->facts.hold_seq, cut->facts.limit_seq));
     }
 }
 

@@ -4,7 +4,7 @@
 #ifndef REPLICA_WORKERS_AGE_FILE_H
 #define REPLICA_WORKERS_AGE_FILE_H
 
-#include "core/common/ages.h"
+#include "state/ages.h"
 #include "disk/disk.h"
 
 struct age_file;

@@ -1,7 +1,7 @@
 /* The file: magic "RLA1" (4 bytes), number of points (4), for each point its seq (8) and its age in
  * milliseconds (8), and the hash of everything before it (8). Integers are little-endian.
  * A point with the seq 0 has the incarnation instead of an age. Versions before 0.5 ignore it. */
-#include "core/common/ages.h"
+#include "state/ages.h"
 
 #include "base/hash.h"
 

@@ -7,8 +7,8 @@
  * time does not count. So a record is never dropped early.
  *
  * Not thread-safe. */
-#ifndef CORE_COMMON_AGES_H
-#define CORE_COMMON_AGES_H
+#ifndef STATE_AGES_H
+#define STATE_AGES_H
 
 #include <stdbool.h>
 #include <stddef.h>

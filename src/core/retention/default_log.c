@@ -1,0 +1,85 @@
+/* The drop_upto of a CHECKPOINT record can never be taken back. So the leader writes only what may
+ * go at once. What has to wait for a member or a consumer is decided again at each tick, by the
+ * settings of that time. */
+#include "core/retention/default_log.h"
+
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/retention/checkpoint.h"
+#include "core/retention/drops.h"
+
+enum {
+    MEASURE_MS = 1000,
+    PART_MS = 1000, /* the leader waits so long for all that should go, before it drops a part */
+    AGE_STEPS = 10
+};
+
+/* Returns a seq up to which the records exceed retain_ms. Each step costs a flush and a record, so
+ * it takes whole segments, and others only AGE_STEPS times within retain_ms. */
+static uint64_t measure_age(struct core *c) {
+    struct default_log *k = &c->default_log;
+    uint64_t old_seq = c->options.retain_ms ? times_old_seq(c) : 0;
+    if (old_seq == 0) return 0;
+    uint64_t seq = min_u64(max_u64(k->age.seq, c->log.logged.drop_upto), old_seq);
+    /* Without data, each CHECKPOINT record would only make way for the next one. Those in the
+     * carried part go in steps of retain_ms, because their successors may be carried, too. */
+    bool has_data = c->log.last_data_seq > seq;
+    uint64_t step_seq = has_data ? old_seq : min_u64(old_seq, core_carried(c)->last_seq);
+    uint64_t step_ms = c->options.retain_ms / (has_data ? AGE_STEPS : 1);
+    if (step_seq > seq && (!k->stepped_ms || c->now_ms - k->stepped_ms >= step_ms)) {
+        k->stepped_ms = c->now_ms;
+        seq = step_seq;
+    }
+    return max_u64(seq, wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = old_seq}));
+}
+
+static void measure(struct core *c) {
+    struct default_log *k = &c->default_log;
+    uint64_t bytes = c->options.retain_bytes, commit_seq = raft_commit(c->raft);
+    uint64_t seq =
+        bytes ? wal_retention_seq(c->wal, &(struct wal_retention){.keep_bytes = bytes}) : 0;
+    struct retention_measure carried = c->keeper.carried_size;
+    k->size = carried.limit == bytes && carried.seq > seq
+                  ? carried
+                  : (struct retention_measure){bytes, min_u64(seq, commit_seq)};
+    k->age = (struct retention_measure){c->options.retain_ms, min_u64(measure_age(c), commit_seq)};
+    k->due_ms = c->now_ms + MEASURE_MS;
+}
+
+static struct retention_settings settings_of(const struct core *c) {
+    return (struct retention_settings){c->options.retain_bytes, c->options.retain_ms,
+                                       c->options.retention_needs_both};
+}
+
+static void report(struct core *c, uint64_t upto, enum retention_reason reason) {
+    c->default_log.reported_seq = upto;
+    drops_report(c, log_table_default(c->catalog.table), upto, reason, settings_of(c));
+}
+
+void default_log_tick(struct core *c, struct core_effects *fx) {
+    struct default_log *k = &c->default_log;
+    if (!core_can_serve(c)) {
+        *k = (struct default_log){0};
+        return;
+    }
+    uint64_t dropped_seq = consumer_table_dropped_seq(c->log.consumers);
+    if (k->term != raft_term(c->raft))
+        *k = (struct default_log){.term = raft_term(c->raft), .reported_seq = dropped_seq};
+    if (dropped_seq > k->reported_seq) report(c, dropped_seq, RETENTION_BY_REQUEST);
+    if (c->now_ms >= k->due_ms) measure(c);
+    /* Requests are left out, because CHECKPOINT records keep them. */
+    struct retention_verdict v = retention_decide(
+        settings_of(c), (struct retention_facts){.size = k->size,
+                                                 .age = k->age,
+                                                 .hold_seq = consumer_table_limit(c->log.consumers),
+                                                 .limit_seq = checkpoint_unneeded_seq(c)});
+    k->wanted_seq = v.wanted_seq;
+    checkpoint_want_flush(c, v.wanted_seq);
+    if (v.drop_seq <= c->log.logged.drop_upto) {
+        k->settled_ms = c->now_ms;
+    } else if ((v.drop_seq == v.wanted_seq || c->now_ms - k->settled_ms >= PART_MS) &&
+               checkpoint_drop(c, v.drop_seq, fx)) {
+        k->settled_ms = c->now_ms;
+        report(c, v.drop_seq, v.reason);
+    }
+}

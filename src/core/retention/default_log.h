@@ -1,0 +1,10 @@
+/* default_log.h: applies the retention policy (state/retention.h) to the default log. */
+#ifndef CORE_RETENTION_DEFAULT_LOG_H
+#define CORE_RETENTION_DEFAULT_LOG_H
+
+#include "core/common/state.h"
+
+/* Decides anew. Call it also after each change of the settings. */
+void default_log_tick(struct core *c, struct core_effects *fx);
+
+#endif
