@@ -4,6 +4,7 @@
 
 #include "base/logger.h"
 #include "record/levels.h"
+#include "state/ages.h"
 #include "wal/manifest.h"
 
 #define MARKER "retain-beyond-both"
@@ -38,7 +39,7 @@ replog_status retention_load(struct server *s, replog_error *err) {
     replog_status status = find_file(s, MARKER, &s->has_old_retention, err);
     if (status != REPLOG_OK || s->has_old_retention) return status;
     /* Since 0.3, every start writes this file (replica/workers/age_file.h). */
-    status = find_file(s, "ages", &has_ages, err);
+    status = find_file(s, AGES_FILE, &has_ages, err);
     if (status != REPLOG_OK || has_ages || !may_have_old_log(s)) return status;
     s->has_old_retention = true;
     return disk_replace(s->io.disk, s->options.dir, MARKER, &(struct buffer){0}, &renamed, err);

@@ -5,9 +5,13 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "wal/offline/hidden_log.h"
 #include "record/levels.h"
+#include "state/ages.h"
+#include "state/archived.h"
+#include "state/history.h"
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 
@@ -20,8 +24,53 @@ struct run {
     struct buffer blocks; /* to be appended */
     struct store_op *ops;
     size_t n_ops, capacity;
+    struct ages ages;
+    uint64_t wal_us, carried_us; /* the highest timestamps so far; those of 0.1 may fall */
     char log_dir[PATH_BYTES], store_dir[PATH_BYTES], marker[PATH_BYTES];
 };
+
+/* ---- Ages. A backup has only timestamps. The time since its last block does not count. */
+
+static void note_stored(struct run *x, uint64_t log_id, uint64_t seq, uint64_t us) {
+    if (log_id == 0) us = x->carried_us = max_u64(x->carried_us, us);
+    ages_note_stamp(&x->ages, seq, us);
+}
+
+static void note_entry(struct run *x, const struct store_op *entry) {
+    struct history_block b;
+    struct archived_piece p;
+    replog_error ignored;
+    int kind = entry->type == STORE_LOG_PUT && entry->key.size_bytes ? entry->key.data[0] : 0;
+    if (kind == HISTORY_BLOCKS && history_decode_block(entry, &b, &ignored) == REPLOG_OK)
+        note_stored(x, b.log_id, block_last_seq(&b.header), b.header.timestamp_us);
+    if (kind == ARCHIVED_PIECES && archived_decode_piece(entry, &p, &ignored) == REPLOG_OK)
+        note_stored(x, p.log_id, p.piece.last_seq, p.piece.last_us);
+}
+
+static replog_status remove_ages(const struct restore *r, replog_error *err) {
+    char path[PATH_BYTES];
+    (void)snprintf(path, sizeof path, "%s/" AGES_FILE, r->dir);
+    replog_status status = r->disk->unlink(r->disk->ctx, path, err);
+    if (status == REPLOG_OK) status = r->disk->sync_dir(r->disk->ctx, r->dir, err);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+/* Replaces the ages of an earlier cluster. At the first level, a missing file selects the retention
+ * rule of version 0.1 (server/retention.c), and the member derives the ages from its WAL. */
+static replog_status save_ages(struct run *x, replog_error *err) {
+    const struct restore *r = x->r;
+    struct buffer content = {0};
+    bool renamed;
+    if (backup_reader_summary(x->reader)->level < LEVEL_NAMES) return remove_ages(r, err);
+    x->ages.incarnation = r->incarnation;
+    ages_limit(&x->ages, r->last.seq);
+    ages_encode(&x->ages, min_u64(r->last_us, clock_wall_us()) / 1000, &content);
+    replog_status status = content.failed
+                               ? error_no_memory(err, "the ages of the records")
+                               : disk_replace(r->disk, r->dir, AGES_FILE, &content, &renamed, err);
+    buffer_free(&content);
+    return status;
+}
 
 /* ---- Log */
 
@@ -59,6 +108,8 @@ static replog_status add_block(struct run *x, const struct backup_item *item, re
     x->r->last =
         (struct wal_pos){block_last_seq(&item->header), item->header.term, item->header.hash};
     x->r->last_us = item->header.timestamp_us;
+    x->wal_us = max_u64(x->wal_us, x->r->last_us);
+    ages_note_stamp(&x->ages, x->r->last.seq, x->wal_us);
     buffer_append(&x->blocks, item->bytes.data, item->bytes.size_bytes);
     return x->blocks.size_bytes < PIECE_BYTES ? REPLOG_OK : flush_blocks(x, err);
 }
@@ -76,6 +127,7 @@ static replog_status add_entries(struct run *x, struct slice bytes, replog_error
     while (seed_next_entry(&bytes, &op, &ignored)) {
         if (!ARRAY_GROW(x->ops, x->n_ops, x->capacity)) return error_no_memory(err, "the store");
         x->ops[x->n_ops++] = op;
+        note_entry(x, &op);
     }
     return x->store->ops->write(x->store, x->ops, x->n_ops, 0, err);
 }
@@ -177,15 +229,6 @@ static replog_status make_dirs(struct run *x, replog_error *err) {
     return disk->sync_dir(disk->ctx, x->r->dir, err);
 }
 
-/* Deletes the ages of an earlier cluster's records. Before version 0.5, their file names no WAL. */
-static replog_status remove_ages(const struct restore *r, replog_error *err) {
-    char path[PATH_BYTES];
-    (void)snprintf(path, sizeof path, "%s/ages", r->dir);
-    replog_status status = r->disk->unlink(r->disk->ctx, path, err);
-    if (status == REPLOG_OK) status = r->disk->sync_dir(r->disk->ctx, r->dir, err);
-    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
-}
-
 /* Makes the result valid. */
 static replog_status finish(struct run *x, replog_error *err) {
     const struct restore *r = x->r;
@@ -211,7 +254,7 @@ replog_status restore_run(struct restore *r, replog_error *err) {
     if (status == REPLOG_OK) {
         status = copy(x, err);
         close_store(x);
-        if (status == REPLOG_OK) status = remove_ages(r, err);
+        if (status == REPLOG_OK) status = save_ages(x, err);
         if (status == REPLOG_OK) status = finish(x, err);
         wal_close(x->wal);
         if (status != REPLOG_OK) remove_remains(x);

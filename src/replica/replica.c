@@ -326,7 +326,8 @@ static replog_status open_core(struct replica *r, replog_error *err) {
         (void)r->io->disk->free_bytes(r->io->disk->ctx, wal_dir(r->wal), &free_bytes,
                                       &options.disk_bytes, NULL);
     age_file_free(r->ages); /* of an attempt with a damaged log */
-    r->ages = age_file_new(r->io->disk, r->options.dir, wal_identity(r->wal).incarnation);
+    r->ages =
+        age_file_new(r->io->disk, r->io->log, r->options.dir, wal_identity(r->wal).incarnation);
     if (!r->ages) return error_no_memory(err, "the ages of the records");
     if (age_file_load(r->ages, &ages, clock_mono_ms())) options.ages = &ages;
     options.wall_us = clock_wall_us();

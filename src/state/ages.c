@@ -64,16 +64,26 @@ void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_m
     if (is_due) ages_learn(a, seq, 0, now_ms);
 }
 
-void ages_note_fine(struct ages *a, uint64_t seq, uint64_t now_ms) {
+static void thin_finely(struct ages *a, int64_t now_ms) {
     a->is_fine = true;
     /* Without point i, its records count as young as those of the next one. */
     for (unsigned i = a->n; i-- > 1;) {
         if (i + 1 == a->n) continue;
         int64_t next_ms = a->points[i + 1].since_ms;
-        if (next_ms - a->points[i - 1].since_ms <= ((int64_t)now_ms - next_ms) / FINE_PARTS)
+        if (next_ms - a->points[i - 1].since_ms <= (now_ms - next_ms) / FINE_PARTS)
             remove_points(a, i, i + 1);
     }
+}
+
+void ages_note_fine(struct ages *a, uint64_t seq, uint64_t now_ms) {
+    thin_finely(a, (int64_t)now_ms);
     ages_learn(a, seq, 0, now_ms);
+}
+
+void ages_note_stamp(struct ages *a, uint64_t seq, uint64_t timestamp_us) {
+    a->is_fine = true;
+    if (a->n + 1 >= AGES_MAX_POINTS) thin_finely(a, a->points[a->n - 1].since_ms);
+    add(a, seq, (int64_t)(timestamp_us / 1000000 + 1) * 1000);
 }
 
 uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms) {
@@ -98,7 +108,8 @@ void ages_encode(const struct ages *a, uint64_t now_ms, struct buffer *out) {
     buffer_u64(out, a->incarnation);
     for (unsigned i = 0; i < n; i++) {
         buffer_u64(out, a->points[i].seq);
-        buffer_u64(out, (uint64_t)((int64_t)now_ms - a->points[i].since_ms));
+        int64_t age_ms = (int64_t)now_ms - a->points[i].since_ms;
+        buffer_u64(out, age_ms > 0 ? (uint64_t)age_ms : 0);
     }
     if (!out->failed) buffer_u64(out, hash64(out->data + start, out->size_bytes - start));
 }

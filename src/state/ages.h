@@ -16,6 +16,8 @@
 
 #include "base/bytes.h"
 
+#define AGES_FILE "ages" /* in the directory of a member */
+
 /* Older versions read only files with up to AGES_COARSE_POINTS. */
 enum { AGES_COARSE_POINTS = 64, AGES_MAX_POINTS = 512 };
 
@@ -42,6 +44,9 @@ void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_m
 /* Does the same if all ages matter, because each log has its own retention. Keeps points at
  * distances of up to an eighth of their age. Call it about once a second. */
 void ages_note_fine(struct ages *a, uint64_t seq, uint64_t now_ms);
+/* Notes the timestamp of a block, where nothing else is known. The order of the calls is free. All
+ * times of `a` then count from 1970. */
+void ages_note_stamp(struct ages *a, uint64_t seq, uint64_t timestamp_us);
 /* Returns the last seq whose record is certainly at least age_ms old; 0: none. */
 uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms);
 

@@ -116,12 +116,27 @@ static void fine_notes_serve_all_ages_at_once(void **state) {
     buffer_free(&file);
 }
 
+/* Seq N was appended N minutes after 1970. A backup has the blocks of one log after the other. */
+static void timestamps_in_any_order_give_all_ages(void **state) {
+    (void)state;
+    enum { N_LOGS = 7, LAST_SEQ = 100000, MINUTE_MS = 60000 };
+    struct ages a = {0};
+    for (uint64_t log = 1; log <= N_LOGS; log++)
+        for (uint64_t seq = log; seq <= LAST_SEQ; seq += N_LOGS)
+            ages_note_stamp(&a, seq, seq * MINUTE_MS * 1000);
+    for (uint64_t age = 1; age < LAST_SEQ / 2; age++) {
+        uint64_t seq = ages_find(&a, age * MINUTE_MS, (uint64_t)LAST_SEQ * MINUTE_MS);
+        assert_in_range(LAST_SEQ - seq, age, age + age / 8 + 2);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(records_are_found_once_they_are_old_enough),
         cmocka_unit_test(the_notes_of_a_leader_are_taken_over),
         cmocka_unit_test(a_file_keeps_the_ages_and_not_the_time_between),
         cmocka_unit_test(fine_notes_serve_all_ages_at_once),
+        cmocka_unit_test(timestamps_in_any_order_give_all_ages),
         cmocka_unit_test(repeated_notes_change_nothing),
         cmocka_unit_test(random_notes_never_make_a_record_older),
     };

@@ -4,6 +4,7 @@
 #ifndef REPLICA_WORKERS_AGE_FILE_H
 #define REPLICA_WORKERS_AGE_FILE_H
 
+#include "base/logger.h"
 #include "state/ages.h"
 #include "disk/disk.h"
 
@@ -11,7 +12,8 @@ struct age_file;
 
 /* Returns NULL if out of memory. `dir` is the member's directory, and `incarnation` that of
  * its WAL. Borrows `disk`. */
-struct age_file *age_file_new(const struct disk *disk, const char *dir, uint64_t incarnation);
+struct age_file *age_file_new(const struct disk *disk, struct logger *log, const char *dir,
+                              uint64_t incarnation);
 void age_file_free(struct age_file *f); /* NULL is ignored */
 /* Reads the file. Returns false if there is none, or if it is damaged or of another WAL.
  * Not thread-safe. */
