@@ -382,12 +382,17 @@ static void pass_gap(struct read *r, uint64_t last_seq) {
     r->has_gap = true;
 }
 
+/* Warns once if dropped records may lie between since_us and the time at which the log begins. */
+static void warn_of_truncation(struct read *r, uint64_t first_us) {
+    if (r->may_lack_time && first_us >= r->live.out.ask.since_us)
+        read_encode_start(&r->chunk, 0, first_us, 0);
+    r->may_lack_time = false;
+}
+
 static void add_block(struct read *r, const struct source_block *b, struct run *run) {
     struct read_outlet *o = &r->live.out;
     const struct block_header *h = &b->header;
-    if (r->may_lack_time && h->timestamp_us >= o->ask.since_us)
-        read_encode_start(&r->chunk, 0, h->timestamp_us, 0);
-    r->may_lack_time = false;
+    warn_of_truncation(r, h->timestamp_us);
     if (h->timestamp_us < o->ask.since_us) {
         o->next_seq = b->last_seq + 1;
         return;
@@ -525,6 +530,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
             st = gather(r, readable, &run, &is_end, &err);
         if (run.is_full) return RUN_PARK;
         bool at_end = is_end || o->next_seq > o->to_seq;
+        if (at_end && r->may_lack_time) warn_of_truncation(r, clock_wall_us());
         bool is_quiet = r->source.log.id && clock_mono_ms() - o->sent_ms >= QUIET_MS;
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
