@@ -198,6 +198,16 @@ groups:
           summary: "A consumer of the log with id {{ $labels.log_id }} has stopped, or is too slow."
           runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+      - alert: ReplogNamedLogHeldByConsumer
+        expr: |
+          max by (cluster, log_id) (replog_named_log_held_bytes) > 0
+          unless on (cluster, log_id) ALERTS{alertname=~"ReplogJobs.+", alertstate="firing"}
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer holds back the log with id {{ $labels.log_id }}, so it grows."
+          runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
+
       - alert: ReplogNamedLogConsumerLost
         expr: max by (cluster) (replog_named_logs_lost_consumers) > 0
         for: 5m

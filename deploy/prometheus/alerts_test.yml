@@ -417,6 +417,24 @@ tests:
               summary: A consumer of the log with id 2 has stopped, or is too slow.
               runbook: docs/operate/runbooks.md#a-consumer-falls-behind
 
+  - name: one alert for a held named log, also across a change of the leader
+    interval: 1m
+    input_series:
+      - series: replog_named_log_held_bytes{cluster="a",instance="a1",log_id="7"}
+        values: 500x30 0x50
+      - series: replog_named_log_held_bytes{cluster="a",instance="a2",log_id="7"}
+        values: 0x30 500x39 0x10
+    alert_rule_test:
+      - {alertname: ReplogNamedLogHeldByConsumer, eval_time: 59m, exp_alerts: []}
+      - alertname: ReplogNamedLogHeldByConsumer
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "7", severity: warning}
+            exp_annotations:
+              summary: A consumer holds back the log with id 7, so it grows.
+              runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
+      - {alertname: ReplogNamedLogHeldByConsumer, eval_time: 75m, exp_alerts: []}
+
   - name: one alert for a lost consumer, until it is moved; a new member does not know it yet
     interval: 1m
     input_series:

@@ -178,12 +178,18 @@ static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f,
         {"named_log_appended_bytes_total", "counter", "Bytes appended to it since its creation."},
         {"named_log_appended_records_total", "counter", "Records appended to it likewise."},
         {"named_log_lag_records", "gauge", "Records that its slowest consumer has to process."},
+        {"named_log_held_bytes", "gauge",
+         "What its consumers hold back from retention or truncation; 0 on a follower."},
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         head(out, families[i].name, families[i].type, families[i].help);
         for (const replog_log_info *l = f->logs; l < f->logs + f->n; l++) {
-            const uint64_t values[] = {l->bytes, l->records, l->appended_bytes, l->appended_records,
-                                       l->lag};
+            const uint64_t values[] = {l->bytes,
+                                       l->records,
+                                       l->appended_bytes,
+                                       l->appended_records,
+                                       l->lag,
+                                       f->held_bytes[l - f->logs]};
             buffer_printf(out, "replog_%s{log_id=\"%" PRIu64 "\"", families[i].name, l->id);
             if (with_names) buffer_printf(out, ",log=\"%s\"", l->name);
             buffer_printf(out, "} %" PRIu64 "\n", values[i]);

@@ -10,6 +10,7 @@ struct log_meter {
     /* While this is set, the task owns the following members. Otherwise the loop does. */
     atomic_bool is_counting;
     uint64_t commit_seq, applied_seq; /* as of which `fresh` is complete; 0: it is not */
+    uint64_t held_bytes;              /* of all logs at that time */
     struct log_figures fresh;
     struct log_state states[LOG_FIGURES_MAX]; /* as in fresh.logs */
     uint64_t slowest_seqs[LOG_FIGURES_MAX];
@@ -39,7 +40,7 @@ void log_meter_read(struct log_meter *m, struct log_figures *out) {
 
 /* ---- Choosing logs */
 
-enum measure { BY_LAG, BY_RATE, BY_SIZE, N_MEASURES };
+enum measure { BY_LAG, BY_HELD, BY_RATE, BY_SIZE, N_MEASURES };
 
 /* The logs with the highest values, the highest first. */
 struct ranking {
@@ -70,8 +71,8 @@ static uint64_t estimate_lag(const struct named_log *log, const replog_log_info 
     return 1 + (uint64_t)(share * (double)(info->records - 1));
 }
 
-static void add_up(const struct log_table *table, uint64_t now_ms, struct log_figures *f,
-                   struct ranking rankings[N_MEASURES]) {
+static void add_up(const struct log_table *table, uint64_t now_ms, bool has_holds,
+                   struct log_figures *f, struct ranking rankings[N_MEASURES]) {
     const struct log_state *carried = &log_table_default(table)->state;
     const struct named_log *log;
     *f = (struct log_figures){.n_logs = log_table_count(table),
@@ -87,6 +88,8 @@ static void add_up(const struct log_table *table, uint64_t now_ms, struct log_fi
         f->records_per_s += info.records_per_s;
         f->bytes_per_s += info.bytes_per_s;
         if (lag) rank(&rankings[BY_LAG], log, lag);
+        if (has_holds && log->notes.held_bytes)
+            rank(&rankings[BY_HELD], log, log->notes.held_bytes);
         if (info.bytes_per_s) rank(&rankings[BY_RATE], log, info.bytes_per_s);
         rank(&rankings[BY_SIZE], log, info.bytes);
     }
@@ -107,6 +110,7 @@ static void choose(struct log_meter *m, const struct ranking rankings[N_MEASURES
     for (unsigned i = 0; i < chosen.n; i++) {
         const struct named_log *log = chosen.places[i].log;
         log_describe(log, now_ms, &m->fresh.logs[i]);
+        m->fresh.held_bytes[i] = m->held_bytes ? log->notes.held_bytes : 0;
         m->states[i] = log->state;
         m->slowest_seqs[i] = log_slowest_seq(log);
     }
@@ -138,11 +142,12 @@ void log_meter_update(struct log_meter *m, const struct log_table *table,
     if (atomic_load(&m->is_counting) || !table || view->is_seeding) return;
     /* Rates fall without new records. */
     if (view->commit_seq == m->commit_seq && view->applied_seq == m->applied_seq &&
-        m->fresh.bytes_per_s == 0)
+        m->fresh.bytes_per_s == 0 && view->logs_held_bytes == m->held_bytes)
         return;
     m->commit_seq = view->commit_seq;
     m->applied_seq = view->applied_seq;
-    add_up(table, now_ms, &m->fresh, rankings);
+    m->held_bytes = view->logs_held_bytes;
+    add_up(table, now_ms, m->held_bytes > 0, &m->fresh, rankings);
     choose(m, rankings, now_ms);
     if (m->fresh.n_lagging == 0) {
         publish(m);

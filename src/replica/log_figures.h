@@ -12,9 +12,10 @@ struct log_figures {
     /* Of all named logs. A log lags if one of its consumers has records to process. */
     uint64_t n_logs, n_lagging, n_lost_consumers, records, bytes, records_per_s, bytes_per_s;
     uint64_t carried_bytes; /* of the default log's blocks in the store */
-    /* The logs with most lag, the busiest and the largest ones, in equal parts. Sorted by size, the
-     * largest first. */
+    /* The logs with most lag or held bytes, the busiest and the largest ones, in equal parts.
+     * Sorted by size, the largest first. */
     replog_log_info logs[LOG_FIGURES_MAX];
+    uint64_t held_bytes[LOG_FIGURES_MAX]; /* by their consumers; only a leader knows them */
     unsigned n;
 };
 

@@ -68,6 +68,9 @@ def stop_a_consumer_of_a_named_log(t, c, alerts):
     yield from alerts.fires("ReplogNamedLogLags", log_id=log_id)
     logs("Truncate", log="orders", upto=seq)
     yield from alerts.fires("ReplogNamedLogConsumerLost")
+    logs("CreateConsumer", log="orders", consumer=logs.pb.Consumer(name="audit", hold=True))
+    logs("Truncate", log="orders", upto=logs.put("orders", b"k"))
+    yield from alerts.fires("ReplogNamedLogHeldByConsumer", log_id=log_id)
 
 
 def park_a_job(t, c, alerts):
