@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/probe.h"
 #include "wire/logs.h"
 
 /* Makes a call of CreateLog or SetLog. */
@@ -41,14 +42,34 @@ replog_status replog_create_log(replog_client *client, const char *name,
     return change(client, "CreateLog", name, &record, timeout_ms, info, created, err);
 }
 
+static struct log_record set_record(const uint64_t *retain_ms, const uint64_t *retain_bytes) {
+    return (struct log_record){.change = LOG_SET,
+                               .flags = (retain_ms ? LOG_SETS_MS : 0u) |
+                                        (retain_bytes ? LOG_SETS_BYTES : 0u),
+                               .retain_ms = retain_ms ? *retain_ms : 0,
+                               .retain_bytes = retain_bytes ? *retain_bytes : 0};
+}
+
+replog_status client_preview_set_log(replog_client *client, const char *name,
+                                     const uint64_t *retain_ms, const uint64_t *retain_bytes,
+                                     uint32_t timeout_ms, struct log_preview *preview,
+                                     replog_error *err) {
+    const struct log_record record = set_record(retain_ms, retain_bytes);
+    struct buffer request = {0};
+    struct client_reply reply;
+    change_log_encode_request(&request, &record, false);
+    replog_status status =
+        client_unary_in(client, name, "PreviewSetLog", &request, timeout_ms, false, &reply, err);
+    buffer_free(&request);
+    if (status) return status;
+    bool valid = log_preview_decode(reply.message->data, reply.message->size_bytes, preview);
+    return client_finish_reply(&reply, "PreviewSetLog", valid, err);
+}
+
 replog_status replog_set_log(replog_client *client, const char *name, const uint64_t *retain_ms,
                              const uint64_t *retain_bytes, uint32_t timeout_ms,
                              replog_log_info *info, replog_error *err) {
-    const struct log_record record = {.change = LOG_SET,
-                                      .flags = (retain_ms ? LOG_SETS_MS : 0u) |
-                                               (retain_bytes ? LOG_SETS_BYTES : 0u),
-                                      .retain_ms = retain_ms ? *retain_ms : 0,
-                                      .retain_bytes = retain_bytes ? *retain_bytes : 0};
+    const struct log_record record = set_record(retain_ms, retain_bytes);
     return change(client, "SetLog", name, &record, timeout_ms, info, NULL, err);
 }
 

@@ -3,6 +3,7 @@
 #define CLIENT_LIB_PROBE_H
 
 #include "replog/worker.h"
+#include "wire/logs.h"
 #include "wire/status.h"
 
 enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
@@ -15,6 +16,11 @@ void client_use_log(replog_client *c, const char *name);
 /* Does the same as replog_get_status, but returns all fields of the reply. */
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
                                 struct status_reply *status, replog_error *err);
+/* Returns what replog_set_log would drop. */
+replog_status client_preview_set_log(replog_client *client, const char *name,
+                                     const uint64_t *retain_ms, const uint64_t *retain_bytes,
+                                     uint32_t timeout_ms, struct log_preview *preview,
+                                     replog_error *err);
 /* Calls Admin.Archive. */
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result, replog_error *err);

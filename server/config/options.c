@@ -168,8 +168,12 @@ static const char *const live[] = {
 static const struct {
     const char *name;
     uint64_t value;
-} plausible[] = {{"retain_ms", HOUR_MS},  {"retain_bytes", 64 * KIB},  {"absent_limit", 64 * KIB},
-                 {"scrub_start_ms", 100}, {"reserve_bytes", 64 * KIB}, {"checkpoint_ms", 1000},
+} plausible[] = {{"retain_ms", PLAUSIBLE_RETAIN_MS},
+                 {"retain_bytes", PLAUSIBLE_RETAIN_BYTES},
+                 {"absent_limit", 64 * KIB},
+                 {"scrub_start_ms", 100},
+                 {"reserve_bytes", 64 * KIB},
+                 {"checkpoint_ms", 1000},
                  {"handshake_ms", 1000}};
 /* The options that each release has added. They decide what an abbreviation means. A new option
  * needs no entry until it is released. */

@@ -1,9 +1,10 @@
-/* The methods CreateLog, SetLog, DeleteLog and ListLogs. Each sends one request to the replica.
- * ListLogs then reads the store for the lags. */
+/* The methods CreateLog, SetLog, DeleteLog, PreviewSetLog and ListLogs. Each sends one request to
+ * the replica. The last two then read the store. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/error.h"
 #include "server/call/access.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
@@ -48,18 +49,26 @@ static void changed(struct replica_request *request, const struct replica_reply 
     unary_answer(u, &out);
 }
 
+/* Decodes the request into u->change. Returns NULL if it has refused the call. */
+static struct unary *take_change(struct unary *u, struct slice request, enum log_change what,
+                                 bool *is_forced) {
+    u = unary_take_log(u, request.data, request.size_bytes);
+    if (!u) return NULL;
+    bool is_valid =
+        change_log_decode_request(request.data, request.size_bytes, what, &u->change, is_forced);
+    if (is_valid && u->log[0]) return u;
+    unary_refuse(u, REPLOG_INVALID_ARGUMENT,
+                 is_valid ? "give the name of the log in the field `log`: " NAME_RULES
+                          : "malformed request");
+    return NULL;
+}
+
 static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
                    enum log_change what) {
-    struct unary *u =
-        unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
     bool is_forced;
-    if (!u) return;
-    if (!change_log_decode_request(bytes, size_bytes, what, &u->change, &is_forced))
-        unary_refuse(u, REPLOG_INVALID_ARGUMENT, "malformed request");
-    else if (!u->log[0])
-        unary_refuse(u, REPLOG_INVALID_ARGUMENT,
-                     "give the name of the log in the field `log`: " NAME_RULES);
-    else if (what != LOG_CREATE || !logs_lack_space(u, "named log"))
+    struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
+                                  (struct slice){bytes, size_bytes}, what, &is_forced);
+    if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
         unary_ask(
             u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, is_forced}});
 }
@@ -77,6 +86,65 @@ static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t s
 const struct rpc_handlers create_log_handlers = {.message = create_message};
 const struct rpc_handlers set_log_handlers = {.message = set_message};
 const struct rpc_handlers delete_log_handlers = {.message = delete_message};
+
+/* ---- PreviewSetLog. `items` of the call has one struct trial. */
+
+struct trial {
+    replog_log_info info;
+    struct log_cut cut;
+};
+
+/* Asks for the present logs, with a store that has them. Ignores NULL. */
+static void ask_for_table(struct unary *u) {
+    if (u && unary_requires(u, NEED_STORE))
+        unary_ask(u,
+                  &(struct core_event){.type = CORE_EV_READ_INDEX,
+                                       .read_index = {.needs_names = true, .wait_applied = true}});
+}
+
+static void try_cut(struct task *task) {
+    struct unary *u = unary_of_task(task);
+    struct trial *t = (struct trial *)(void *)u->items.data;
+    if (replica_find_cut(u->s->replica, &t->cut) != REPLOG_OK) {
+        unary_refuse(u, t->cut.error.status, t->cut.error.text);
+        return;
+    }
+    struct log_mark from = t->cut.log.dropped, to = t->cut.wanted.before;
+    struct log_preview preview = {.info = t->info};
+    struct buffer out = {0};
+    if (to.records > from.records)
+        preview = (struct log_preview){t->info, to.records - from.records, to.bytes - from.bytes,
+                                       to.data_seq, to.records - t->cut.place.before.records};
+    log_preview_encode(&out, &preview);
+    unary_answer(u, &out);
+}
+
+static void previewed(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    const struct named_log *found = log_table_find(reply->read_index.logs, slice_of_text(u->log));
+    struct trial t = {0};
+    if (!found) {
+        (void)error_set(&t.cut.error, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(u->log),
+                        u->log);
+        unary_refuse(u, REPLOG_NOT_FOUND, t.cut.error.text);
+        return;
+    }
+    struct named_log log = *found;
+    log_state_set(&log.state, &u->change);
+    log_describe(&log, reply->read_index.now_ms, &t.info);
+    keeping_ask(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms,
+                &t.cut);
+    buffer_append(&u->items, &t, sizeof t);
+    unary_read_store(u, try_cut);
+}
+
+static void preview_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    ask_for_table(take_change(unary_new(call, (struct slice){0}, previewed),
+                              (struct slice){bytes, size_bytes}, LOG_SET, &(bool){false}));
+}
+
+const struct rpc_handlers preview_set_log_handlers = {.message = preview_message};
 
 /* ---- ListLogs. `key` of the call has the request, and `items` the logs that were found. */
 
@@ -151,10 +219,7 @@ static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     }
     if (q.limit == 0 || q.limit > LIST_LOGS_MAX) q.limit = LIST_LOGS_MAX;
     struct unary *u = unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed);
-    if (u && unary_requires(u, NEED_STORE))
-        unary_ask(u,
-                  &(struct core_event){.type = CORE_EV_READ_INDEX,
-                                       .read_index = {.needs_names = true, .wait_applied = true}});
+    ask_for_table(u);
 }
 
 const struct rpc_handlers list_logs_handlers = {.message = list_message};

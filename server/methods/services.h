@@ -47,8 +47,8 @@ bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer)
 
 /* ---- logs_service.c */
 
-extern const struct rpc_handlers create_log_handlers, set_log_handlers, delete_log_handlers,
-    list_logs_handlers;
+extern const struct rpc_handlers create_log_handlers, set_log_handlers, preview_set_log_handlers,
+    delete_log_handlers, list_logs_handlers;
 struct unary;
 /* Returns true, after ending the call, if this member lacks the disk space for the first named log
  * or shared consumer. `what` names it. */

@@ -64,6 +64,8 @@ static const struct method table[] = {
 
     {LOGS "CreateLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &create_log_handlers, NULL},
     {LOGS "SetLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &set_log_handlers, NULL},
+    {LOGS "PreviewSetLog", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &preview_set_log_handlers,
+     NULL},
     {LOGS "DeleteLog", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED | METHOD_OF_LOGS,
      &delete_log_handlers, NULL},
     {LOGS "ListLogs", ROLE_LOGS, METHOD_READS | METHOD_OF_LOGS | METHOD_LISTS_LOGS,

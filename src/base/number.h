@@ -33,5 +33,6 @@ const char *quantity_format(uint64_t value, enum quantity_unit unit, char text[Q
  * `plausible`, both excluded. The user has then probably meant another unit. Writes a hint. */
 bool quantity_is_doubtful(const char *text, enum quantity_unit unit, uint64_t plausible,
                           replog_error *hint);
+enum { PLAUSIBLE_RETAIN_MS = 3600000, PLAUSIBLE_RETAIN_BYTES = 64 << 10 }; /* of any log */
 
 #endif

@@ -121,6 +121,13 @@ replog_status replica_get(struct replica *r, struct slice log, struct slice key,
     return status;
 }
 
+replog_status replica_find_cut(struct replica *r, struct log_cut *cut) {
+    struct store *store;
+    if (replica_find_store(r, &store, &cut->error) == REPLOG_OK) keeping_find_cut(store, cut);
+    if (cut->error.status == REPLOG_DATA_LOSS) replica_report_store_damage(r, cut->error.text);
+    return cut->error.status;
+}
+
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,
                                  uint64_t *n, replog_error *err) {
     struct store *store;

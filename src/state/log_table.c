@@ -282,6 +282,11 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
     return LOG_DONE;
 }
 
+void log_state_set(struct log_state *s, const struct log_record *r) {
+    if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
+    if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
+}
+
 static bool has_settings(const struct log_state *s, const struct log_record *r) {
     return s->retain_ms == r->retain_ms && s->retain_bytes == r->retain_bytes &&
            s->no_kv == ((r->flags & LOG_NO_KV) != 0);
@@ -298,8 +303,7 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     case LOG_CREATE:
         return has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
     case LOG_SET:
-        if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
-        if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
+        log_state_set(s, r);
         break;
     case LOG_DELETE:
         remove_log(t, log, name);

@@ -162,6 +162,8 @@ replog_status log_table_find_shared(const struct log_table *t,
 /* Adds a block with PUT or DELETE records to a named log. */
 void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
                    struct log_mark part);
+/* Takes over the limits of a SET. */
+void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
  * outdated. */
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *record);

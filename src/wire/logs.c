@@ -102,6 +102,29 @@ bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log
     return ok && has_info && !r.failed;
 }
 
+/* ---- PreviewSetLog */
+
+void log_preview_encode(struct buffer *out, const struct log_preview *p) {
+    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &p->info);
+    MESSAGE_PACK(out, preview_set_log_reply, .records = p->records, .bytes = p->bytes,
+                 .upto_seq = p->upto_seq, .held_records = p->held_records);
+}
+
+bool log_preview_decode(const uint8_t *bytes, size_t size_bytes, struct log_preview *p) {
+    struct pb_reader r = pb_read(bytes, size_bytes);
+    bool ok = true;
+    *p = (struct log_preview){0};
+    for (struct pb_field f; ok && pb_next(&r, &f);) {
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_INFO) ok = decode_info(&f, &p->info);
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_RECORDS) ok = pb_get_u64(&f, &p->records);
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_BYTES) ok = pb_get_u64(&f, &p->bytes);
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_UPTO_SEQ) ok = pb_get_u64(&f, &p->upto_seq);
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_HELD_RECORDS)
+            ok = pb_get_u64(&f, &p->held_records);
+    }
+    return ok && p->info.name[0] && !r.failed;
+}
+
 /* ---- ListLogs */
 
 void list_logs_encode_request(struct buffer *out, const struct list_logs_request *q) {

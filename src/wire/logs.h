@@ -20,6 +20,15 @@ void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bo
 bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
                              bool *is_created);
 
+/* ---- PreviewSetLog, with the request of SetLog */
+
+struct log_preview {
+    replog_log_info info;
+    uint64_t records, bytes, upto_seq, held_records;
+};
+void log_preview_encode(struct buffer *out, const struct log_preview *preview);
+bool log_preview_decode(const uint8_t *bytes, size_t size_bytes, struct log_preview *preview);
+
 /* ---- ListLogs */
 
 enum { LIST_LOGS_MAX = 1000 }; /* in one reply */

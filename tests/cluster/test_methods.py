@@ -133,6 +133,7 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     seq = use_records(call)
     use_consumers(call, seq)
     use_jobs(call)
+    call("PreviewSetLog", retain_bytes=1)
     call("SetLog", retain_bytes=1 << 30)
     equal([(x.name, x.retain_bytes) for x in call("ListLogs").logs], [("orders", 1 << 30)], "logs")
     call("Truncate", upto=seq)

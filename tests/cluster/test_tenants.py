@@ -25,6 +25,7 @@ REQUESTS = {
     "CommitPosition": {"name": "mailer", "next_seq": 1, "seek": True},
     "DeleteConsumer": {"name": "mailer"}, "Truncate": {"upto": 1}, "Checkpoint": {},
     "CreateLog": {}, "SetLog": {"retain_ms": 1 << 40}, "DeleteLog": {"force": True},
+    "PreviewSetLog": {"retain_ms": 1},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},

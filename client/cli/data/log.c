@@ -5,10 +5,11 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/lib/probe.h"
 
 const char help_log[] =
     "usage: replog log create NAME [--retain-ms T] [--retain-bytes SIZE] [--no-kv]\n"
-    "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE]\n"
+    "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE] [--dry-run]\n"
     "       replog log list [PREFIX]\n"
     "       replog log delete NAME [--force]\n"
     "\n"
@@ -17,7 +18,7 @@ const char help_log[] =
     "\n"
     "  create  creates a log, unless it exists with the same settings. The first one needs\n"
     "          all members, and older versions cannot take part afterwards\n"
-    "  set     changes the given limits of the retention\n"
+    "  set     changes the given limits of the retention, and prints what that drops\n"
     "  list    shows the size, records, records per second, lag and retention of each log\n"
     "          whose name begins with PREFIX. It does not show the default log\n"
     "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
@@ -28,6 +29,7 @@ const char help_log[] =
     "                           in 500M or 1.5GiB. 0 means no limit, as in a new log\n"
     "      --no-kv              keeps no keys, so that the retention limits all disk space\n"
     "                           of the log. get, scan and conditions on keys then fail\n"
+    "      --dry-run            prints what set would drop now, and changes nothing\n"
     "      --force              deletes the log although a consumer holds it\n"
     "\n"
     "JSON:\n"
@@ -46,18 +48,21 @@ const char help_log[] =
     "  lost_consumers           of those that have missed records; they have no lag\n"
     "  lag                      only list: the records that its slowest consumer has not read\n"
     "  created                  only create: false if the log existed\n"
+    "  drops                    only set, if the leader can tell: what exceeds the retention\n"
+    "  drops.records            the number of these records\n"
+    "  drops.bytes              their size\n"
+    "  drops.upto_seq           the last of them; 0: there is none\n"
+    "  drops.held_records       those of them that a consumer holds\n"
     "\n"
     "delete prints one object.\n"
     "  name     the deleted name\n"
     "  deleted  true\n";
 
-enum { PLAUSIBLE_RETAIN_MS = 1000, PLAUSIBLE_RETAIN_BYTES = 64 << 10 };
-
 struct log_cmd {
     struct cli *cli;
     const char *name; /* or the prefix */
     replog_log_settings settings;
-    bool has_ms, has_bytes, force;
+    bool has_ms, has_bytes, force, is_dry_run;
 };
 
 /* ---- Output */
@@ -97,18 +102,41 @@ static void put_settings(struct buffer *b, const replog_log_settings *s) {
                   s->no_kv ? ", no keys" : "");
 }
 
-/* Prints the result of create, or of set if `created` is NULL. */
-static int print_changed(const struct cli *cli, const replog_log_info *log, const bool *created) {
+static void put_drops(struct buffer *b, const struct log_cmd *cmd, const struct log_preview *p) {
+    if (cmd->cli->json) {
+        buffer_printf(b,
+                      ",\"drops\":{\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
+                      ",\"upto_seq\":%" PRIu64 ",\"held_records\":%" PRIu64 "}",
+                      p->records, p->bytes, p->upto_seq, p->held_records);
+    } else if (p->records) {
+        buffer_printf(b,
+                      "\nthis %s %" PRIu64 " of %" PRIu64 " records (%" PRIu64
+                      " bytes), up to seq %" PRIu64,
+                      cmd->is_dry_run ? "would drop" : "drops", p->records, p->info.records,
+                      p->bytes, p->upto_seq);
+        if (p->held_records)
+            buffer_printf(b, "; %" PRIu64 " of them stay while a consumer holds them",
+                          p->held_records);
+    } else if (cmd->is_dry_run) {
+        buffer_printf(b, "\nthis would drop no record now");
+    }
+}
+
+/* Prints the result of create, or of set if `created` is NULL. `preview` may be NULL. */
+static int print_changed(const struct log_cmd *cmd, const replog_log_info *log, const bool *created,
+                         const struct log_preview *preview) {
     struct buffer line = {0};
-    if (cli->json) {
+    if (cmd->cli->json) {
         begin_json(&line, log);
         if (created) buffer_printf(&line, ",\"created\":%s", *created ? "true" : "false");
-        buffer_u8(&line, '}');
     } else {
         const char *state = !created ? "changed" : *created ? "created" : "exists already";
-        buffer_printf(&line, "log %s %s; retention: ", log->name, state);
+        buffer_printf(&line, "log %s %s; retention: ", log->name,
+                      cmd->is_dry_run ? "would change" : state);
         put_settings(&line, &log->settings);
     }
+    if (preview) put_drops(&line, cmd, preview);
+    if (cmd->cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
     return CLI_DONE;
@@ -165,18 +193,35 @@ static int create_log(const struct log_cmd *cmd) {
     if (replog_create_log(cli->client, cmd->name, &cmd->settings, cli->timeout_ms, &log, &created,
                           &err))
         return cli_failed(err.status, err.text);
-    return print_changed(cli, &log, &created);
+    return print_changed(cmd, &log, &created, NULL);
 }
 
+/* The change does not depend on its preview, which needs a working store: it may have to free a
+ * full disk. */
 static int set_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
+    const uint64_t *ms = cmd->has_ms ? &cmd->settings.retain_ms : NULL;
+    const uint64_t *bytes = cmd->has_bytes ? &cmd->settings.retain_bytes : NULL;
+    uint32_t timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
+    struct log_preview preview;
     replog_log_info log;
-    replog_error err;
-    if (replog_set_log(cli->client, cmd->name, cmd->has_ms ? &cmd->settings.retain_ms : NULL,
-                       cmd->has_bytes ? &cmd->settings.retain_bytes : NULL, cli->timeout_ms, &log,
-                       &err))
+    replog_error why, err;
+    replog_status status =
+        client_preview_set_log(cli->client, cmd->name, ms, bytes,
+                               cmd->is_dry_run ? timeout_ms : timeout_ms / 4 + 1, &preview, &why);
+    const char *text = status == REPLOG_UNIMPLEMENTED
+                           ? "a preview needs members of version 0.5 or later"
+                           : why.text;
+    if (cmd->is_dry_run)
+        return status ? cli_failed(status, text)
+                      : print_changed(cmd, &preview.info, NULL, &preview);
+    if (replog_set_log(cli->client, cmd->name, ms, bytes, timeout_ms, &log, &err))
         return cli_failed(err.status, err.text);
-    return print_changed(cli, &log, NULL);
+    if (status)
+        fprintf(
+            stderr,
+            "replog: warning: it is unknown what this drops: 'replog log list' shows what is left\n");
+    return print_changed(cmd, &log, NULL, status ? NULL : &preview);
 }
 
 static int delete_log(const struct log_cmd *cmd) {
@@ -189,17 +234,16 @@ static int delete_log(const struct log_cmd *cmd) {
 
 /* ---- The command line */
 
-static const struct option own[] = {{"retain-ms", required_argument, NULL, 'm'},
-                                    {"retain-bytes", required_argument, NULL, 'b'},
-                                    {"no-kv", no_argument, NULL, 'n'},
-                                    {"force", no_argument, NULL, 'f'},
-                                    {0}};
+static const struct option own[] = {
+    {"retain-ms", required_argument, NULL, 'm'}, {"retain-bytes", required_argument, NULL, 'b'},
+    {"no-kv", no_argument, NULL, 'n'},           {"dry-run", no_argument, NULL, 'd'},
+    {"force", no_argument, NULL, 'f'},           {0}};
 
 static const struct verb {
     const char *name, *options; /* their letters */
     int (*run)(const struct log_cmd *cmd);
 } verbs[] = {{"create", "mbn", create_log},
-             {"set", "mb", set_log},
+             {"set", "mbd", set_log},
              {"list", "", list_logs},
              {"delete", "f", delete_log},
              {0}};
@@ -222,6 +266,8 @@ static bool take_option(struct log_cmd *cmd, int option) {
         return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &s->retain_bytes);
     case 'n':
         return s->no_kv = true;
+    case 'd':
+        return cmd->is_dry_run = true;
     case 'f':
         return cmd->force = true;
     default:

@@ -644,6 +644,20 @@ class OpenSessionRequest(_message.Message):
     name: str
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
+class PreviewSetLogReply(_message.Message):
+    __slots__ = ["bytes", "held_records", "info", "records", "upto_seq"]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    HELD_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    INFO_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    UPTO_SEQ_FIELD_NUMBER: _ClassVar[int]
+    bytes: int
+    held_records: int
+    info: LogInfo
+    records: int
+    upto_seq: int
+    def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., upto_seq: _Optional[int] = ..., held_records: _Optional[int] = ...) -> None: ...
+
 class ReadReply(_message.Message):
     __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "log_id", "next_seq", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]

@@ -467,6 +467,7 @@ struct replica_reply {
             const struct consumer_table *consumers;
             const struct session_table *sessions;
             const struct log_table *logs; /* like `consumers` */
+            const struct ages *ages;      /* likewise */
             uint64_t now_ms;              /* for log_describe */
         } read_index;
         struct {
