@@ -282,28 +282,51 @@ static replog_status begin(struct history_cursor *c, bool may_skip_damage, replo
     return c->is_empty ? REPLOG_OK : status;
 }
 
-/* Reports missing blocks from next_seq on. A careful scan shows whether damage is the cause. */
-static replog_status missing(const struct history_cursor *c, uint64_t last_seq, replog_error *err) {
+static replog_status skipped(replog_error *err) {
+    return error_set(err, REPLOG_UNAVAILABLE, "a scan of the store has skipped blocks");
+}
+
+/* Checks with a careful scan that the store has no block from next_seq to last_seq. */
+static replog_status check_absent(const struct history_cursor *c, uint64_t last_seq,
+                                  replog_error *err) {
     struct history_cursor careful = {.store = c->store, .log = c->log, .next_seq = c->next_seq};
     replog_status status = begin(&careful, false, err);
     bool is_there = !careful.is_empty && careful.first.header.first_seq <= last_seq;
     history_close(&careful);
-    if (status != REPLOG_OK) return status;
-    if (is_there)
-        return error_set(err, REPLOG_UNAVAILABLE, "a scan of the store has skipped blocks");
-    return history_gap(c->log.name, c->next_seq, last_seq, err);
+    return status == REPLOG_OK && is_there ? skipped(err) : status;
+}
+
+/* Reports missing blocks from next_seq on, or the damage that is the cause. */
+static replog_status missing(const struct history_cursor *c, uint64_t last_seq, replog_error *err) {
+    replog_status status = check_absent(c, last_seq, err);
+    return status ? status : history_gap(c->log.name, c->next_seq, last_seq, err);
+}
+
+/* Checks that the scan has skipped no markers up to last_seq, which data_seq cannot show. In a named
+ * log, the only one is the COMMIT right after it. */
+static replog_status check_markers(const struct history_cursor *c, uint64_t data_seq,
+                                   uint64_t last_seq, replog_error *err) {
+    struct buffer key = {0};
+    uint64_t unused;
+    if (last_seq < c->next_seq) return REPLOG_OK;
+    if (c->log.id == 0) return check_absent(c, last_seq, err);
+    if (c->next_seq != data_seq + 1) return REPLOG_OK;
+    history_put_block_key(&key, c->log.id, c->next_seq);
+    replog_status status = get(c->store, &key, NULL, &unused, err);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status ? status : skipped(err);
 }
 
 /* Checks that no record lies between next_seq and the first block, unless it has left the store. */
 static replog_status check_beginning(const struct history_cursor *c, replog_error *err) {
     struct log_mark before = c->is_empty ? c->log.end : c->first.before;
+    uint64_t last_seq = c->is_empty ? c->log.last_seq : c->first.header.first_seq - 1;
     struct log_state now = c->log;
     if (c->applied_seq < c->log.last_seq)
         return error_set(err, REPLOG_UNAVAILABLE, "the store is being filled");
-    if (before.data_seq < c->next_seq) return REPLOG_OK;
+    if (before.data_seq < c->next_seq) return check_markers(c, before.data_seq, last_seq, err);
     replog_status status = history_refresh(c->store, &now, err);
     if (status != REPLOG_OK || before.bytes <= log_state_local_mark(&now).bytes) return status;
-    return missing(c, c->is_empty ? c->log.last_seq : c->first.header.first_seq - 1, err);
+    return missing(c, last_seq, err);
 }
 
 replog_status history_open(struct history_cursor *c, struct store *store,

@@ -163,6 +163,44 @@ static void a_carry_continues_the_last_one_or_what_was_dropped(void **state) {
     assert_int_equal(carried.end.data_seq, ends[5] - 1);
 }
 
+static const struct store_ops *whole_ops;
+
+static replog_status skip_first(struct store *store, const struct store_range *range,
+                                struct store_scan **scan, uint64_t *applied_seq,
+                                replog_error *err) {
+    struct store_op entry;
+    replog_status status = whole_ops->scan_open(store, range, scan, applied_seq, err);
+    if (!status && range->may_skip_damage) (void)whole_ops->scan_next(*scan, &entry, err);
+    return status;
+}
+
+static void expect_noticed_skip(struct stage *s, const char *name, uint64_t seq) {
+    struct log_state log = state_of(s, name);
+    struct history_cursor c;
+    struct store_ops skipping = *(whole_ops = s->store->ops);
+    skipping.scan_open = skip_first;
+    s->store->ops = &skipping;
+    replog_status status = history_open(&c, s->store, &log, seq, NULL);
+    history_close(&c);
+    s->store->ops = whole_ops;
+    assert_int_equal(status, REPLOG_UNAVAILABLE);
+}
+
+static void a_cursor_notices_a_skipped_marker(void **state) {
+    struct stage *s = *state;
+    create(s, "a");
+    uint64_t named[2], own[2]; /* the seqs of COMMIT records */
+    for (int i = 0; i < 2; i++) {
+        named[i] = put(s, "a", 2, 1);
+        own[i] = put(s, NULL, 2, 1);
+    }
+    carry(s, gather(s, 0, own[1]));
+    for (int i = 0; i < 2; i++) {
+        expect_noticed_skip(s, "a", named[i]);
+        expect_noticed_skip(s, "", own[i]);
+    }
+}
+
 static void a_malformed_carry_is_refused(void **state) {
     struct stage *s = *state;
     struct carry_record record;
@@ -231,6 +269,7 @@ int main(void) {
         STAGED(each_deleted_range_begins_at_the_end_of_the_last_one),
         STAGED(a_deleted_log_leaves_nothing),
         STAGED(a_carry_continues_the_last_one_or_what_was_dropped),
+        STAGED(a_cursor_notices_a_skipped_marker),
         STAGED(a_malformed_carry_is_refused),
         STAGED(other_logs_do_not_count_for_the_default_log),
         cmocka_unit_test(the_table_has_limits),
