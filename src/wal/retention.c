@@ -110,7 +110,7 @@ static replog_status search_back(struct wal *wal, uint64_t first_seq, uint64_t u
     }
 }
 
-uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto) {
+bool wal_find_last_data(struct wal *wal, uint64_t upto, uint64_t *data_seq) {
     for (uint64_t end_seq = upto;;) {
         mutex_lock(&wal->mutex);
         uint64_t base_seq = wal->manifest.base.seq, trimmed_seq = wal->manifest.data_seq;
@@ -118,14 +118,25 @@ uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto) {
         struct segment_mix mix = segment ? segment->mix : (struct segment_mix){0};
         uint64_t prev_seq = segment ? segment->header.prev.seq : 0, seq = mix.data_seq;
         mutex_unlock(&wal->mutex);
-        if (end_seq <= base_seq) return trimmed_seq;
+        if (end_seq <= base_seq) {
+            *data_seq = trimmed_seq;
+            return true;
+        }
         if (prev_seq < base_seq) prev_seq = base_seq;
         bool is_known = segment_is_mixed(&mix) && seq <= end_seq;
         if (!is_known && search_back(wal, prev_seq + 1, end_seq, &seq)) {
-            if (wal_base(wal).seq == base_seq) return upto;
+            if (wal_base(wal).seq == base_seq) return false;
             continue; /* the log was trimmed during the search */
         }
-        if (seq > base_seq) return seq;
+        if (seq > base_seq) {
+            *data_seq = seq;
+            return true;
+        }
         end_seq = prev_seq;
     }
+}
+
+uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto) {
+    uint64_t seq;
+    return wal_find_last_data(wal, upto, &seq) ? seq : upto;
 }

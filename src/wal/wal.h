@@ -70,6 +70,8 @@ struct log_bounds wal_bounds(const struct wal *wal);
  * trimmed. Reads the log backwards from there, normally a few blocks. Returns `upto` if it cannot
  * be found out. */
 uint64_t wal_last_data_seq(struct wal *wal, uint64_t upto);
+/* Does the same. Returns false and leaves *data_seq unchanged if the log cannot be read. */
+bool wal_find_last_data(struct wal *wal, uint64_t upto, uint64_t *data_seq);
 struct wal_pos wal_tail(const struct wal *wal); /* end of the log, perhaps not durable yet */
 /* Returns the end of the durable part. In a read-only log, returns the last durable mark, which may
  * be older. */

@@ -209,6 +209,36 @@ static void a_log_that_cannot_be_replayed_is_replaced(void **state) {
     survives_a_damaged_record(true);
 }
 
+static void a_condition_waits_for_the_repair_of_the_last_record(void **state) {
+    (void)state;
+    struct damage d = {member(first)->disk.mem, "this value rots", 0};
+    const struct disk *disk = disk_mem_table(d.mem);
+    uint64_t t = world_append(w, leader, "key", d.value, 1, ACK_ALL, 0, 0, 0);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
+    const struct world_conditional append = {
+        .key = "next", .if_key = "", .if_seq = world_request(w, t)->reply.append.first_seq};
+    for (int i = 0; i < 40; i++) { /* control records close its segment */
+        world_ask(w, leader, CORE_EV_OPEN_SESSION, 0, false);
+        world_run(w, 100);
+    }
+    sim_member_end(member(first), SIM_STOP, DISK_LOSE_NONE);
+    assert_int_equal(disk->list(disk->ctx, SIM_LOG_DIR, damage_file, &d, NULL), REPLOG_OK);
+    sim_member_damaged(member(first), SIM_DISK_DAMAGED);
+    world_start(w, first);
+    sim_io_hold(member(first), WORKER_SCRUB, true);
+    world_run(w, 2000);
+    sim_node_post(w->sim, leader,
+                  &(struct core_event){.type = CORE_EV_TRANSFER, .transfer.id = first});
+    world_run(w, 1000);
+    assert_int_equal(world_leader(w, 5000), first);
+    assert_int_equal(world_wait(w, world_append_if(w, first, &append), 5000), REPLOG_UNAVAILABLE);
+    sim_io_hold(member(first), WORKER_SCRUB, false);
+    world_run(w, 2000);
+    t = world_append_if(w, first, &append);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
+    assert_int_equal(world_request(w, t)->reply.append.rejected.condition, 0);
+}
+
 /* The new leader becomes ready only with the acknowledgement of the released member. */
 static void a_released_member_returns_to_an_unready_leader(void **state) {
     (void)state;
@@ -302,6 +332,7 @@ int main(void) {
         TEST(a_store_that_a_full_disk_has_broken_is_opened_again),
         TEST(a_damaged_record_is_fetched_from_another_member),
         TEST(a_log_that_cannot_be_replayed_is_replaced),
+        TEST(a_condition_waits_for_the_repair_of_the_last_record),
         TEST(a_released_member_returns_to_an_unready_leader),
         cmocka_unit_test_setup_teardown(a_member_with_a_lost_removal_has_diverged,
                                         start_without_sync, finish),

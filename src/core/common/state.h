@@ -211,6 +211,8 @@ struct local_log {
     struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
     struct consumer_table *consumers; /* the consumers as of the last committed record */
     uint64_t last_data_seq; /* of the default log's last PUT or DELETE; 0: there is none */
+    uint64_t unread_seq;  /* the search for it has failed from this seq backwards; 0: it has not */
+    uint64_t searched_ms; /* the time of that search */
     struct pending_record *records;
     size_t n_records, records_capacity;
     struct checkpoint_record committed; /* the last committed CHECKPOINT */

@@ -24,7 +24,9 @@
 #include "core/log/leadership.h"
 #include "core/log/replication.h"
 #include "record/work_record.h"
+#include "wal/repair.h"
 
+enum { SEARCH_AGAIN_MS = 500 }; /* after a failed search for the last PUT or DELETE */
 enum {
     WRITE_BYTES = 4 << 20,
     SLOW_WRITE_MS = 50, /* a disk needs less for a write, normally */
@@ -146,6 +148,17 @@ static uint64_t ask_carried(const struct core *c, uint64_t data_seq) {
     return data_seq <= carried->last_seq ? carried->end.data_seq : data_seq;
 }
 
+static void find_last_data(struct core *c, uint64_t upto) {
+    uint64_t seq = upto;
+    c->log.unread_seq = wal_find_last_data(c->wal, upto, &seq) ? 0 : upto;
+    c->log.searched_ms = c->now_ms;
+    c->log.last_data_seq = ask_carried(c, seq);
+}
+
+bool local_log_knows_last_data(const struct core *c) {
+    return !c->log.unread_seq || c->log.last_data_seq != c->log.unread_seq;
+}
+
 /* ---- Opening */
 
 /* Notes the blocks from from_seq to upto_seq, read from disk. */
@@ -179,7 +192,7 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     tail_init(&l->tail, wal_tail(c->wal));
     l->write_next = tail_end(&l->tail).seq + 1;
     uint64_t from_seq = apply_seq(applier) < l->base.seq ? l->base.seq : apply_seq(applier);
-    l->last_data_seq = ask_carried(c, wal_last_data_seq(c->wal, from_seq));
+    find_last_data(c, from_seq);
     replog_status status = load_blocks(c, from_seq + 1, UINT64_MAX, err);
     uint64_t saved_seq = wal_saved_commit(c->wal), bytes;
     l->loaded_commit_seq = saved_seq > apply_seq(applier) ? saved_seq : apply_seq(applier);
@@ -434,8 +447,7 @@ void local_log_truncate_tail(struct core *c, uint64_t keep_seq, uint64_t epoch,
     session_set_level(l->sessions, c->members.current.config.level);
     if (l->last_data_seq > keep_seq) {
         l->last_data_seq = tail_last_data_seq(&l->tail);
-        if (!l->last_data_seq)
-            l->last_data_seq = ask_carried(c, wal_last_data_seq(c->wal, l->tail.base.seq));
+        if (!l->last_data_seq) find_last_data(c, l->tail.base.seq);
     }
     size_t n_kept = l->n_records;
     while (n_kept > 0 && l->records[n_kept - 1].seq > keep_seq) n_kept--;
@@ -564,6 +576,9 @@ static void log_slow_write(struct core *c, uint64_t busy_ms) {
 void local_log_tick(struct core *c, struct core_effects *fx) {
     struct local_log *l = &c->log;
     recent_ends_note(&l->ends, c->now_ms, tail_end(&l->tail).seq, c->options.session_use_ms);
+    if (!local_log_knows_last_data(c) && !wal_damaged_seq(c->wal) &&
+        c->now_ms - l->searched_ms >= SEARCH_AGAIN_MS)
+        find_last_data(c, l->unread_seq);
     if (l->write_since_ms == 0) return;
     uint64_t busy_ms = c->now_ms - l->write_since_ms;
     log_slow_write(c, busy_ms);

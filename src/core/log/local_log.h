@@ -13,6 +13,8 @@ replog_status local_log_reload(struct core *c, struct apply_state *state, replog
 void local_log_free(struct core *c);
 /* Begins an empty log after `base`, when this member joins a cluster. */
 void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq);
+/* Returns false while last_data_seq is only an upper limit, because the log cannot be read. */
+bool local_log_knows_last_data(const struct core *c);
 /* Seals `block` and appends it to this leader's log. `number` is the number of the append in its
  * session. Returns the last seq of the block, 0 if out of memory. */
 uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records, uint16_t flags,

@@ -28,6 +28,7 @@
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/log/catalog.h"
+#include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/recent_keys.h"
 
@@ -254,6 +255,13 @@ static bool is_repeated(const struct core *c, const struct core_append *a) {
                                        &answer, &expected) == SESSION_REPEAT;
 }
 
+/* Returns true if a condition is about the last PUT or DELETE of the default log. */
+static bool needs_last_data(const struct core_append *a) {
+    for (uint32_t i = 0; i < a->n_conditions && !(a->flags & BLOCK_LOG); i++)
+        if (a->conditions[i].key.size_bytes == 0) return true;
+    return false;
+}
+
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct conditions *k = &c->conditions;
     const struct core_append *a = &event->append;
@@ -261,6 +269,12 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
     if ((a->n_conditions == 0 && !is_behind) || is_repeated(c, a)) return false;
     if (a->n_conditions > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "conditions");
+        return true;
+    }
+    if (needs_last_data(a) && !local_log_knows_last_data(c)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "the leader cannot read its log to check a condition without a key: retry after "
+                  "its repair, or append without that condition");
         return true;
     }
     uint64_t size_bytes = size_of(a);
