@@ -128,7 +128,7 @@ def fuzz(steps, seconds=2):
 def from_simulator(line):
     if found := re.match(r"seed (\d+): \d+ nodes", line):
         return f"ok seed {found[1]}"
-    if re.match(r"faults: |\d+ seeds passed", line):
+    if re.match(r"faults: |excuses: |\d+ seeds passed", line):
         return None
     return line.replace(": the process ended with", ": [crash] the process ended with")
 

@@ -25,6 +25,7 @@ struct sim {
     struct replica_view view[SIM_MAX_NODES + 1];
     enum sim_sync sync;
     size_t max_sessions;
+    uint64_t evicted_session;
     bool has_lost;
     uint64_t commit_seq;
     /* the end of the log that the test writes */
@@ -76,6 +77,10 @@ bool sim_has_lost(const struct sim *sim) {
     return sim->has_lost;
 }
 
+bool sim_session_is_gone(struct sim *sim, uint64_t id, uint64_t session) {
+    (void)id;
+    return session == sim->evicted_session;
+}
 bool sim_is_ahead(struct sim *sim) {
     (void)sim;
     return false;

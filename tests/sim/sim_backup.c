@@ -102,12 +102,17 @@ static struct backup_reader *resume(struct sim *sim) {
     return reader;
 }
 
-/* Checks that the backup begins where a member's log begins. The call may have been forwarded. */
-static void check_begin(struct sim *sim, uint64_t id, const struct backup_summary *s) {
-    for (uint64_t other = 1; other <= sim_n_nodes(sim); other++) {
-        const struct sim_member *m = sim_member(sim, other);
-        if (!m->running || wal_base(m->wal).seq >= s->base.seq) return;
-    }
+/* The log of a member that has stopped since then cannot be asked. */
+static bool may_begin_at(const struct sim_member *m, const struct backup_summary *s) {
+    return !m->running || wal_base(m->wal).seq >= s->base.seq;
+}
+
+/* Checks that the backup begins where the member's log begins. */
+static void check_begin(struct sim *sim, uint64_t id, bool forwards,
+                        const struct backup_summary *s) {
+    if (may_begin_at(sim_member(sim, id), s)) return;
+    for (uint64_t other = 1; forwards && other <= sim_n_nodes(sim); other++)
+        if (sim_excuse(sim, EXCUSE_FORWARDED, may_begin_at(sim_member(sim, other), s))) return;
     sim_fail(sim,
              "[backup] a backup of member %" PRIu64 " begins after seq %" PRIu64
              ", but its log after seq %" PRIu64,
@@ -136,15 +141,16 @@ static bool copy(struct sim_client *c, struct backup_reader *reader) {
     struct backup_request request = {.follow = true};
     if (continues) request.from_seq = s->last.seq + 1;
     if (continues) request.cluster_id = s->cluster_id;
+    bool forwards = may_forward(c);
     CHECK(backup_stream_start(backup.stream,
                               &(struct rpc_channel_options){.address = sim_rpc_client_address(id)},
-                              &request, may_forward(c), &err) == REPLOG_OK);
+                              &request, forwards, &err) == REPLOG_OK);
     struct backup_item item;
     replog_status status;
     note_progress(id, s);
     while ((status = backup_next(reader, &item, &err)) == REPLOG_OK) {
         note_progress(id, s);
-        if (item.type == BACKUP_BEGIN) check_begin(c->sim, id, s);
+        if (item.type == BACKUP_BEGIN) check_begin(c->sim, id, forwards, s);
         is_held = true;
         buffer_append(&backup.file, item.raw.data, item.raw.size_bytes);
         if (backup.slow_us && sim_now_us(c->sim) < sim_quiet_us(c->sim) && sim_client_goes_on(c))

@@ -90,6 +90,10 @@ bool sim_client_others_append(const struct sim_client *c, uint64_t since_us) {
     return false;
 }
 
+void sim_client_regain_time(const struct sim_client *c, uint64_t since_us) {
+    c->sim->end_us += sim_now_us(c->sim) - since_us;
+}
+
 uint32_t sim_client_timeout_ms(const struct sim_client *c) {
     uint64_t left_ms = (sim_end_us(c->sim) - sim_now_us(c->sim)) / 1000;
     uint64_t most_ms = left_ms > 2 * SIM_LAST_MS ? left_ms - SIM_LAST_MS : SIM_LAST_MS;

@@ -39,11 +39,11 @@ struct sim_client {
     uint64_t answered_us;         /* when its last append ended */
     struct sim_open_append *open; /* appends without an answer */
     uint64_t share_until_us;      /* when its share of a slow store has covered all its appends */
+    uint64_t all_ended_us;        /* when its last append with ACK ALL ended */
     bool finished, verifies;
-    bool was_crowded_out; /* a call has ended without a place for its session */
-    bool knows_all;       /* has the addresses of all members, so that it works although some are
+    bool knows_all;    /* has the addresses of all members, so that it works although some are
                           lost */
-    const char *doing;    /* the current action of the main thread, for messages */
+    const char *doing; /* the current action of the main thread, for messages */
 };
 
 /* The work of one thread. */
@@ -63,6 +63,8 @@ void sim_client_lose_appends(struct sim_client *c);
 uint32_t sim_client_timeout_ms(const struct sim_client *c);
 /* Returns true if an append of another client has ended at this time or later. */
 bool sim_client_others_append(const struct sim_client *c, uint64_t since_us);
+/* Moves the end of the run by the time since then, so that no later check is left out. */
+void sim_client_regain_time(const struct sim_client *c, uint64_t since_us);
 /* Returns true if the client may start something new. */
 bool sim_client_goes_on(const struct sim_client *c);
 

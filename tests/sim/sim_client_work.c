@@ -68,25 +68,12 @@ static bool may_crawl(const struct sim_client *c) {
     return sim_ailing_has_slow_link() && c->style.options.fixed_endpoints;
 }
 
-static void check_progress(struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms,
+static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64_t timeout_ms,
                            const char *what, replog_status status, const char *text) {
-    if (status == REPLOG_OK || !must_succeed(c, asked_us, timeout_ms)) return;
-    /* an append may be too large for this run */
-    if (status == REPLOG_RESOURCE_EXHAUSTED && !c->verifies) return;
-    /* the feature level rises only while all members are there */
-    if (strstr(text, "not every member supports") && sim_n_destroyed(c->sim) > 0) return;
-    /* after a loss of data, the counter may not include every evicted session */
-    bool few = sim_max_sessions(c->sim) < SESSION_MAX;
-    bool evicts = sim_counters(c->sim)->evicted > 0 || (few && sim_has_lost(c->sim));
-    if (evicts && status == REPLOG_FAILED_PRECONDITION && strcmp(what, "append") == 0)
-        return; /* evicted by the sessions of others */
-    if (evicts && status == REPLOG_DEADLINE_EXCEEDED && strcmp(what, "append") == 0 && may_crawl(c))
-        return; /* each new session is evicted while its answer waits for that link */
-    if (few &&
-        (strstr(text, "sessions were used within") || strstr(text, "sessions in use hold")) &&
-        sim_client_others_append(c, asked_us + timeout_ms * 1000 / 2)) {
-        c->was_crowded_out = true;
-        return; /* others still use all places for sessions, or for their results */
+    if (status == REPLOG_OK) return;
+    if (!must_succeed(c, asked_us, timeout_ms)) {
+        (void)sim_excuse(c->sim, EXCUSE_RUN_ENDS, c->verifies && sim_must_progress(c->sim));
+        return;
     }
     sim_fail(c->sim, "[progress] the faults have ended, but client %u cannot %s: %s: %s",
              c->process.who, what, replog_status_name(status), text);
@@ -102,6 +89,7 @@ struct sim_open_append {
     enum replog_ack ack;
     unsigned log;
     uint64_t floor, asked_us;
+    uint64_t n_evicted; /* refusals of evicted sessions up to then */
     uint64_t share_us;  /* see share_us_of */
     uint64_t queued_ms; /* likewise, including the backlog of its client */
     uint32_t timeout_ms;
@@ -143,6 +131,7 @@ static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t ap
     t->floor = sim_oracle_log_end(c->sim);
     t->timeout_ms = options->timeout_ms;
     t->asked_us = sim_now_us(c->sim);
+    t->n_evicted = sim_counters(c->sim)->evicted;
     t->share_us = share_us_of(c->sim, append, log, batch);
     if (c->share_until_us < t->asked_us) c->share_until_us = t->asked_us;
     c->share_until_us += t->share_us;
@@ -158,6 +147,66 @@ static void open_append_free(struct sim_open_append *t) {
     *t->at = t->next;
     if (t->next) t->next->at = t->at;
     free(t);
+}
+
+/* Returns true if other clients still use all places for sessions, or for their results. */
+static bool is_crowded_out(const struct sim_open_append *t, const char *text) {
+    return sim_max_sessions(t->client->sim) < SESSION_MAX &&
+           (strstr(text, "sessions were used within") || strstr(text, "sessions in use hold")) &&
+           sim_client_others_append(t->client, t->asked_us + t->timeout_ms * UINT64_C(500));
+}
+
+/* A named session has one order for all acknowledgements, and they share a small window. */
+static bool has_waited_for_all(const struct sim_open_append *t) {
+    const struct sim_client *c = t->client;
+    if (!c->style.options.session_name && c->style.options.window > 16) return false;
+    for (const struct sim_open_append *k = c->open; k; k = k->next)
+        if (k->ack == REPLOG_ACK_ALL) return true;
+    return c->all_ended_us >= t->asked_us;
+}
+
+/* Returns true if the append got its turn too late, because earlier ones of its client were still
+ * entering the log. That includes expired ones, which are still sent. */
+static bool has_backlog(const struct sim_open_append *t) {
+    struct sim *sim = t->client->sim;
+    uint64_t seq = t->client->verifies ? 0 : sim_oracle_backlog_seq(sim, t->append);
+    return seq && sim_age_ms(sim, seq) < sim_sure_ms(sim);
+}
+
+/* Slow stores and links stay slow after the faults, and a client may exceed its share of them. */
+static bool excuse_timeout(const struct sim_open_append *t) {
+    const struct sim_client *c = t->client;
+    struct sim *sim = c->sim;
+    bool is_absent = sim_n_destroyed(sim) > 0;
+    bool exceeds_share = t->queued_ms + sim_sure_ms(sim) > t->timeout_ms;
+    return sim_excuse(sim, EXCUSE_ALL_ABSENT, is_absent && t->ack == REPLOG_ACK_ALL) ||
+           sim_excuse(sim, EXCUSE_AFTER_ALL, is_absent && has_waited_for_all(t)) ||
+           sim_excuse(sim, EXCUSE_STORE_BACKLOG, exceeds_share && has_backlog(t)) ||
+           sim_excuse(sim, EXCUSE_LINK_BACKLOG, may_crawl(c) && has_backlog(t)) ||
+           /* each new session is evicted while its answer waits for that link */
+           sim_excuse(sim, EXCUSE_LINK_EVICTED,
+                      may_crawl(c) && sim_counters(sim)->evicted > t->n_evicted);
+}
+
+/* Returns true if a known cause explains the failure of an append that had to succeed. */
+static bool excuse_append(const struct sim_open_append *t, replog_status status, const char *text) {
+    const struct sim_client *c = t->client;
+    const replog_client_options *o = &c->style.options;
+    struct sim *sim = c->sim;
+    if (sim_excuse(sim, EXCUSE_CROWDED, is_crowded_out(t, text))) {
+        if (c->verifies) sim_client_regain_time(c, t->asked_us);
+        return true;
+    }
+    bool is_repeated = !o->no_session && t->ack != REPLOG_ACK_LEADER;
+    if (sim_excuse(sim, EXCUSE_NO_RETRY, !is_repeated && status == REPLOG_UNAVAILABLE) ||
+        sim_excuse(sim, EXCUSE_LEVEL_ABSENT,
+                   strstr(text, "not every member supports") && sim_n_destroyed(sim) > 0))
+        return true;
+    if (status != REPLOG_FAILED_PRECONDITION)
+        return status == REPLOG_DEADLINE_EXCEEDED && excuse_timeout(t);
+    /* sim_oracle_node_refused checks each eviction that a member reports. */
+    return sim_excuse(sim, EXCUSE_FENCED, o->session_name != NULL) ||
+           sim_excuse(sim, EXCUSE_EVICTED, strstr(text, "evicted") != NULL);
 }
 
 static void report_answer(struct sim_open_append *t, replog_status status,
@@ -177,20 +226,13 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     if (status == REPLOG_ABORTED) sim_oracle_append_rejected(c->sim, t->append, error->actual_seq);
     sim_oracle_append_answered(c->sim, t->append, status, result, text,
                                status ? error->outcome : REPLOG_OUTCOME_UNKNOWN);
-    /* A named session has one order for all acknowledgements, and they share a small window. */
-    bool is_shared = c->style.options.session_name || c->style.options.window <= 16;
-    bool needs_all = t->ack == REPLOG_ACK_ALL || (is_shared && c->style.percent_all);
-    bool all_there = !needs_all || sim_n_destroyed(c->sim) == 0;
-    /* without a session, an append that was interrupted is not repeated */
-    bool is_other = status == REPLOG_ABORTED ||
-                    (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)) ||
-                    (status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name);
-    /* A slow store stays slow after the faults, and a client may exceed its share of it. The wait
-     * for its own appends does not count. That includes expired ones, which are still sent. */
-    uint64_t queued_ms = status == REPLOG_DEADLINE_EXCEEDED && !c->verifies ? t->queued_ms : 0;
-    uint64_t left_ms = t->timeout_ms > queued_ms ? t->timeout_ms - queued_ms : 0;
-    if (all_there && t->ack != REPLOG_ACK_LEADER && !c->style.options.no_session && !is_other)
-        check_progress(c, t->asked_us, left_ms, "append", status, text);
+    if (t->ack == REPLOG_ACK_ALL) c->all_ended_us = c->answered_us;
+    if (status == REPLOG_ABORTED ||
+        (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)))
+        return;
+    if (status && must_succeed(c, t->asked_us, t->timeout_ms) && excuse_append(t, status, text))
+        return;
+    check_progress(c, t->asked_us, t->timeout_ms, "append", status, text);
 }
 
 static unsigned draw_log(struct sim_client *c) {
@@ -454,7 +496,9 @@ static uint64_t checkpoint_one(struct sim_client *c, uint32_t timeout_ms) {
     sim_trace(c->sim, c->process.who, "checkpoint: %s %" PRIu64 " safe %" PRIu64,
               replog_status_name(status), seq, safe_seq);
     /* That member's store is flushed too late. */
-    if (!sim_has_slow_disk(c->sim) && !sim_ailing_has_slow_link())
+    bool is_slow = sim_has_slow_disk(c->sim) || sim_ailing_has_slow_link();
+    if (!sim_excuse(c->sim, EXCUSE_SLOW_FLUSH,
+                    status && is_slow && must_succeed(c, asked_us, timeout_ms)))
         check_progress(c, asked_us, timeout_ms, "checkpoint", status, err.text);
     return status == REPLOG_OK ? safe_seq : 0;
 }
@@ -519,9 +563,9 @@ void sim_operator(void *arg) {
 /* ---- Checks at the end */
 
 /* Returns true if no time is left for another call, because earlier calls waited for members that
- * could not answer, or for a session. */
+ * could not answer. */
 static bool gives_up(const struct sim_client *c) {
-    return (!sim_must_progress(c->sim) || c->was_crowded_out) &&
+    return !sim_must_progress(c->sim) &&
            sim_end_us(c->sim) - sim_now_us(c->sim) <= 2 * (uint64_t)SIM_LAST_MS * 1000;
 }
 
@@ -698,7 +742,7 @@ void sim_verify(struct sim_client *c) {
     c->doing = "verifying: truncate";
     if (!gives_up(c)) verify_truncation(c, safe_seq);
     c->doing = "verifying: append to all";
-    if (sim_n_destroyed(c->sim) == 0 && !gives_up(c)) verify_append(c, REPLOG_ACK_ALL);
+    if (sim_n_destroyed(c->sim) == 0) verify_append(c, REPLOG_ACK_ALL);
     c->doing = "verifying: health";
     if (!sim_has_slow_disk(c->sim)) verify_health(c); /* that member may answer late */
 }

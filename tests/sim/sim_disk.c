@@ -29,7 +29,7 @@ enum {
     VOTE_USED_BYTES = 48 /* of each copy; the rest are zeros */
 };
 
-/* ---- A store that fails while the disk is full */
+/* ---- A store that fails while the disk is full, and whose scans may omit entries */
 
 struct full_store {
     struct store base;
@@ -96,10 +96,52 @@ static replog_status store_each(struct store *s,
                                 void *user, replog_error *err) {
     return inner(s)->ops->each(inner(s), fn, user, err);
 }
+
+struct skipping_scan {
+    struct sim *sim;
+    const struct store_ops *ops;
+    struct store_scan *inner;
+    uint64_t n_before, n_skips; /* the entries before the hole, and in it */
+};
+
 static replog_status store_scan_open(struct store *s, const struct store_range *range,
                                      struct store_scan **scan, uint64_t *applied_seq,
                                      replog_error *err) {
-    return inner(s)->ops->scan_open(inner(s), range, scan, applied_seq, err);
+    struct sim_disk *disk = ((struct full_store *)(void *)s)->disk;
+    replog_status status = inner(s)->ops->scan_open(inner(s), range, scan, applied_seq, err);
+    if (status != REPLOG_OK) return status;
+    struct skipping_scan *k = malloc(sizeof *k);
+    CHECK(k);
+    *k = (struct skipping_scan){.sim = disk->sim, .ops = inner(s)->ops, .inner = *scan};
+    *scan = (struct store_scan *)(void *)k;
+    unsigned percent = range && range->may_skip_damage && !k->sim->quiet ? k->sim->skip_percent : 0;
+    if (percent && rng_between(&disk->rng, 1, 100) <= percent) {
+        k->n_before = rng_between(&disk->rng, 0, 3);
+        k->n_skips = rng_between(&disk->rng, 0, 2) ? rng_between(&disk->rng, 1, 3) : UINT64_MAX;
+    }
+    return REPLOG_OK;
+}
+static replog_status store_scan_next(struct store_scan *scan, struct store_op *entry,
+                                     replog_error *err) {
+    struct skipping_scan *k = (void *)scan;
+    replog_status status = k->ops->scan_next(k->inner, entry, err);
+    for (; status == REPLOG_OK && k->n_before == 0 && k->n_skips > 0; k->n_skips--) {
+        sim_note(k->sim, 0, "a scan skips an entry: kind, seq", entry->key.data[0], entry->seq);
+        k->sim->counters.skipped++;
+        status = k->ops->scan_next(k->inner, entry, err);
+    }
+    if (k->n_before > 0) k->n_before--;
+    return status;
+}
+static replog_status store_scan_rewind(struct store_scan *scan, const struct store_op *last,
+                                       replog_error *err) {
+    struct skipping_scan *k = (void *)scan;
+    return k->ops->scan_rewind(k->inner, last, err);
+}
+static void store_scan_close(struct store_scan *scan) {
+    struct skipping_scan *k = (void *)scan;
+    if (k) k->ops->scan_close(k->inner);
+    free(k);
 }
 static uint64_t store_memory_bytes(const struct store *s) {
     (void)s;
@@ -140,6 +182,9 @@ static struct store *full_store_new(struct sim_disk *disk) {
                                    .applied = store_applied,
                                    .each = store_each,
                                    .scan_open = store_scan_open,
+                                   .scan_next = store_scan_next,
+                                   .scan_rewind = store_scan_rewind,
+                                   .scan_close = store_scan_close,
                                    .memory_bytes = store_memory_bytes,
                                    .room_bytes = store_room_bytes,
                                    .reclaim = store_reclaim,
@@ -152,9 +197,6 @@ static struct store *full_store_new(struct sim_disk *disk) {
     s->disk = disk;
     disk->is_store_rotten = false;
     CHECK(s->inner);
-    ops.scan_next = s->inner->ops->scan_next; /* a scan belongs to the inner store */
-    ops.scan_rewind = s->inner->ops->scan_rewind;
-    ops.scan_close = s->inner->ops->scan_close;
     return &s->base;
 }
 

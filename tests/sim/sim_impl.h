@@ -65,10 +65,11 @@ struct sim {
     size_t max_sessions;    /* few: sessions are evicted; 0: as in replogd */
     bool fills_ahead;  /* true: a worker fills spare segments, as in replogd; false: the writer */
     uint64_t scrub_ms; /* when the log is scrubbed first; 0: never */
-    bool has_versions; /* members may have an older or a newer program */
-    bool has_logs;     /* a client uses named logs */
-    bool has_jobs;     /* another one uses shared consumers */
-    uint64_t keep_ms;  /* of the archive; 0: the members have none */
+    unsigned skip_percent; /* of the scans with may_skip_damage that omit entries */
+    bool has_versions;     /* members may have an older or a newer program */
+    bool has_logs;         /* a client uses named logs */
+    bool has_jobs;         /* another one uses shared consumers */
+    uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 
 /* Returns true if members drop records without a request. */

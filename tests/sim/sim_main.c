@@ -118,6 +118,14 @@ static void print_faults(const uint64_t *counts) {
     if (!any) printf("none");
 }
 
+static void print_excuses(const uint64_t *counts) {
+#define TEXT(name, text) text,
+    static const char *const texts[] = {SIM_EXCUSES(TEXT)};
+    for (unsigned i = 0; i < SIM_N_EXCUSES; i++)
+        printf("%s%s %" PRIu64, i ? ", " : "excuses: ", texts[i], counts[i]);
+    printf("\n");
+}
+
 static void print_result(const struct result *r) {
     printf("seed %" PRIu64 ": %u nodes, %" PRIu64 " virtual s, %" PRIu64 " events, %" PRIu64
            " appends acknowledged, %" PRIu64 " leaders, faults: ",
@@ -294,7 +302,8 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            t.counters.moved, t.counters.expired, t.counters.restores, s,
            (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
-    printf("\n");
+    printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);
+    print_excuses(t.counters.excuses);
     return t.failed ? 1 : 0;
 }
 

@@ -364,6 +364,15 @@ static void check_condition(struct oracle *o, const struct block_header *h, uint
                  number, h->first_seq, p->condition_key, actual_seq, p->condition_seq);
 }
 
+uint64_t sim_oracle_backlog_seq(struct sim *sim, uint32_t append) {
+    const struct oracle *o = oracle_of(sim);
+    uint64_t seq = 0;
+    for (uint32_t i = 0; i < append; i++)
+        if (o->appends[i].plan.lane.who == o->appends[append].plan.lane.who)
+            seq = max_u64(seq, o->appends[i].log_first_seq);
+    return seq;
+}
+
 uint64_t sim_oracle_last_write(struct sim *sim, unsigned key) {
     const struct oracle *o = oracle_of(sim);
     const struct oracle_key *k = &o->keys[key];
@@ -549,19 +558,17 @@ void sim_oracle_node_acked(struct sim *sim, uint64_t id, enum ack_level ack,
                  id, reply->append.last_seq, holders.n_new, holders.new_voters);
 }
 
-/* A member keeps a limited number of sessions, and evicts old ones. Unless there were more, or too
- * many results, it must know every session in the log. */
+/* A member must know every session in the log that has neither ended nor been evicted. */
 void sim_oracle_node_refused(struct sim *sim, uint64_t id, uint64_t session, const char *text) {
     struct oracle *o = oracle_of(sim);
     if (!strstr(text, " is unknown")) return;
-    /* The refusal may leave in the turn that commits the eviction, before the oracle has it. */
-    bool may_be_new = sim_max_sessions(sim) < SESSION_MAX && sim_is_ahead(sim);
-    if (o->n_sessions > sim_max_sessions(sim) || sim_counters(sim)->displaced > 0 || may_be_new) {
+    const struct oracle_session *s = oracle_find_session(o, session);
+    if (s && s->has_ended) return;
+    if (sim_session_is_gone(sim, id, session)) {
         sim_counters(sim)->evicted++;
         return;
     }
-    const struct oracle_session *s = oracle_find_session(o, session);
-    if (!s || s->has_ended || sim_sync_mode(sim) == SIM_SYNC_NONE) return;
+    if (!s || sim_excuse(sim, EXCUSE_LOST, sim_has_lost(sim))) return;
     sim_fail(sim,
              "[session] member %" PRIu64 " does not know session %" PRIu64 ", which is in the "
              "log, among %zu sessions in all",

@@ -70,6 +70,8 @@ void sim_oracle_append_answered(struct sim *sim, uint32_t append, replog_status 
 void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actual_seq);
 /* Returns the seq of the last committed record that wrote a key; 0: it does not exist. */
 uint64_t sim_oracle_last_write(struct sim *sim, unsigned key);
+/* Returns the highest seq at which an earlier append of the same client is committed, or 0. */
+uint64_t sim_oracle_backlog_seq(struct sim *sim, uint32_t append);
 /* Notes that the process died before it had an answer. */
 void sim_oracle_append_lost(struct sim *sim, uint32_t append);
 

@@ -75,6 +75,12 @@ static void draw_scrub(struct sim *sim) {
     if (rng_between(&rng, 1, 100) <= 30) sim->scrub_ms = rng_between(&rng, 200, 8000);
 }
 
+/* Lets the stores of some runs omit entries without an error, as RocksDB can. */
+static void draw_skips(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "skips");
+    if (rng_between(&rng, 1, 100) <= 50) sim->skip_percent = (unsigned)rng_between(&rng, 5, 50);
+}
+
 /* Lets some runs keep so few sessions that old ones are evicted. */
 static void draw_sessions(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "sessions");
@@ -121,6 +127,7 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_slices(sim);
     draw_sessions(sim);
     draw_scrub(sim);
+    draw_skips(sim);
     sim_versions_draw(sim);
     draw_retention(sim);
     draw_jobs(sim);

@@ -18,19 +18,10 @@ enum {
 };
 #define PROBE_TOKEN (UINT64_MAX - PROBE_TOKENS)
 
-static void probe(struct sim *sim, void *arg, uint64_t tag) {
-    struct sim_watch *w = sim->watch;
-    (void)arg;
-    (void)tag;
-    struct sim_member *m = sim_member_leader(sim);
-    if (w->probe_seq) return;
-    if (!m || w->probes >= PROBE_TOKENS) {
-        sim_after(sim, PROBE_EVERY_US, probe, NULL, 0);
-        return;
-    }
+static void post_probe(struct sim *sim, const struct sim_member *m) {
     struct block_builder b;
     replog_error err;
-    struct core_event ev = {.type = CORE_EV_APPEND, .token = PROBE_TOKEN + w->probes++};
+    struct core_event ev = {.type = CORE_EV_APPEND, .token = PROBE_TOKEN + sim->watch->probes++};
     ev.append.ack = ACK_QUORUM;
     block_begin(&b);
     static const uint8_t text[] = "is there progress?";
@@ -42,6 +33,19 @@ static void probe(struct sim *sim, void *arg, uint64_t tag) {
     sim_node_post(sim, m->id, &ev);
     blob_unref(ev.append.block);
     block_builder_free(&b);
+}
+
+static void probe(struct sim *sim, void *arg, uint64_t tag) {
+    struct sim_watch *w = sim->watch;
+    (void)arg;
+    (void)tag;
+    struct sim_member *m = sim_member_leader(sim);
+    if (w->probe_seq) return;
+    if (!m || w->probes >= PROBE_TOKENS) {
+        sim_after(sim, PROBE_EVERY_US, probe, NULL, 0);
+        return;
+    }
+    post_probe(sim, m);
 }
 
 bool sim_watch_reply(struct sim *sim, const struct replica_reply *reply) {
@@ -98,10 +102,28 @@ static bool is_untried(const struct sim_member *leader) {
            raft_term_at(raft, raft_last(raft) - 1) != raft_term(raft);
 }
 
+/* Appends until the leader gives way, at most for the time in which a request must succeed. */
+static void try_leader(struct sim *sim, const struct sim_member *leader) {
+    uint64_t until_us = sim->now_us + 1000 * (uint64_t)sim_sure_ms(sim);
+    sim_trace(sim, (unsigned)leader->id, "must notice its fault");
+    while (sim_member_leader(sim) == leader && sim->now_us < until_us) {
+        post_probe(sim, leader);
+        sim_run_until(sim, sim->now_us + PROBE_EVERY_US);
+    }
+    sim_run_until(sim, sim->now_us + SETTLE_NONE_US);
+}
+
 /* A slow disk would delay everybody who reads from the leader. */
 static void check_leaders_disk(struct sim *sim) {
     const struct sim_member *leader = sim_member_leader(sim);
-    if (leader && leader->is_useless && !is_on_trial(leader) && !is_untried(leader))
+    /* The successor may be the other member that is half alive. */
+    for (int i = 0;
+         i < 2 && leader && leader->is_useless && (is_on_trial(leader) || is_untried(leader));
+         i++) {
+        try_leader(sim, leader);
+        leader = sim_member_leader(sim);
+    }
+    if (leader && leader->is_useless)
         sim_fail(sim,
                  "[slow-disk] member %" PRIu64 " still leads, although it is slow or cannot serve",
                  leader->id);

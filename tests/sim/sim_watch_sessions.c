@@ -3,13 +3,22 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "sim_watch_impl.h"
 #include "state/session.h"
 
+/* A member has reported a session as unknown, at a commit seq that the checkers have not seen. */
+struct claim {
+    uint64_t member, session, seq;
+};
+
 struct session_watch {
     struct session_table *table; /* as of the last committed block */
+    uint64_t seq;                /* the end of that block */
     uint32_t level;
+    struct claim *claims;
+    size_t n_claims, capacity;
 };
 
 static struct session_watch *watch_of(struct sim *sim) {
@@ -22,6 +31,7 @@ static struct session_watch *watch_of(struct sim *sim) {
 void watch_sessions_free(struct session_watch *w) {
     if (!w) return;
     session_table_free(w->table);
+    free(w->claims);
     free(w);
 }
 
@@ -32,7 +42,7 @@ static void check_ended(uint64_t session, void *user) {
     struct session_answer unused;
     struct buffer stored = {0};
     uint64_t ended_seq;
-    if (w->level != LEVEL_PROOFS ||
+    if (w->level < LEVEL_PROOFS || w->level > LEVEL_LAST ||
         session_check(w->table, session, 0, 0, &unused, &ended_seq) != SESSION_UNKNOWN)
         return;
     CHECK(session_encode(w->table, session, &stored) && !stored.failed);
@@ -45,8 +55,35 @@ static void check_ended(uint64_t session, void *user) {
                  ended_seq, session, ms, used_seq);
 }
 
+bool sim_session_is_gone(struct sim *sim, uint64_t id, uint64_t session) {
+    struct session_info unused;
+    struct replica_view view;
+    if (sim_max_sessions(sim) >= SESSION_MAX) return false;
+    struct session_watch *w = watch_of(sim);
+    sim_node_snapshot(sim, id, &view);
+    if (view.commit_seq <= w->seq) return !session_find(w->table, session, &unused);
+    CHECK(ARRAY_GROW(w->claims, w->n_claims, w->capacity));
+    w->claims[w->n_claims++] = (struct claim){id, session, view.commit_seq};
+    return true;
+}
+
+static void check_claims(struct sim *sim, struct session_watch *w) {
+    struct session_info unused;
+    for (size_t i = w->n_claims; i-- > 0;) {
+        struct claim c = w->claims[i];
+        if (c.seq > w->seq) continue;
+        w->claims[i] = w->claims[--w->n_claims];
+        if (session_find(w->table, c.session, &unused) &&
+            !sim_excuse(sim, EXCUSE_LOST, sim_has_lost(sim)))
+            sim_fail(sim,
+                     "[session] member %" PRIu64 " did not know session %" PRIu64
+                     ", which was not evicted up to seq %" PRIu64,
+                     c.member, c.session, c.seq);
+    }
+}
+
 void watch_sessions_committed(struct sim *sim, const struct block_header *h, const uint8_t *bytes) {
-    if (!sim->max_sessions) return;
+    if (sim_max_sessions(sim) >= SESSION_MAX) return;
     struct session_watch *w = watch_of(sim);
     struct block_walk walk = {0};
     struct session_record change;
@@ -62,7 +99,7 @@ void watch_sessions_committed(struct sim *sim, const struct block_header *h, con
         CHECK(!session_change(w->table, r.seq, &change));
     }
     CHECK(!session_append(w->table, h, NULL));
-    size_t before = session_table_count(w->table);
     session_remove_ended(w->table, block_last_seq(h), check_ended, sim);
-    if (h->session) sim->counters.displaced += before - session_table_count(w->table);
+    w->seq = block_last_seq(h);
+    check_claims(sim, w);
 }

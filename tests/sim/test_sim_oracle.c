@@ -250,8 +250,11 @@ static void sessions_are_known(void **state) {
     MUST_PASS(sim_oracle_node_refused(&world, 2, 1, "sequence 3 does not follow: session 1 ...");
               sim_oracle_node_refused(&world, 2, 2, "session 2 is unknown (evicted, or ...)"));
     commit_marker(REPLOG_OP_SESSION); /* more than are kept */
+    world.evicted_session = 1;
     MUST_PASS(sim_oracle_node_refused(&world, 2, 1, "session 1 is unknown (evicted, or ...)"));
     assert_int_equal(world.counters.evicted, 1);
+    MUST_FAIL("does not know session 2",
+              sim_oracle_node_refused(&world, 2, 2, "session 2 is unknown (evicted, or ...)"));
 }
 
 static void safe_where_it_says(void **state) {
