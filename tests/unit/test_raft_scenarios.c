@@ -788,6 +788,25 @@ static void a_member_without_a_vote_does_not_wait_after_a_stall(void **state) {
     world_free(w);
 }
 
+static void a_voter_waits_at_most_twice_as_long_as_its_stall(void **state) {
+    (void)state;
+    enum { STALL_MS = 20 * WORLD_ELECTION_MS };
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        struct world *w = world_new(3, seed, false);
+        crash(w, 1);
+        crash(w, 3);
+        w->members[2].votes_held = true;
+        receive(w, RAFT_VOTE, 1, 2, 2);
+        run_ms(w, STALL_MS);
+        w->members[2].votes_held = false;
+        run_ms(w, STALL_MS / 2);
+        assert_int_equal(raft_role(w->members[2].raft), RAFT_FOLLOWER);
+        run_ms(w, 3 * STALL_MS / 2 + WORLD_ELECTION_MS);
+        assert_int_equal(raft_role(w->members[2].raft), RAFT_PRECANDIDATE);
+        world_free(w);
+    }
+}
+
 /* 3 can send, but receives nothing, and has forgotten the elections that failed before. It asks for
  * votes more often than the others. */
 static void a_deaf_member_does_not_prevent_elections(void **state) {
@@ -837,6 +856,7 @@ int main(void) {
         cmocka_unit_test(silence),
         cmocka_unit_test(slow_disks_elect_a_leader),
         cmocka_unit_test(a_member_without_a_vote_does_not_wait_after_a_stall),
+        cmocka_unit_test(a_voter_waits_at_most_twice_as_long_as_its_stall),
         cmocka_unit_test(a_deaf_member_does_not_prevent_elections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/format.h"
 #include "replica_world.h"
 #include "sim_net.h"
 #include "sim_rpc.h"
@@ -169,6 +170,22 @@ static void a_refused_second_attempt_leaves_the_outcome_unknown(void **state) {
     assert_string_equal(answer.outcome, "unknown");
 }
 
+static void a_late_refusal_does_not_deny_the_first_attempt(void **state) {
+    (void)state;
+    uint64_t session = open_session();
+    succeeds(world_append(w, leader, "key", "", 1, ACK_QUORUM, session, 1, 0));
+    for (int i = 0; i <= MAX_SESSIONS; i++) { /* evicts it */
+        world_run(w, 30);
+        open_session();
+    }
+    world_isolate(w, leader, true);
+    uint64_t t = world_append(w, leader, "key", "", 1, ACK_QUORUM, session, 1, 50);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_DEADLINE_EXCEEDED);
+    assert_non_null(strstr(world_request(w, t)->text, "could not confirm"));
+    assert_null(strstr(world_request(w, t)->text, "nothing was appended"));
+    assert_int_equal(world_request(w, t)->reply.error.outcome, REPLOG_OUTCOME_UNKNOWN);
+}
+
 /* ---- Conditions */
 
 static uint64_t put(const char *key, unsigned count) {
@@ -243,6 +260,18 @@ static void truncation_waits_for_a_hold(void **state) {
     assert_true(world_snapshot(w, follower).first_seq > seq);
 }
 
+static void a_backup_offers_no_restore_into_its_first_batch(void **state) {
+    (void)state;
+    struct backup_summary s = {
+        .base.seq = 10, .store.seq = 10, .first_end_seq = 14, .last.seq = 20};
+    uint64_t time_us;
+    assert_int_equal(backup_first_target(&s, &time_us), 14);
+    s.store.seq = 17;
+    assert_int_equal(backup_first_target(&s, &time_us), 17);
+    s.base.seq = 0; /* the whole log needs no store */
+    assert_int_equal(backup_first_target(&s, &time_us), 14);
+}
+
 static void a_limit_that_new_settings_omit_has_its_default(void **state) {
     (void)state;
     sim_node_post(w->sim, leader, &(struct core_event){.type = CORE_EV_LIMITS});
@@ -258,9 +287,11 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(an_append_without_a_session_is_forwarded_once),
         TEST(a_refused_second_attempt_leaves_the_outcome_unknown),
+        TEST(a_late_refusal_does_not_deny_the_first_attempt),
         TEST(a_condition_sees_a_record_that_the_index_has_forgotten),
         TEST(a_scan_does_not_show_later_appends),
         TEST(truncation_waits_for_a_hold),
+        TEST(a_backup_offers_no_restore_into_its_first_batch),
         TEST(a_limit_that_new_settings_omit_has_its_default),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,6 +11,7 @@
 #include "replica/inside.h"
 #include "replica/peer/inspect.h"
 #include "replica_world.h"
+#include "sim_rpc.h"
 #include "sim_io.h"
 #include "sim_net.h"
 
@@ -628,6 +629,27 @@ static void every_member_reports_the_size_of_its_log(void **state) {
     world_free(w);
 }
 
+static void a_client_address_is_unknown_before_the_hello(void **state) {
+    (void)state;
+    char address[100];
+    struct world *w = world_new(3, 1);
+    /* Only some worlds have separate addresses for clients. */
+    for (uint64_t seed = 2; !strcmp(sim_rpc_client_address(2), sim_rpc_address(2)); seed++) {
+        world_free(w);
+        w = world_new(3, seed);
+    }
+    world_start_all(w);
+    assert_true(world_leader(w, 10000) && world_settle(w, 3000));
+    world_crash(w, 1);
+    world_start(w, 1);
+    struct replica *r = sim_member(w->sim, 1)->replica;
+    assert_false(replica_client_address(r, 2, address, sizeof address));
+    world_run(w, 3000);
+    assert_true(replica_client_address(r, 2, address, sizeof address));
+    assert_string_equal(address, sim_rpc_client_address(2));
+    world_free(w);
+}
+
 /* The leader collects blocks for a follower while messages are in transit, but must not wait until
  * they are answered. With a high latency, every append must take one round trip only, even the
  * third in a row. */
@@ -699,6 +721,7 @@ int main(void) {
         cmocka_unit_test(a_deposed_leader_denies_no_session),
         cmocka_unit_test(truncated_appends_are_missing_in_their_session),
         cmocka_unit_test(every_member_reports_the_size_of_its_log),
+        cmocka_unit_test(a_client_address_is_unknown_before_the_hello),
         cmocka_unit_test(a_read_index_has_the_commit_seq_of_its_whole_turn),
         cmocka_unit_test(low_space_and_stalls),
         cmocka_unit_test(a_follower_with_a_full_disk_accepts_a_new_leader),

@@ -123,6 +123,16 @@ static void a_deposed_leader_does_not_confirm_a_position(void **state) {
     assert_int_equal(change(CONSUMER_MOVE, "a", last + 1, NULL), REPLOG_UNAVAILABLE);
 }
 
+/* The next leader may have committed that position. */
+static void a_deposed_leader_does_not_refuse_a_position_for_good(void **state) {
+    (void)state;
+    uint64_t last = put();
+    assert_int_equal(change(CONSUMER_CREATE, "a", last + 1, NULL), REPLOG_OK);
+    assert_int_equal(change(CONSUMER_MOVE, "a", last + 100, NULL), REPLOG_OUT_OF_RANGE);
+    world_isolate(w, leader, true);
+    assert_int_equal(change(CONSUMER_MOVE, "a", last + 100, NULL), REPLOG_UNAVAILABLE);
+}
+
 static void truncation_continues_when_the_consumer_moves(void **state) {
     (void)state;
     hold("a", 0);
@@ -329,6 +339,7 @@ int main(void) {
         TEST(a_change_answers_the_state_after_it),
         TEST(a_consumer_at_the_end_writes_no_records),
         TEST(a_deposed_leader_does_not_confirm_a_position),
+        TEST(a_deposed_leader_does_not_refuse_a_position_for_good),
         TEST(truncation_continues_when_the_consumer_moves),
         TEST(a_leader_without_its_store_truncates_nothing),
         TEST(a_consumer_over_its_limit_is_given_up),
