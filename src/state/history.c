@@ -302,8 +302,8 @@ static replog_status missing(const struct history_cursor *c, uint64_t last_seq, 
     return status ? status : history_gap(c->log.name, c->next_seq, last_seq, err);
 }
 
-/* Checks that the scan has skipped no markers up to last_seq, which data_seq cannot show. In a named
- * log, the only one is the COMMIT right after it. */
+/* Checks that the scan has skipped no markers up to last_seq, which data_seq cannot show. In a
+ * named log, the only one is the COMMIT right after it. */
 static replog_status check_markers(const struct history_cursor *c, uint64_t data_seq,
                                    uint64_t last_seq, replog_error *err) {
     struct buffer key = {0};
