@@ -42,12 +42,21 @@ static bool names_unreadable_file(const struct store_rocksdb *r, const char *tex
     return status == REPLOG_DATA_LOSS;
 }
 
+/* Returns true if a table or the MANIFEST, which the store refers to, does not exist. */
+static bool names_missing_file(const char *text) {
+    return (strstr(text, "No such file or directory: While open a file for random read") &&
+            (strstr(text, ".sst: ") || strstr(text, ".ldb: "))) ||
+           (strstr(text, "No such file or directory: While opening a file for sequentially") &&
+            strstr(text, "/MANIFEST-"));
+}
+
 static replog_status status_of(const struct store_rocksdb *r, const char *text) {
     if (strstr(text, "No space left") || strstr(text, "quota exceeded") || strstr(text, "NoSpace"))
         return REPLOG_RESOURCE_EXHAUSTED;
     if (strncmp(text, "Corruption", 10) == 0)
         return is_unknown_format(text) ? REPLOG_FAILED_PRECONDITION : REPLOG_DATA_LOSS;
-    if (strncmp(text, "IO error", 8) == 0 && names_unreadable_file(r, text))
+    if (strncmp(text, "IO error", 8) == 0 &&
+        (names_missing_file(text) || names_unreadable_file(r, text)))
         return REPLOG_DATA_LOSS;
     return REPLOG_UNAVAILABLE;
 }

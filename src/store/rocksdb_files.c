@@ -3,6 +3,7 @@
  * A compaction writes all of its output before it deletes its input. One runs at a time. The
  * largest one merges all of level 0 with the next level, or up to MERGE_BYTES of lower levels. */
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,6 +56,11 @@ static struct levels measure(const struct store_rocksdb *r) {
     return l;
 }
 
+static bool is_table(const char *name) {
+    const char *suffix = strrchr(name, '.');
+    return suffix && strcmp(suffix, ".sst") == 0;
+}
+
 /* Returns the disk space of the tables that are still being written. */
 static uint64_t unfinished_bytes(const struct store_rocksdb *r) {
     uint64_t bytes = 0;
@@ -62,8 +68,7 @@ static uint64_t unfinished_bytes(const struct store_rocksdb *r) {
     if (!dir) return 0;
     for (const struct dirent *entry; (entry = readdir(dir));) {
         struct stat st;
-        const char *suffix = strrchr(entry->d_name, '.');
-        if (suffix && strcmp(suffix, ".sst") == 0 && !fstatat(dirfd(dir), entry->d_name, &st, 0))
+        if (is_table(entry->d_name) && !fstatat(dirfd(dir), entry->d_name, &st, 0))
             bytes += (uint64_t)st.st_blocks * 512;
     }
     (void)closedir(dir);
@@ -124,6 +129,18 @@ replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
 }
 
 /* ---- Checking */
+
+replog_status rocks_check_current(const char *path, replog_error *err) {
+    bool has_tables = false;
+    DIR *dir = opendir(path);
+    if (!dir) return error_errno(err, errno, "open directory %s", path);
+    bool has_current = faccessat(dirfd(dir), "CURRENT", F_OK, 0) == 0 || errno != ENOENT;
+    for (const struct dirent *entry; !has_current && (entry = readdir(dir));)
+        has_tables |= is_table(entry->d_name);
+    (void)closedir(dir);
+    if (!has_tables) return REPLOG_OK;
+    return error_set(err, REPLOG_DATA_LOSS, "store: %s has tables, but no file CURRENT", path);
+}
 
 static void drop_from_cache(const struct store_rocksdb *r, const char *name) {
     char *path = NULL;

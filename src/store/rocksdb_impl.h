@@ -94,6 +94,9 @@ uint64_t rocks_room_bytes(const struct store *s);
 replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err);
 replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
                           replog_error *err);
+/* Returns DATA_LOSS if a directory has tables, but no file CURRENT. RocksDB would create an empty
+ * store there, and delete them. */
+replog_status rocks_check_current(const char *path, replog_error *err);
 
 /* ---- rocksdb_garbage.c */
 

@@ -525,6 +525,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     uint64_t cache_bytes =
         options->block_cache_bytes ? options->block_cache_bytes : DEFAULT_BLOCK_CACHE_BYTES;
     replog_status status = make_dir(options->dir, err);
+    if (!status) status = rocks_check_current(options->dir, err);
     if (!status) status = check_space(options->dir, err);
     if (status) return status;
     size_t dir_bytes = strlen(options->dir) + 1;

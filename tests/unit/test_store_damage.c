@@ -157,10 +157,32 @@ static void a_lack_of_descriptors_is_an_error_and_no_damage(void **state) {
     store_close(store);
 }
 
+static void a_table_that_vanishes_from_an_open_store_is_damage(void **state) {
+    (void)state;
+    char pattern[TMP_PATH_BYTES], aside[TMP_PATH_BYTES];
+    glob_t files;
+    unsigned n_failed = 0;
+    tmp_dir_path(pattern, dir, "*.sst");
+    tmp_dir_path(aside, dir, "aside");
+    assert_int_equal(glob(pattern, 0, NULL, &files), 0);
+    for (char **path = files.gl_pathv; *path; path++) {
+        struct store *store = open_store();
+        assert_int_equal(rename(*path, aside), 0);
+        replog_status status = check_scan(store, NULL);
+        assert_int_equal(rename(aside, *path), 0);
+        if (status != REPLOG_OK) assert_int_equal(status, REPLOG_DATA_LOSS);
+        n_failed += status != REPLOG_OK;
+        store_close(store);
+    }
+    assert_true(n_failed > 0);
+    globfree(&files);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
         cmocka_unit_test(a_lack_of_descriptors_is_an_error_and_no_damage),
+        cmocka_unit_test(a_table_that_vanishes_from_an_open_store_is_damage),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
