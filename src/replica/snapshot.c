@@ -42,7 +42,7 @@ struct snapshots *snapshots_new(struct store *store) {
 
 void snapshot_unref(struct snapshot *snapshot) {
     if (!snapshot || atomic_fetch_sub(&snapshot->refs, 1) != 1) return;
-    snapshot->store->ops->scan_close(snapshot->scan);
+    if (snapshot->scan) snapshot->store->ops->scan_close(snapshot->scan);
     continuity_clear(&snapshot->continuity);
     mutex_destroy(&snapshot->lock);
     free(snapshot);
@@ -61,8 +61,10 @@ void snapshots_take(struct snapshots *s, uint64_t seq) {
     uint64_t applied_seq;
     struct snapshot *snapshot = calloc(1, sizeof *snapshot);
     if (!snapshot) return;
-    if (s->store->ops->scan_open(s->store, NULL, &snapshot->scan, &applied_seq, NULL) !=
-        REPLOG_OK) {
+    replog_status status =
+        s->store->ops->scan_open(s->store, NULL, &snapshot->scan, &applied_seq, &snapshot->end);
+    snapshot->end.status = status; /* a request for the hash reports damage */
+    if (status != REPLOG_OK && status != REPLOG_DATA_LOSS) {
         free(snapshot); /* a request for it fails, and is repeated */
         return;
     }

@@ -59,9 +59,11 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     struct sending *s = user;
     const struct seed *seed = s->seed;
     replog_status status = seed->scan ? REPLOG_OK : begin(s, err);
+    bool is_of_wal = status == REPLOG_DATA_LOSS && seed->scan;
+    if (is_of_wal) replica_report_damage(s->replica, err->text);
     if (status == REPLOG_OK && s->after.size_bytes) status = rewind_scan(s, err);
     if (status == REPLOG_OK) status = gather(s, err);
-    if (status == REPLOG_DATA_LOSS && seed->scan)
+    if (status == REPLOG_DATA_LOSS && !is_of_wal)
         replica_report_store_damage(s->replica, err->text);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) {
         s->has_failed = true;
