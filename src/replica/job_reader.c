@@ -116,10 +116,10 @@ static bool count_piece(struct walk *w) {
         w->source.wal || !log_state_is_archived(&w->source.log, f->next_seq) ||
         archived_find(store, f->log_id, f->next_seq, &p, NULL) != REPLOG_OK)
         return false;
-    /* An earlier piece may have been retired, and this one may have been trimmed in part. */
+    /* An earlier piece may be retired or missing, and this one may have been trimmed in part. */
     if (read_source_begin(&w->source, f->log_id, NULL) != REPLOG_OK ||
         read_source_lacks(&w->source, f->next_seq) || p.piece.first_seq < f->next_seq ||
-        p.piece.last_seq > f->upto_seq)
+        p.before.data_seq >= f->next_seq || p.piece.last_seq > f->upto_seq)
         return false;
     f->n_new += p.piece.part.records;
     f->next_seq = p.piece.last_seq + 1;

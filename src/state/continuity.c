@@ -7,11 +7,11 @@
 #include "base/error.h"
 #include "state/archived.h"
 
-enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log count in a walk */
+enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log or piece count in a walk */
 
 struct continuity_log {
     uint64_t id; /* must be the first field */
-    uint64_t next_seq, next_bytes, last_seq, end_bytes;
+    uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
 
@@ -26,7 +26,8 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
         return error_set(err, REPLOG_DATA_LOSS, "the store has too many logs, or a wrong order");
     if (!ARRAY_GROW(c->logs, c->n, c->capacity)) return error_no_memory(err, "a check of the logs");
     struct continuity_log *log = &c->logs[c->n++];
-    *log = (struct continuity_log){s.id, s.first_seq, s.dropped.bytes, s.last_seq, s.end.bytes, ""};
+    *log = (struct continuity_log){
+        s.id, s.first_seq, s.dropped.bytes, s.last_seq, s.end.bytes, s.archived.bytes, ""};
     memcpy(log->name, s.name, sizeof log->name);
     return REPLOG_OK;
 }
@@ -43,11 +44,28 @@ static struct continuity_log *find_log(struct continuity *c, uint64_t id) {
     return bsearch(&id, c->logs, c->n, sizeof *c->logs, compare_ids);
 }
 
+static void note_gap(struct continuity *c, const struct continuity_log *log, uint64_t end_bytes) {
+    c->gap =
+        (struct continuity_gap){{.id = log->id, .archived.bytes = log->archived_bytes}, end_bytes};
+    memcpy(c->gap.log.name, log->name, sizeof log->name);
+}
+
+bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *store) {
+    struct log_state now = gap->log;
+    replog_status status = history_refresh(store, &now, NULL);
+    if (status != REPLOG_OK || gap->end_bytes == 0) return status == REPLOG_NOT_FOUND;
+    bool was_local = gap->log.archived.bytes < gap->end_bytes;
+    return (was_local ? log_state_local_mark(&now) : now.dropped).bytes >= gap->end_bytes;
+}
+
 /* A piece may begin or end before the log does. */
-static replog_status advance(struct continuity_log *log, struct log_mark before, uint64_t bytes,
-                             uint64_t first_seq, uint64_t last_seq, replog_error *err) {
-    if (before.bytes > log->next_bytes)
+static replog_status advance(struct continuity *c, struct continuity_log *log,
+                             struct log_mark before, uint64_t bytes, uint64_t first_seq,
+                             uint64_t last_seq, replog_error *err) {
+    if (before.bytes > log->next_bytes) {
+        note_gap(c, log, before.bytes);
         return history_gap(log->name, log->next_seq, first_seq - 1, err);
+    }
     log->next_bytes = max_u64(log->next_bytes, before.bytes + bytes);
     log->next_seq = max_u64(log->next_seq, last_seq + 1);
     return REPLOG_OK;
@@ -60,7 +78,7 @@ static replog_status add_piece(struct continuity *c, const struct store_op *entr
     replog_status status = archived_decode_piece(entry, &p, err);
     struct continuity_log *log = status ? NULL : find_log(c, p.log_id);
     if (!log) return status;
-    return advance(log, p.before, p.piece.part.bytes, p.piece.first_seq, p.piece.last_seq, err);
+    return advance(c, log, p.before, p.piece.part.bytes, p.piece.first_seq, p.piece.last_seq, err);
 }
 
 static replog_status add_block(struct continuity *c, const struct store_op *entry,
@@ -71,10 +89,12 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
     struct continuity_log *log = find_log(c, b.log_id);
     /* A copy may have no state of the log, or an older one than its blocks. */
     if (!log || (b.header.first_seq >= log->next_seq &&
-                 (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes)))
+                 (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes))) {
+        if (log) note_gap(c, log, 0);
         return error_set(err, REPLOG_DATA_LOSS,
                          HISTORY_GAP "the state of the log with the id %" PRIu64, b.log_id);
-    return advance(log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
+    }
+    return advance(c, log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
                    err);
 }
 
@@ -90,11 +110,12 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
     return status;
 }
 
-replog_status continuity_end(const struct continuity *c, replog_error *err) {
+replog_status continuity_end(struct continuity *c, replog_error *err) {
     for (size_t i = 0; i < c->n; i++) {
         const struct continuity_log *log = &c->logs[i];
-        if (log->next_bytes < log->end_bytes)
-            return history_gap(log->name, log->next_seq, log->last_seq, err);
+        if (log->next_bytes >= log->end_bytes) continue;
+        note_gap(c, log, log->end_bytes);
+        return history_gap(log->name, log->next_seq, log->last_seq, err);
     }
     return REPLOG_OK;
 }
@@ -113,6 +134,12 @@ void continuity_clear(struct continuity *c) {
 }
 
 /* ---- Walks */
+
+static replog_status walk_piece(struct continuity_walk *w, struct store *store, replog_error *err) {
+    replog_status status = history_pass(store, &w->log, &w->seq, err);
+    if (status == REPLOG_NOT_FOUND) w->seq = UINT64_MAX;
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
 
 static replog_status walk_log(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
                               uint64_t *bytes, replog_error *err) {
@@ -135,9 +162,12 @@ replog_status continuity_walk_on(struct continuity_walk *w, struct store *store,
     for (uint64_t bytes = 0; !status && bytes < max_bytes; bytes += LOG_COST_BYTES) {
         if (w->seq == 0 || w->seq > w->log.last_seq) {
             status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
-            w->seq = log_state_local_seq(&w->log);
+            w->seq = max_u64(w->log.first_seq, 1);
         }
-        if (status == REPLOG_OK) status = walk_log(w, store, max_bytes, &bytes, err);
+        if (status != REPLOG_OK) break;
+        status = log_state_is_archived(&w->log, w->seq)
+                     ? walk_piece(w, store, err)
+                     : walk_log(w, store, max_bytes, &bytes, err);
     }
     return status;
 }

@@ -9,12 +9,20 @@
 
 #include "state/history.h"
 
+struct continuity_gap {
+    struct log_state log; /* only the name, the id and archived.bytes */
+    uint64_t end_bytes;   /* of the log, at the end of the gap; 0: the state of the log is wrong */
+};
+/* Returns true if the log was deleted, or if the gap was dropped or archived since. */
+bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *store);
+
 /* Begins as zeros. Needs about 200 bytes for each log. */
 struct continuity {
     struct continuity_log *logs;
     size_t n, capacity;
     bool is_sorted;
     uint64_t n_entries;
+    struct continuity_gap gap; /* after an error about one */
 };
 
 /* Takes an entry of a scan of everything. `number` counts them from 1. Entries that come again are
@@ -22,7 +30,7 @@ struct continuity {
 replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
                              replog_error *err);
 /* Checks after the last entry that each log has reached its end. */
-replog_status continuity_end(const struct continuity *c, replog_error *err);
+replog_status continuity_end(struct continuity *c, replog_error *err);
 /* Does `scan_next` of store.h with both checks. `number` is that of the entry to come. */
 replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct store *store,
                                    struct store_scan *scan, struct store_op *entry,

@@ -359,31 +359,59 @@ void history_close(struct history_cursor *c) {
     c->scan = NULL;
 }
 
-/* A block without its bytes, or a piece in the archive. */
+/* A block without its bytes, a piece in the archive, or a gap. */
 struct unit {
     struct log_mark before;
     struct archive_piece piece; /* without a hash */
+    bool is_gap; /* only its end is known: it has no bytes, and the time of the next unit */
 };
 
-/* Finds the first one that ends at `seq` or later. NOT_FOUND: there is none up to the end in
- * `state`. The pieces are read last, because blocks may move there at any time. */
+/* Finds the first block or piece that ends at `seq` or later, even after a gap. If there is none,
+ * sets *unit to the end of the log. The pieces are read last, because blocks may move there at any
+ * time. */
+static replog_status find_next(struct store *store, const struct log_state *state, uint64_t seq,
+                               struct unit *unit, replog_error *err) {
+    struct history_cursor c;
+    struct archived_piece p;
+    replog_error why;
+    replog_status status = history_open(&c, store, state, seq, &why);
+    history_close(&c);
+    if (status != REPLOG_OK && !history_is_gap(why.text))
+        return error_set(err, status, "%s", why.text);
+    const struct block_header *h = &c.first.header;
+    *unit = (struct unit){c.log.end, {.first_seq = UINT64_MAX, .last_us = UINT64_MAX}, false};
+    if (!c.is_empty)
+        *unit = (struct unit){c.first.before,
+                              {h->first_seq, block_last_seq(h), h->timestamp_us, 0, log_mark_of(h)},
+                              false};
+    status = archived_find(store, state->id, seq, &p, err);
+    if (status == REPLOG_OK) *unit = (struct unit){p.before, p.piece, false};
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+/* Finds the first unit that ends at `seq` or later. NOT_FOUND: there is none up to the end in
+ * `state`. */
 static replog_status probe(struct store *store, const struct log_state *state, uint64_t seq,
                            struct unit *unit, replog_error *err) {
-    struct history_cursor c;
-    struct history_block b = {0};
-    struct archived_piece p;
-    replog_status status = history_open(&c, store, state, seq, err);
-    if (status == REPLOG_OK) status = history_next(&c, &b, err);
-    history_close(&c);
-    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
-    const struct block_header *h = &b.header;
-    *unit = (struct unit){b.before,
-                          {h->first_seq, block_last_seq(h), h->timestamp_us, 0, log_mark_of(h)}};
-    replog_status found = archived_find(store, state->id, seq, &p, err);
-    if (found == REPLOG_OK) *unit = (struct unit){p.before, p.piece};
-    if (found != REPLOG_NOT_FOUND) status = found;
-    return status == REPLOG_OK && unit->piece.first_seq > state->last_seq ? REPLOG_NOT_FOUND
-                                                                          : status;
+    struct log_state now = *state;
+    replog_status status = find_next(store, state, seq, unit, err);
+    uint64_t passed_seq = unit->before.data_seq;
+    if (status == REPLOG_OK && passed_seq >= seq) status = history_refresh(store, &now, err);
+    if (status != REPLOG_OK) return status;
+    unit->is_gap = passed_seq >= seq && unit->before.bytes > now.dropped.bytes;
+    if (unit->is_gap)
+        unit->piece = (struct archive_piece){
+            seq, passed_seq, unit->piece.last_us, 0, {.data_seq = passed_seq}};
+    return unit->piece.first_seq > state->last_seq ? REPLOG_NOT_FOUND : REPLOG_OK;
+}
+
+replog_status history_pass(struct store *store, const struct log_state *state, uint64_t *seq,
+                           replog_error *err) {
+    struct unit u = {0};
+    replog_status status = probe(store, state, *seq, &u, err);
+    if (u.is_gap) return history_gap(state->name, *seq, u.piece.last_seq, err);
+    if (status == REPLOG_OK) *seq = u.piece.last_seq + 1;
+    return status;
 }
 
 static uint64_t measure(const struct log_state *state, const struct unit *u,
@@ -398,6 +426,7 @@ static replog_status find_unit(struct store *store, const struct log_state *stat
                                enum history_measure by, uint64_t limit, struct unit *found,
                                replog_error *err) {
     uint64_t low = state->first_seq, high = state->last_seq + 1;
+    struct log_mark before_low = state->dropped;
     *found = (struct unit){.before = state->end, .piece.first_seq = high};
     if (by == HISTORY_BY_SEQ && limit >= low) low = limit < high ? limit + 1 : high;
     while (low < high) {
@@ -405,13 +434,18 @@ static replog_status find_unit(struct store *store, const struct log_state *stat
         uint64_t middle = by == HISTORY_BY_SEQ ? low : low + (high - low) / 2;
         replog_status status = probe(store, state, middle, &u, err);
         if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+        if (u.is_gap && by == HISTORY_BY_SEQ)
+            return history_gap(state->name, middle, u.piece.last_seq, err);
         if (status == REPLOG_OK && measure(state, &u, by) <= limit) {
             low = u.piece.last_seq + 1;
+            before_low = u.before;
+            log_mark_add(&before_low, u.piece.part);
             continue;
         }
         if (status == REPLOG_OK) *found = u;
         high = middle;
     }
+    if (found->is_gap) *found = (struct unit){.before = before_low, .piece.first_seq = low};
     return REPLOG_OK;
 }
 

@@ -117,9 +117,13 @@ enum history_measure {
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
  * log in `state`, and returns that end if there is none. A piece in the archive counts as one
- * block. */
+ * block. So does a gap, except that a search by seq fails if it ends there. */
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
+                           replog_error *err);
+/* Moves *seq past the next block or piece in the archive. Fails at a gap. NOT_FOUND: there is none
+ * up to the end in `state`. */
+replog_status history_pass(struct store *store, const struct log_state *state, uint64_t *seq,
                            replog_error *err);
 /* Counts the PUT and DELETE records of a named log from `seq` on, up to the end in `state`. Within
  * a piece in the archive, that is an estimate. */

@@ -1,5 +1,6 @@
 /* Tests ARCHIVE records, from their bytes to the store. */
 #include "state/archived.h"
+#include "state/continuity.h"
 #include "state/keeping.h"
 #include "state_stage.h"
 
@@ -183,6 +184,123 @@ static void malformed_records_are_refused(void **state) {
     buffer_free(&again);
 }
 
+/* ---- Gaps. Each test makes them in a copy of the store. */
+
+static struct store *copy_store(struct stage *s) {
+    struct store *copy = store_mem_new();
+    struct applier *applier;
+    assert_int_equal(apply_open(s->w->wal, copy, 0, &applier, NULL), REPLOG_OK);
+    apply_all(s, applier, SIZE_MAX);
+    apply_close(applier);
+    return copy;
+}
+
+/* Writes an entry, or deletes it if the value is empty. Frees both buffers. */
+static void edit(struct store *store, struct buffer key, struct buffer value) {
+    const struct store_op op = {value.size_bytes ? STORE_LOG_PUT : STORE_LOG_DELETE,
+                                0,
+                                {key.data, key.size_bytes},
+                                {value.data, value.size_bytes}};
+    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
+    buffer_free(&key);
+    buffer_free(&value);
+}
+
+/* Deletes the block or the piece with a seq of the log "a". */
+static struct store *without(struct stage *s, uint64_t seq) {
+    struct store *copy = copy_store(s);
+    struct buffer key = {0};
+    history_put_block_key(&key, 1, seq);
+    if (seq <= state_of(s, "a").archived_seq) key.data[0] = ARCHIVED_PIECES;
+    edit(copy, key, (struct buffer){0});
+    return copy;
+}
+
+static struct continuity_gap scan_to_gap(struct store *store) {
+    struct continuity c = {0};
+    struct store_scan *scan;
+    struct store_op entry;
+    replog_error err = {0};
+    uint64_t seq;
+    assert_int_equal(store->ops->scan_open(store, NULL, &scan, &seq, NULL), REPLOG_OK);
+    while (continuity_scan_next(&c, c.n_entries + 1, store, scan, &entry, &err) == REPLOG_OK) {}
+    assert_true(history_is_gap(err.text));
+    struct continuity_gap gap = c.gap;
+    store->ops->scan_close(scan);
+    continuity_clear(&c);
+    return gap;
+}
+
+static replog_status walk_all(struct store *store) {
+    return continuity_walk_on(&(struct continuity_walk){0}, store, UINT64_MAX, NULL);
+}
+
+static void move(struct stage *s, uint64_t first_seq, uint64_t last_seq) {
+    struct archive_record r = plan(s, "a", first_seq, last_seq);
+    archive(s, "a", &r);
+}
+
+static void each_missing_piece_or_block_is_found_until_it_is_dropped(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    move(s, 2, 5);
+    for (uint64_t seq = 2; seq <= 9; seq++) {
+        struct store *copy = without(s, seq);
+        struct continuity_gap gap = scan_to_gap(copy);
+        assert_int_equal(walk_all(copy), REPLOG_DATA_LOSS);
+        assert_int_equal(walk_all(s->store), REPLOG_NOT_FOUND);
+        assert_false(continuity_gap_is_gone(&gap, s->store));
+        if (seq == 9)
+            move(s, 9, 9);
+        else
+            change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, seq)));
+        assert_true(continuity_gap_is_gone(&gap, s->store));
+        store_close(copy);
+    }
+}
+
+static void a_search_passes_a_gap_and_never_ends_too_late(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    move(s, 2, 5);
+    const struct log_state a = state_of(s, "a");
+    for (uint64_t gap_seq = 2; gap_seq <= 9; gap_seq++) {
+        struct store *copy = without(s, gap_seq);
+        for (uint64_t seq = 1; seq <= 9; seq++) {
+            struct history_place got, wanted = find(s, "a", HISTORY_BY_SEQ, seq);
+            assert_int_equal(history_find(copy, &a, HISTORY_BY_SEQ, seq, &got, NULL),
+                             seq + 1 == gap_seq ? REPLOG_DATA_LOSS : REPLOG_OK);
+            assert_int_equal(
+                history_find(copy, &a, HISTORY_BY_BYTES, wanted.before.bytes, &got, NULL),
+                REPLOG_OK);
+            assert_memory_equal(&got, &wanted, sizeof got);
+            assert_int_equal(history_find(copy, &a, HISTORY_BY_TIME, 1000 * seq, &got, NULL),
+                             REPLOG_OK);
+            assert_int_equal(got.seq, seq == gap_seq ? seq : seq + 1); /* its time is unknown */
+        }
+        store_close(copy);
+    }
+}
+
+static void a_missing_or_outdated_state_of_a_log_is_a_gap(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct log_state old[2] = {state_of(s, "a")};
+    put(s, "a", 1, 100);
+    old[1] = state_of(s, "a");
+    for (unsigned i = 0; i < 3; i++) {
+        struct buffer key = {0}, value = {0};
+        if (i == 1) change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, 3)));
+        struct store *copy = copy_store(s);
+        history_put_name(&key, slice_of_text("a"), NULL);
+        if (i < 2) history_put_state(&value, &old[i]);
+        edit(copy, key, value);
+        struct continuity_gap gap = scan_to_gap(copy);
+        assert_false(continuity_gap_is_gone(&gap, copy));
+        store_close(copy);
+    }
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
@@ -192,6 +310,9 @@ int main(void) {
         TEST(a_trim_may_precede_the_add),
         TEST(a_consumer_does_not_hold_what_it_has_read_of_a_piece),
         TEST(a_restored_cluster_inherits_the_folders_with_its_records),
+        TEST(each_missing_piece_or_block_is_found_until_it_is_dropped),
+        TEST(a_search_passes_a_gap_and_never_ends_too_late),
+        TEST(a_missing_or_outdated_state_of_a_log_is_a_gap),
         TEST(malformed_records_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
