@@ -283,6 +283,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_UPLOADED:
         archiving_uploaded(c, event, fx);
         break;
+    case CORE_EV_WHOLENESS:
+        vitals_set_wholeness(c, event->wholeness);
+        break;
     case CORE_EV_READS_WAIT:
         vitals_reads_wait(c, event->waited_ms);
         break;
@@ -380,6 +383,7 @@ static void view_peer(const struct core *c, const struct core_peer *p, struct re
     const struct peer_report *report = &p->report;
     v->online = core_peer_online(c, p);
     v->is_stalled = report->is_stalled;
+    v->wholeness = vitals_wholeness_of(c, p);
     v->checkpoint_seq = report->checkpoint_seq;
     v->applied_seq = report->applied_seq;
     v->silence_ms = core_silence_ms(c, p);

@@ -46,9 +46,10 @@ uint64_t core_quorum_bytes(struct core *core);
 /* The state of one member. Only a leader has match_seq and lag_bytes of other members. */
 struct replica_member {
     uint64_t id, incarnation, match_seq, checkpoint_seq, applied_seq;
-    uint64_t silence_ms; /* time since its last message; UINT64_MAX: none received */
-    bool online;         /* a message arrived within the last two election timeouts */
-    bool is_stalled;     /* according to its last message */
+    uint64_t silence_ms;      /* time since its last message; UINT64_MAX: none received */
+    bool online;              /* a message arrived within the last two election timeouts */
+    bool is_stalled;          /* according to its last message */
+    enum wholeness wholeness; /* likewise; unknown for this member itself */
     uint64_t lag_bytes;
 };
 

@@ -173,6 +173,8 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->takes_deletes = msg->takes_deletes;
     report->store_lag_ms = msg->store_lag_ms;
     report->is_stalled = msg->is_stalled;
+    report->wholeness = msg->wholeness;
+    report->n_logs = msg->n_logs;
     report->misses_receiver = msg->misses_receiver;
     if (msg->kind == PEER_RAFT) report->seeks_leader = msg->raft.type == RAFT_PREVOTE;
     if (msg->wall_ms) report->n_online = msg->n_online;
@@ -214,6 +216,7 @@ static void take_hello(struct core *c, const struct core_event *event, struct co
     if (!p) return;
     if (has_restarted) /* it may have lost its store */
         p->report.checkpoint_seq = p->report.applied_seq = 0;
+    if (p->report.wholeness == WHOLENESS_PROVEN) p->report.wholeness = WHOLENESS_UNKNOWN;
     p->report.heard_ms = c->now_ms;
     times_received(c, p, msg);
     bootstrap_advance(c, fx);

@@ -53,10 +53,18 @@ enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own
         const struct replica_member *p = &view->peers[i];
         if (!config_votes(&view->config.members[i]) || !p->online || p->applied_seq < base_seq)
             continue;
+        if (p->wholeness == WHOLENESS_GAP) continue;
         has_source |= p->incarnation != own;
         if (!last || p->incarnation == view->leader_incarnation) last = p->incarnation;
     }
     return !has_source ? DAMAGE_KEEP : last == own ? DAMAGE_REPLACE_LAST : DAMAGE_REPLACE_NOW;
+}
+
+bool damage_leader_is_whole(const struct replica_view *view) {
+    for (const struct replica_member *p = view->peers; p < view->peers + view->n_peers; p++)
+        if (p->incarnation == view->leader_incarnation && p->online && !view->has_diverged)
+            return p->wholeness == WHOLENESS_PROVEN;
+    return false;
 }
 
 /* ---- Setting aside */

@@ -35,6 +35,9 @@ enum damage_turn {
  * last: the leader, or else the first in the CONFIG. `base_seq` is that of the member's WAL. */
 enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own,
                                    uint64_t base_seq);
+/* Returns true if another member leads, and has proven that its store has no gap (gap_check.h).
+ * Only then may a store with a gap be replaced: gaps come from copies, so all may have one. */
+bool damage_leader_is_whole(const struct replica_view *view);
 
 /* Sets the log in `path` aside. `cause` is for the log line. */
 replog_status damage_set_log_aside(const struct replica_io *io, const char *path, const char *cause,

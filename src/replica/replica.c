@@ -122,6 +122,7 @@ static bool may_replace_store(struct replica *r) {
     uint64_t base_seq = wal_base(r->wal).seq;
     if (base_seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
     replica_view(r, &v);
+    if (atomic_load(&r->has_gap)) return damage_leader_is_whole(&v);
     enum damage_turn turn = damage_store_turn(&v, wal_identity(r->wal).incarnation, base_seq);
     if (turn != DAMAGE_REPLACE_LAST) {
         atomic_store(&r->store_source_ms, 0);
@@ -132,12 +133,11 @@ static bool may_replace_store(struct replica *r) {
            now_ms >= since_ms + LAST_STORE_WAIT_MS;
 }
 
-/* A gap comes from a copy, so all members may have it. If they replaced their stores, only one
- * would be left, which fills no other. */
 static void report_gap(struct replica *r, const char *text) {
     if (atomic_exchange(&r->has_gap, true)) return;
     log_event(r->io->log, LOG_ERROR, "store_has_gap", log_text("error", text),
-              log_text("action", "run 'replog verify', and see 'A log has a gap' in recovery.md"));
+              log_text("action", "it is replaced if another voter has a whole store; otherwise see "
+                                 "'A log has a gap' in recovery.md"));
 }
 
 void replica_report_store_damage(struct replica *r, const char *text) {
@@ -154,6 +154,13 @@ void replica_report_store_damage(struct replica *r, const char *text) {
               log_text("action", can_fill(r)
                                      ? "it is kept until another member has a complete store"
                                      : "no other member has these records: restore a backup"));
+}
+
+void replica_review_gap(struct replica *r) {
+    struct replica_view v;
+    replica_view(r, &v);
+    if (damage_leader_is_whole(&v) && !atomic_load(&r->draining))
+        replace_store(r, "the store has a gap, and that of the leader has none");
 }
 
 void replica_review_store_damage(struct replica *r) {

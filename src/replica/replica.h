@@ -161,10 +161,12 @@ bool replica_must_reopen(const struct replica *r);
 void replica_report_damage(struct replica *r, const char *text);
 /* Reports damage that a reader of the store found. Ends the replica: the store is set aside, and
  * the process has to start again (replica_must_reopen). If no other member could fill a new store,
- * only marks the replica as damaged. */
+ * or if the damage is a gap, only marks the replica as damaged. */
 void replica_report_store_damage(struct replica *r, const char *text);
 /* Sets such a store aside if another member can fill a new one by now. Not within a turn. */
 void replica_review_store_damage(struct replica *r);
+/* Does the same for a store with a confirmed gap (gap_check.h). */
+void replica_review_gap(struct replica *r);
 /* Writes the address at which clients reach a member: the one that it advertises, or else the one
  * that the members use. Returns false if the member is unknown, or has not sent yet whether it
  * advertises one. A `size` of CONFIG_MAX_ADDRESS + 1 is always sufficient. */

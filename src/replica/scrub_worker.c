@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
+#include "replica/gap_check.h"
 #include "replica/repair.h"
 #include "state/continuity.h"
 
@@ -34,6 +35,7 @@ struct scrub_worker {
     struct buffer store_position;
     bool is_at_history; /* it has passed the files of the store, too */
     struct continuity_walk walk;
+    struct gap_check gaps;
     struct repair *repair;
     atomic_bool is_clean;
     bool has_saved_successor;
@@ -200,6 +202,7 @@ static uint64_t step(void *user) {
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
     save_successor(s);
+    uint64_t gaps_ms = gap_check_step(&s->gaps);
     replica_review_store_damage(s->options.replica);
     uint64_t now_ms = clock_mono_ms();
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
@@ -209,6 +212,7 @@ static uint64_t step(void *user) {
         go_on(s, seq);
         return 0;
     }
+    if (gaps_ms < read_ms) read_ms = gaps_ms;
     if (ages_ms < read_ms) read_ms = ages_ms;
     if (end_ms < read_ms) read_ms = end_ms;
     return read_ms < repair_ms ? read_ms : repair_ms;
@@ -232,6 +236,7 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
     struct scrub_worker *s = calloc(1, sizeof *s);
     if (!s) return NULL;
     s->options = *options;
+    s->gaps.replica = options->replica;
     s->due_ms = clock_mono_ms() + options->first_round_ms;
     s->repair = repair_new(options->replica, options->writer, wake, s);
     if (s->repair) return s;
@@ -251,7 +256,9 @@ replog_status scrub_worker_start(struct scrub_worker *s, replog_error *err) {
 bool scrub_worker_stop(struct scrub_worker *s, uint64_t timeout_ms) {
     const struct replica_io *io = s->options.io;
     atomic_store(&s->stop, true);
-    return !s->worker || io->join(io->ctx, s->worker, timeout_ms);
+    if (s->worker && !io->join(io->ctx, s->worker, timeout_ms)) return false;
+    gap_check_cancel(&s->gaps);
+    return true;
 }
 
 void scrub_worker_free(struct scrub_worker *s) {
@@ -260,6 +267,7 @@ void scrub_worker_free(struct scrub_worker *s) {
     if (s->worker) io->release(io->ctx, s->worker);
     wal_reader_close(s->reader);
     buffer_free(&s->store_position);
+    gap_check_cancel(&s->gaps);
     repair_free(s->repair);
     free(s);
 }

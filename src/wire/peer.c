@@ -105,6 +105,10 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     pb_put_varint(out, PB_PEER_MESSAGE_PRIORITY, msg->priority);
     pb_put_varint(out, PB_PEER_MESSAGE_SEEKS_LEAD, msg->seeks_lead);
     pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
+    if (msg->wholeness) {
+        pb_put_varint(out, PB_PEER_MESSAGE_WHOLENESS, msg->wholeness);
+        pb_put_varint(out, PB_PEER_MESSAGE_N_LOGS, msg->n_logs);
+    }
     pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
     pb_put_varint(out, PB_PEER_MESSAGE_SENT_MS, msg->sent_ms);
@@ -234,6 +238,10 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_bool(f, &msg->takes_deletes);
     case PB_PEER_MESSAGE_STALLED:
         return pb_get_bool(f, &msg->is_stalled);
+    case PB_PEER_MESSAGE_WHOLENESS:
+        return pb_get_u32(f, &msg->wholeness);
+    case PB_PEER_MESSAGE_N_LOGS:
+        return pb_get_u32(f, &msg->n_logs);
     case PB_PEER_MESSAGE_MISSES_RECEIVER:
         return pb_get_bool(f, &msg->misses_receiver);
     case PB_PEER_MESSAGE_N_ONLINE:

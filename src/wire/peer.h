@@ -41,6 +41,9 @@ struct peer_read_index {
     uint64_t seq;
 };
 
+/* What a member knows about gaps in its store (replica/gap_check.h). */
+enum wholeness { WHOLENESS_UNKNOWN, WHOLENESS_GAP, WHOLENESS_PROVEN };
+
 struct peer_msg {
     enum peer_kind kind;
     struct peer_hello hello;      /* PEER_HELLO */
@@ -58,6 +61,8 @@ struct peer_msg {
     bool is_stalled;      /* the sender's disk or store hangs */
     bool misses_receiver; /* from the leader: the receiver's messages do not arrive */
     bool seeks_lead;      /* the sender has been fit to lead for some time */
+    uint32_t wholeness;   /* enum wholeness, of the sender's store */
+    uint32_t n_logs;      /* with WHOLENESS_PROVEN: its named logs */
     uint32_t priority;    /* as in struct core_limits */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
     uint64_t store_lag_ms;    /* of the sender's store */

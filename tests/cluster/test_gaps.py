@@ -4,6 +4,7 @@ import pathlib
 import shutil
 import struct
 
+import archives
 from damage import hash64
 from harness import check, equal, wait
 from many_logs import carry, check_content, content
@@ -37,7 +38,7 @@ def without(path, value):
         rest = item[8:16] + struct.pack("<I", HEADER_BYTES + len(body)) + body
         out += struct.pack("<Q", hash64(rest)) + rest if kind else item
     equal(n_omitted, 1, f"entries with {value}")
-    copy = path.with_name(value.decode())
+    copy = path.with_name(value.hex())
     copy.write_bytes(out)
     return copy
 
@@ -91,34 +92,80 @@ def test_the_scrub_finds_a_gap_which_no_member_copies_and_a_truncation_ends(t):
     change(c, "remove", "2")
     c.nodes.pop().kill()
     c.cli("--log", "orders", "truncate", "--upto", seqs["orders", 2] - 1).ok()
-    c[1].stop()
-    c.start().ready()
+    wait(lambda: c.member(1)["state"] == "leader", 10, "the member is no longer damaged")
     equal([r["seq"] for r in c.read("--log", "orders")], [seqs["orders", 2]], "the records")
     c.cli("verify").ok()
 
 
-def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
+def three_members(t):
+    """Returns what backed_up does, for a cluster that member 1 leads."""
     c, whole, seqs = backed_up(t)
     for node in (t.node(2), t.node(3)):
         join(c, node)
         change(c, "add", str(node.id), "--wait")
-    wanted, store = content(Logs(t, c[1])), pathlib.Path(c[3].dir, "store")
     c.cli("backup", whole).ok()
     c.wait_equal()
-    c[3].stop()
-    t.run(t.replog, "restore", without(whole, b"record 1 of orders."), "--accept-gaps",
-          "--dir", f"{t.dir}/gap", "--id", 1).ok()
-    shutil.rmtree(store)
-    shutil.move(f"{t.dir}/gap/store", store)
-    c[3].start()
+    return c, whole, seqs
+
+
+def install_store(t, c, node, backup):
+    node.stop()
+    t.run(t.replog, "restore", backup, "--accept-gaps", "--dir", f"{node.dir}.gap", "--id", 1).ok()
+    shutil.rmtree(f"{node.dir}/store")
+    shutil.move(f"{node.dir}.gap/store", node.dir)
+    node.start()
     c.wait_equal()
-    c.cli("--log", "orders", "read", "--node", at=c[3]).fails("lacks seq")
+
+
+def await_repair(t, node, wanted):
+    wait(lambda: "store_filled" in node.log().partition("damaged_store_set_aside")[2], 20,
+         f"member {node.id} replaces its store")
+    check_content(t, node, wanted)
+
+
+def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
+    c, whole, seqs = three_members(t)
+    wanted = content(Logs(t, c[1]))
+    install_store(t, c, c[3], without(whole, b"record 1 of orders."))
     equal([r["seq"] for r in c.read("--log", "orders", at=f"{c[3].address},{c[1].address}")],
           [seqs["orders", n] for n in range(3)], "the records")
-    c[3].stop()
-    store.rename(f"{store}.old")
-    check_content(t, c[3].start(), wanted)
+    c.cli("--log", "orders", "read", "--node", at=c[3])  # it may have forwarded the first read
+    await_repair(t, c[3], wanted)
     c.cli("verify").ok()
+
+
+def test_a_leader_with_a_gap_waits_for_a_whole_store(t):
+    c, whole, _ = three_members(t)
+    wanted = content(Logs(t, c[1]))
+    install_store(t, c, c[2], without(whole, b"record 1 of ."))
+    install_store(t, c, c[3], without(whole, b"record 1 of orders."))
+    change(c, "lead", "2")
+    c[1].stop()
+    c.cli("--log", "orders", "read", "--node", at=c[3]).fails("lacks seq")
+    wait(lambda: "store_has_gap" in c[2].log(), 10, "the leader finds its own gap")
+    c.ready()
+    check("set_aside" not in c[2].log() + c[3].log(), "both keep their stores")
+    c[1].start()
+    for node in (c[2], c[3]):
+        await_repair(t, node, wanted)
+    c.cli("verify").ok()
+
+
+def test_the_scrub_finds_a_missing_piece_of_the_archive_and_reads_fail(t):
+    where, whole = archives.place(t), pathlib.Path(t.dir, "backup")
+    c = archives.archiving(t, where)
+    logs = archives.load(t, c)
+    c.cli("backup", whole).ok()
+    prefix, data = b"o" + struct.pack(">Q", logs.info("old").id), whole.read_bytes()
+    key = data[data.index(prefix):][:17]  # src/state/archived.h
+    path = without(whole, key)
+    t.run(t.replog, "backup", "verify", path).fails("lacks seq .* of log old")
+    new, _ = restored(t, path, "restored", "--accept-gaps")
+    new[1].stop()
+    new[1].extra = [*where, "--scrub-start-ms", "100"]
+    new.start().ready()
+    wait(lambda: "store_has_gap" in new[1].log(), 10, "the scrub finds the gap")
+    new.cli("--log", "old", "read").fails("lacks seq")
 
 
 def test_a_wal_from_seq_1_on_closes_the_gap_of_a_backup(t):

@@ -55,9 +55,24 @@ static void the_leader_goes_last_and_nobody_goes_without_one(void **state) {
     assert_int_equal(turn_of(1, 0, 0, 0x1), DAMAGE_REPLACE_NOW); /* it has nothing to keep */
 }
 
+static void a_member_with_a_gap_is_no_source(void **state) {
+    (void)state;
+    struct replica_view v = {.leader_incarnation = 1, .config.n_members = 2, .n_peers = 2};
+    for (unsigned i = 0; i < 2; i++) {
+        v.config.members[i].role = MEMBER_VOTER;
+        v.peers[i] =
+            (struct replica_member){.incarnation = i + 1, .online = true, .applied_seq = BASE_SEQ};
+    }
+    assert_int_equal(damage_store_turn(&v, 2, BASE_SEQ), DAMAGE_REPLACE_NOW);
+    assert_false(damage_leader_is_whole(&v)); /* like one of version 0.4 */
+    v.peers[0].wholeness = WHOLENESS_GAP;
+    assert_int_equal(damage_store_turn(&v, 2, BASE_SEQ), DAMAGE_KEEP);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_voter_stays_if_all_find_damage_at_once),
+        cmocka_unit_test(a_member_with_a_gap_is_no_source),
         cmocka_unit_test(the_leader_goes_last_and_nobody_goes_without_one)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -391,20 +391,30 @@ static void a_member_that_is_being_seeded_refuses_reads(void **state) {
 
 /* ---- Gaps */
 
+/* Takes an entry out of a member's store, and frees its key. */
+static void lose(uint64_t id, struct buffer *key) {
+    struct store *store = member(id)->disk.store;
+    const struct store_op op = {.type = STORE_LOG_DELETE, .key = {key->data, key->size_bytes}};
+    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
+    buffer_free(key);
+    sim_member_damaged(member(id), SIM_DISK_DAMAGED);
+}
+
+/* Returns the seq of the block. */
+static uint64_t lose_block(uint64_t id, unsigned number) {
+    struct buffer key = {0};
+    uint64_t seq = stored("log").first_seq + number;
+    history_put_block_key(&key, stored("log").id, seq);
+    lose(id, &key);
+    return seq;
+}
+
 /* Fills the log "log" with five blocks, and takes one out of a member's store. Returns its seq. */
 static uint64_t fill_with_gap(uint64_t id, unsigned number) {
-    struct store *store = member(id)->disk.store;
-    struct buffer key = {0};
     create("log", 0);
     append("log", 5, 100);
     assert_true(world_settle(w, 5000));
-    uint64_t seq = stored("log").first_seq + number;
-    history_put_block_key(&key, stored("log").id, seq);
-    const struct store_op op = {.type = STORE_LOG_DELETE, .key = {key.data, key.size_bytes}};
-    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
-    buffer_free(&key);
-    sim_member_damaged(member(id), SIM_DISK_DAMAGED);
-    return seq;
+    return lose_block(id, number);
 }
 
 static void a_read_fails_at_a_gap(void **state) {
@@ -431,6 +441,65 @@ static void a_gap_of_the_leader_does_not_widen_a_trim(void **state) {
     assert_in_range(stored("log").dropped.records, 0, 2);
 }
 
+/* Lets the members check their stores, and starts those again that have set theirs aside. Returns
+ * their number. */
+static unsigned repair_gaps(void) {
+    unsigned n = 0;
+    uint64_t lives[] = {0, member(1)->life, member(2)->life, member(3)->life};
+    for (unsigned i = 0; i < 100; i++, world_run(w, 100))
+        for (uint64_t id = 1; id <= 3; id++)
+            if (!member(id)->running) world_start(w, id);
+    for (uint64_t id = 1; id <= 3; id++) n += member(id)->life != lives[id];
+    return n;
+}
+
+static void the_only_whole_store_replaces_the_others(void **state) {
+    (void)state;
+    (void)fill_with_gap(follower, 1);
+    (void)lose_block(leader, 3);
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(repair_gaps(), 2);
+    for (uint64_t id = 1; id <= 3; id++) {
+        assert_int_equal(read_locally(id, "log"), REPLOG_OK);
+        assert_int_equal(answer.n_records, 5);
+    }
+}
+
+static void a_store_that_lacks_a_whole_log_replaces_none(void **state) {
+    (void)state;
+    create("lost", 0);
+    (void)fill_with_gap(follower, 1);
+    for (uint64_t id = 1; id <= 3; id++) {
+        struct store *store = member(id)->disk.store;
+        struct buffer key = {0};
+        if (id == follower) continue;
+        history_put_name(&key, slice_of_text("lost"), NULL);
+        lose(id, &key);
+        assert_int_equal(store->ops->flush(store, &(uint64_t){0}, NULL), REPLOG_OK);
+        world_crash(w, id);
+        world_start(w, id);
+    }
+    assert_true(world_leader(w, 10000) && world_settle(w, 5000));
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(repair_gaps(), 0);
+}
+
+static void stores_with_different_gaps_stay_until_these_are_dropped(void **state) {
+    (void)state;
+    (void)fill_with_gap(1, 1);
+    (void)lose_block(2, 2);
+    const struct log_record record = {.change = LOG_TRUNCATE, .seq = lose_block(3, 3)};
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(repair_gaps(), 0);
+    assert_int_equal(world_leader(w, 1), leader);
+    for (uint64_t id = 1; id <= 3; id++) assert_true(replica_is_damaged(member(id)->replica));
+    succeeds(world_post(
+        w, leader,
+        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "log", .record = &record}}));
+    assert_int_equal(repair_gaps(), 0);
+    for (uint64_t id = 1; id <= 3; id++) assert_false(replica_is_damaged(member(id)->replica));
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
@@ -451,6 +520,9 @@ int main(void) {
         TEST(a_read_fails_at_a_gap),
         TEST(a_read_fails_at_a_missing_end),
         TEST(a_gap_of_the_leader_does_not_widen_a_trim),
+        TEST(the_only_whole_store_replaces_the_others),
+        TEST(a_store_that_lacks_a_whole_log_replaces_none),
+        TEST(stores_with_different_gaps_stay_until_these_are_dropped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -110,6 +110,9 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->takes_deletes = c->space.takes_deletes;
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);
+    msg->wholeness = c->vitals.wholeness;
+    if (msg->wholeness == WHOLENESS_PROVEN)
+        msg->n_logs = (uint32_t)log_table_count(c->catalog.table);
     if (core_is_leader(c)) {
         msg->misses_receiver = !core_peer_online(c, p);
         msg->n_online = c->vitals.n_online;

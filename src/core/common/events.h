@@ -149,6 +149,7 @@ enum core_event_type {
     CORE_EV_FED,      /* the result of a FEED effect: blocks for a follower, read from files */
     CORE_EV_UPLOADED, /* from the uploader: the backup reaches up to seq; 0: there is none */
     /* from the watchdog */
+    CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
     CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
 
     /* client requests: each one gets exactly one REPLY effect with its token */
@@ -337,6 +338,7 @@ struct core_event {
             const char *log;                     /* for ADD; NULL or empty: the default log */
         } archive;
         uint64_t waited_ms;
+        enum wholeness wholeness;
         unsigned fetched; /* the slot of the effect */
         struct work_request *work;
         struct core_append append;

@@ -167,6 +167,7 @@ struct peer_report {
     bool seeks_lead;
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
+    uint32_t wholeness, n_logs;                      /* likewise */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
     uint64_t scan_seq; /* as in struct peer_msg */
@@ -461,6 +462,7 @@ struct handover {
 struct vitals {
     uint64_t log_until_ms, store_until_ms, reads_until_ms; /* ends of the stalls */
     struct core_stalls stalls;
+    enum wholeness wholeness;  /* of the last CORE_EV_WHOLENESS */
     uint64_t reads_waited_ms;  /* of the last CORE_EV_READS_WAIT */
     uint64_t unheard_since_ms; /* since then, messages do not reach the leader; 0: they do */
     /* The leader had committed owed_seq at owed_ms; owed_seq 0: this member has all of that. */

@@ -26,7 +26,7 @@ bool leadership_is_possible(const struct core *c, const struct core_peer *p) {
            p->report.applied_seq >= c->log.base.seq;
 }
 
-static bool can_succeed(const struct core *c, const struct core_peer *p) {
+bool leadership_can_succeed(const struct core *c, const struct core_peer *p) {
     uint64_t match_seq = raft_match(c->raft, p->incarnation);
     return !p->report.space_low && local_log_bytes_above(c, match_seq) <= SHORT_LAG_BYTES;
 }
@@ -35,7 +35,7 @@ const struct core_peer *leadership_find_successor(const struct core *c, bool at_
     const struct core_peer *best = NULL;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
-        if (!leadership_is_possible(c, p) || (at_once && !can_succeed(c, p))) continue;
+        if (!leadership_is_possible(c, p) || (at_once && !leadership_can_succeed(c, p))) continue;
         if (!best || p->report.applied_seq > best->report.applied_seq) best = p;
     }
     return best;

@@ -7,6 +7,8 @@
 /* Returns true if the member could lead: it works, is a voter that stays one, and its store has
  * all records that were dropped from the log. */
 bool leadership_is_possible(const struct core *c, const struct core_peer *p);
+/* Returns true if such a member has the disk space and the records to take over at once. */
+bool leadership_can_succeed(const struct core *c, const struct core_peer *p);
 /* Returns the member with the most complete store of those that can lead, or NULL. `at_once`: only
  * of those that have disk space and almost the whole log. */
 const struct core_peer *leadership_find_successor(const struct core *c, bool at_once);

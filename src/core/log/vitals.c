@@ -57,6 +57,29 @@ static void give_way(struct core *c, struct core_effects *fx) {
         leadership_transfer(c, to, s->store ? "store_stalled" : "reads_stalled", fx);
 }
 
+/* ---- Gaps in the store */
+
+void vitals_set_wholeness(struct core *c, enum wholeness wholeness) {
+    c->vitals.wholeness = wholeness;
+}
+
+/* A copy that has lost all entries of a log shows no gap. */
+enum wholeness vitals_wholeness_of(const struct core *c, const struct core_peer *p) {
+    if (p->report.wholeness == WHOLENESS_GAP) return WHOLENESS_GAP;
+    if (p->report.wholeness != WHOLENESS_PROVEN) return WHOLENESS_UNKNOWN;
+    bool lacks_logs = p->report.n_logs < log_table_count(c->catalog.table);
+    return lacks_logs ? WHOLENESS_UNKNOWN : WHOLENESS_PROVEN;
+}
+
+/* Only the leader fills other stores. */
+static void give_way_to_whole(struct core *c, struct core_effects *fx) {
+    if (!core_is_leader(c) || c->vitals.wholeness != WHOLENESS_GAP) return;
+    for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
+        if (vitals_wholeness_of(c, p) == WHOLENESS_PROVEN && leadership_is_possible(c, p) &&
+            leadership_can_succeed(c, p))
+            leadership_transfer(c, p, "store_has_gap", fx);
+}
+
 /* ---- The network */
 
 /* If a link becomes slow, the commit seq waits in its queue, too. Only the delay shows the lag. */
@@ -165,4 +188,5 @@ void vitals_tick(struct core *c, struct core_effects *fx) {
         v->is_unheard != old.is_unheard || v->lacks_links != old.lacks_links)
         c->publish = true;
     give_way(c, fx);
+    give_way_to_whole(c, fx);
 }

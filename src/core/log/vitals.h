@@ -8,6 +8,10 @@
 void vitals_tick(struct core *c, struct core_effects *fx);
 /* Carries out CORE_EV_READS_WAIT. */
 void vitals_reads_wait(struct core *c, uint64_t waited_ms);
+/* Carries out CORE_EV_WHOLENESS. */
+void vitals_set_wholeness(struct core *c, enum wholeness wholeness);
+/* Returns what is known about gaps in the store of another member. */
+enum wholeness vitals_wholeness_of(const struct core *c, const struct core_peer *p);
 
 /* Notes an APPEND of the leader, after it was processed. */
 void vitals_leader_appends(struct core *c, const struct peer_msg *msg);
