@@ -325,7 +325,9 @@ void job_queues_fetch(struct core *c, struct job_queue *q, struct core_effects *
 }
 
 static void take_results(struct core *c, struct job_queue *q, struct job_fetch *f) {
-    if (f->error.status != REPLOG_OK) {
+    q->error[0] = '\0';
+    q->has_new_error = f->error.status != REPLOG_OK;
+    if (q->has_new_error) {
         q->retry_ms = c->now_ms + RETRY_MS;
         (void)snprintf(q->error, sizeof q->error, "%.*s", (int)sizeof q->error - 1, f->error.text);
         log_problem(c->options.log, LOG_WARN, "jobs_unreadable", log_text("log", q->log_name),

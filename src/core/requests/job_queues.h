@@ -21,7 +21,8 @@ struct job_queue {
     struct job_window window;
     bool is_fetching, has_counted; /* has_counted: the last fetch was a count */
     uint64_t retry_ms;             /* no fetch begins before this time */
-    char error[160];               /* of a failed fetch, until work.c has reported it */
+    char error[160];               /* of the last fetch; empty: it has succeeded */
+    bool has_new_error;            /* work.c has not reported it yet */
     uint64_t record_seq;           /* of its last WORK record */
     struct job_queue *next_due;
     bool is_due;

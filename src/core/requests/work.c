@@ -263,7 +263,7 @@ static bool serve_request(struct core *c, struct job_queue *q, struct work_wait 
     struct work_request *r = w->request;
     bool is_over = c->now_ms >= w->last_ms;
     if (!q->is_loaded) {
-        if (is_over || q->error[0])
+        if (is_over || q->has_new_error)
             SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader has not read the jobs yet: %s",
                       q->error[0] ? q->error : "retry");
         return w->status != REPLOG_OK;
@@ -281,9 +281,12 @@ static bool serve_request(struct core *c, struct job_queue *q, struct work_wait 
     if (!q->is_starved) take(c, q, w, at);
     if (r->jobs) return true;
     q->is_starved = true;
-    if (q->error[0] && !changes_jobs(r))
+    /* An empty reply would mean that there are no jobs. */
+    bool fails = q->has_new_error ||
+                 (is_over && q->error[0] && !job_queues_is_exhausted(c, q, w->commit_seq));
+    if (fails && !changes_jobs(r))
         SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader cannot read the jobs: %s", q->error);
-    return is_over || q->error[0] ||
+    return is_over || fails ||
            (c->now_ms >= w->until_ms && job_queues_is_exhausted(c, q, w->commit_seq));
 }
 
@@ -312,7 +315,7 @@ static struct work_wait *serve_requests(struct core *c, struct job_queue *q,
             if (w->until_ms > c->now_ms) q->due_ms = min_u64(q->due_ms, w->until_ms);
         }
     }
-    q->error[0] = '\0';
+    q->has_new_error = false;
     return done;
 }
 
