@@ -60,6 +60,8 @@ int cmd_log_level(struct cli *cli, int argc, char **argv);
 int cmd_tls(struct cli *cli, int argc, char **argv);
 /* Runs `replog wal bench`. Prints its own help text, because it has many options. */
 int cmd_wal_bench(struct cli *cli, int argc, char **argv);
+/* Runs `replog log copy`, likewise. */
+int cmd_log_copy(struct cli *cli, int argc, char **argv);
 
 extern const char help_append[], help_get[], help_scan[], help_read[], help_checkpoint[],
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],

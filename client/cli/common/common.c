@@ -62,9 +62,9 @@ bool cli_log_name(const char *what, const char *name) {
 bool cli_set_log(struct cli *cli, const char *name) {
     cli->log = name;
     if (!cli->refuses_log) return cli_log_name("--log", name);
+    bool has_name = strcmp(cli_command(), "log") == 0 || strcmp(cli_command(), "log copy") == 0;
     cli_usage(NULL, "%s %s: omit --log", cli_command(),
-              strcmp(cli_command(), "log") == 0 ? "takes the name as an argument"
-                                                : "does not concern a single log");
+              has_name ? "takes the name as an argument" : "does not concern a single log");
     return false;
 }
 

@@ -1,0 +1,635 @@
+/* replog log copy: copies the records and keys of a log into a named log.
+ *
+ * A copy is a fixed sequence of records: a PUT for each old key, in the order of the keys, and then
+ * the records of the source. An old key is one whose last record the source has dropped. No later
+ * record has such a key. The target drops these PUTs before it gets the first record.
+ *
+ * The target always holds a prefix of that sequence, so no position is saved. Each run compares as
+ * many records as the target has ever had, and appends the others. A named session ends the appends
+ * of earlier runs before that. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/json.h"
+#include "base/thread.h"
+#include "client/cli/common/cli.h"
+#include "client/lib/halt.h"
+#include "client/lib/probe.h"
+
+static const char help[] =
+    "usage: replog log copy NAME --from LIST [--from-log NAME | --from-default-log]\n"
+    "                       [--from-tls-ca FILE] [--from-tls-cert FILE] [--from-tls-key FILE]\n"
+    "\n"
+    "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
+    "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
+    "get new seqs and times. Consumers are not copied. The source is only read.\n"
+    "\n"
+    "NAME is created with the settings of the source, or must never have had a record. No\n"
+    "other program may use it during the copy. After an interruption, run the same command\n"
+    "again: it compares both logs, and continues. A terminal shows the progress.\n"
+    "\n"
+    "      --from LIST           members of the source cluster, which may be this one\n"
+    "      --from-log NAME       the name of the log there, if it is another one\n"
+    "      --from-default-log    copies the default log of the source cluster\n"
+    "      --from-tls-ca FILE    like --tls-ca, for the source. The certificates and the\n"
+    "                            token of this cluster are never used for the source\n"
+    "      --from-tls-cert FILE  like --tls-cert, for the source\n"
+    "      --from-tls-key FILE   like --tls-key, for the source\n"
+    "\n"
+    "environment:\n"
+    "  REPLOG_FROM_TOKEN  a bearer token for the source, instead of a certificate\n"
+    "\n"
+    "JSON:\n"
+    "One object, when the copy is complete.\n"
+    "  name             the target log\n"
+    "  as_of_seq        the copy shows the source as of this seq of its cluster\n"
+    "  records, keys    the numbers that the source had then\n"
+    "  old_keys         the keys among these whose records the source had dropped\n"
+    "  found_records    the records that were in the target before this run\n"
+    "  dropped_records  the records that the target has dropped during this run\n";
+
+#define START_AGAIN "copy to another name, or delete the target log and begin again"
+#define HOLD_SOURCE "A consumer with --hold keeps the records of the source"
+
+enum {
+    WINDOW_BYTES = 8 << 20,
+    KEY_BATCH_BYTES = 256 << 10, /* also keeps a batch below REPLOG_MAX_BATCH_RECORDS */
+    CHECK_MS = 500,              /* interval of the search for other writers */
+    SCAN_HOLD_MS = 12000,        /* a finished scan still delays the truncation of all logs */
+    POLL_MS = 50
+};
+
+/* The number and the hash of a sequence of records or keys. */
+struct digest {
+    uint64_t count, hash;
+};
+
+/* The appends in flight. They have no deadlines, which could leave a gap (halt.h). */
+struct window {
+    struct mutex mu; /* guards the rest; only the main thread changes `sent` */
+    struct cond answer;
+    size_t sizes_bytes[REPLOG_MAX_INFLIGHT];
+    uint64_t sent, answered, size_bytes;
+    replog_error failure; /* the first one; status 0: none */
+};
+
+struct copy {
+    const char *name, *from, *from_log; /* from_log NULL: the default log */
+    replog_client_options from_options;
+    uint32_t timeout_ms;
+    replog_client *source, *target;
+    replog_log_info original, found; /* source and target at the start of this run */
+    replog_session session;          /* as the last run has left it */
+    uint64_t as_of_seq, old_keys, dropped_records;
+    struct digest keys, records; /* of the source, so far */
+    replog_batch *batch;
+    struct window window;
+    uint64_t appended_records; /* by this run */
+    uint64_t next_check_ms;
+    struct progress progress;
+    replog_error err;
+};
+
+static void digest_add(struct digest *d, uint64_t kind, const void *key, size_t key_bytes,
+                       const void *value, size_t value_bytes) {
+    const uint64_t parts[] = {d->hash, kind, hash64(key, key_bytes), hash64(value, value_bytes)};
+    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts)};
+}
+
+static void digest_pair(struct digest *d, const replog_pair *p) {
+    digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
+}
+
+static void digest_entry(struct digest *d, const replog_entry *e) {
+    digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
+}
+
+static uint64_t dropped_of(const replog_log_info *log) {
+    return log->appended_records - log->records;
+}
+
+/* Shows the progress of a step. `total` is 0 if it is unknown. */
+static void show(struct copy *c, const char *step, uint64_t done, uint64_t total) {
+    if (!progress_due(&c->progress)) return;
+    if (total && done <= total)
+        progress_line("%s: %" PRIu64 " of %" PRIu64 " (%" PRIu64 "%%)", step, done, total,
+                      done * 100 / total);
+    else
+        progress_line("%s: %" PRIu64, step, done);
+}
+
+/* ---- Errors */
+
+/* Adds the cluster and the next step to the error of a call, if that has failed. */
+static replog_status explain(struct copy *c, const replog_client *client, replog_status status) {
+    if (!status) return REPLOG_OK;
+    bool is_source = client == c->source;
+    const char *advice = "";
+    if (status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
+        status == REPLOG_RESOURCE_EXHAUSTED)
+        advice = "; run the same command again to continue";
+    else if (is_source && status == REPLOG_OUT_OF_RANGE)
+        advice = "; " START_AGAIN ". " HOLD_SOURCE;
+    else if (is_source && status == REPLOG_UNAUTHENTICATED)
+        advice = "; set --from-tls-ca, and --from-tls-cert and --from-tls-key or REPLOG_FROM_TOKEN";
+    else if (!is_source && strstr(c->err.text, "taken over"))
+        advice = "; another copy into this log has begun";
+    return error_set(&c->err, status, "%s: %.350s%s", is_source ? "source" : "target", c->err.text,
+                     advice);
+}
+
+/* Does the same for the last call of a read or a scan. */
+static replog_status explain_end(struct copy *c, const replog_client *client,
+                                 replog_status status) {
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : explain(c, client, status);
+}
+
+static replog_status refuse_target(struct copy *c, const char *reason) {
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                     "log %s is not the beginning of a copy: %s. It has another writer, or one "
+                     "of the logs has changed since the last run. Nothing was copied: " START_AGAIN,
+                     c->name, reason);
+}
+
+static replog_status report_writer(struct copy *c) {
+    return error_set(&c->err, REPLOG_ABORTED,
+                     "another client has changed log %s during the copy: stop it, then %s", c->name,
+                     START_AGAIN);
+}
+
+/* ---- Opening */
+
+/* Returns a log in *info, whose id is 0 if it does not exist. */
+static replog_status find_log(struct copy *c, replog_client *client, const char *name,
+                              replog_log_info *info) {
+    replog_log_info *logs;
+    size_t n;
+    *info = (replog_log_info){0};
+    replog_status status = replog_list_logs(client, name, 0, &logs, &n, &c->err);
+    if (status) return explain(c, client, status);
+    if (n && strcmp(logs->name, name) == 0) *info = *logs;
+    free(logs);
+    return REPLOG_OK;
+}
+
+/* Finds the first record of the source's default log, which no list describes. */
+static replog_status find_default_log(struct copy *c) {
+    replog_reader *reader = NULL;
+    replog_entry entry;
+    uint64_t end = 0;
+    replog_status status = replog_committed(c->source, 0, &end, &c->err);
+    if (!status) status = replog_reader_open(c->source, NULL, &reader, &c->err);
+    if (!status) status = replog_reader_next(reader, 0, &entry, &c->err);
+    c->original.first_seq = status ? end + 1 : entry.seq;
+    replog_reader_close(reader);
+    return explain_end(c, c->source, status);
+}
+
+static replog_status open_source(struct copy *c) {
+    replog_status status = replog_client_open(c->from, &c->from_options, &c->source, &c->err);
+    if (status) return explain(c, c->source, status);
+    if (!c->from_log) return find_default_log(c);
+    client_use_log(c->source, c->from_log);
+    status = find_log(c, c->source, c->from_log, &c->original);
+    if (status || c->original.id) return status;
+    return error_set(&c->err, REPLOG_NOT_FOUND,
+                     "source: there is no log %s, or the caller has no grant for it", c->from_log);
+}
+
+static replog_status connect_target(struct copy *c, const struct cli *cli) {
+    char session[REPLOG_MAX_NAME_BYTES + 1];
+    if (snprintf(session, sizeof session, "log-copy/%s", c->name) >= (int)sizeof session)
+        snprintf(session, sizeof session, "log-copy/%.100s#%016" PRIx64, c->name,
+                 hash64(c->name, strlen(c->name)));
+    const replog_client_options options = {
+        .session_name = session, .window = REPLOG_MAX_INFLIGHT, .window_bytes = UINT64_MAX};
+    replog_status status = cli_open_client(cli, &options, &c->target, &c->err);
+    if (status) return explain(c, c->target, status);
+    client_use_log(c->target, c->name);
+    client_halt_at_failure(c->target);
+    return REPLOG_OK;
+}
+
+/* Creates the target if necessary, and ends the appends of earlier runs. */
+static replog_status claim_target(struct copy *c) {
+    const replog_log_settings *settings = &c->original.settings;
+    replog_log_info log;
+    replog_status status = find_log(c, c->target, c->name, &log);
+    if (status) return status;
+    if (!log.id)
+        status = replog_create_log(c->target, c->name, settings, 0, NULL, NULL, &c->err);
+    else if (log.id == c->original.id &&
+             replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
+        return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
+                         "source and target are the same log: check --from and --endpoints");
+    else if (log.settings.no_kv != settings->no_kv)
+        return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                         "only the %s log has --no-kv: " START_AGAIN,
+                         settings->no_kv ? "source" : "target");
+    if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
+    return status ? explain(c, c->target, status) : find_log(c, c->target, c->name, &c->found);
+}
+
+/* ---- Appending */
+
+static void on_answer(void *user, replog_status status, const replog_append_result *result,
+                      const replog_error *error) {
+    struct window *w = user;
+    (void)result;
+    mutex_lock(&w->mu);
+    w->size_bytes -= w->sizes_bytes[w->answered++ % REPLOG_MAX_INFLIGHT];
+    if (status && !w->failure.status) w->failure = *error;
+    if (status || w->sent - w->answered <= REPLOG_MAX_INFLIGHT / 2) cond_signal(&w->answer);
+    mutex_unlock(&w->mu);
+}
+
+/* Waits until at most `appends` are in flight, with at most WINDOW_BYTES. */
+static replog_status await_answers(struct copy *c, uint64_t appends) {
+    struct window *w = &c->window;
+    bool in_time = true;
+    mutex_lock(&w->mu);
+    while (in_time && !w->failure.status &&
+           (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
+        uint64_t before = w->answered;
+        in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + c->timeout_ms) ||
+                  w->answered > before;
+    }
+    replog_status status = w->failure.status;
+    if (status) c->err = w->failure;
+    mutex_unlock(&w->mu);
+    if (!in_time) {
+        replog_error last = client_last_failure(c->target);
+        status = error_set(&c->err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s",
+                           c->timeout_ms, last.text[0] ? "; last failure: " : "", last.text);
+    }
+    return status == REPLOG_ABORTED ? report_writer(c) : explain(c, c->target, status);
+}
+
+/* Completes all appends, and checks that the target got no others. Returns its state in *log. */
+static replog_status check_target(struct copy *c, replog_log_info *log) {
+    replog_status status = await_answers(c, 0);
+    if (!status) status = find_log(c, c->target, c->name, log);
+    if (status) return status;
+    c->next_check_ms = clock_mono_ms() + CHECK_MS;
+    if (log->id == c->found.id &&
+        log->appended_records == c->found.appended_records + c->appended_records)
+        return REPLOG_OK;
+    /* The records of a later run are no reason to delete the target. */
+    replog_session *all;
+    size_t n;
+    bool is_owner = false;
+    status = replog_list_sessions(c->target, 0, &all, &n, &c->err);
+    if (status) return explain(c, c->target, status);
+    for (size_t i = 0; i < n; i++) is_owner |= all[i].session == c->session.session;
+    free(all);
+    if (is_owner) return report_writer(c);
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION, "another copy into this log has begun");
+}
+
+/* Appends c->batch, and clears it. Only the first append has a condition: later ones are sent
+ * before the seq of their predecessor is known. */
+static replog_status send_batch(struct copy *c, bool single) {
+    struct window *w = &c->window;
+    const replog_condition unchanged = {.seq = c->found.last_seq};
+    const replog_append_options options = {.timeout_ms = UINT32_MAX,
+                                           .single = single,
+                                           .conditions = &unchanged,
+                                           .n_conditions = w->sent == 0};
+    size_t size_bytes = replog_batch_bytes(c->batch);
+    mutex_lock(&w->mu);
+    w->sizes_bytes[w->sent++ % REPLOG_MAX_INFLIGHT] = size_bytes;
+    w->size_bytes += size_bytes;
+    mutex_unlock(&w->mu);
+    if (replog_append_async(c->target, c->batch, &options, on_answer, w, &c->err)) {
+        (void)replog_flush(c->target, 0, NULL); /* an earlier append may report the cause */
+        on_answer(w, c->err.status, NULL, &c->err);
+    }
+    c->appended_records += replog_batch_count(c->batch);
+    replog_batch_clear(c->batch);
+    replog_log_info log;
+    if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return check_target(c, &log);
+    return await_answers(c, REPLOG_MAX_INFLIGHT - 1);
+}
+
+/* ---- Old keys */
+
+/* A scan of the target that keeps pace with that of the source. */
+struct follower {
+    replog_scan *scan;
+    replog_pair pair;
+};
+
+/* Advances to a key of the source. The target must have the same value if the key is old. */
+static replog_status compare_key(struct copy *c, struct follower *f, const replog_pair *p,
+                                 bool is_old) {
+    replog_status status = REPLOG_OK;
+    int order = -1;
+    if (!f->scan) status = replog_scan_open(c->target, NULL, &f->scan, &c->err);
+    while (!status) {
+        order = slice_compare((struct slice){f->pair.key, f->pair.key_bytes},
+                              (struct slice){p->key, p->key_bytes});
+        if (order >= 0) break;
+        f->pair = (replog_pair){0};
+        status = replog_scan_next(f->scan, &f->pair, &c->err);
+    }
+    status = explain_end(c, c->target, status);
+    if (status || !is_old) return status;
+    if (order || slice_compare((struct slice){f->pair.value, f->pair.value_bytes},
+                               (struct slice){p->value, p->value_bytes}) != 0)
+        return refuse_target(c, "its keys differ from those of the source");
+    return REPLOG_OK;
+}
+
+/* Checks that the target may be truncated: all its records are old keys of an unfinished copy. */
+static replog_status check_droppable(struct copy *c) {
+    if (c->found.records && c->session.last_seq != c->found.last_seq + 1) /* the COMMIT */
+        return refuse_target(c, "it has records that the source has dropped");
+    if (!c->found.consumers) return REPLOG_OK;
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                     "the consumers of log %s would read keys whose records were dropped: delete "
+                     "them, and create them after the copy",
+                     c->name);
+}
+
+static replog_status append_key(struct copy *c, const replog_pair *p) {
+    size_t size_bytes = replog_batch_bytes(c->batch);
+    replog_status status = check_droppable(c);
+    if (!status && size_bytes && size_bytes + p->key_bytes + p->value_bytes > KEY_BATCH_BYTES)
+        status = send_batch(c, false);
+    if (status) return status;
+    return replog_batch_put(c->batch, p->key, p->key_bytes, p->value, p->value_bytes, &c->err);
+}
+
+/* Copies the old keys, and fixes the seq as of which the source is copied. */
+static replog_status copy_keys(struct copy *c) {
+    if (c->original.settings.no_kv)
+        return explain(c, c->source, replog_committed(c->source, 0, &c->as_of_seq, &c->err));
+    struct follower follower = {0};
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = REPLOG_OK, end = replog_scan_open(c->source, NULL, &scan, &c->err);
+    while (!status && !end) {
+        end = replog_scan_next(scan, &pair, &c->err);
+        if (end) break;
+        bool is_old = pair.seq < c->original.first_seq;
+        if (c->old_keys < c->found.appended_records)
+            status = compare_key(c, &follower, &pair, is_old);
+        else if (is_old)
+            status = append_key(c, &pair);
+        c->old_keys += is_old;
+        digest_pair(&c->keys, &pair);
+        show(c, "reading keys", c->keys.count, 0);
+    }
+    if (!status) status = explain_end(c, c->source, end);
+    if (!status) c->as_of_seq = replog_scan_as_of(scan);
+    replog_scan_close(scan);
+    replog_scan_close(follower.scan);
+    return status || !replog_batch_count(c->batch) ? status : send_batch(c, false);
+}
+
+/* Drops the PUTs of the old keys, so that readers get only the records of the source. */
+static replog_status drop_key_records(struct copy *c) {
+    if (dropped_of(&c->found) == c->old_keys) return REPLOG_OK;
+    if (c->found.appended_records > c->old_keys)
+        return refuse_target(c, "it has dropped other records than the source");
+    replog_log_info log;
+    replog_status status = check_droppable(c);
+    if (!status) status = check_target(c, &log);
+    if (status) return status;
+    status = replog_truncate(c->target, log.last_seq + 1, 0, NULL, &c->err);
+    if (status) return explain(c, c->target, status);
+    uint64_t until_ms = clock_mono_ms() + SCAN_HOLD_MS + c->timeout_ms;
+    while (clock_mono_ms() < until_ms) {
+        status = check_target(c, &log);
+        if (status || !log.records) return status;
+        show(c, "dropping the records of old keys", log.records, 0);
+        thread_sleep_ms(POLL_MS);
+    }
+    return error_set(&c->err, REPLOG_DEADLINE_EXCEEDED,
+                     "log %s has not dropped the records that carried its old keys. That waits "
+                     "for absent members and open scans: see 'replog status', and run the same "
+                     "command again to continue",
+                     c->name);
+}
+
+/* ---- Records */
+
+/* Opens a reader for all records of the target in the state `log`. */
+static replog_status read_target(struct copy *c, const replog_log_info *log,
+                                 replog_reader **reader) {
+    const replog_read_options options = {.from_seq = log->first_seq};
+    return replog_reader_open(c->target, &options, reader, &c->err);
+}
+
+/* Returns the number of the source's records that the target had before this run. */
+static uint64_t found_records(const struct copy *c) {
+    return max_u64(c->found.appended_records, c->old_keys) - c->old_keys;
+}
+
+/* Adds the next record of the target to `seen`, which must then equal the digest of the source. */
+static replog_status compare_record(struct copy *c, replog_reader **reader, struct digest *seen) {
+    replog_entry entry;
+    replog_status status = *reader ? REPLOG_OK : read_target(c, &c->found, reader);
+    if (!status) status = replog_reader_next(*reader, 0, &entry, &c->err);
+    if (status) return explain(c, c->target, status);
+    digest_entry(seen, &entry);
+    show(c, "comparing records", seen->count, found_records(c));
+    if (seen->hash == c->records.hash) return REPLOG_OK;
+    char reason[80];
+    snprintf(reason, sizeof reason, "its record at seq %" PRIu64 " differs from the source",
+             entry.seq);
+    return refuse_target(c, reason);
+}
+
+static replog_status append_record(struct copy *c, const replog_entry *e) {
+    replog_status status =
+        e->op == REPLOG_OP_DELETE
+            ? replog_batch_delete(c->batch, e->key, e->key_bytes, &c->err)
+            : replog_batch_put(c->batch, e->key, e->key_bytes, e->value, e->value_bytes, &c->err);
+    if (status || !e->ends_batch) return status;
+    show(c, "copying records", c->records.count, c->original.records);
+    return send_batch(c, replog_batch_count(c->batch) == 1);
+}
+
+static replog_status copy_records(struct copy *c) {
+    const replog_read_options range = {.from_seq = c->original.first_seq, .to_seq = c->as_of_seq};
+    replog_reader *reader = NULL, *target = NULL;
+    replog_entry entry;
+    struct digest seen = {0};
+    replog_status status = REPLOG_OK, end = REPLOG_NOT_FOUND;
+    if (range.from_seq <= range.to_seq)
+        end = replog_reader_open(c->source, &range, &reader, &c->err);
+    while (!status && !end) {
+        end = replog_reader_next(reader, 0, &entry, &c->err);
+        if (end) break;
+        digest_entry(&c->records, &entry);
+        status = seen.count < found_records(c) ? compare_record(c, &target, &seen)
+                                               : append_record(c, &entry);
+    }
+    replog_reader_close(reader);
+    replog_reader_close(target);
+    if (!status) status = explain_end(c, c->source, end);
+    if (status || seen.count == found_records(c)) return status;
+    return refuse_target(c, "it has more records than the source");
+}
+
+/* ---- Verifying */
+
+static replog_status digest_target_records(struct copy *c, const replog_log_info *log,
+                                           struct digest *d) {
+    replog_reader *reader = NULL;
+    replog_entry entry;
+    replog_status status = read_target(c, log, &reader);
+    while (!status) {
+        status = replog_reader_next(reader, 0, &entry, &c->err);
+        if (!status) digest_entry(d, &entry);
+        show(c, "verifying records", d->count, log->records);
+    }
+    replog_reader_close(reader);
+    return status == REPLOG_OUT_OF_RANGE ? REPLOG_OK : explain_end(c, c->target, status);
+}
+
+static replog_status digest_target_keys(struct copy *c, struct digest *d) {
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = replog_scan_open(c->target, NULL, &scan, &c->err);
+    while (!status) {
+        status = replog_scan_next(scan, &pair, &c->err);
+        if (!status) digest_pair(d, &pair);
+        show(c, "verifying keys", d->count, c->keys.count);
+    }
+    replog_scan_close(scan);
+    return explain_end(c, c->target, status);
+}
+
+/* Reads the target back. If its retention has dropped records, only their number is compared. */
+static replog_status verify(struct copy *c) {
+    struct digest records = {0}, keys = {0};
+    replog_log_info log;
+    replog_status status = check_target(c, &log);
+    if (!status && log.records && log.records == c->records.count)
+        status = digest_target_records(c, &log, &records);
+    if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
+    if (!status) status = check_target(c, &log);
+    if (status) return status;
+    c->dropped_records = dropped_of(&log) - c->old_keys;
+    bool has_records = c->records.count >= c->original.records &&
+                       log.appended_records == c->old_keys + c->records.count &&
+                       (c->dropped_records || records.hash == c->records.hash);
+    if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
+    return error_set(&c->err, REPLOG_DATA_LOSS,
+                     "the %s of log %s differ from the source after the copy: run 'replog verify' "
+                     "in both clusters",
+                     has_records ? "keys" : "records", c->name);
+}
+
+/* ---- The command */
+
+static replog_status run(struct copy *c, const struct cli *cli) {
+    replog_status status = c->batch ? open_source(c) : error_no_memory(&c->err, "a batch");
+    if (!status) status = connect_target(c, cli);
+    if (!status) status = claim_target(c);
+    if (status) return status;
+    status = copy_keys(c);
+    if (!status) status = drop_key_records(c);
+    if (!status) status = copy_records(c);
+    if (!status) status = verify(c);
+    /* Names of sessions are limited, so only an unfinished copy keeps its own. */
+    if (!status || (!c->window.sent && c->session.last_seq < c->found.id))
+        (void)replog_delete_session(c->target, c->session.name, 0, NULL);
+    return status;
+}
+
+static int print_result(const struct copy *c, bool json) {
+    struct buffer line = {0};
+    if (c->dropped_records)
+        fprintf(stderr,
+                "replog: warning: log %s has already dropped %" PRIu64 " of the copied records, "
+                "so records were only verified by their number: check its retention\n",
+                c->name, c->dropped_records);
+    if (c->original.consumers)
+        fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
+    if (json) {
+        buffer_u8(&line, '{');
+        json_text_member(&line, "name", c->name);
+        json_number_member(&line, "as_of_seq", c->as_of_seq);
+        json_number_member(&line, "records", c->records.count);
+        json_number_member(&line, "keys", c->keys.count);
+        json_number_member(&line, "old_keys", c->old_keys);
+        json_number_member(&line, "found_records", found_records(c));
+        json_number_member(&line, "dropped_records", c->dropped_records);
+        buffer_u8(&line, '}');
+    } else {
+        buffer_printf(&line,
+                      "log %s copied and verified: %" PRIu64 " records and %" PRIu64
+                      " keys, as of seq %" PRIu64 " of the source",
+                      c->name, c->records.count, c->keys.count, c->as_of_seq);
+        if (found_records(c))
+            buffer_printf(&line, "; it already had %" PRIu64 " of the records", found_records(c));
+    }
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
+}
+
+static int parse(struct copy *c, struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"from", required_argument, NULL, 'f'},
+                                        {"from-log", required_argument, NULL, 'l'},
+                                        {"from-default-log", no_argument, NULL, 'd'},
+                                        {"from-tls-ca", required_argument, NULL, 'a'},
+                                        {"from-tls-cert", required_argument, NULL, 'c'},
+                                        {"from-tls-key", required_argument, NULL, 'k'},
+                                        {0}};
+    bool is_default = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'f') c->from = optarg;
+        if (option == 'l') c->from_log = optarg;
+        if (option == 'd') is_default = true;
+        if (option == 'a') c->from_options.tls_ca = optarg;
+        if (option == 'c') c->from_options.tls_cert = optarg;
+        if (option == 'k') c->from_options.tls_key = optarg;
+    }
+    c->name = optind < argc ? argv[optind] : "";
+    if (cli->help) return CLI_DONE;
+    if (optind == argc) return cli_usage(NULL, "copy needs the NAME of a log");
+    if (optind + 1 < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 1]);
+    if (!c->from) return cli_usage(NULL, "missing option: --from HOST:PORT,...");
+    if (is_default && c->from_log)
+        return cli_usage(NULL, "--from-log and --from-default-log exclude each other");
+    if (!cli_log_name("NAME", c->name) || (c->from_log && !cli_log_name("--from-log", c->from_log)))
+        return CLI_USAGE;
+    if (!is_default && !c->from_log) c->from_log = c->name;
+    const char *token = getenv("REPLOG_FROM_TOKEN");
+    c->from_options.token = token && *token ? token : NULL;
+    c->from_options.timeout_ms = cli->timeout_ms;
+    c->timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
+    return CLI_DONE;
+}
+
+int cmd_log_copy(struct cli *cli, int argc, char **argv) {
+    struct copy c = {.window.mu = MUTEX_INITIALIZER};
+    cli_set_command("log copy");
+    if (parse(&c, cli, argc, argv)) return CLI_USAGE;
+    if (cli->help) {
+        cli->help = false; /* otherwise main would also print the help text of `replog log` */
+        fputs(help, stdout);
+        return CLI_DONE;
+    }
+    c.batch = replog_batch_new();
+    cond_init(&c.window.answer);
+    progress_start(&c.progress);
+    replog_status status = run(&c, cli);
+    progress_end(&c.progress);
+    bool is_usage = status == REPLOG_INVALID_ARGUMENT && !c.found.id;
+    replog_client_close(c.source);
+    replog_client_close(c.target);
+    cond_destroy(&c.window.answer);
+    replog_batch_free(c.batch);
+    if (is_usage) return cli_usage(NULL, "%s", c.err.text);
+    return status ? cli_failed(status, c.err.text) : print_result(&c, cli->json);
+}
