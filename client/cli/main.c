@@ -22,7 +22,7 @@ static const char usage[] =
     "  read        prints the records of the log; --follow waits for new ones\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
     "  work        runs a command for each job of a shared consumer\n"
-    "  log         creates, changes, lists and deletes named logs\n"
+    "  log         creates, changes, lists, copies and deletes named logs\n"
     "  session     sessions with a name, for processes that replace each other\n"
     "  checkpoint  makes every member flush its store\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"

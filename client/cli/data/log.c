@@ -12,6 +12,7 @@ const char help_log[] =
     "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE] [--dry-run]\n"
     "       replog log list [PREFIX]\n"
     "       replog log delete NAME [--force]\n"
+    "       replog log copy [OPTION...]\n"
     "\n"
     "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
     "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
@@ -22,6 +23,7 @@ const char help_log[] =
     "  list    shows the size, records, records per second, lag and retention of each log\n"
     "          whose name begins with PREFIX. It does not show the default log\n"
     "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
+    "  copy    copies a log from another cluster; 'replog log copy --help' has its options\n"
     "\n"
     "      --retain-ms T        drops records that are older than T, as in 90m or 7d.\n"
     "                           Their keys stay. 0 means no limit, as in a new log\n"
@@ -276,6 +278,7 @@ static bool take_option(struct log_cmd *cmd, int option) {
 }
 
 int cmd_log(struct cli *cli, int argc, char **argv) {
+    if (argc > 1 && strcmp(argv[1], "copy") == 0) return cmd_log_copy(cli, argc - 1, argv + 1);
     struct log_cmd cmd = {.cli = cli};
     bool given[128] = {false};
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
@@ -287,7 +290,8 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     const char *word = n >= 0 ? argv[optind] : "";
     const struct verb *verb = verbs;
     while (verb->name && strcmp(verb->name, word) != 0) verb++;
-    if (!verb->name) return cli_usage(NULL, "expected create, set, list or delete, got '%s'", word);
+    if (!verb->name)
+        return cli_usage(NULL, "expected create, set, list, delete or copy, got '%s'", word);
     for (const struct option *o = own; o->name; o++)
         if (given[o->val] && !strchr(verb->options, o->val))
             return cli_usage(NULL, "%s has no option --%s", word, o->name);
