@@ -9,7 +9,7 @@ from harness import equal, free_hundred, spawn
 
 def commands(t):
     text = t.run(t.replog, "--help").ok().out.decode()
-    return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench"]
+    return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench", "log copy"]
 
 
 class Dev:
