@@ -107,7 +107,7 @@ int restore_main(int argc, char **argv) {
     }
     replog_error err;
     const char *archive = argc == 9 ? argv[1] : NULL;
-    bool is_file = !archive && strcmp(argv[1], "-") != 0;
+    bool is_file = argc != 9 && strcmp(argv[1], "-") != 0;
     int fd = is_file ? open(argv[1], O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
     replog_status status = REPLOG_OK;
     if (fd < 0) status = error_errno(&err, errno, "cannot open %s", argv[1]);

@@ -4,7 +4,7 @@
 
 #include "core/common/state.h"
 
-/* Decides anew. Call it also after each change of the settings. */
+/* Drops what may go now. Call it also after each change of the settings. */
 void default_log_tick(struct core *c, struct core_effects *fx);
 
 #endif
