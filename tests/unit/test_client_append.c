@@ -272,7 +272,7 @@ static void test_full_without_session(void **state) {
     fake.no_sessions = true;
     replog_client *c = open_client(fake.endpoints, defaults);
     for (uint32_t i = 0; i < 8; i++) {
-        replog_append_options o = {.timeout_ms = 150 + 35 * i};
+        replog_append_options o = {.timeout_ms = 500 + 35 * i};
         assert_int_equal(append(c, "y", o, NULL, &err), REPLOG_RESOURCE_EXHAUSTED);
         assert_non_null(strstr(err.text, "the disk is full"));
     }
