@@ -181,6 +181,15 @@ def test_a_log_without_keys(t):
     copy(source, target, "--from-log", "a", log="b").fails("only the source log has --no-kv")
 
 
+def test_the_copy_keeps_what_a_consumer_holds_beyond_the_retention(t):
+    source, target = clusters(t, "--retain-bytes", "1B")
+    source.cli("--log", "a", "consumer", "create", "slow", "--hold").ok()
+    append(source, [(b"", b"one")], [(b"", b"two")])
+    result = copy(source, target).ok()
+    check("log set a --retain-bytes 1'" in result.text, f"no advice: {result}")
+    equal((info(target)["retain_bytes"], info(target)["records"]), (0, 2), "limit and records")
+
+
 def test_wrong_arguments_create_nothing(t):
     c = t.cluster(1)
     c.cli("log", "create", "ab").ok()

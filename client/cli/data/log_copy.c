@@ -214,22 +214,28 @@ static replog_status connect_target(struct copy *c, const struct cli *cli) {
     return REPLOG_OK;
 }
 
+/* Returns true if a log with these settings would drop records that consumers may still need. */
+static bool exceeds(const struct copy *c, const replog_log_settings *settings) {
+    return settings->retain_bytes && c->original.bytes > settings->retain_bytes;
+}
+
 /* Creates the target if necessary, and ends the appends of earlier runs. */
 static replog_status claim_target(struct copy *c) {
-    const replog_log_settings *settings = &c->original.settings;
+    replog_log_settings settings = c->original.settings;
+    if (exceeds(c, &settings)) settings.retain_bytes = 0;
     replog_log_info log;
     replog_status status = find_log(c, c->target, c->name, &log);
     if (status) return status;
     if (!log.id)
-        status = replog_create_log(c->target, c->name, settings, 0, NULL, NULL, &c->err);
+        status = replog_create_log(c->target, c->name, &settings, 0, NULL, NULL, &c->err);
     else if (log.id == c->original.id &&
              replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
         return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
                          "source and target are the same log: check --from and --endpoints");
-    else if (log.settings.no_kv != settings->no_kv)
+    else if (log.settings.no_kv != settings.no_kv)
         return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
                          "only the %s log has --no-kv: " START_AGAIN,
-                         settings->no_kv ? "source" : "target");
+                         settings.no_kv ? "source" : "target");
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
     return status ? explain(c, c->target, status) : find_log(c, c->target, c->name, &c->found);
 }
@@ -551,6 +557,17 @@ static int print_result(const struct copy *c, bool json) {
                 "replog: warning: log %s has already dropped %" PRIu64 " of the copied records, "
                 "so records were only verified by their number: check its retention\n",
                 c->name, c->dropped_records);
+    if (exceeds(c, &c->found.settings))
+        fprintf(
+            stderr,
+            "replog: warning: the copy exceeds the --retain-bytes of log %s, which drops its oldest records\n",
+            c->name);
+    if (c->original.settings.retain_bytes && !c->found.settings.retain_bytes)
+        fprintf(
+            stderr,
+            "replog: warning: the copy has no size limit yet: create its consumers, then run 'replog log set %s --retain-bytes %" PRIu64
+            "'\n",
+            c->name, c->original.settings.retain_bytes);
     if (c->original.consumers)
         fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
     if (json) {
