@@ -422,9 +422,9 @@ static uint64_t measure(const struct log_state *state, const struct unit *u,
 }
 
 /* Bisects the seqs. All blocks that end below `low` are within the limit. */
-static replog_status find_unit(struct store *store, const struct log_state *state,
-                               enum history_measure by, uint64_t limit, struct unit *found,
-                               replog_error *err) {
+static replog_status bisect(struct store *store, const struct log_state *state,
+                            enum history_measure by, uint64_t limit, struct unit *found,
+                            replog_error *err) {
     uint64_t low = state->first_seq, high = state->last_seq + 1;
     struct log_mark before_low = state->dropped;
     *found = (struct unit){.before = state->end, .piece.first_seq = high};
@@ -434,8 +434,6 @@ static replog_status find_unit(struct store *store, const struct log_state *stat
         uint64_t middle = by == HISTORY_BY_SEQ ? low : low + (high - low) / 2;
         replog_status status = probe(store, state, middle, &u, err);
         if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
-        if (u.is_gap && by == HISTORY_BY_SEQ)
-            return history_gap(state->name, middle, u.piece.last_seq, err);
         if (status == REPLOG_OK && measure(state, &u, by) <= limit) {
             low = u.piece.last_seq + 1;
             before_low = u.before;
@@ -445,8 +443,18 @@ static replog_status find_unit(struct store *store, const struct log_state *stat
         if (status == REPLOG_OK) *found = u;
         high = middle;
     }
-    if (found->is_gap) *found = (struct unit){.before = before_low, .piece.first_seq = low};
+    if (found->is_gap && by != HISTORY_BY_SEQ)
+        *found = (struct unit){.before = before_low, .piece.first_seq = low};
     return REPLOG_OK;
+}
+
+/* A search by seq looks only forward, so it needs a second one for the beginning of a gap. */
+static replog_status find_unit(struct store *store, const struct log_state *state,
+                               enum history_measure by, uint64_t limit, struct unit *found,
+                               replog_error *err) {
+    replog_status status = bisect(store, state, by, limit, found, err);
+    if (status != REPLOG_OK || !found->is_gap) return status;
+    return bisect(store, state, HISTORY_BY_BYTES, found->before.bytes - 1, found, err);
 }
 
 replog_status history_find(struct store *store, const struct log_state *state,
@@ -469,9 +477,10 @@ replog_status history_count_from(struct store *store, const struct log_state *st
     const struct archive_piece *p = &u.piece;
     if (status != REPLOG_OK) return status;
     /* A block has no gaps between its records. */
-    uint64_t within = seq > p->first_seq ? (seq - p->first_seq) * p->part.records /
-                                               (p->part.data_seq + 1 - p->first_seq)
-                                         : 0;
+    uint64_t within =
+        p->part.records && seq > p->first_seq
+            ? (seq - p->first_seq) * p->part.records / (p->part.data_seq + 1 - p->first_seq)
+            : 0;
     *n = state->end.records - max_u64(u.before.records + within, state->dropped.records);
     return REPLOG_OK;
 }

@@ -117,7 +117,7 @@ enum history_measure {
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
  * log in `state`, and returns that end if there is none. A piece in the archive counts as one
- * block. So does a gap, except that a search by seq fails if it ends there. */
+ * block. So does a gap. */
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
                            replog_error *err);

@@ -268,8 +268,8 @@ static void a_search_passes_a_gap_and_never_ends_too_late(void **state) {
         struct store *copy = without(s, gap_seq);
         for (uint64_t seq = 1; seq <= 9; seq++) {
             struct history_place got, wanted = find(s, "a", HISTORY_BY_SEQ, seq);
-            assert_int_equal(history_find(copy, &a, HISTORY_BY_SEQ, seq, &got, NULL),
-                             seq + 1 == gap_seq ? REPLOG_DATA_LOSS : REPLOG_OK);
+            assert_int_equal(history_find(copy, &a, HISTORY_BY_SEQ, seq, &got, NULL), REPLOG_OK);
+            assert_memory_equal(&got, &wanted, sizeof got);
             assert_int_equal(
                 history_find(copy, &a, HISTORY_BY_BYTES, wanted.before.bytes, &got, NULL),
                 REPLOG_OK);
