@@ -22,6 +22,7 @@
 #include "replica/damage.h"
 
 #define UNFINISHED "set-aside.tmp"
+#define KEPT       "KEEP"
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw) {
     (void)st;
@@ -47,10 +48,16 @@ static void drop(const struct names *names) {
     (void)nftw(names->outside.text, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
+replog_status aside_mark_kept(const char *path, replog_error *err) {
+    return disk_replace(disk_posix(), path, KEPT, &(struct buffer){0}, &(bool){false}, err);
+}
+
 void aside_drop(const char *path) {
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
         struct names names = names_of(path, n);
-        drop(&names);
+        char mark[sizeof names.outside.text + sizeof KEPT];
+        (void)snprintf(mark, sizeof mark, "%s/" KEPT, names.outside.text);
+        if (access(mark, F_OK) != 0) drop(&names);
     }
 }
 

@@ -14,5 +14,7 @@ replog_status aside_begin(const char *path, replog_error *err);
 replog_status aside_finish(const char *path, replog_error *err);
 /* Deletes everything that was set aside from `path`. */
 void aside_drop(const char *path);
+/* Makes aside_drop spare the present files of `path`, once they are set aside. */
+replog_status aside_mark_kept(const char *path, replog_error *err);
 
 #endif

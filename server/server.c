@@ -104,6 +104,11 @@ static void close_store(void *ctx, struct store *store) {
     store_close(store);
 }
 
+static replog_status mark_kept(void *ctx, const char *path, replog_error *err) {
+    (void)ctx;
+    return aside_mark_kept(path, err);
+}
+
 static void drop_aside(void *ctx, const char *path) {
     (void)ctx;
     aside_drop(path);
@@ -123,6 +128,7 @@ void server_use_system(struct server *s) {
                                 .log = &s->log,
                                 .open_store = open_store,
                                 .set_aside = set_aside,
+                                .mark_kept = mark_kept,
                                 .drop_aside = drop_aside,
                                 .close_store = close_store};
     replica_io_use_threads(&s->io);

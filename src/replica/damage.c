@@ -1,5 +1,6 @@
 #include "replica/damage.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -68,6 +69,25 @@ bool damage_leader_is_whole(const struct replica_view *view) {
 }
 
 /* ---- Setting aside */
+
+replog_status damage_keep_store(struct replica *r, const struct replica_io *io, const char *dir,
+                                replog_error *err) {
+    char path[PATH_BYTES];
+    struct store *store;
+    uint64_t free_bytes, total_bytes;
+    if (!io->mark_kept) return REPLOG_OK;
+    (void)snprintf(path, sizeof path, "%s/store", dir);
+    replog_status status = replica_find_store(r, &store, err);
+    if (!status) status = io->disk->free_bytes(io->disk->ctx, path, &free_bytes, &total_bytes, err);
+    if (status != REPLOG_OK) return status;
+    uint64_t needed_bytes = stats_get(&replica_stats(r)->disk_reserve_bytes) +
+                            (store->ops->content_bytes ? store->ops->content_bytes(store) : 0);
+    if (free_bytes >= needed_bytes) return io->mark_kept(io->ctx, path, err);
+    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                     "a second store may need %" PRIu64 " MiB, and %" PRIu64
+                     " MiB are free: make room, or move the store to another disk by hand",
+                     (needed_bytes >> 20) + 1, free_bytes >> 20);
+}
 
 static replog_status set_aside(const struct replica_io *io, const char *path, const char *cause,
                                bool is_store, replog_error *err) {

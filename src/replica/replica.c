@@ -157,10 +157,14 @@ void replica_report_store_damage(struct replica *r, const char *text) {
 }
 
 void replica_review_gap(struct replica *r) {
+    replog_error err;
     struct replica_view v;
     replica_view(r, &v);
-    if (damage_leader_is_whole(&v) && !atomic_load(&r->draining))
+    if (!damage_leader_is_whole(&v) || atomic_load(&r->draining)) return;
+    if (damage_keep_store(r, r->io, r->options.dir, &err) == REPLOG_OK)
         replace_store(r, "the store has a gap, and that of the leader has none");
+    else
+        log_problem(r->io->log, LOG_WARN, "gap_not_repaired", log_text("error", err.text));
 }
 
 void replica_review_store_damage(struct replica *r) {

@@ -132,6 +132,12 @@ def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
     c.cli("--log", "orders", "read", "--node", at=c[3])  # it may have forwarded the first read
     await_repair(t, c[3], wanted)
     c.cli("verify").ok()
+    c[3].stop()
+    other = pathlib.Path(c[3].dir, "store.damaged.2")
+    other.mkdir()
+    c[3].start()
+    wait(lambda: not other.exists(), 20, "the member deletes damaged stores")
+    check(pathlib.Path(c[3].dir, "store.damaged/CURRENT").exists(), "the one with a gap stays")
 
 
 def test_a_leader_with_a_gap_waits_for_a_whole_store(t):

@@ -465,6 +465,19 @@ static void the_only_whole_store_replaces_the_others(void **state) {
     }
 }
 
+static void a_store_with_a_gap_stays_while_the_majority_needs_it(void **state) {
+    (void)state;
+    (void)fill_with_gap(follower, 1);
+    world_crash(w, 6 - leader - follower);
+    world_run(w, 3000);
+    uint64_t life = member(follower)->life;
+    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    world_run(w, 10000);
+    assert_true(member(follower)->running && member(follower)->life == life);
+    (void)repair_gaps();
+    assert_int_equal(read_locally(follower, "log"), REPLOG_OK);
+}
+
 static void a_store_that_lacks_a_whole_log_replaces_none(void **state) {
     (void)state;
     create("lost", 0);
@@ -521,6 +534,7 @@ int main(void) {
         TEST(a_read_fails_at_a_missing_end),
         TEST(a_gap_of_the_leader_does_not_widen_a_trim),
         TEST(the_only_whole_store_replaces_the_others),
+        TEST(a_store_with_a_gap_stays_while_the_majority_needs_it),
         TEST(a_store_that_lacks_a_whole_log_replaces_none),
         TEST(stores_with_different_gaps_stay_until_these_are_dropped),
     };

@@ -111,6 +111,8 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);
     msg->wholeness = c->vitals.wholeness;
+    if (msg->wholeness == WHOLENESS_PROVEN && core_is_leader(c) && !core_can_spare_store(c, p))
+        msg->wholeness = WHOLENESS_UNKNOWN;
     if (msg->wholeness == WHOLENESS_PROVEN)
         msg->n_logs = (uint32_t)log_table_count(c->catalog.table);
     if (core_is_leader(c)) {

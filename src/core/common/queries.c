@@ -93,6 +93,23 @@ uint64_t core_committed_data_seq(const struct core *c) {
     return c->log.last_data_seq < commit_seq ? c->log.last_data_seq : commit_seq;
 }
 
+bool core_can_spare_store(struct core *c, const struct core_peer *p) {
+    const struct config *config = &c->members.current.config;
+    unsigned n_voters = 0, n_left = 0;
+    for (const struct config_member *m = config->members; m < config->members + config->n_members;
+         m++) {
+        const struct core_peer *other = core_find_peer(c, m->incarnation);
+        if (!config_votes(m)) continue;
+        n_voters++;
+        n_left += m->incarnation == c->bootstrap.incarnation;
+        if (!other || other == p || !core_peer_online(c, other)) continue;
+        bool goes_first = other->report.wholeness == WHOLENESS_GAP && other->id < p->id;
+        if (goes_first) return false;
+        n_left += other->report.applied_seq >= c->log.base.seq;
+    }
+    return n_voters < 3 || 2 * n_left > n_voters;
+}
+
 /* ---- Named logs */
 
 bool core_has_logs(const struct core *c) {

@@ -49,5 +49,8 @@ uint64_t core_committed_data_seq(const struct core *c);
 /* Returns the next record about a consumer that is not committed yet, from *at on, or NULL. */
 const struct consumer_record *core_next_consumer_change(const struct core *c, uint64_t log_hash,
                                                         const char *name, size_t *at);
+/* Returns true if a leader may let a member replace its store that has a gap: no voter with a lower
+ * id waits for that, and a majority with stores remains. Two voters cannot avoid a pause. */
+bool core_can_spare_store(struct core *c, const struct core_peer *p);
 
 #endif
