@@ -16,6 +16,7 @@ const char help_log[] =
     "\n"
     "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
     "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
+    "The retention of the default log is a setting of replogd.\n"
     "\n"
     "  create  creates a log, unless it exists with the same settings. The first one needs\n"
     "          all members, and older versions cannot take part afterwards\n"
