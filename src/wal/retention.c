@@ -17,14 +17,15 @@ enum { MOST_PADDING_BYTES = GROUP_HEADER_BYTES + 2 * WAL_PAGE_BYTES };
 static struct wal_shares shares_of(const struct wal_segment *segment) {
     const struct segment_mix *mix = &segment->mix;
     uint64_t bytes = segment->write_end - SEGMENT_DATA_OFFSET;
-    if (!segment_is_mixed(mix)) return (struct wal_shares){.own_bytes = bytes};
+    if (!segment_is_mixed(mix))
+        return (struct wal_shares){.own_bytes = bytes, .unpadded_bytes = bytes};
     double own = (double)mix->own_bytes, others = (double)(mix->named_bytes + mix->carried_bytes);
     uint64_t own_bytes = (uint64_t)((double)bytes * own / (own + others));
     uint64_t most_bytes = mix->own_bytes + mix->own_blocks * MOST_PADDING_BYTES;
     if (own_bytes > most_bytes) own_bytes = most_bytes;
     double scale = (double)(bytes - own_bytes) / others;
     return (struct wal_shares){own_bytes, (uint64_t)(scale * (double)mix->named_bytes),
-                               (uint64_t)(scale * (double)mix->carried_bytes)};
+                               (uint64_t)(scale * (double)mix->carried_bytes), mix->own_bytes};
 }
 
 struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t upto_seq) {
@@ -39,6 +40,7 @@ struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t
         struct wal_shares whole = shares_of(segment);
         double part = (double)(high - low) / (double)(last_seq - prev_seq);
         sum.own_bytes += (uint64_t)(part * (double)whole.own_bytes);
+        sum.unpadded_bytes += (uint64_t)(part * (double)whole.unpadded_bytes);
         sum.named_bytes += (uint64_t)(part * (double)whole.named_bytes);
         sum.carried_bytes += (uint64_t)(part * (double)whole.carried_bytes);
     }

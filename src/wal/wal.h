@@ -95,6 +95,7 @@ uint64_t wal_segment_bytes(const struct wal *wal);
 /* Disk space by owner: the default log, the other blocks except for CARRY records, and those. */
 struct wal_shares {
     uint64_t own_bytes, named_bytes, carried_bytes;
+    uint64_t unpadded_bytes; /* own_bytes without the padding in segments that other logs share */
 };
 /* Returns the shares of the seqs after after_seq, up to upto_seq. Estimates a part of a segment
  * from the number of its seqs. */

@@ -293,6 +293,20 @@ static void a_higher_retain_bytes_applies_at_once(void **state) {
     assert_true(is_trimmed(""));
 }
 
+static void a_drop_does_not_cause_the_next_one(void **state) {
+    (void)state;
+    append(NULL, 100, 1000);
+    fill_wal();
+    end_hold(leader);
+    world_run(w, 10000);
+    set_limits((struct core_limits){.retain_bytes = 50000});
+    uint64_t n_dropped = stored("").dropped.records;
+    assert_in_range(n_dropped, 1, 99);
+    for (unsigned i = 0; i < 3; i++) flush_stores(); /* each one writes a CHECKPOINT, too */
+    world_run(w, 30000);
+    assert_int_equal(stored("").dropped.records, n_dropped);
+}
+
 /* ---- Sessions */
 
 static uint64_t open_session(uint64_t owner) {
@@ -526,6 +540,7 @@ int main(void) {
         TEST(carrying_slows_down_while_a_store_lags),
         TEST(carried_markers_expire_in_few_steps),
         TEST(a_higher_retain_bytes_applies_at_once),
+        TEST(a_drop_does_not_cause_the_next_one),
         TEST(a_tenant_that_uses_all_sessions_locks_nobody_out),
         cmocka_unit_test_setup_teardown(sessions_do_not_displace_records_of_the_default_log,
                                         start_for_many, finish),

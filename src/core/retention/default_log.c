@@ -33,11 +33,20 @@ static uint64_t measure_age(struct core *c) {
     return max_u64(seq, wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = old_seq}));
 }
 
+/* Named logs cause CHECKPOINT records while the default log is idle. So the segments after its last
+ * data do not count, as long as it has any. */
+static uint64_t measure_wal(const struct core *c, uint64_t bytes) {
+    uint64_t data_seq = c->log.last_data_seq, idle_bytes = 0;
+    if (core_has_logs(c) && data_seq > c->log.logged.drop_upto)
+        idle_bytes = wal_shares(c->wal, wal_segment_end(c->wal, data_seq), UINT64_MAX).own_bytes;
+    uint64_t keep_bytes = bytes + min_u64(idle_bytes, UINT64_MAX - bytes);
+    return wal_retention_seq(c->wal, &(struct wal_retention){.keep_bytes = keep_bytes});
+}
+
 static void measure(struct core *c) {
     struct default_log *k = &c->default_log;
     uint64_t bytes = c->options.retain_bytes, commit_seq = raft_commit(c->raft);
-    uint64_t seq =
-        bytes ? wal_retention_seq(c->wal, &(struct wal_retention){.keep_bytes = bytes}) : 0;
+    uint64_t seq = bytes ? measure_wal(c, bytes) : 0;
     struct retention_measure carried = c->keeper.carried_size;
     k->size = carried.limit == bytes && carried.seq > seq
                   ? carried

@@ -26,12 +26,13 @@ enum {
 /* ---- Questions */
 
 /* The cut has no settings, because default_log.c decides. It measures the size for that: the store
- * has to keep the part of retain_bytes that is not in the WAL. */
+ * has to keep the part of retain_bytes that is not in the WAL. Neither padding nor the open
+ * segment count, or the CHECKPOINT of each drop would cause the next one. */
 static void ask_default(struct core *c, const struct log_state *s, struct log_cut *cut) {
     uint64_t keep_bytes = c->options.retain_bytes;
+    uint64_t sealed_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
     uint64_t wal_bytes =
-        keep_bytes ? wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), UINT64_MAX).own_bytes
-                   : 0;
+        wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), sealed_seq).unpadded_bytes;
     uint64_t rest_bytes = keep_bytes > wal_bytes ? keep_bytes - wal_bytes : 0;
     *cut = (struct log_cut){
         .log = *s,
