@@ -676,7 +676,8 @@ static void verify_truncation(struct sim_client *c, uint64_t upto) {
     for (int i = 0; due && i < TRUNCATES_MS / 50 && !sim_oracle_is_truncated(c->sim, upto); i++)
         sim_thread_sleep(50000);
     if (due && !sim_oracle_is_truncated(c->sim, upto) && !sim_backup_may_hold(c->sim) &&
-        !sim_watch_scan_lingers(c->sim, upto))
+        !sim_excuse(c->sim, EXCUSE_SCAN_HOLDS, sim_watch_scan_lingers(c->sim, upto)) &&
+        !sim_excuse(c->sim, EXCUSE_GONE_HOLDS, sim_watch_gone_holds(c->sim, upto)))
         sim_fail(c->sim,
                  "[progress] the faults have ended, but the log is not truncated up to %" PRIu64,
                  upto);

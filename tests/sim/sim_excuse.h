@@ -17,6 +17,8 @@
     X(LINK_BACKLOG, "backlog on a slow link") \
     X(LINK_EVICTED, "evicted on a slow link") \
     X(SLOW_FLUSH, "checkpoint waits for a slow member") \
+    X(SCAN_HOLDS, "an ended scan holds the log") \
+    X(GONE_HOLDS, "a replaced directory holds the log") \
     X(RUN_ENDS, "last check lacks time") \
     X(FORWARDED, "backup forwarded")
 // clang-format on

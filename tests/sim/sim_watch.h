@@ -21,6 +21,8 @@ void sim_watch_power_lost(struct sim_member *m);
 bool sim_watch_is_apart(const struct sim_member *m);
 /* Returns true if a scan that has ended still holds the record at `seq` on some member. */
 bool sim_watch_scan_lingers(const struct sim *sim, uint64_t seq);
+/* Returns true if the last hold of a replaced directory has just delayed a leader at `seq`. */
+bool sim_watch_gone_holds(const struct sim *sim, uint64_t seq);
 /* Checks the member after each turn of its loop. */
 void sim_watch_turn(struct sim_member *m);
 /* Checks an effect just before it is carried out. */

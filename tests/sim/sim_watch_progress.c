@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "core/common/state.h"
+#include "core/common/queries.h"
 #include "sim_net.h"
 #include "sim_watch_impl.h"
 #include "sim_witness.h"
@@ -77,6 +77,20 @@ bool sim_watch_scan_lingers(const struct sim *sim, uint64_t seq) {
             const struct hold *h = &m->node->holds.items[i];
             if (h->is_scan && h->seq <= seq && h->until_ms >= m->node->now_ms) return true;
         }
+    }
+    return false;
+}
+
+bool sim_watch_gone_holds(const struct sim *sim, uint64_t seq) {
+    enum { TRIM_MS = 1500 }; /* the next round of the keeper */
+    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
+        const struct core *c = sim_member(sim, id)->node;
+        if (!sim_member(sim, id)->running || !core_is_leader(c)) continue;
+        for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
+            if (!config_find_directory(&c->members.current.config, p->incarnation) &&
+                p->report.hold_seq && p->report.hold_seq <= seq &&
+                core_silence_ms(c, p) < HOLDS_LINGER_MS + TRIM_MS)
+                return true;
     }
     return false;
 }
