@@ -332,6 +332,7 @@ static void sessions_do_not_displace_records_of_the_default_log(void **state) {
     create("log", 0);
     set_limits((struct core_limits){.retain_bytes = 200000});
     for (unsigned i = 0; i < 200; i++) succeeds(open_session(0));
+    append(NULL, 1, 1); /* segments after the last data would not count */
     world_run(w, 10000);
     assert_int_equal(world_snapshot(w, leader).drop_upto, 0);
 }
