@@ -21,7 +21,7 @@ usage() {
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
-    libjansson-dev libcurl4-openssl-dev libexpat1-dev)
+    libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     procps util-linux iproute2 strace binutils openssl)
@@ -103,6 +103,7 @@ is_usable() {
     libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
     libjansson-dev) has_library jansson ;;
     libcurl4-openssl-dev) has_library libcurl ;;
+    liblz4-dev) has_library liblz4 ;;
     libexpat1-dev) has_library expat ;;
     libcmocka-dev) has_library cmocka ;;
     python3-grpcio) has_module grpc ;;

@@ -195,6 +195,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                       .sync = o->sync,
                                       .reserve_bytes = o->reserve_bytes,
                                       .log_reserve_bytes = o->pending_bytes + RESERVE_MORE_BYTES,
+                                      .run_buffer_bytes = o->store_write_buffer_bytes,
                                       .store_reserve_bytes =
                                           2 * o->store_write_buffer_bytes + RESERVE_MORE_BYTES,
                                       .fills_ahead = true,

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* Makes room for one more item in a malloc'ed array with `n` items. `array` is a pointer and
  * `capacity` a size_t; both are changed. Evaluates to false if out of memory, and leaves the array
@@ -16,5 +17,9 @@
 
 /* Doubles the capacity. `array` is the address of the pointer to the items. */
 bool array_grow(void *array, size_t *capacity, size_t item_bytes);
+
+/* Counts the items whose first member, a uint64_t by which they are sorted, is below `number`. */
+#define ARRAY_COUNT_BELOW(array, n, number) array_count_below(array, n, sizeof *(array), number)
+size_t array_count_below(const void *array, size_t n, size_t item_bytes, uint64_t number);
 
 #endif

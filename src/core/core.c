@@ -90,7 +90,7 @@ static replog_status load(struct core *c, const struct applier *applier, replog_
     replog_status status = local_log_load(c, applier, err);
     if (status != REPLOG_OK) return status;
     replay_load(c, apply_seq(applier));
-    checkpoint_load(c);
+    checkpoint_load(c, apply_durable_seq(applier));
     status = seeding_load(c, err);
     if (status != REPLOG_OK) return status;
     return c->bootstrap.state == WAL_BOOTSTRAPPED ? consensus_start(c, err) : REPLOG_OK;

@@ -72,6 +72,10 @@ struct disk {
     replog_status (*sync)(struct disk_file *file, replog_error *err);
     /* Reserves space for size_bytes. A shorter file grows to that size, with zeros. */
     replog_status (*allocate)(struct disk_file *file, uint64_t size_bytes, replog_error *err);
+    /* Frees the space of a range, which then reads as zeros. That is durable after a sync.
+     * UNIMPLEMENTED: the file system has no holes. */
+    replog_status (*punch)(struct disk_file *file, uint64_t offset, uint64_t size_bytes,
+                           replog_error *err);
     replog_status (*resize)(struct disk_file *file, uint64_t size_bytes, replog_error *err);
     replog_status (*size)(struct disk_file *file, uint64_t *size_bytes, replog_error *err);
     replog_status (*identify)(struct disk_file *file, struct disk_file_id *id, replog_error *err);

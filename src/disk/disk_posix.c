@@ -310,6 +310,18 @@ static replog_status posix_write_zeros(struct disk_file *file, uint64_t offset, 
     return file->direct_fd >= 0 ? REPLOG_OK : posix_sync(file, err);
 }
 
+static replog_status posix_punch(struct disk_file *file, uint64_t offset, uint64_t size_bytes,
+                                 replog_error *err) {
+    const int mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    int result;
+    do result = fallocate(file->fd, mode, (off_t)offset, (off_t)size_bytes);
+    while (result < 0 && errno == EINTR);
+    if (result < 0 && (errno == EOPNOTSUPP || errno == ENOSYS))
+        return error_set(err, REPLOG_UNIMPLEMENTED, "the file system of %s cannot punch holes",
+                         file->path);
+    return result < 0 ? disk_errno(err, errno, "punch a hole in", file->path) : REPLOG_OK;
+}
+
 static replog_status posix_size(struct disk_file *file, uint64_t *size_bytes, replog_error *err) {
     struct stat st;
     if (fstat(file->fd, &st) < 0) return disk_errno(err, errno, "stat", file->path);
@@ -462,6 +474,7 @@ const struct disk *disk_posix(void) {
         .write = posix_write,
         .write_direct = posix_write_direct,
         .write_zeros = posix_write_zeros,
+        .punch = posix_punch,
         .sync = posix_sync,
         .allocate = posix_allocate,
         .resize = posix_resize,

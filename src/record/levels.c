@@ -12,6 +12,7 @@ static const struct level levels[] = {
     {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX, REPLOG_MAX_INFLIGHT, false, false}, /* LEVEL_NAMES */
     {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX_LARGE, 32, true, false}, /* LEVEL_PROOFS */
     {"0.4.0", REPLOG_OP_CARRY, SESSION_MAX_LARGE, 32, true, true},     /* LEVEL_LOGS */
+    {"0.5.0", REPLOG_OP_CARRY, SESSION_MAX_LARGE, 32, true, true},     /* LEVEL_RUNS */
     {"0.5.0", REPLOG_OP_WORK, SESSION_MAX_LARGE, 32, true, true},      /* LEVEL_WORK */
     {"0.5.0", REPLOG_OP_ARCHIVE, SESSION_MAX_LARGE, 32, true, true},   /* LEVEL_ARCHIVE */
 #ifdef REPLOG_TEST_LEVEL

@@ -32,8 +32,9 @@ enum {
                           of them, and those in use are not evicted. The store keeps the seq
                           of the last seek of each consumer */
     LEVEL_LOGS = 4,    /* named logs. It is raised when the first one is created */
-    LEVEL_WORK = 5,    /* shared consumers; likewise */
-    LEVEL_ARCHIVE = 6, /* the archive; when it is enabled */
+    LEVEL_RUNS = 5,    /* stores keep their blocks in runs (runs/runs.h). It follows LEVEL_LOGS */
+    LEVEL_WORK = 6,    /* shared consumers; when the first one is created */
+    LEVEL_ARCHIVE = 7, /* the archive; when it is enabled */
     LEVEL_LAST = LEVEL_ARCHIVE,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

@@ -1,1 +1,1 @@
-replog_module(replica replog_core replog_objects replog_rpc)
+replog_module(replica replog_core replog_objects replog_rpc replog_runs)

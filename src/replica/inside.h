@@ -9,6 +9,8 @@
 /* Returns the protocol core, or NULL before replica_load. */
 const struct core *replica_core(const struct replica *r);
 const struct applier *replica_applier(const struct replica *r);
+/* Returns the store, also while it is being filled. */
+struct store *replica_any_store(const struct replica *r);
 struct inbox *replica_inbox(struct replica *r);
 /* Returns true if this replica has accepted a stream from the member with that directory. */
 bool replica_hears(struct replica *r, uint64_t incarnation);

@@ -13,6 +13,7 @@
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/replica_impl.h"
+#include "runs/runs.h"
 #include "replica/scrub_worker.h"
 #include "replica/snapshot.h"
 #include "replica/watchdog.h"
@@ -291,7 +292,16 @@ replog_status replica_open(const struct replica_options *options, const struct r
 
 static replog_status try_store(struct replica *r, const char *path, replog_error *err) {
     store_space_before_open(&r->store_space);
-    replog_status status = r->io->open_store(r->io->ctx, path, &r->store, err);
+    replog_status status = r->io->open_store(r->io->ctx, path, &r->index, err);
+    const struct runs_options runs = {.index = r->index,
+                                      .wal = r->wal,
+                                      .disk = r->io->disk,
+                                      .dir = path,
+                                      .log = r->io->log,
+                                      .buffer_bytes = r->options.run_buffer_bytes,
+                                      .wake = run_workers_wake,
+                                      .user = &r->run_workers};
+    if (status == REPLOG_OK) status = runs_open(&runs, &r->store, err);
     if (status == REPLOG_OK) store_space_worked(&r->store_space);
     if (status == REPLOG_OK)
         status = apply_open(r->wal, r->store, r->options.max_sessions, &r->applier, err);
@@ -301,8 +311,9 @@ static replog_status try_store(struct replica *r, const char *path, replog_error
 static void close_store(struct replica *r) {
     apply_close(r->applier);
     r->applier = NULL;
-    if (r->store) r->io->close_store(r->io->ctx, r->store);
-    r->store = NULL;
+    store_close(r->store);
+    if (r->index) r->io->close_store(r->io->ctx, r->index);
+    r->store = r->index = NULL;
 }
 
 /* Opens the store. If it is damaged, begins with an empty one, unless nobody could fill that. A
@@ -503,6 +514,7 @@ replog_status replica_load(struct replica *r, replog_error *err) {
 replog_status replica_run(struct replica *r, replog_error *err) {
     replog_status status = r->fill ? fill_worker_start(r->fill, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = write_worker_start(r->writer, err);
+    if (status == REPLOG_OK) status = run_workers_start(&r->run_workers, r->io, r->store, err);
     if (status == REPLOG_OK) status = store_worker_start(r->applying, err);
     for (int kind = 0; kind < READ_KINDS && status == REPLOG_OK; kind++)
         status = read_workers_start(r->readers[kind], err);
@@ -571,18 +583,15 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
     }
     if (all) (void)scrub_worker_save_end(r->scrub);
     if (!stop_readers(r, timeout_ms)) all = false;
-    if (!store_worker_stop(r->applying, flush_ms)) {
+    if (!store_worker_stop(r->applying, flush_ms) || !run_workers_stop(&r->run_workers, flush_ms)) {
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "store"),
                   log_text("effect", "the next start replays more"));
         return false;
     }
     if (all) {
-        apply_close(r->applier);
         snapshots_clear(r->snapshots);
         if (r->seeds) seed_shelf_sweep(r->seeds, true);
-        r->applier = NULL;
-        r->io->close_store(r->io->ctx, r->store);
-        r->store = NULL;
+        close_store(r);
     }
     return all;
 }
@@ -600,6 +609,7 @@ void replica_free(struct replica *r) {
     write_worker_free(r->writer);
     fill_worker_free(r->fill);
     store_worker_free(r->applying);
+    run_workers_release(&r->run_workers);
     seed_target_free(r->seed);
     feed_worker_free(r->feeds);
     cold_cache_free(r->cold);
@@ -608,11 +618,10 @@ void replica_free(struct replica *r) {
     job_meter_free(r->job_meter);
     for (int kind = 0; kind < READ_KINDS; kind++) read_workers_free(r->readers[kind]);
     core_close(r->core);
-    apply_close(r->applier);
     snapshots_free(r->snapshots);
     if (r->seeds && r->store) seed_shelf_sweep(r->seeds, true);
     seed_shelf_free(r->seeds);
-    if (r->store) r->io->close_store(r->io->ctx, r->store);
+    close_store(r);
     wal_close(r->wal);
     reserve_destroy(&r->log_reserve);
     store_space_destroy(&r->store_space);

@@ -37,10 +37,11 @@ struct replica_options {
      * this time. 0: 10 seconds. */
     uint64_t store_recovery_ms;
     uint64_t inbox_bytes; /* limit of queued events; then requests are rejected; 0 means 16 MiB */
-    size_t apply_bytes;   /* size of log that one step applies to the store; 0 means 1 MiB */
-    size_t max_sessions;  /* 0: the default of session.h */
-    bool fills_ahead;     /* a separate worker fills spare segments, not the writer */
-    bool scrub;           /* a worker reads the log periodically to find damage */
+    size_t run_buffer_bytes; /* see runs/runs.h */
+    size_t apply_bytes;      /* size of log that one step applies to the store; 0 means 1 MiB */
+    size_t max_sessions;     /* 0: the default of session.h */
+    bool fills_ahead;        /* a separate worker fills spare segments, not the writer */
+    bool scrub;              /* a worker reads the log periodically to find damage */
     uint64_t scrub_start_ms; /* delay of the first of these checks after the start */
     struct rpc_tls *tls;     /* for connections to other members; borrowed; NULL: no TLS */
     bool tls_is_optional;    /* connects without TLS to members that do not use it */

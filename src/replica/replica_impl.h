@@ -6,6 +6,7 @@
 #include "replica/replica.h"
 #include "replica/run_loop.h"
 #include "replica/workers/store_space.h"
+#include "replica/workers/run_workers.h"
 
 struct replica {
     struct replica_options options;
@@ -16,7 +17,7 @@ struct replica {
     struct wal *wal;
     struct reserve log_reserve;
     struct store_space store_space;
-    struct store *store;
+    struct store *index, *store; /* the second one adds the runs to the first */
     struct applier *applier;
     struct core *core; /* only used within a turn */
     struct inbox inbox;
@@ -24,6 +25,7 @@ struct replica {
     struct fill_worker *fill;
     struct write_worker *writer;
     struct store_worker *applying;
+    struct run_workers run_workers;
     struct read_workers *readers[READ_KINDS];
     struct feed_worker *feeds;
     struct lookup_worker lookups;

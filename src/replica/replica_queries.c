@@ -261,6 +261,10 @@ const struct core *replica_core(const struct replica *r) {
     return r->core;
 }
 
+struct store *replica_any_store(const struct replica *r) {
+    return r->store;
+}
+
 const struct applier *replica_applier(const struct replica *r) {
     return r->applier;
 }

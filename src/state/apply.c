@@ -625,6 +625,11 @@ uint64_t apply_seq(const struct applier *a) {
     return a->applied;
 }
 
+uint64_t apply_durable_seq(const struct applier *a) {
+    const struct store_ops *ops = a->store->ops;
+    return ops->whole_seq ? min_u64(a->applied, ops->whole_seq(a->store)) : a->applied;
+}
+
 uint64_t apply_bytes(const struct applier *a) {
     return a->applied_bytes;
 }

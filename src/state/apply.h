@@ -53,6 +53,8 @@ bool apply_store_failed(const struct applier *a);
 
 /* Returns the applied seq. */
 uint64_t apply_seq(const struct applier *a);
+/* Returns the checkpoint of the store, right after apply_open. */
+uint64_t apply_durable_seq(const struct applier *a);
 /* Returns the bytes of log applied since apply_open. */
 uint64_t apply_bytes(const struct applier *a);
 /* Estimates the work of the store for a block, in the unit of one byte of a value. It is 0 for one

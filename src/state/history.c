@@ -43,6 +43,15 @@ replog_status history_decode_block(const struct store_op *entry, struct history_
     return block_check(block->bytes, c.size_bytes - c.offset, &block->header, err);
 }
 
+uint64_t history_data_seq(struct slice value) {
+    struct block_header h;
+    if (value.size_bytes < HISTORY_MARK_BYTES ||
+        block_peek(value.data + HISTORY_MARK_BYTES, value.size_bytes - HISTORY_MARK_BYTES, &h,
+                   NULL))
+        return 0;
+    return block_data_seq(&h);
+}
+
 void history_put_name(struct buffer *out, struct slice name, const char *consumer) {
     buffer_u8(out, HISTORY_CATALOG);
     buffer_append(out, name.data, name.size_bytes);

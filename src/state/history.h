@@ -10,7 +10,7 @@
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
  *                        records), and the unchanged block. Named logs keep only those with data
  *
- * job_store.h and archived.h have further entries.
+ * job_store.h, archived.h and runs/format.h have further entries.
  *
  * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
  * errors of the store, and return DATA_LOSS for a malformed entry. */
@@ -26,7 +26,7 @@
 /* ---- The form. Each function appends to `out`. */
 
 enum history_kind { HISTORY_CATALOG = 'c', HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
-enum { HISTORY_PREFIX_BYTES = 9 };
+enum { HISTORY_PREFIX_BYTES = 9, HISTORY_MARK_BYTES = 16 };
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
 void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);
@@ -84,6 +84,8 @@ struct history_block {
 /* Decodes an entry of HISTORY_BLOCKS. */
 replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
                                    replog_error *err);
+/* Returns the last PUT or DELETE in the value of such an entry; 0: it has none. */
+uint64_t history_data_seq(struct slice value);
 
 struct history_cursor {
     struct store *store;

@@ -29,8 +29,7 @@ void store_batch_undo(struct store_batch *b) {
     if (!b->bytes.failed) b->bytes.size_bytes = b->drafts[--b->n].key_at;
 }
 
-replog_status store_batch_write(struct store_batch *b, struct store *store, uint64_t applied_seq,
-                                replog_error *err) {
+replog_status store_batch_finish(struct store_batch *b, replog_error *err) {
     if (b->bytes.failed) return error_no_memory(err, "a store batch");
     for (size_t i = 0; i < b->n; i++) {
         const struct store_draft *d = &b->drafts[i];
@@ -41,7 +40,13 @@ replog_status store_batch_write(struct store_batch *b, struct store *store, uint
                                       .key = {b->bytes.data + d->key_at, value_at - d->key_at},
                                       .value = {b->bytes.data + value_at, end - value_at}};
     }
-    return store->ops->write(store, b->ops, b->n, applied_seq, err);
+    return REPLOG_OK;
+}
+
+replog_status store_batch_write(struct store_batch *b, struct store *store, uint64_t applied_seq,
+                                replog_error *err) {
+    replog_status status = store_batch_finish(b, err);
+    return status ? status : store->ops->write(store, b->ops, b->n, applied_seq, err);
 }
 
 void store_batch_clear(struct store_batch *b) {

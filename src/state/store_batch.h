@@ -29,6 +29,8 @@ void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t se
 /* Removes the last operation. */
 void store_batch_undo(struct store_batch *b);
 
+/* Fills `ops`. They are valid until the batch changes. */
+replog_status store_batch_finish(struct store_batch *b, replog_error *err);
 /* Writes the batch with the applied seq, and keeps it. */
 replog_status store_batch_write(struct store_batch *b, struct store *store, uint64_t applied_seq,
                                 replog_error *err);

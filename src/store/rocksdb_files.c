@@ -76,16 +76,31 @@ static uint64_t unfinished_bytes(const struct store_rocksdb *r) {
     return bytes > finished ? bytes - finished : 0;
 }
 
-uint64_t rocks_room_bytes(const struct store *s) {
-    const struct store_rocksdb *r = rocks_of(s);
+/* A compaction that meets the deletion of garbage does not write it again. */
+static uint64_t room_without(const struct store_rocksdb *r, uint64_t garbage_bytes) {
     struct levels l = measure(r);
     uint64_t buffered = rocks_property(r, "rocksdb.cur-size-all-mem-tables");
     uint64_t upper = l.bytes[0] + (l.next ? l.bytes[l.next] : 0);
     uint64_t lower = l.total_bytes < MERGE_BYTES ? l.total_bytes : MERGE_BYTES;
-    uint64_t merged = buffered + (upper > lower ? upper : lower);
+    uint64_t live = l.total_bytes - min_u64(garbage_bytes, l.total_bytes);
+    uint64_t merged = buffered + min_u64(max_u64(upper, lower), live);
     uint64_t room = buffered + merged + merged / 8; /* RocksDB allocates a tenth ahead */
     uint64_t taken = unfinished_bytes(r);
     return room > taken ? room - taken : 0;
+}
+
+uint64_t rocks_room_bytes(const struct store *s) {
+    return room_without(rocks_of(s), 0);
+}
+
+/* A compaction that runs out of space would make the store refuse flushes. */
+static replog_status reclaim_without_room(struct store_rocksdb *r, uint64_t free_bytes,
+                                          replog_error *err) {
+    uint64_t garbage_bytes;
+    if (free_bytes < 2 * rocks_property(r, "rocksdb.cur-size-all-mem-tables")) return REPLOG_OK;
+    replog_status status = rocks_drop_garbage(r, &garbage_bytes, err);
+    if (status || free_bytes < room_without(r, garbage_bytes)) return status;
+    return rocks_sink_garbage(r, measure(r).total_bytes, false, err);
 }
 
 /* Sets the number of files in level 0 from which RocksDB merges them into the next level. It
@@ -107,10 +122,13 @@ static replog_status merge_from(struct store_rocksdb *r, const struct levels *l,
 
 /* A deleted or overwritten value stays until the newer entry has reached the last level. Each call
  * moves entries down by one level. */
-replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err) {
+replog_status rocks_reclaim(struct store *s, bool is_short, uint64_t free_bytes,
+                            replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
+    if (is_short && free_bytes < rocks_room_bytes(s))
+        return reclaim_without_room(r, free_bytes, err);
     struct levels l = measure(r);
-    replog_status status = rocks_sink_garbage(r, l.total_bytes, err);
+    replog_status status = rocks_sink_garbage(r, l.total_bytes, true, err);
     if (status || !is_short || r->sinking.n) return status ? status : merge_from(r, &l, false, err);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {

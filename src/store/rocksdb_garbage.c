@@ -2,7 +2,7 @@
  * deletion. That needs further writes, and it may never choose the file with the deletion, because
  * others are cheaper to move. So a thread requests the compaction of ranges that are worth it.
  *
- * The ranges are not saved: after a restart, their space returns with later writes. */
+ * The ranges are not saved: after a restart, their space returns with the next purge. */
 #include "base/check.h"
 #include "store/rocksdb_impl.h"
 
@@ -43,6 +43,11 @@ static void merge(struct garbage *g, unsigned i) {
     struct garbage_range *range = &g->ranges[i];
     if (compare(&range[1].to, &range->to) > 0) range->to = range[1].to;
     range->bytes += range[1].bytes;
+    if (range[1].one_bytes > range->one_bytes) {
+        range->one_from = range[1].one_from;
+        range->one_to = range[1].one_to;
+        range->one_bytes = range[1].one_bytes;
+    }
     memmove(range + 1, range + 2, (--g->n - i - 1) * sizeof *range);
 }
 
@@ -67,7 +72,9 @@ static void add(struct garbage *g, struct garbage_range range) {
 
 void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to) {
     struct garbage_range range = {.from = key_of(prefix, from), .to = key_of(prefix, to)};
-    range.bytes = size_of(r, &range);
+    range.one_from = range.from;
+    range.one_to = range.to;
+    range.bytes = range.one_bytes = size_of(r, &range);
     add(&r->garbage, range);
 }
 
@@ -101,6 +108,37 @@ static void measure_again(struct store_rocksdb *r) {
     g->n = n;
 }
 
+/* The deletion must be durable, and its own table must stay. That one has the first key of the
+ * range, which is therefore left out. */
+static replog_status drop_tables(struct store_rocksdb *r, struct garbage_range *range,
+                                 replog_error *err) {
+    char from[sizeof range->one_from.bytes + 1] = {0}, to[sizeof from], *text = NULL;
+    size_t last = range->one_to.size_bytes - 1u;
+    memcpy(from, range->one_from.bytes, range->one_from.size_bytes);
+    /* RocksDB includes the end. */
+    memset(to, 0xff, sizeof to);
+    while (range->one_to.bytes[last] == 0) last--;
+    memcpy(to, range->one_to.bytes, last);
+    to[last] = (char)(range->one_to.bytes[last] - 1);
+    rocksdb_flush(r->db, r->flush_options, &text);
+    if (!text)
+        rocksdb_delete_file_in_range(r->db, from, range->one_from.size_bytes + 1u, to, sizeof to,
+                                     &text);
+    if (text) return rocks_fail(r, err, text, "drop tables");
+    range->one_bytes = 0;
+    return REPLOG_OK;
+}
+
+replog_status rocks_drop_garbage(struct store_rocksdb *r, uint64_t *bytes, replog_error *err) {
+    struct garbage *g = &r->garbage;
+    replog_status status = REPLOG_OK;
+    for (unsigned i = 0; status == REPLOG_OK && i < g->n; i++)
+        if (g->ranges[i].one_bytes >= LEAST_BYTES) status = drop_tables(r, &g->ranges[i], err);
+    measure_again(r);
+    *bytes = bytes_of(g);
+    return status;
+}
+
 /* Moves the ranges that are worth it to `sinking`. Small ones count together. */
 static void choose(struct store_rocksdb *r, uint64_t total_bytes) {
     struct garbage *g = &r->garbage, kept = {0};
@@ -132,13 +170,24 @@ static void *sink(void *arg) {
     return NULL;
 }
 
-replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, replog_error *err) {
+static void choose_purge(struct store_rocksdb *r) {
+    const struct garbage_range all = {.from = {{PREFIX_LOG}, 1}, .to = {{PREFIX_LOG + 1}, 1}};
+    if (!r->purge.since_s || !rocks_purge_begin(r, size_of(r, &all))) return;
+    r->sinking.ranges[r->sinking.n++] = all;
+}
+
+replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, bool has_room,
+                                 replog_error *err) {
     if (r->sinking.n && !atomic_exchange(&r->has_sunk, false)) return REPLOG_OK;
     if (r->sinking.n) thread_join(r->sinker);
     r->sinking.n = 0;
-    if (r->garbage.n) choose(r, total_bytes);
+    replog_status status = rocks_purge_end(r, true, err);
+    if (status != REPLOG_OK) return status;
+    if (has_room) choose_purge(r);
+    if (r->garbage.n && !r->sinking.n) choose(r, total_bytes);
     if (r->sinking.n == 0) return REPLOG_OK;
-    replog_status status = thread_start(&r->sinker, "garbage", sink, r, err);
+    status = thread_start(&r->sinker, "garbage", sink, r, err);
+    if (status != REPLOG_OK) (void)rocks_purge_end(r, false, NULL);
     for (; status != REPLOG_OK && r->sinking.n > 0; r->sinking.n--)
         add(&r->garbage, r->sinking.ranges[r->sinking.n - 1]);
     return status;

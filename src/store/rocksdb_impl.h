@@ -8,6 +8,8 @@
 #include "base/thread.h"
 #include "store/store.h"
 
+enum { PREFIX_USER = 'd', PREFIX_LOG = 'l', PREFIX_META = 'm' };
+
 enum {
     LEVEL0_MERGE_FILES = 4,   /* from this number of files in level 0 on, RocksDB merges them */
     LEVEL0_BEHIND_FILES = 16, /* the same while the next level is behind */
@@ -22,7 +24,9 @@ struct garbage {
         struct range_key {
             uint8_t bytes[1 + STORE_RANGE_KEY_BYTES], size_bytes;
         } from, to;
-        uint64_t bytes;     /* of the deleted entries on disk */
+        struct range_key one_from, one_to; /* the largest single deletion in it */
+        uint64_t one_bytes;                /* 0: its tables were dropped */
+        uint64_t bytes;                    /* of the deleted entries on disk */
         uint64_t all_bytes; /* as last measured, with the other entries that a merged range has */
     } ranges[GARBAGE_RANGES + 1];
     unsigned n;
@@ -45,6 +49,11 @@ struct store_rocksdb {
     struct garbage garbage, sinking;
     struct thread sinker; /* compacts the latter; it exists while there are any */
     atomic_bool has_sunk; /* it has ended */
+    struct purge {
+        uint64_t since_s, stored_s; /* the time of the first deletion that waits for one, or 0 */
+        uint64_t errors;            /* of RocksDB, when it began */
+        bool is_running;
+    } purge;
     char dir[];
 };
 
@@ -91,7 +100,7 @@ uint64_t rocks_property(const struct store_rocksdb *r, const char *name);
 replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err);
 /* Implements the function of store_ops, as the next two do. */
 uint64_t rocks_room_bytes(const struct store *s);
-replog_status rocks_reclaim(struct store *s, bool is_short, replog_error *err);
+replog_status rocks_reclaim(struct store *s, bool is_short, uint64_t free_bytes, replog_error *err);
 replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *bytes,
                           replog_error *err);
 /* Returns DATA_LOSS if a directory has tables, but no file CURRENT. RocksDB would create an empty
@@ -103,9 +112,22 @@ replog_status rocks_check_current(const char *path, replog_error *err);
 /* Notes a range that was deleted. `prefix` precedes both of its keys. */
 void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to);
 /* Starts to free the space of such ranges, if that is worth it and no earlier ones are still
- * `sinking`. All files have total_bytes. */
-replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, replog_error *err);
+ * `sinking`. All files have total_bytes. With room for any compaction, also starts a purge. */
+replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, bool has_room,
+                                 replog_error *err);
+/* Deletes the tables that lie within such ranges, which needs no room for a compaction. Sets *bytes
+ * to the size of the ranges in the other tables. */
+replog_status rocks_drop_garbage(struct store_rocksdb *r, uint64_t *bytes, replog_error *err);
 /* Ends that work. The store can only be closed afterwards. */
 void rocks_end_sinking(struct store_rocksdb *r);
+
+/* ---- rocksdb_purge.c */
+
+replog_status rocks_purge_load(struct store_rocksdb *r, replog_error *err);
+replog_status rocks_purge_before_deletion(struct store_rocksdb *r, replog_error *err);
+/* Returns true if the caller has to compact the entries of named logs, which have this size. */
+bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes);
+/* Notes the end of a compaction. Does nothing if it was no purge. */
+replog_status rocks_purge_end(struct store_rocksdb *r, bool has_run, replog_error *err);
 
 #endif

@@ -21,12 +21,13 @@ enum store_op_type {
     STORE_DELETE,
     STORE_META_PUT,
     STORE_META_DELETE,
-    STORE_CLEAR, /* deletes all entries of all kinds */
+    STORE_CLEAR, /* deletes all entries of all kinds; only as the first one */
     /* The entries of named logs (state/history.h). They have a seq, like user keys. */
     STORE_LOG_PUT,
     STORE_LOG_DELETE,
     /* Deletes those from `key` up to `value`, which is excluded. Both have at most
-     * STORE_RANGE_KEY_BYTES. Ranges should not overlap, because that slows reads. */
+     * STORE_RANGE_KEY_BYTES. Ranges should not overlap, because that slows reads. No key of
+     * the range is put again before a STORE_CLEAR. */
     STORE_LOG_DELETE_RANGE
 };
 struct store_op {
@@ -73,6 +74,9 @@ struct store_ops {
     /* Returns the seq of the last applied record. After opening, this is the last record in the
      * durable state. */
     uint64_t (*applied)(const struct store *s);
+    /* Returns, after opening, the seq up to which it is durable without the WAL. NULL: that is the
+     * applied seq. */
+    uint64_t (*whole_seq)(const struct store *s);
     /* Calls fn for each user key, in key order. For tests that compare contents. */
     replog_status (*each)(struct store *s,
                           void (*fn)(struct slice key, uint64_t seq, struct slice value,
@@ -88,7 +92,7 @@ struct store_ops {
      * call. NOT_FOUND: there are no more, without an error text. */
     replog_status (*scan_next)(struct store_scan *scan, struct store_op *entry, replog_error *err);
     /* Makes a scan of everything continue after an entry that it has returned. Uses only its type
-     * and its key. INVALID_ARGUMENT: the scan has no such entry. */
+     * and its key. INVALID_ARGUMENT: the scan has no such entry, and continues after its place. */
     replog_status (*scan_rewind)(struct store_scan *scan, const struct store_op *last,
                                  replog_error *err);
     void (*scan_close)(struct store_scan *scan);
@@ -101,12 +105,13 @@ struct store_ops {
      * NULL, and `reclaim` with it. */
     uint64_t (*room_bytes)(const struct store *s);
     /* Starts background work that frees the space of deleted ranges, and while space is short also
-     * that of deleted and overwritten values. It needs room_bytes. Does not wait: call it about
-     * once a second. For the writing thread. */
-    replog_status (*reclaim)(struct store *s, bool is_short, replog_error *err);
+     * that of deleted and overwritten values. Starts none that needs more than free_bytes. Does
+     * not wait: call it about once a second. For the writing thread. */
+    replog_status (*reclaim)(struct store *s, bool is_short, uint64_t free_bytes,
+                             replog_error *err);
     /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
      * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.
-     * May be NULL. */
+     * The caller then scans the blocks of named logs, which it may leave out. May be NULL. */
     replog_status (*check)(struct store *s, struct buffer *position, uint64_t *bytes,
                            replog_error *err);
     void (*close)(struct store *s);

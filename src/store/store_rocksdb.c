@@ -1,6 +1,7 @@
-/* The store in RocksDB. Its only column family holds four kinds of keys:
+/* The store in RocksDB. Its only column family holds five kinds of keys:
  *
  *   'a'        the applied seq (8 bytes, little-endian)
+ *   'b'        see rocksdb_purge.c
  *   'd' KEY    a user key: seq of the record that wrote it (8 bytes), value
  *   'l' KEY    an entry of the named logs, with a seq like a user key
  *   'm' KEY    a meta entry
@@ -22,9 +23,6 @@
 #include "store/rocksdb_impl.h"
 
 enum {
-    PREFIX_USER = 'd',
-    PREFIX_LOG = 'l',
-    PREFIX_META = 'm',
     SEQ_BYTES = 8,
     DEFAULT_WRITE_BUFFER_BYTES = 16 << 20,
     DEFAULT_BLOCK_CACHE_BYTES = 16 << 20,
@@ -68,6 +66,10 @@ static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
         const char *end[2] = {&prefix, (const char *)op->value.data};
         size_t end_bytes[2] = {1, op->value.size_bytes};
         rocksdb_writebatch_delete_rangev(batch, 2, key, key_bytes, end, end_bytes);
+        /* RocksDB before 8.1 ends a table only at a single key. One table with two ranges would span
+         * all between them, and its compaction would rewrite that. */
+        if (slice_compare(op->key, op->value) < 0)
+            rocksdb_writebatch_deletev(batch, 2, key, key_bytes);
         return;
     }
     if (op->type == STORE_DELETE || op->type == STORE_META_DELETE || op->type == STORE_LOG_DELETE) {
@@ -88,7 +90,11 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
                                  uint64_t applied_seq, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-    for (size_t i = 0; i < n; i++) add_op(batch, &ops[i]);
+    bool deletes = false;
+    for (size_t i = 0; i < n; i++) {
+        add_op(batch, &ops[i]);
+        deletes |= ops[i].type == STORE_LOG_DELETE || ops[i].type == STORE_LOG_DELETE_RANGE;
+    }
     uint8_t applied[SEQ_BYTES];
     put_u64(applied, applied_seq);
     /* A store that is being filled receives its keys in order. RocksDB then only moves files
@@ -97,11 +103,14 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
         rocksdb_writebatch_put(batch, applied_key, sizeof applied_key, (const char *)applied,
                                sizeof applied);
     char *text = NULL;
-    rocksdb_write(r->db, r->write_options, batch, &text);
+    replog_status status = deletes ? rocks_purge_before_deletion(r, err) : REPLOG_OK;
+    if (status == REPLOG_OK) rocksdb_write(r->db, r->write_options, batch, &text);
     rocksdb_writebatch_destroy(batch);
+    if (status != REPLOG_OK) return status;
     if (text) return rocks_fail(r, err, text, "write");
     atomic_store(&r->applied, applied_seq);
-    for (size_t i = 0; i < n; i++)
+    if (n > 0 && ops->type == STORE_CLEAR) r->garbage.n = 0; /* these keys may return */
+    for (size_t i = 0; deletes && i < n; i++)
         if (ops[i].type == STORE_LOG_DELETE_RANGE)
             rocks_note_garbage(r, PREFIX_LOG, ops[i].key, ops[i].value);
     return REPLOG_OK;
@@ -253,6 +262,7 @@ static replog_status rocks_each(struct store *s,
 struct store_scan {
     struct rocks_iterator iterator;
     bool is_started, is_reversed;
+    bool is_ahead;    /* the entry at the iterator is still to be returned */
     uint8_t bounds[]; /* the first key, and the end, which the iterator points to */
 };
 
@@ -306,10 +316,12 @@ static replog_status rocks_scan_open(struct store *s, const struct store_range *
 static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *entry,
                                      replog_error *err) {
     struct rocks_iterator *it = &scan->iterator;
-    replog_status status = scan->is_started    ? rocks_iterator_next(it, err)
+    replog_status status = scan->is_ahead      ? REPLOG_OK
+                           : scan->is_started  ? rocks_iterator_next(it, err)
                            : scan->is_reversed ? rocks_iterator_seek_last(it, err)
                                                : rocks_iterator_seek(it, it->first, err);
     scan->is_started = true;
+    scan->is_ahead = false;
     if (status != REPLOG_OK) return status;
     size_t key_bytes = it->key.size_bytes, value_bytes = it->value.size_bytes;
     const uint8_t *key = it->key.data, *value = it->value.data;
@@ -335,6 +347,7 @@ static replog_status rocks_scan_rewind(struct store_scan *scan, const struct sto
     replog_status status = rocks_iterator_seek(&scan->iterator, key, err);
     scan->is_started = true;
     bool is_there = status == REPLOG_OK && slice_compare(scan->iterator.key, key) == 0;
+    scan->is_ahead = status == REPLOG_OK && !is_there;
     free(bytes);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
     return is_there ? REPLOG_OK : error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
@@ -495,7 +508,7 @@ static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_er
     uint64_t seq;
     replog_status status = read_applied(r, r->read_options, &seq, err);
     atomic_store(&r->applied, seq);
-    return status;
+    return status ? status : rocks_purge_load(r, err);
 }
 
 replog_status store_rocksdb_open(const struct store_rocksdb_options *options, struct store **store,

@@ -60,7 +60,7 @@ def test_named_calls_fail_until_all_members_are_upgraded(t: Test) -> None:
     c.cli("backup", "verify", path).ok()
     c[1].stop()
     c[1].program, files = old.replogd, t.files(c[1])
-    t.run(*c[1].argv()).fails("feature level 4", "0.4.0")
+    t.run(*c[1].argv()).fails("feature level 5", "0.5.0")
     equal(t.files(c[1]), files, "the files after the refusal")
 
 

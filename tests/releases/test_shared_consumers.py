@@ -32,4 +32,4 @@ def jobs_wait_for_members_but_not_for_clients_of(t: Test, old: Version) -> None:
     old.client_of(c).cli("read", "--consumer", "w").fails("is shared")
     c[1].stop()
     c[1].program = old.replogd
-    t.run(*c[1].argv()).fails("feature level 5", "0.5.0")
+    t.run(*c[1].argv()).fails("feature level 6", "0.5.0")

@@ -12,7 +12,7 @@
 #include "tests/support/init_cluster.h"
 #include "store_mem.h"
 
-enum { TICK_MS = 15, LEAD_TICKS = 400, MAX_ROUNDS = 10000, MAX_WORKERS = 16 };
+enum { TICK_MS = 15, LEAD_TICKS = 400, MAX_ROUNDS = 10000, MAX_WORKERS = 18 };
 
 struct worker {
     worker_step *step;

@@ -88,7 +88,7 @@ static void strike(struct sim_member *m, enum ailing how) {
         m->disk.high_us = 2 * (uint64_t)WORN_US;
     }
     m->held[WORKER_WRITE] = how == HUNG_LOG || how == HUNG_DISK;
-    m->held[WORKER_APPLY] = how == HUNG_STORE || how == HUNG_DISK;
+    m->held[WORKER_APPLY] = m->held[WORKER_RUNS] = how == HUNG_STORE || how == HUNG_DISK;
     m->held[WORKER_READ] = how == HUNG_READS || how == HUNG_DISK;
     m->held[WORKER_FILL] = m->held[WORKER_SCRUB] = how == HUNG_DISK;
     m->held[WORKER_LOOP] = how == HUNG_LOOP;

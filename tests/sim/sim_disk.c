@@ -20,6 +20,7 @@
 #include "base/error.h"
 #include "wal/group.h"
 #include "wal/segment.h"
+#include "runs/format.h"
 #include "store_mem.h"
 
 enum {
@@ -34,11 +35,20 @@ enum {
 struct full_store {
     struct store base;
     struct store *inner;
+    struct store *replaced; /* a process that has set it aside may still use it */
     struct sim_disk *disk;
+    uint64_t whole_seq; /* up to here, its durable state needs no WAL */
 };
 
 static struct store *inner(const struct store *s) {
     return ((const struct full_store *)(const void *)s)->inner;
+}
+
+static replog_status flush_inner(struct store *s, uint64_t *durable_seq, replog_error *err) {
+    struct runs_header header;
+    CHECK(runs_header_get(inner(s), &header, NULL) == REPLOG_OK);
+    ((struct full_store *)(void *)s)->whole_seq = min_u64(header.whole_seq, s->ops->applied(s));
+    return inner(s)->ops->flush(inner(s), durable_seq, err);
 }
 
 /* Fails for lack of space. Like RocksDB after some errors, the store may then stay unusable. */
@@ -55,7 +65,7 @@ static replog_status store_write(struct store *s, const struct store_op *ops, si
     replog_status st = inner(s)->ops->write(inner(s), ops, n, applied_seq, err);
     uint64_t unused;
     if (st == REPLOG_OK && rng_between(&disk->rng, 1, 100) <= disk->flushes_itself)
-        st = inner(s)->ops->flush(inner(s), &unused, err);
+        st = flush_inner(s, &unused, err);
     return st;
 }
 static replog_status store_get(struct store *s, struct slice key, struct buffer *value,
@@ -74,7 +84,7 @@ static replog_status store_meta_each(struct store *s,
 static replog_status store_flush(struct store *s, uint64_t *durable_seq, replog_error *err) {
     struct sim_disk *disk = ((struct full_store *)(void *)s)->disk;
     if (disk->broken || disk->full) return fail_full(disk, err);
-    return inner(s)->ops->flush(inner(s), durable_seq, err);
+    return flush_inner(s, durable_seq, err);
 }
 /* Completes a flush after a few calls. Sometimes demands a flush that blocks. */
 static replog_status store_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
@@ -85,7 +95,7 @@ static replog_status store_poll_flush(struct store *s, uint64_t seq, uint64_t *d
         return error_set(err, REPLOG_UNAVAILABLE, "a flush in the background has failed");
     if (*durable_seq >= seq || disk->n_polls++ < seq % 4) return REPLOG_OK;
     disk->n_polls = 0;
-    return inner(s)->ops->flush(inner(s), durable_seq, err);
+    return flush_inner(s, durable_seq, err);
 }
 static uint64_t store_applied(const struct store *s) {
     return inner(s)->ops->applied(inner(s));
@@ -155,8 +165,10 @@ static uint64_t store_room_bytes(const struct store *s) {
     (void)table->free_bytes(table->ctx, SIM_LOG_DIR, &free_bytes, NULL, NULL);
     return free_bytes;
 }
-static replog_status store_reclaim(struct store *s, bool is_short, replog_error *err) {
+static replog_status store_reclaim(struct store *s, bool is_short, uint64_t free_bytes,
+                                   replog_error *err) {
     (void)err;
+    (void)free_bytes;
     ((struct full_store *)(void *)s)->disk->n_reclaims += is_short;
     return REPLOG_OK;
 }
@@ -168,6 +180,7 @@ static replog_status store_check(struct store *s, struct buffer *position, uint6
     return error_set(err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
 }
 static void store_end(struct store *s) {
+    store_close(((struct full_store *)(void *)s)->replaced);
     store_close(inner(s));
     free(s);
 }
@@ -228,8 +241,9 @@ void sim_disk_wipe(struct sim_disk *disk, bool log, bool store) {
         disk->full = false;
     }
     if (store) {
-        store_close(disk->store);
+        struct store *old = disk->store;
         disk->store = full_store_new(disk);
+        ((struct full_store *)(void *)disk->store)->replaced = old;
     }
 }
 
@@ -274,7 +288,7 @@ void sim_disk_set_full(struct sim *sim, struct sim_disk *disk, bool full) {
 }
 
 uint64_t sim_disk_store_durable(const struct sim_disk *disk) {
-    return store_mem_durable(inner(disk->store));
+    return ((const struct full_store *)(const void *)disk->store)->whole_seq;
 }
 
 void sim_disk_crash(struct sim *sim, struct sim_disk *disk, bool power, enum disk_mem_loss loss) {

@@ -6,7 +6,7 @@
 #include "replica/workers/io.h"
 #include "sim_impl.h"
 
-enum { SIM_MAX_WORKERS = 23 };
+enum { SIM_MAX_WORKERS = 25 };
 
 struct worker {
     struct sim_member *member;

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "replica/inside.h"
 #include "base/check.h"
 #include "base/hash.h"
 #include "sim_watch_impl.h"
@@ -70,7 +71,8 @@ uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
     replog_error err;
     uint64_t sum = 0, applied;
     CHECK(store->ops->scan_open(store, &range, &scan, &applied, &err) == REPLOG_OK);
-    while (store->ops->scan_next(scan, &e, &err) == REPLOG_OK) {
+    replog_status status;
+    while ((status = store->ops->scan_next(scan, &e, &err)) == REPLOG_OK) {
         if (e.key.data[0] == 'r') {
             sum += sim_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
             e.value.size_bytes = 16;
@@ -79,6 +81,14 @@ uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
         *(is_modelled ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
     }
     store->ops->scan_close(scan);
+    return status == REPLOG_NOT_FOUND ? sum : UINT64_MAX;
+}
+
+/* Includes the runs, which only the replica can read. */
+static uint64_t logs_of(const struct sim_member *m, uint64_t *rest) {
+    sim_member_observe(m, true);
+    uint64_t sum = watch_logs_content(replica_any_store(m->replica), rest);
+    sim_member_observe(m, false);
     return sum;
 }
 
@@ -87,7 +97,7 @@ void watch_check_store(struct sim_member *m) {
     struct sim_watch *w = sim->watch;
     struct store *store = m->disk.store;
     uint64_t applied = store->ops->applied(store);
-    if (applied == 0) return;
+    if (applied == 0 || apply_seq(replica_applier(m->replica)) == 0) return; /* to be filled */
     size_t at = watch_truth_find(w, applied);
     /* its log is unreadable, and others will report the block later; or the truth is incomplete */
     if (at == w->n_truth && (w->lost || m->damage & SIM_DISK_DAMAGED)) return;
@@ -105,7 +115,7 @@ void watch_check_store(struct sim_member *m) {
                  "[store] the store of member %" PRIu64 " at seq %" PRIu64 " (%zu keys) does not "
                  "match the log",
                  m->id, applied, user.n);
-    if (watch_logs_content(store, &meta.sum) != w->truth[at].logs && sim->logs_model)
+    if (logs_of(m, &meta.sum) != w->truth[at].logs && sim->logs_model)
         sim_fail(sim,
                  "[store] the named logs, carried blocks or jobs in the store of member %" PRIu64
                  " at seq %" PRIu64 " do not match the log",
@@ -130,7 +140,7 @@ void watch_check_same_stores(struct sim *sim) {
         applied[id] = store->ops->applied(store);
         CHECK(store->ops->each(store, add_user, &sums[id], &err) == REPLOG_OK);
         CHECK(store->ops->meta_each(store, add_meta, &sums[id], &err) == REPLOG_OK);
-        uint64_t logs = watch_logs_content(store, &sums[id].sum);
+        uint64_t logs = logs_of(m, &sums[id].sum);
         sums[id].sum += logs;
         for (uint64_t k = 1; k < id; k++)
             if (applied[k] && applied[k] == applied[id] && sums[k].sum != sums[id].sum)

@@ -60,7 +60,7 @@ void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
     uint32_t wanted = sim->wants_archive ? LEVEL_ARCHIVE
                       : sim->wants_jobs  ? LEVEL_WORK
-                      : sim->wants_logs  ? LEVEL_LOGS
+                      : sim->wants_logs  ? LEVEL_RUNS
                                          : LEVEL_PROOFS;
     if (level > wanted && level <= LEVEL_LAST && sim->logs_model)
         sim_fail(m->sim,

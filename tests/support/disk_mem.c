@@ -657,6 +657,7 @@ struct disk_mem *disk_mem_new(uint64_t capacity_bytes) {
         .write = mem_write,
         .write_direct = mem_write,
         .write_zeros = mem_write_zeros,
+        .punch = mem_write_zeros, /* the space stays in use */
         .sync = mem_sync,
         .allocate = mem_allocate,
         .resize = mem_resize,

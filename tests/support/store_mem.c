@@ -278,10 +278,15 @@ static replog_status mem_scan_open(struct store *s, const struct store_range *ra
 
 static replog_status mem_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                      replog_error *err) {
+    static const int ranks[STORE_LOG_DELETE_RANGE + 1] = {
+        [STORE_LOG_PUT] = 1, [STORE_META_PUT] = 2};
     for (scan->next = 0; scan->next < scan->n;) {
-        const struct store_op *entry = &scan->entries[scan->next++];
-        if (entry->type == last->type && slice_compare(entry->key, last->key) == 0)
-            return REPLOG_OK;
+        const struct store_op *entry = &scan->entries[scan->next];
+        int order = ranks[entry->type] - ranks[last->type];
+        if (order == 0) order = slice_compare(entry->key, last->key);
+        if (order > 0) break;
+        scan->next++;
+        if (order == 0) return REPLOG_OK;
     }
     return error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
 }

@@ -10,6 +10,7 @@
 #include "replica_world.h"
 #include "sim_io.h"
 #include "sim_rpc.h"
+#include "runs/files.h"
 #include "state/history.h"
 #include "wire/read.h"
 #include "wire/request.h"
@@ -415,12 +416,36 @@ static void lose(uint64_t id, struct buffer *key) {
     sim_member_damaged(member(id), SIM_DISK_DAMAGED);
 }
 
-/* Returns the seq of the block. */
+/* Replaces the run that has a block by one without it. Returns the seq of the block. */
 static uint64_t lose_block(uint64_t id, unsigned number) {
-    struct buffer key = {0};
-    uint64_t seq = stored("log").first_seq + number;
-    history_put_block_key(&key, stored("log").id, seq);
-    lose(id, &key);
+    struct store *store = replica_any_store(member(id)->replica), *index = member(id)->disk.store;
+    const struct run_dir dir = {member(id)->io.disk, SIM_DIR "/store/runs"};
+    uint64_t seq = stored("log").first_seq + number, applied;
+    struct run_key from = run_block_key((struct run_place){stored("log").id, seq});
+    const struct store_range range = {.from = run_key_slice(&from), .is_of_logs = true};
+    struct buffer memory = {0}, kept = {0};
+    struct store_batch batch = {0};
+    struct store_scan *scan;
+    struct store_op entry;
+    struct run run;
+    assert_int_equal(store->ops->flush(store, &applied, NULL), REPLOG_OK);
+    assert_int_equal(index->ops->scan_open(index, &range, &scan, &applied, NULL), REPLOG_OK);
+    assert_int_equal(index->ops->scan_next(scan, &entry, NULL), REPLOG_OK);
+    assert_int_equal(run_decode(&entry, &run, NULL), REPLOG_OK);
+    assert_int_equal(run_read(&dir, &run, &memory, NULL), REPLOG_OK);
+    for (struct run_item item; run_item_take(&run.bytes, &item);)
+        if (item.key_seq != seq)
+            run_item_write(buffer_extend(&kept, RUN_ITEM_HEAD_BYTES + item.value.size_bytes),
+                           &item);
+    run.file = 0;
+    run.bytes = (struct slice){kept.data, kept.size_bytes};
+    run_put(&batch, run_place_of(entry.type, entry.key), &run);
+    assert_int_equal(store_batch_write(&batch, index, applied, NULL), REPLOG_OK);
+    index->ops->scan_close(scan);
+    store_batch_free(&batch);
+    buffer_free(&memory);
+    buffer_free(&kept);
+    sim_member_damaged(member(id), SIM_DISK_DAMAGED);
     return seq;
 }
 

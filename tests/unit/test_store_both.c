@@ -592,7 +592,7 @@ static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
         uint64_t before = directory_bytes(f);
         write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", 0);
         for (int i = 0; i < 3000 && directory_bytes(f) > before / 4; i++) {
-            assert_int_equal(f->store->ops->reclaim(f->store, false, NULL), REPLOG_OK);
+            assert_int_equal(f->store->ops->reclaim(f->store, false, UINT64_MAX, NULL), REPLOG_OK);
             nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
         }
         assert_in_range(directory_bytes(f), n / 16 * BULK_BYTES, before / 4);
@@ -618,7 +618,7 @@ static void a_store_may_be_closed_while_it_frees_a_range(void **state) {
         write_bulk(f, 256);
         flush(f, round - 1);
         write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", round);
-        assert_int_equal(f->store->ops->reclaim(f->store, false, NULL), REPLOG_OK);
+        assert_int_equal(f->store->ops->reclaim(f->store, false, UINT64_MAX, NULL), REPLOG_OK);
         nanosleep(&(struct timespec){.tv_nsec = (long)(round - 1) * 3000000}, NULL);
         store_close(f->store);
         open_rocks(f);

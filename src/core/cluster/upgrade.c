@@ -9,7 +9,8 @@
  * Without step 2, a member could be downgraded at the moment of step 3. It could not read the log,
  * and after the loss of another member, the cluster would have no majority.
  *
- * A level that is on demand is left out, unless a request waits for it.
+ * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
+ * LEVEL_LOGS, or as soon after it as all members support it.
  *
  * A new cluster begins with the highest other level of all its members. They store it before they
  * create the cluster. */
@@ -160,9 +161,10 @@ bool upgrade_raise(struct core *c, struct config *next) {
     struct upgrade *u = &c->upgrade;
     uint32_t level = level_of(next) + 1;
     bool is_stored;
-    while (level <= level_newest() && level_info(level)->is_on_demand &&
-           (c->now_ms >= u->demanded_ms || level > u->demanded))
-        level++;
+    uint32_t demanded = c->now_ms < u->demanded_ms ? u->demanded : 0;
+    if (level == LEVEL_RUNS) demanded = LEVEL_RUNS;
+    while (level <= level_newest() && level_info(level)->is_on_demand && level > demanded) level++;
+    if (level == LEVEL_LOGS && is_supported(c, next, LEVEL_RUNS, &is_stored)) level = LEVEL_RUNS;
     /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
      * stores are equal. */
     if (c->members.current.seq <= u->old_seq && u->old_seq &&
@@ -200,7 +202,7 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) u->wanted = 0;
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
-    upgrade_save(c, u->wanted, fx);
+    upgrade_save(c, upgrade_needed(c), fx);
     if (u->sent != upgrade_needed(c)) {
         u->sent = upgrade_needed(c);
         peers_greet_all(c, fx);

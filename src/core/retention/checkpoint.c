@@ -312,9 +312,10 @@ void checkpoint_advance(struct core *c, struct core_effects *fx) {
     advance_waits(c, fx);
 }
 
-void checkpoint_load(struct core *c) {
+void checkpoint_load(struct core *c, uint64_t durable_seq) {
     struct checkpointing *k = &c->checkpoints;
-    k->durable_seq = c->replay.applied_seq; /* the store was just opened: all of it is durable */
+    k->durable_seq = durable_seq;
+    if (durable_seq < c->replay.applied_seq) k->flush_target = c->replay.applied_seq;
     k->last_flush_ms = c->now_ms;
     checkpoint_begin(c);
 }

@@ -4,7 +4,7 @@
 
 #include "core/common/state.h"
 
-void checkpoint_load(struct core *c);
+void checkpoint_load(struct core *c, uint64_t durable_seq);
 /* Notes where the log begins, when this member has joined a cluster. */
 void checkpoint_begin(struct core *c);
 /* Notes that the store was filled, and is durable up to seq. */

@@ -23,6 +23,7 @@ enum worker_kind {
     WORKER_SCRUB,   /* reads the whole log periodically to find damage */
     WORKER_WATCH,   /* notices if the loop or a reader is stuck */
     WORKER_ARCHIVE, /* waits for the archive; there are several */
+    WORKER_RUNS,    /* writes or frees the files of named logs; there are two */
     WORKER_KINDS
 };
 

@@ -49,10 +49,10 @@ static uint64_t free_bytes(const struct store_space *s) {
 
 static void reclaim(struct store_space *s, struct store *store, uint64_t now_ms) {
     replog_error err;
-    /* A compaction that runs out of space would make the store refuse flushes. */
-    if (now_ms < s->reclaim_ms || s->is_full || s->free_bytes < s->room_bytes) return;
+    if (now_ms < s->reclaim_ms) return;
     s->reclaim_ms = now_ms + RECLAIM_EVERY_MS;
-    if (store->ops->reclaim(store, s->is_short, &err) != REPLOG_OK)
+    if (store->ops->reclaim(store, s->is_short || s->is_full, s->is_full ? 0 : s->free_bytes,
+                            &err) != REPLOG_OK)
         log_problem(s->io->log, LOG_WARN, "store_frees_no_space", log_text("error", err.text));
 }
 

@@ -59,8 +59,8 @@ static void *worker_main(void *arg) {
 
 static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
                            struct worker **out, replog_error *err) {
-    static const char *const names[WORKER_KINDS] = {"node", "wal",   "apply",    "reader",
-                                                    "fill", "scrub", "watchdog", "archive"};
+    static const char *const names[WORKER_KINDS] = {
+        "node", "wal", "apply", "reader", "fill", "scrub", "watchdog", "archive", "runs"};
     (void)ctx;
     struct worker *worker = calloc(1, sizeof *worker);
     if (!worker) return error_no_memory(err, "a worker");

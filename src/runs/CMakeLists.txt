@@ -1,0 +1,2 @@
+replog_module(runs replog_state)
+target_link_libraries(replog_runs PRIVATE PkgConfig::LZ4)

@@ -1,0 +1,65 @@
+#include "runs/buffer.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+
+struct run_buffer *run_buffer_new(size_t capacity) {
+    struct run_buffer *b = capacity <= UINT32_MAX ? malloc(sizeof *b + capacity) : NULL;
+    if (b) *b = (struct run_buffer){.capacity = capacity};
+    return b;
+}
+
+void run_buffer_clear(struct run_buffer *b) {
+    while (b->n_lists > 0) free(b->lists[--b->n_lists].offsets);
+    b->used_bytes = 0;
+}
+
+void run_buffer_free(struct run_buffer *b) {
+    if (!b) return;
+    run_buffer_clear(b);
+    free(b->lists);
+    free(b);
+}
+
+void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item) {
+    size_t at = ARRAY_COUNT_BELOW(b->lists, b->n_lists, id);
+    if (at == b->n_lists || b->lists[at].id != id) {
+        CHECK_MEMORY(ARRAY_GROW(b->lists, b->n_lists, b->lists_capacity));
+        memmove(b->lists + at + 1, b->lists + at, (b->n_lists++ - at) * sizeof *b->lists);
+        b->lists[at] = (struct run_list){.id = id};
+    }
+    struct run_list *list = &b->lists[at];
+    size_t bytes = RUN_ITEM_HEAD_BYTES + item->value.size_bytes;
+    CHECK(bytes <= b->capacity - b->used_bytes);
+    CHECK_MEMORY(ARRAY_GROW(list->offsets, list->n, list->capacity));
+    list->offsets[list->n++] = (uint32_t)b->used_bytes;
+    run_item_write(b->bytes + b->used_bytes, item);
+    b->used_bytes += bytes;
+}
+
+size_t run_buffer_count_below(const struct run_buffer *b, const struct run_list *list,
+                              uint64_t seq) {
+    size_t low = 0;
+    for (size_t high = list->n; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (run_buffer_item(b, list, middle).key_seq < seq)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct run_place run_buffer_find(const struct run_buffer *b, struct run_place from,
+                                 struct run_item *item) {
+    for (size_t at = ARRAY_COUNT_BELOW(b->lists, b->n_lists, from.id); at < b->n_lists; at++) {
+        const struct run_list *list = &b->lists[at];
+        size_t i = list->id == from.id ? run_buffer_count_below(b, list, from.seq) : 0;
+        if (i == list->n) continue;
+        *item = run_buffer_item(b, list, i);
+        return (struct run_place){list->id, item->key_seq};
+    }
+    return RUN_PLACE_END;
+}

@@ -1,0 +1,41 @@
+/* buffer.h: the newest blocks of named logs in memory, in the form that they have in a run. Their
+ * bytes never move. Not thread-safe. */
+#ifndef RUNS_BUFFER_H
+#define RUNS_BUFFER_H
+
+#include "runs/format.h"
+
+struct run_list {
+    uint64_t id;
+    uint32_t *offsets; /* of its blocks in `bytes` */
+    size_t n, capacity;
+};
+
+struct run_buffer {
+    unsigned refs;
+    uint64_t after_seq;     /* the applied seq before its first block */
+    struct run_list *lists; /* in the order of their ids */
+    size_t n_lists, lists_capacity;
+    size_t used_bytes, capacity;
+    uint8_t bytes[];
+};
+
+/* Returns NULL if out of memory. */
+struct run_buffer *run_buffer_new(size_t capacity);
+void run_buffer_clear(struct run_buffer *b);
+void run_buffer_free(struct run_buffer *b); /* NULL is ignored */
+/* Adds a block that fits. */
+void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item);
+
+static inline struct run_item run_buffer_item(const struct run_buffer *b,
+                                              const struct run_list *list, size_t i) {
+    return run_item_at(b->bytes + list->offsets[i]);
+}
+/* Counts the blocks of a list that end below `seq`. */
+size_t run_buffer_count_below(const struct run_buffer *b, const struct run_list *list,
+                              uint64_t seq);
+/* Finds the first block at `from` or later, and returns its place, or else RUN_PLACE_END. */
+struct run_place run_buffer_find(const struct run_buffer *b, struct run_place from,
+                                 struct run_item *item);
+
+#endif

@@ -1,0 +1,266 @@
+/* Frees the runs below floors. A floor is ripe when it is durable, and no scan from before it is
+ * open. Its runs first leave their files, and then the index, so a crash only repeats the work.
+ *
+ * A floor may cut a run. If that lasts, the run is split: its later blocks are copied into the
+ * index, and its old entry moves below the floor. A floor goes when nothing is left below it. */
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "runs/runs_impl.h"
+#include "state/history.h"
+
+enum {
+    MAX_LOGS = 256, /* in one step, as the next three */
+    MAX_RUNS = 1024,
+    MAX_FILES = 64,
+    MAX_BATCH_BYTES = 1 << 20,
+    SPLIT_AFTER_MS = 10 * 60 * 1000,
+    /* Each few flushes rewrite a part of the index, so a larger one is flushed less often. */
+    LEAST_FLUSH_WAIT_MS = 1000,
+    MOST_FLUSH_WAIT_MS = 30000,
+    INDEX_BYTES_PER_MS = 4096
+};
+
+struct job {
+    struct floor floor; /* a copy, in which from_seq and split_ms advance */
+    bool is_buffered;   /* a buffer may still get sealed with blocks below the goal */
+    bool is_split;
+};
+
+struct step {
+    struct runs *runs;
+    uint64_t now_ms, raw_bytes;
+    struct store_batch batch;
+    struct buffer memory;
+    size_t n_jobs, n_dead, n_files;
+    struct job jobs[MAX_LOGS];
+    struct run dead[MAX_RUNS];
+    uint64_t files[MAX_FILES];
+};
+
+static bool is_full(const struct step *s) {
+    return s->batch.n >= MAX_RUNS || s->n_files == MAX_FILES ||
+           s->batch.bytes.size_bytes >= MAX_BATCH_BYTES;
+}
+
+/* ---- Choosing, with `lock` */
+
+static bool is_ripe(const struct runs *r, uint64_t id, uint64_t version) {
+    if (version > r->durable_version) return false;
+    for (const struct pin *p = r->pins; p; p = p->next)
+        if (p->version < version && p->first_id <= id && id < p->end_id) return false;
+    return true;
+}
+
+static bool is_buffered(const struct runs *r, struct run_place end) {
+    struct run_item unused;
+    for (int i = 0; i < BUFFERS; i++)
+        if (r->buffers[i] &&
+            run_place_is_before(
+                run_buffer_find(r->buffers[i], (struct run_place){end.id, 0}, &unused), end))
+            return true;
+    return false;
+}
+
+/* Finds the next floor with work. Its goal stays until it is reached: the last state of a floor that
+ * rises all the time is never ripe. */
+static bool choose(struct runs *r, uint64_t now_ms, struct job *job) {
+    for (size_t i = ARRAY_COUNT_BELOW(r->floors, r->n_floors, r->next_id); i < r->n_floors; i++) {
+        struct floor *f = &r->floors[i];
+        if (f->from_seq >= f->now.seq && now_ms < f->split_ms) continue;
+        if (f->from_seq >= f->goal.seq || is_ripe(r, f->id, f->now.version)) f->goal = f->now;
+        if (!is_ripe(r, f->id, f->goal.version)) continue;
+        *job = (struct job){*f, is_buffered(r, (struct run_place){f->id, f->goal.seq}), false};
+        return true;
+    }
+    return false;
+}
+
+/* ---- Collecting */
+
+static void add_dead(struct step *s, const struct store_op *entry, const struct run *run) {
+    store_batch_add(&s->batch, STORE_LOG_DELETE, 0, entry->key, (struct slice){0});
+    if (run->file == 0 || s->batch.bytes.failed) return;
+    s->dead[s->n_dead++] = *run;
+    s->raw_bytes += run->raw_bytes;
+    for (size_t i = s->n_files; i-- > 0;)
+        if (s->files[i] == run->file) return;
+    s->files[s->n_files++] = run->file;
+}
+
+static replog_status split(struct step *s, struct job *job, struct run_place last, struct run *run,
+                           replog_error *err) {
+    struct floor *f = &job->floor;
+    struct run_item item = {0};
+    f->split_ms = s->now_ms + SPLIT_AFTER_MS;
+    replog_status status = run_read(&s->runs->dir, run, &s->memory, err);
+    if (status != REPLOG_OK) return status;
+    struct run later = {.data_seq = run->data_seq, .bytes = run->bytes};
+    for (struct slice rest = run->bytes; run_item_take(&rest, &item) && item.key_seq < f->goal.seq;)
+        later.bytes = rest;
+    later.first_seq = item.key_seq;
+    f->from_seq = f->goal.seq - 1;
+    run_put(&s->batch, (struct run_place){f->id, f->from_seq}, run);
+    run_put(&s->batch, last, &later);
+    job->is_split = true;
+    return REPLOG_OK;
+}
+
+static replog_status walk(struct step *s, struct job *job, struct store_scan *scan,
+                          replog_error *err) {
+    struct floor *f = &job->floor;
+    while (!is_full(s)) {
+        struct store_op entry;
+        struct run run = {.first_seq = UINT64_MAX};
+        replog_status status = s->runs->index->ops->scan_next(scan, &entry, err);
+        if (status == REPLOG_OK) status = run_decode(&entry, &run, err);
+        if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+        struct run_place last = status ? RUN_PLACE_END : run_place_of(entry.type, entry.key);
+        if (last.seq < f->goal.seq) {
+            add_dead(s, &entry, &run);
+            f->from_seq = last.seq; /* below the goal, so that the next run is looked at */
+            f->split_ms = 0;
+            continue;
+        }
+        if (job->is_buffered) break;
+        f->from_seq = f->goal.seq;
+        if (run.first_seq >= f->goal.seq)
+            f->split_ms = 0;
+        else if (f->split_ms == 0)
+            f->split_ms = s->now_ms + SPLIT_AFTER_MS;
+        else if (f->split_ms <= s->now_ms)
+            return split(s, job, last, &run, err);
+        break;
+    }
+    return REPLOG_OK;
+}
+
+static replog_status collect(struct step *s, struct job *job, replog_error *err) {
+    const struct floor *f = &job->floor;
+    struct store_scan *scan = NULL;
+    if (job->is_buffered) runs_want_flush(s->runs, f->goal.seq);
+    replog_status status =
+        runs_scan_index(s->runs, run_block_key((struct run_place){f->id, f->from_seq}),
+                        run_block_key((struct run_place){f->id + 1, 0}), false, &scan, err);
+    if (status != REPLOG_OK) return status;
+    status = walk(s, job, scan, err);
+    s->runs->index->ops->scan_close(scan);
+    return status;
+}
+
+/* ---- Freeing */
+
+static int by_place(const void *left, const void *right) {
+    const struct run *a = left, *b = right;
+    if (a->file != b->file) return a->file < b->file ? -1 : 1;
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static replog_status free_in_file(struct step *s, const struct run *runs, size_t n,
+                                  replog_error *err) {
+    struct store *index = s->runs->index;
+    struct run_key key = run_note_key(RUN_NOTE_FILE, runs->file);
+    uint64_t n_live = 0;
+    replog_status status = index->ops->get_log(index, run_key_slice(&key), NULL, &n_live, err);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+    if (n_live < n)
+        return error_set(err, REPLOG_DATA_LOSS, "store: a file has more runs than were counted");
+    run_set_note(&s->batch, RUN_NOTE_FILE, runs->file, n_live - n);
+    return run_free(&s->runs->dir, runs, n, n_live == n, err);
+}
+
+static replog_status free_dead(struct step *s, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    qsort(s->dead, s->n_dead, sizeof *s->dead, by_place);
+    for (size_t first = 0, end = 0; status == REPLOG_OK && first < s->n_dead; first = end) {
+        while (end < s->n_dead && s->dead[end].file == s->dead[first].file) end++;
+        status = free_in_file(s, &s->dead[first], end - first, err);
+    }
+    return status;
+}
+
+static bool is_done(const struct runs *r, const struct floor *copy) {
+    return !copy->split_ms && copy->from_seq >= runs_find_floor(r, copy->id)->now.seq;
+}
+
+static void update_floors(struct runs *r, const struct step *s) {
+    size_t n = 0;
+    for (const struct job *job = s->jobs; job < s->jobs + s->n_jobs; job++) {
+        struct floor *f = runs_find_floor(r, job->floor.id);
+        if (is_done(r, &job->floor)) f->now.seq = 0;
+        f->from_seq = job->floor.from_seq;
+        f->split_ms = job->floor.split_ms;
+        if (job->is_split) f->now.version = f->goal.version = r->floor_version = r->version;
+    }
+    for (size_t i = 0; i < r->n_floors; i++)
+        if (r->floors[i].now.seq) r->floors[n++] = r->floors[i];
+    r->n_floors = n;
+}
+
+static replog_status commit(struct runs *r, struct step *s, replog_error *err) {
+    mutex_lock(&r->order);
+    struct runs_header header = r->header;
+    header.raw_bytes -= s->raw_bytes;
+    for (const struct job *job = s->jobs; job < s->jobs + s->n_jobs; job++)
+        if (is_done(r, &job->floor)) run_set_note(&s->batch, RUN_NOTE_FLOOR, job->floor.id, 0);
+    replog_status status = runs_change_header(r, &s->batch, &header, err);
+    if (status == REPLOG_OK) update_floors(r, s);
+    mutex_unlock(&r->lock);
+    mutex_unlock(&r->order);
+    return status;
+}
+
+/* ---- Steps */
+
+/* A log that cannot be read does not keep the others from being cleaned. */
+static replog_status run_step(struct runs *r, struct step *s, replog_error *err) {
+    replog_error why;
+    replog_status found = REPLOG_OK;
+    while (found == REPLOG_OK && s->n_jobs < MAX_LOGS && !is_full(s)) {
+        struct job *job = &s->jobs[s->n_jobs];
+        mutex_lock(&r->lock);
+        bool has_job = choose(r, s->now_ms, job);
+        mutex_unlock(&r->lock);
+        r->next_id = has_job ? job->floor.id + 1 : 0;
+        if (!has_job) break;
+        s->n_jobs++;
+        found = collect(s, job, &why);
+    }
+    r->has_rest |= is_full(s);
+    replog_status status = free_dead(s, err);
+    if (status == REPLOG_OK && s->n_jobs) status = commit(r, s, err);
+    return status || !found ? status : error_set(err, found, "%s", why.text);
+}
+
+static bool needs_flush(struct runs *r, uint64_t now_ms) {
+    uint64_t wait_ms =
+        min_u64(LEAST_FLUSH_WAIT_MS + r->index_room_bytes / INDEX_BYTES_PER_MS, MOST_FLUSH_WAIT_MS);
+    if (r->floor_version <= r->durable_version) return false;
+    return now_ms >= r->flushed_ms + (r->is_short ? LEAST_FLUSH_WAIT_MS : wait_ms);
+}
+
+replog_status runs_clean(struct store *store, bool *has_more, replog_error *err) {
+    struct runs *r = runs_of(store);
+    uint64_t now_ms = clock_mono_ms();
+    mutex_lock(&r->lock);
+    bool has_floors = r->n_floors > 0, flushes = needs_flush(r, now_ms);
+    mutex_unlock(&r->lock);
+    *has_more = false;
+    if (!has_floors) return REPLOG_OK;
+    replog_status flushed = flushes ? runs_flush_index(r, err) : REPLOG_OK;
+    struct step *s = calloc(1, sizeof *s);
+    if (!s) return error_no_memory(err, "freeing runs");
+    s->runs = r;
+    s->now_ms = now_ms;
+    mutex_lock(&r->cleaning);
+    if (r->next_id == 0) r->has_rest = false;
+    replog_status status = run_step(r, s, flushed ? NULL : err);
+    *has_more = status == REPLOG_OK && (r->next_id || r->has_rest);
+    mutex_unlock(&r->cleaning);
+    store_batch_free(&s->batch);
+    buffer_free(&s->memory);
+    free(s);
+    return flushed ? flushed : status;
+}

@@ -1,0 +1,219 @@
+#include "runs/files.h"
+
+#include <inttypes.h>
+#include <lz4.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "base/hash.h"
+
+enum { PIECE_BYTES = 256 << 10 }; /* a larger write would delay those of the WAL */
+
+static const char *path_of(const struct run_dir *dir, uint64_t number, struct wal_path *path) {
+    (void)snprintf(path->text, sizeof path->text, "%s/%08" PRIu64 ".run", dir->path, number);
+    return path->text;
+}
+
+static replog_status open_file(const struct run_dir *dir, uint64_t number, enum disk_open how,
+                               struct disk_file **file, replog_error *err) {
+    struct wal_path path;
+    return dir->disk->open(dir->disk->ctx, path_of(dir, number, &path), how, file, err);
+}
+
+static replog_status delete_file(const struct run_dir *dir, uint64_t number, replog_error *err) {
+    struct wal_path path;
+    replog_status status = dir->disk->unlink(dir->disk->ctx, path_of(dir, number, &path), err);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status create_file(const struct run_dir *dir, uint64_t number,
+                                 struct disk_file **file, replog_error *err) {
+    replog_status status = delete_file(dir, number, err); /* of a failed attempt */
+    return status ? status : open_file(dir, number, DISK_CREATE, file, err);
+}
+
+static replog_status sync_names(const struct run_dir *dir, replog_error *err) {
+    return dir->disk->sync_dir(dir->disk->ctx, dir->path, err);
+}
+
+/* ---- The directory */
+
+static replog_status make_dir(const struct run_dir *dir, replog_error *err) {
+    replog_status status = dir->disk->make_dir(dir->disk->ctx, dir->path, err);
+    return status ? status : disk_sync_name(dir->disk, dir->path, err);
+}
+
+replog_status run_dir_prepare(const struct run_dir *dir, replog_error *err) {
+    struct disk_file *file = NULL;
+    replog_status status = make_dir(dir, err);
+    if (status == REPLOG_OK) status = create_file(dir, UINT64_MAX, &file, err);
+    if (status != REPLOG_OK) return status;
+    status = dir->disk->punch(file, 0, RUN_PAGE_BYTES, err);
+    dir->disk->close(file);
+    (void)delete_file(dir, UINT64_MAX, NULL);
+    return status;
+}
+
+static void note_number(const char *name, void *numbers) {
+    char *suffix;
+    uint64_t number = strtoull(name, &suffix, 10);
+    if (strcmp(suffix, ".run") == 0) buffer_u64(numbers, number);
+}
+
+static replog_status list(const struct run_dir *dir, struct buffer *numbers, replog_error *err) {
+    replog_status status = dir->disk->list(dir->disk->ctx, dir->path, note_number, numbers, err);
+    if (numbers->failed) return error_no_memory(err, "the files of %s", dir->path);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status run_dir_cut(const struct run_dir *dir, uint64_t last_file, replog_error *err) {
+    struct buffer numbers = {0};
+    replog_status status = list(dir, &numbers, err);
+    for (size_t at = 0; status == REPLOG_OK && at < numbers.size_bytes; at += 8)
+        if (get_u64(numbers.data + at) > last_file)
+            status = delete_file(dir, get_u64(numbers.data + at), err);
+    buffer_free(&numbers);
+    return status;
+}
+
+void run_dir_uncache(const struct run_dir *dir) {
+    struct buffer numbers = {0};
+    if (dir->disk->uncache) (void)list(dir, &numbers, NULL);
+    for (size_t at = 0; at < numbers.size_bytes; at += 8) {
+        struct disk_file *file = NULL;
+        if (open_file(dir, get_u64(numbers.data + at), DISK_READ, &file, NULL)) continue;
+        dir->disk->uncache(file);
+        dir->disk->close(file);
+    }
+    buffer_free(&numbers);
+}
+
+/* ---- Writing */
+
+static replog_status begin_file(struct run_writer *w, replog_error *err) {
+    w->piece = aligned_alloc(RUN_PAGE_BYTES, PIECE_BYTES);
+    if (!w->piece) return error_no_memory(err, "a file of runs");
+    replog_status status = create_file(w->dir, w->number, &w->file, err);
+    if (status != REPLOG_NOT_FOUND) return status;
+    status = make_dir(w->dir, err); /* a copy of the store may lack an empty directory */
+    return status ? status : create_file(w->dir, w->number, &w->file, err);
+}
+
+static replog_status write_piece(struct run_writer *w, size_t bytes, replog_error *err) {
+    const struct iovec piece = {w->piece, bytes};
+    return w->dir->disk->write_direct(w->file, &piece, 1, w->size_bytes - bytes, err);
+}
+
+static replog_status write_padded(struct run_writer *w, struct slice rest, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    while (status == REPLOG_OK && rest.size_bytes > 0) {
+        size_t at = w->size_bytes % PIECE_BYTES, n = min_u64(rest.size_bytes, PIECE_BYTES - at);
+        memcpy(w->piece + at, rest.data, n);
+        memset(w->piece + at + n, 0, run_padded(n) - n);
+        rest = (struct slice){rest.data + n, rest.size_bytes - n};
+        w->size_bytes += run_padded(n);
+        if (w->size_bytes % PIECE_BYTES == 0) status = write_piece(w, PIECE_BYTES, err);
+    }
+    return status;
+}
+
+/* Returns `raw` itself, unless compressing saves an eighth. */
+static struct slice pack(struct buffer *packed, struct slice raw) {
+    size_t most = raw.size_bytes / 8 * 7;
+    buffer_clear(packed);
+    char *to = (char *)buffer_extend(packed, most);
+    if (!to) return raw;
+    int n = LZ4_compress_default((const char *)raw.data, to, (int)raw.size_bytes, (int)most);
+    return n > 0 ? (struct slice){packed->data, (size_t)n} : raw;
+}
+
+replog_status run_writer_add(struct run_writer *w, struct run *run, bool may_compress,
+                             replog_error *err) {
+    replog_status status = w->file ? REPLOG_OK : begin_file(w, err);
+    if (status != REPLOG_OK) return status;
+    struct slice stored = may_compress ? pack(&w->packed, run->bytes) : run->bytes;
+    run->file = w->number;
+    run->offset = w->size_bytes;
+    run->raw_bytes = run->bytes.size_bytes;
+    run->stored_bytes = stored.size_bytes;
+    run->hash = hash64(stored.data, stored.size_bytes);
+    w->raw_bytes += run->raw_bytes;
+    w->n_runs++;
+    return write_padded(w, stored, err);
+}
+
+replog_status run_writer_finish(struct run_writer *w, replog_error *err) {
+    if (!w->file) return REPLOG_OK;
+    size_t rest = w->size_bytes % PIECE_BYTES;
+    replog_status status = rest ? write_piece(w, rest, err) : REPLOG_OK;
+    if (status == REPLOG_OK) status = w->dir->disk->sync(w->file, err);
+    return status ? status : sync_names(w->dir, err);
+}
+
+void run_writer_close(struct run_writer *w, bool keeps_file) {
+    if (w->file) w->dir->disk->close(w->file);
+    if (w->file && !keeps_file) (void)delete_file(w->dir, w->number, NULL);
+    buffer_free(&w->packed);
+    free(w->piece);
+}
+
+/* ---- Reading */
+
+static replog_status damaged(const struct run_dir *dir, const struct run *run, const char *how,
+                             replog_error *err) {
+    struct wal_path path;
+    return error_set(err, REPLOG_DATA_LOSS, "store: %s: the run at offset %" PRIu64 " %s",
+                     path_of(dir, run->file, &path), run->offset, how);
+}
+
+replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
+                       replog_error *err) {
+    if (run->file == 0) return REPLOG_OK;
+    size_t packed_bytes = run->stored_bytes < run->raw_bytes ? run->stored_bytes : 0, got = 0;
+    struct disk_file *file = NULL;
+    buffer_clear(memory);
+    uint8_t *stored = buffer_extend(memory, packed_bytes + run->raw_bytes);
+    if (!stored) return error_no_memory(err, "a run of %" PRIu64 " bytes", run->raw_bytes);
+    replog_status status = open_file(dir, run->file, DISK_READ, &file, err);
+    if (status == REPLOG_NOT_FOUND) return damaged(dir, run, "is missing with its file", err);
+    if (status != REPLOG_OK) return status;
+    status = dir->disk->read(file, stored, run->stored_bytes, run->offset, &got, err);
+    dir->disk->close(file);
+    if (status != REPLOG_OK) return status;
+    if (got != run->stored_bytes) return damaged(dir, run, "is cut off", err);
+    if (hash64(stored, got) != run->hash) return damaged(dir, run, "has a wrong checksum", err);
+    if (packed_bytes && LZ4_decompress_safe((const char *)stored, (char *)stored + got, (int)got,
+                                            (int)run->raw_bytes) != (int)run->raw_bytes)
+        return damaged(dir, run, "cannot be decompressed", err);
+    run->bytes = (struct slice){stored + packed_bytes, run->raw_bytes};
+    return REPLOG_OK;
+}
+
+/* ---- Freeing */
+
+static replog_status punch(const struct run_dir *dir, const struct run *runs, size_t n,
+                           replog_error *err) {
+    struct disk_file *file = NULL;
+    replog_status status = open_file(dir, runs->file, DISK_WRITE, &file, err);
+    if (status != REPLOG_OK) return status;
+    for (size_t i = 0; status == REPLOG_OK && i < n;) {
+        uint64_t from = runs[i].offset, to = from;
+        while (i < n && runs[i].offset == to) to += run_padded(runs[i++].stored_bytes);
+        status = dir->disk->punch(file, from, to - from, err);
+        /* The store was moved to another file system. The space returns with the last run. */
+        if (status == REPLOG_UNIMPLEMENTED)
+            status = dir->disk->write_zeros(file, from, to - from, err);
+    }
+    if (status == REPLOG_OK) status = dir->disk->sync(file, err);
+    dir->disk->close(file);
+    return status;
+}
+
+replog_status run_free(const struct run_dir *dir, const struct run *runs, size_t n,
+                       bool are_the_last, replog_error *err) {
+    replog_status status =
+        are_the_last ? delete_file(dir, runs->file, err) : punch(dir, runs, n, err);
+    if (status == REPLOG_OK && are_the_last) status = sync_names(dir, err);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}

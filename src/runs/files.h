@@ -1,0 +1,45 @@
+/* files.h: writes, reads and frees the runs in the files NUMBER.run of one directory. */
+#ifndef RUNS_FILES_H
+#define RUNS_FILES_H
+
+#include "disk/disk.h"
+#include "runs/format.h"
+
+struct run_dir {
+    const struct disk *disk;
+    char path[WAL_PATH_BYTES - 32];
+};
+
+/* Creates the directory. UNIMPLEMENTED: its file system cannot free a part of a file. */
+replog_status run_dir_prepare(const struct run_dir *dir, replog_error *err);
+/* Deletes the files after `last_file`. */
+replog_status run_dir_cut(const struct run_dir *dir, uint64_t last_file, replog_error *err);
+/* Drops all files from the page cache. */
+void run_dir_uncache(const struct run_dir *dir);
+
+/* Set the first two members. The file is created with its first run. */
+struct run_writer {
+    const struct run_dir *dir;
+    uint64_t number;
+    struct disk_file *file;
+    uint8_t *piece; /* the bytes after the last whole piece */
+    struct buffer packed;
+    uint64_t size_bytes, raw_bytes, n_runs;
+};
+/* Writes run->bytes, and sets the numbers that find them again. */
+replog_status run_writer_add(struct run_writer *w, struct run *run, bool may_compress,
+                             replog_error *err);
+/* Makes the file and its name durable. */
+replog_status run_writer_finish(struct run_writer *w, replog_error *err);
+void run_writer_close(struct run_writer *w, bool keeps_file);
+
+/* Sets run->bytes, unless they were in the index. They are valid as long as `memory` is unchanged.
+ * DATA_LOSS: the run is damaged or missing. */
+replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
+                       replog_error *err);
+
+/* Frees runs of one file durably. They are in the order of their offsets, and may be free already. */
+replog_status run_free(const struct run_dir *dir, const struct run *runs, size_t n,
+                       bool are_the_last, replog_error *err);
+
+#endif

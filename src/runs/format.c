@@ -1,0 +1,133 @@
+#include "runs/format.h"
+
+#include "base/error.h"
+#include "state/history.h"
+
+enum { NOTES = 'R', NOTE_KEY_BYTES = 10 };
+
+static replog_status malformed(replog_error *err) {
+    return error_set(err, REPLOG_DATA_LOSS, "store: an entry about runs is malformed");
+}
+
+/* ---- Keys */
+
+struct run_key run_note_key(int note, uint64_t number) {
+    struct run_key key = {{NOTES, (uint8_t)note}, NOTE_KEY_BYTES};
+    put_u64(key.bytes + 2, __builtin_bswap64(number));
+    return key;
+}
+
+bool run_is_note(const struct store_op *entry) {
+    return entry->type == STORE_LOG_PUT && entry->key.size_bytes == NOTE_KEY_BYTES &&
+           entry->key.data[0] == NOTES;
+}
+
+uint64_t run_note_number(const struct store_op *entry) {
+    return __builtin_bswap64(get_u64(entry->key.data + 2));
+}
+
+void run_set_note(struct store_batch *b, enum run_note note, uint64_t number, uint64_t seq) {
+    struct run_key key = run_note_key((int)note, number);
+    buffer_append(store_batch_key(b, seq ? STORE_LOG_PUT : STORE_LOG_DELETE, seq), key.bytes,
+                  key.size_bytes);
+}
+
+struct run_key run_block_key(struct run_place place) {
+    struct run_key key = {{HISTORY_BLOCKS}, STORE_RANGE_KEY_BYTES};
+    put_u64(key.bytes + 1, __builtin_bswap64(place.id));
+    put_u64(key.bytes + HISTORY_PREFIX_BYTES, __builtin_bswap64(place.seq));
+    return key;
+}
+
+struct run_place run_place_of(enum store_op_type type, struct slice key) {
+    uint8_t whole[STORE_RANGE_KEY_BYTES] = {0};
+    if (type == STORE_META_PUT) return RUN_PLACE_END;
+    if (type < STORE_LOG_PUT || key.size_bytes == 0 || key.data[0] < HISTORY_BLOCKS)
+        return (struct run_place){0};
+    if (key.data[0] > HISTORY_BLOCKS) return RUN_PLACE_END;
+    memcpy(whole, key.data, min_u64(key.size_bytes, sizeof whole));
+    return (struct run_place){__builtin_bswap64(get_u64(whole + 1)),
+                              __builtin_bswap64(get_u64(whole + HISTORY_PREFIX_BYTES))};
+}
+
+/* ---- The header */
+
+void runs_header_put(struct store_batch *b, const struct runs_header *header) {
+    run_set_note(b, RUN_NOTE_HEADER, 0, 1);
+    struct buffer *value = store_batch_value(b);
+    buffer_u64(value, header->plain_seq);
+    buffer_u64(value, header->whole_seq);
+    buffer_u64(value, header->last_file);
+    buffer_u64(value, header->raw_bytes);
+}
+
+replog_status runs_header_get(struct store *index, struct runs_header *header, replog_error *err) {
+    struct run_key key = run_note_key(RUN_NOTE_HEADER, 0);
+    struct buffer value = {0};
+    uint64_t unused;
+    *header = RUNS_NO_HEADER;
+    replog_status status = index->ops->get_log(index, run_key_slice(&key), &value, &unused, err);
+    if (status == REPLOG_OK && value.size_bytes != 4 * sizeof(uint64_t)) status = malformed(err);
+    if (status == REPLOG_OK)
+        *header = (struct runs_header){get_u64(value.data), get_u64(value.data + 8),
+                                       get_u64(value.data + 16), get_u64(value.data + 24)};
+    buffer_free(&value);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+/* ---- Runs */
+
+void run_put(struct store_batch *b, struct run_place last, const struct run *run) {
+    history_put_block_key(store_batch_key(b, STORE_LOG_PUT, RUN_MARK), last.id, last.seq);
+    struct buffer *value = store_batch_value(b);
+    buffer_u64(value, run->first_seq);
+    buffer_u64(value, run->data_seq);
+    buffer_u64(value, run->file);
+    if (run->file == 0) {
+        buffer_append(value, run->bytes.data, run->bytes.size_bytes);
+        return;
+    }
+    buffer_u64(value, run->offset);
+    buffer_u64(value, run->raw_bytes);
+    buffer_u64(value, run->stored_bytes);
+    buffer_u64(value, run->hash);
+}
+
+replog_status run_decode(const struct store_op *entry, struct run *run, replog_error *err) {
+    struct cursor c = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
+    *run = (struct run){.first_seq = cursor_u64(&c)};
+    run->data_seq = cursor_u64(&c);
+    run->file = cursor_u64(&c);
+    if (run->file) {
+        run->offset = cursor_u64(&c);
+        run->raw_bytes = cursor_u64(&c);
+        run->stored_bytes = cursor_u64(&c);
+        run->hash = cursor_u64(&c);
+    }
+    if (c.failed || entry->seq != RUN_MARK || run->stored_bytes > run->raw_bytes ||
+        run->raw_bytes > INT32_MAX)
+        return malformed(err);
+    run->bytes = (struct slice){c.data + c.offset, c.size_bytes - c.offset};
+    return REPLOG_OK;
+}
+
+void run_item_write(uint8_t *to, const struct run_item *item) {
+    put_u64(to, item->key_seq);
+    put_u64(to + 8, item->entry_seq);
+    put_u32(to + 16, (uint32_t)item->value.size_bytes);
+    memcpy(to + RUN_ITEM_HEAD_BYTES, item->value.data, item->value.size_bytes);
+}
+
+struct run_item run_item_at(const uint8_t *from) {
+    return (struct run_item){
+        get_u64(from), get_u64(from + 8), {from + RUN_ITEM_HEAD_BYTES, get_u32(from + 16)}};
+}
+
+bool run_item_take(struct slice *rest, struct run_item *item) {
+    if (rest->size_bytes < RUN_ITEM_HEAD_BYTES) return false;
+    *item = run_item_at(rest->data);
+    size_t bytes = RUN_ITEM_HEAD_BYTES + item->value.size_bytes;
+    if (bytes > rest->size_bytes) return false;
+    *rest = (struct slice){rest->data + bytes, rest->size_bytes - bytes};
+    return true;
+}

@@ -1,0 +1,94 @@
+/* format.h: the entries that describe runs in the index, and the bytes of a run. All entries are of
+ * the kind STORE_LOG_PUT. Numbers have 8 bytes unless stated; those in keys are big-endian.
+ *
+ *   'R' 'f' ID       a floor, as the entry's seq: the blocks of that log below it are deleted
+ *   'R' 'h' 0        struct runs_header
+ *   'R' 'l' FILE     the number of runs in that file, as the entry's seq
+ *   'r' ID LAST_SEQ  with the seq RUN_MARK: struct run, in the place of its last block
+ *
+ * A run has successive blocks of one log. For each: the seq in its key, the seq of its entry, the
+ * size of its value (4), and that value. A file has nothing but runs, each padded to whole pages. */
+#ifndef RUNS_FORMAT_H
+#define RUNS_FORMAT_H
+
+#include "state/store_batch.h"
+#include "store/store.h"
+
+#define RUN_MARK UINT64_MAX
+enum { RUN_PAGE_BYTES = 4096, RUN_ITEM_HEAD_BYTES = 20 };
+
+/* ---- Keys */
+
+struct run_key {
+    uint8_t bytes[STORE_RANGE_KEY_BYTES];
+    uint8_t size_bytes;
+};
+static inline struct slice run_key_slice(const struct run_key *key) {
+    return (struct slice){key->bytes, key->size_bytes};
+}
+
+enum run_note { RUN_NOTE_FLOOR = 'f', RUN_NOTE_HEADER = 'h', RUN_NOTE_FILE = 'l' };
+struct run_key run_note_key(int note, uint64_t number);
+bool run_is_note(const struct store_op *entry);
+uint64_t run_note_number(const struct store_op *entry);
+/* Adds a note without a value to the batch. A `seq` of 0 deletes it. */
+void run_set_note(struct store_batch *b, enum run_note note, uint64_t number, uint64_t seq);
+
+/* A place among the blocks of all logs. */
+struct run_place {
+    uint64_t id, seq;
+};
+#define RUN_PLACE_END ((struct run_place){UINT64_MAX, UINT64_MAX})
+static inline bool run_place_is_before(struct run_place a, struct run_place b) {
+    return a.id != b.id ? a.id < b.id : a.seq < b.seq;
+}
+struct run_key run_block_key(struct run_place place);
+/* Returns the place of any key: {0, 0} before the blocks, and RUN_PLACE_END after them. */
+struct run_place run_place_of(enum store_op_type type, struct slice key);
+static inline bool run_place_is_named(struct run_place place) {
+    return place.id != 0 && place.id != UINT64_MAX;
+}
+
+/* ---- The header */
+
+struct runs_header {
+    uint64_t plain_seq; /* blocks up to here are plain entries of the index; UINT64_MAX: all are */
+    uint64_t whole_seq; /* later blocks are only in buffers and the WAL; UINT64_MAX: none is */
+    uint64_t last_file; /* later ones are left from a crash */
+    uint64_t raw_bytes; /* of the runs in files */
+};
+#define RUNS_NO_HEADER ((struct runs_header){UINT64_MAX, UINT64_MAX, 0, 0})
+void runs_header_put(struct store_batch *b, const struct runs_header *header);
+/* Reads the header. An index without runs has RUNS_NO_HEADER. */
+replog_status runs_header_get(struct store *index, struct runs_header *header, replog_error *err);
+
+/* ---- Runs */
+
+struct run {
+    uint64_t first_seq;    /* in the key of its first block */
+    uint64_t data_seq;     /* of the last PUT or DELETE in its last block */
+    uint64_t file;         /* 0: `bytes` follow instead of the other numbers */
+    uint64_t offset;       /* a multiple of RUN_PAGE_BYTES */
+    uint64_t raw_bytes;    /* of its blocks with their heads */
+    uint64_t stored_bytes; /* if these are fewer, they are one LZ4 block */
+    uint64_t hash;         /* of the stored bytes */
+    struct slice bytes;
+};
+void run_put(struct store_batch *b, struct run_place last, const struct run *run);
+/* Decodes an entry with RUN_MARK. run->bytes points into it. */
+replog_status run_decode(const struct store_op *entry, struct run *run, replog_error *err);
+static inline uint64_t run_padded(uint64_t bytes) {
+    return (bytes + RUN_PAGE_BYTES - 1) / RUN_PAGE_BYTES * RUN_PAGE_BYTES;
+}
+
+struct run_item {
+    uint64_t key_seq, entry_seq;
+    struct slice value;
+};
+/* Writes RUN_ITEM_HEAD_BYTES and the value. */
+void run_item_write(uint8_t *to, const struct run_item *item);
+struct run_item run_item_at(const uint8_t *from);
+/* Takes the first block from the rest of a run. Returns false if no whole one is left. */
+bool run_item_take(struct slice *rest, struct run_item *item);
+
+#endif

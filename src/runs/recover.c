@@ -1,0 +1,146 @@
+/* The index may flush itself at any time. After a crash it then has the effects of blocks that were
+ * only in a buffer. The WAL still has these, because no checkpoint was reported for them.
+ *
+ * The state of each log in the index gives the marks of its blocks: a first pass goes back from its
+ * end, and a second one fills a buffer. Nothing is written, so this works on a full disk. */
+#include <inttypes.h>
+
+#include "base/error.h"
+#include "runs/runs_impl.h"
+#include "state/history.h"
+
+struct refill {
+    struct runs *runs;
+    struct log_table *table; /* `end` of each log moves; is_touched: except for its data_seq */
+    size_t bytes;
+    struct buffer value;
+};
+
+typedef replog_status block_fn(struct refill *f, struct named_log *log,
+                               const struct block_header *h, const uint8_t *bytes,
+                               replog_error *err);
+
+/* Calls fn for each block after whole_seq that its log still has in the store. */
+static replog_status each_lost(struct refill *f, block_fn *fn, replog_error *err) {
+    const struct runs *r = f->runs;
+    struct wal_reader *reader = NULL;
+    uint64_t seq = r->header.whole_seq;
+    replog_status status = wal_reader_open(r->options.wal, seq + 1, &reader, err);
+    while (status == REPLOG_OK && seq < r->applied_seq) {
+        struct block_header h;
+        const uint8_t *bytes;
+        status = wal_reader_next(reader, r->applied_seq, &h, &bytes, err);
+        if (status != REPLOG_OK) break;
+        seq = block_last_seq(&h);
+        if ((h.flags & (BLOCK_LOG | BLOCK_CONTROL)) != BLOCK_LOG) continue;
+        struct named_log *log = log_table_find(f->table, block_log_name(bytes, h.length));
+        if (log && seq >= log_state_local_seq(&log->state)) status = fn(f, log, &h, bytes, err);
+    }
+    wal_reader_close(reader);
+    if (status != REPLOG_NOT_FOUND && status != REPLOG_OUT_OF_RANGE) return status;
+    return error_set(err, REPLOG_DATA_LOSS,
+                     "store: named logs need the WAL from seq %" PRIu64 " on, which lacks it",
+                     seq + 1);
+}
+
+static replog_status go_back(struct refill *f, struct named_log *log, const struct block_header *h,
+                             const uint8_t *bytes, replog_error *err) {
+    (void)bytes;
+    (void)err;
+    log->state.end.bytes -= h->length;
+    log->state.end.records -= block_data_count(h);
+    log->notes.is_touched = true;
+    f->bytes += RUN_ITEM_HEAD_BYTES + HISTORY_MARK_BYTES + h->length;
+    return REPLOG_OK;
+}
+
+/* Sets end.data_seq from what precedes the block at first_seq. */
+static replog_status find_data_seq(const struct runs *r, struct log_state *s, uint64_t first_seq,
+                                   replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    struct run run = {.data_seq = first_seq - 1}; /* stays if a gap precedes it */
+    if (s->end.bytes == log_state_local_mark(s).bytes) {
+        s->end.data_seq = log_state_local_mark(s).data_seq;
+        return REPLOG_OK;
+    }
+    replog_status status =
+        runs_scan_index(r, run_block_key((struct run_place){s->id, log_state_local_seq(s)}),
+                        run_block_key((struct run_place){s->id, first_seq}), true, &scan, err);
+    if (status != REPLOG_OK) return status;
+    status = r->index->ops->scan_next(scan, &entry, err);
+    if (status == REPLOG_OK && entry.seq == RUN_MARK)
+        status = run_decode(&entry, &run, err);
+    else if (status == REPLOG_OK)
+        run.data_seq = history_data_seq(entry.value);
+    r->index->ops->scan_close(scan);
+    s->end.data_seq = run.data_seq;
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status put_again(struct refill *f, struct named_log *log,
+                               const struct block_header *h, const uint8_t *bytes,
+                               replog_error *err) {
+    struct log_state *s = &log->state;
+    replog_status status =
+        log->notes.is_touched ? find_data_seq(f->runs, s, h->first_seq, err) : REPLOG_OK;
+    if (status != REPLOG_OK) return status;
+    log->notes.is_touched = false;
+    buffer_clear(&f->value);
+    history_put_block(&f->value, s->end, (struct slice){bytes, h->length});
+    if (f->value.failed) return error_no_memory(err, "a block");
+    run_buffer_add(f->runs->buffers[FROZEN], s->id,
+                   &(struct run_item){
+                       block_last_seq(h), s->end.data_seq, {f->value.data, f->value.size_bytes}});
+    log_mark_add(&s->end, log_mark_of(h));
+    return REPLOG_OK;
+}
+
+static replog_status refill(struct runs *r, replog_error *err) {
+    struct refill f = {.runs = r, .table = log_table_new()};
+    if (!f.table) return error_no_memory(err, "the table of logs");
+    replog_status status = history_load(r->index, f.table, err);
+    if (status == REPLOG_OK) status = each_lost(&f, go_back, err);
+    struct run_buffer *b = r->buffers[FROZEN] = status ? NULL : run_buffer_new(f.bytes);
+    if (b) {
+        b->refs = 1;
+        b->after_seq = r->header.whole_seq;
+        status = each_lost(&f, put_again, err);
+    } else if (status == REPLOG_OK) {
+        status = error_no_memory(err, "%zu bytes of named logs", f.bytes);
+    }
+    log_table_free(f.table);
+    buffer_free(&f.value);
+    return status;
+}
+
+static replog_status load_floors(struct runs *r, replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    replog_status status = runs_scan_index(r, run_note_key(RUN_NOTE_FLOOR, 0),
+                                           run_note_key(RUN_NOTE_FLOOR + 1, 0), false, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while ((status = r->index->ops->scan_next(scan, &entry, err)) == REPLOG_OK) {
+        if (!run_is_note(&entry)) continue;
+        struct run_place from = {run_note_number(&entry), 0};
+        runs_raise_floor(r, from, entry.seq)->split_ms = 1; /* its age is unknown */
+    }
+    r->index->ops->scan_close(scan);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status runs_recover(struct runs *r, replog_error *err) {
+    const struct wal *wal = r->options.wal;
+    r->applied_seq = r->index->ops->applied(r->index);
+    replog_status status = runs_header_get(r->index, &r->header, err);
+    if (status != REPLOG_OK) return status;
+    r->durable_seq = min_u64(r->header.whole_seq, r->applied_seq);
+    if (r->applied_seq > wal_tail(wal).seq) return REPLOG_OK; /* apply_open refuses it */
+    /* Its first flush was not completed, so it may be a part of a copy. */
+    if (r->durable_seq == 0 && runs_are_used(&r->header))
+        return runs_write(&r->base, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
+    status = run_dir_cut(&r->dir, r->header.last_file, err);
+    if (status == REPLOG_OK && runs_are_used(&r->header)) status = load_floors(r, err);
+    bool awaits_copy = r->applied_seq < wal_base(wal).seq;
+    return status || r->header.whole_seq == UINT64_MAX || awaits_copy ? status : refill(r, err);
+}

@@ -1,0 +1,37 @@
+/* runs.h: a store that keeps the blocks of named logs in plain files, and all else in another
+ * store, its index. Users of store.h see the same entries as without it. README.md has the design.
+ *
+ * It relies on the way in which blocks are used (state/history.h): they are put in the order of
+ * their log, deleted only from its beginning, and scanned forward up to its end. */
+#ifndef RUNS_RUNS_H
+#define RUNS_RUNS_H
+
+#include "base/logger.h"
+#include "disk/disk.h"
+#include "store/store.h"
+#include "wal/wal.h"
+
+struct runs_options {
+    struct store *index; /* borrowed */
+    struct wal *wal;     /* below LEVEL_RUNS, all blocks go to the index */
+    const struct disk *disk;
+    const char *dir; /* of the index; the files are in its subdirectory "runs" */
+    struct logger *log;
+    size_t buffer_bytes;      /* of one of two buffers; 0 means 16 MiB */
+    void (*wake)(void *user); /* runs_seal has work */
+    void *user;
+};
+
+/* Opens the store, and gets the blocks that a crash has taken from the WAL again. DATA_LOSS: the
+ * index is damaged, or the WAL lacks those blocks. Close it with store_close. */
+replog_status runs_open(const struct runs_options *options, struct store **store,
+                        replog_error *err);
+
+/* Writes a full buffer to a file, and does what poll_flush has asked for. After an error, the next
+ * `write` or `flush` that needs this work does it, and reports the cause. */
+void runs_seal(struct store *store);
+/* Frees a bounded number of deleted runs. Call it about once a second, and at once if it sets
+ * *has_more. It may be called again after an error. */
+replog_status runs_clean(struct store *store, bool *has_more, replog_error *err);
+
+#endif

@@ -1,0 +1,253 @@
+/* Merges a scan of the index with the buffers, expands its runs, and hides notes and what lies below
+ * floors. Index, buffers and floors are those of one moment. */
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/check.h"
+#include "base/error.h"
+#include "runs/runs_impl.h"
+
+struct scan {
+    struct runs *runs;
+    struct store_scan *index;
+    uint64_t applied_seq, n_clears;
+    struct pin pin; /* without a link if the range has no blocks of named logs */
+    struct run_buffer *buffers[BUFFERS];
+    struct run_place *floors;
+    size_t n_floors;
+
+    struct run_place at;   /* of the next block, or before it */
+    struct store_op ahead; /* the next entry of the index, if has_ahead */
+    bool has_ahead, has_index_ended;
+    struct slice rest; /* of the present run, which belongs to the log at.id */
+    struct buffer memory;
+    struct run_key key;
+};
+
+static struct scan *scan_of(struct store_scan *scan) {
+    return (struct scan *)(void *)scan;
+}
+
+/* ---- Opening and closing */
+
+static replog_status capture(struct runs *r, struct scan *s, replog_error *err) {
+    size_t first = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.first_id);
+    size_t n = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.end_id) - first;
+    if (n && !(s->floors = malloc(n * sizeof *s->floors)))
+        return error_no_memory(err, "a scan of the store");
+    for (; s->n_floors < n; first++)
+        s->floors[s->n_floors++] =
+            (struct run_place){r->floors[first].id, r->floors[first].now.seq};
+    for (int i = 0; i < BUFFERS; i++)
+        if ((s->buffers[i] = r->buffers[i])) s->buffers[i]->refs++;
+    s->n_clears = r->n_clears;
+    s->pin.version = r->version;
+    s->pin.link = &r->pins;
+    s->pin.next = r->pins;
+    if (r->pins) r->pins->link = &s->pin.next;
+    r->pins = &s->pin;
+    return REPLOG_OK;
+}
+
+/* Leaves the scan without a pin if a write has come between. */
+static replog_status try_open(struct runs *r, struct scan *s, const struct store_range *range,
+                              replog_error *err) {
+    mutex_lock(&r->lock);
+    uint64_t version = r->version;
+    mutex_unlock(&r->lock);
+    if (version % 2) return REPLOG_OK;
+    replog_status status =
+        r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
+    mutex_lock(&r->lock);
+    if (status == REPLOG_OK && version == r->version && s->applied_seq <= r->applied_seq)
+        status = capture(r, s, err);
+    mutex_unlock(&r->lock);
+    return status;
+}
+
+/* The first attempt does not delay writes. */
+static replog_status open_blocks(struct runs *r, struct scan *s, const struct store_range *range,
+                                 replog_error *err) {
+    replog_status status = try_open(r, s, range, err);
+    if (status != REPLOG_OK || s->pin.link) return status;
+    if (s->index) r->index->ops->scan_close(s->index);
+    s->index = NULL;
+    mutex_lock(&r->order);
+    status = try_open(r, s, range, err);
+    mutex_unlock(&r->order);
+    CHECK(status != REPLOG_OK || s->pin.link);
+    return status;
+}
+
+replog_status runs_scan_open(struct store *store, const struct store_range *range,
+                             struct store_scan **scan, uint64_t *applied_seq, replog_error *err) {
+    struct runs *r = runs_of(store);
+    struct run_place end = !range || range->is_of_logs ? RUN_PLACE_END : (struct run_place){0};
+    struct scan *s = calloc(1, sizeof *s);
+    if (!s) return error_no_memory(err, "a scan of the store");
+    s->runs = r;
+    if (range && range->is_of_logs) {
+        s->at = run_place_of(STORE_LOG_PUT, range->from);
+        if (range->to.size_bytes) end = run_place_of(STORE_LOG_PUT, range->to);
+    }
+    s->pin = (struct pin){.first_id = max_u64(s->at.id, 1), .end_id = end.id};
+    bool has_blocks = s->pin.first_id < s->pin.end_id;
+    CHECK(!(run_place_is_named(end) && end.seq) && !(has_blocks && range && range->is_reversed));
+    replog_status status =
+        has_blocks ? open_blocks(r, s, range, err)
+                   : r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
+    if (status != REPLOG_OK) {
+        runs_scan_close((void *)s);
+        return status;
+    }
+    *applied_seq = s->applied_seq;
+    *scan = (void *)s;
+    return REPLOG_OK;
+}
+
+void runs_scan_close(struct store_scan *scan) {
+    struct scan *s = scan_of(scan);
+    if (!s) return;
+    struct runs *r = s->runs;
+    if (s->index) r->index->ops->scan_close(s->index);
+    if (s->pin.link) {
+        mutex_lock(&r->lock);
+        *s->pin.link = s->pin.next;
+        if (s->pin.next) s->pin.next->link = s->pin.link;
+        for (int i = 0; i < BUFFERS; i++) runs_release_buffer(r, s->buffers[i]);
+        mutex_unlock(&r->lock);
+    }
+    buffer_free(&s->memory);
+    free(s->floors);
+    free(s);
+}
+
+/* ---- Reading */
+
+/* Returns the place from which the blocks of a log are still to be returned. */
+static struct run_place wanted_of(const struct scan *s, uint64_t id) {
+    size_t i = ARRAY_COUNT_BELOW(s->floors, s->n_floors, id);
+    uint64_t floor_seq = i < s->n_floors && s->floors[i].id == id ? s->floors[i].seq : 0;
+    return (struct run_place){id, max_u64(floor_seq, id == s->at.id ? s->at.seq : 0)};
+}
+
+/* Finds the next block of a buffer, if it comes before *best. */
+static bool find_buffered(const struct scan *s, const struct run_buffer *b, struct run_place *best,
+                          struct run_item *item) {
+    struct run_item found;
+    for (struct run_place from = s->at; b;) {
+        struct run_place place = run_buffer_find(b, from, &found);
+        if (place.id >= s->pin.end_id || !run_place_is_before(place, *best)) break;
+        from = place.seq > s->applied_seq ? (struct run_place){place.id + 1, 0}
+                                          : wanted_of(s, place.id);
+        if (run_place_is_before(place, from)) continue;
+        *best = place;
+        *item = found;
+        return true;
+    }
+    return false;
+}
+
+/* Within a log, the buffers continue the index. */
+static bool next_buffered(struct scan *s, struct run_place *before, struct run_item *item) {
+    bool is_found = false;
+    if (before->id == s->at.id) return false;
+    mutex_lock(&s->runs->lock);
+    for (int i = 0; i < BUFFERS; i++) is_found |= find_buffered(s, s->buffers[i], before, item);
+    mutex_unlock(&s->runs->lock);
+    return is_found;
+}
+
+static replog_status look_ahead(struct scan *s, replog_error *err) {
+    while (!s->has_ahead && !s->has_index_ended) {
+        replog_status status = s->runs->index->ops->scan_next(s->index, &s->ahead, err);
+        if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+        s->has_index_ended = status == REPLOG_NOT_FOUND;
+        s->has_ahead = status == REPLOG_OK && !run_is_note(&s->ahead);
+    }
+    return REPLOG_OK;
+}
+
+/* Reads the run that is ahead, unless it is deleted. After an error it is still ahead. */
+static replog_status enter_run(struct scan *s, struct run_place last, replog_error *err) {
+    struct run run = {0};
+    replog_status status = REPLOG_OK;
+    s->at = wanted_of(s, last.id);
+    if (last.seq >= s->at.seq) status = run_decode(&s->ahead, &run, err);
+    if (status == REPLOG_OK) status = run_read(&s->runs->dir, &run, &s->memory, err);
+    if (status != REPLOG_OK && s->n_clears != s->runs->n_clears)
+        return error_set(err, REPLOG_UNAVAILABLE, "the store was replaced during this read");
+    if (status == REPLOG_OK) s->rest = run.bytes;
+    s->has_ahead = status != REPLOG_OK;
+    return status;
+}
+
+static replog_status give(struct scan *s, uint64_t id, const struct run_item *item,
+                          struct store_op *entry) {
+    s->key = run_block_key((struct run_place){id, item->key_seq});
+    s->at = (struct run_place){id, item->key_seq + 1};
+    *entry = (struct store_op){STORE_LOG_PUT, item->entry_seq, run_key_slice(&s->key), item->value};
+    return REPLOG_OK;
+}
+
+replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err) {
+    struct scan *s = scan_of(scan);
+    struct run_item item = {0};
+    if (!s->pin.link) return s->runs->index->ops->scan_next(s->index, entry, err);
+    for (;;) {
+        while (run_item_take(&s->rest, &item))
+            if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
+        s->rest = (struct slice){0};
+        replog_status status = look_ahead(s, err);
+        if (status != REPLOG_OK) return status;
+        struct run_place place =
+            s->has_ahead ? run_place_of(s->ahead.type, s->ahead.key) : RUN_PLACE_END;
+        if (next_buffered(s, &place, &item)) return give(s, place.id, &item, entry);
+        if (!s->has_ahead) return REPLOG_NOT_FOUND;
+        if (!run_place_is_named(place) || s->ahead.seq != RUN_MARK) {
+            s->has_ahead = false;
+            s->at = place;
+            *entry = s->ahead;
+            return REPLOG_OK;
+        }
+        status = enter_run(s, place, err);
+        if (status != REPLOG_OK) return status;
+    }
+}
+
+replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
+                               replog_error *err) {
+    struct scan *s = scan_of(scan);
+    const struct store_ops *ops = s->runs->index->ops;
+    const struct run_place place = s->at = run_place_of(last->type, last->key);
+    s->has_ahead = s->has_index_ended = false;
+    s->rest = (struct slice){0};
+    if (!run_place_is_named(place)) return ops->scan_rewind(s->index, last, err);
+    struct run_key key = run_block_key(place);
+    struct run_key before = run_block_key((struct run_place){place.id, place.seq - 1});
+    struct store_op entry = {.type = STORE_LOG_PUT, .key = run_key_slice(&before)};
+    replog_status status = ops->scan_rewind(s->index, &entry, err);
+    if (!status || status == REPLOG_INVALID_ARGUMENT) status = runs_scan_next(scan, &entry, err);
+    if (status == REPLOG_NOT_FOUND || (!status && slice_compare(entry.key, run_key_slice(&key))))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "no such entry");
+    return status;
+}
+
+replog_status runs_get_log(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
+                           replog_error *err) {
+    struct store *index = runs_of(s)->index;
+    struct run_place place = run_place_of(STORE_LOG_PUT, key);
+    if (!run_place_is_named(place)) return index->ops->get_log(index, key, value, seq, err);
+    struct run_key end = run_block_key((struct run_place){place.id + 1, 0});
+    const struct store_range range = {.from = key, .to = run_key_slice(&end), .is_of_logs = true};
+    struct store_scan *scan = NULL;
+    struct store_op entry = {0};
+    replog_status status = runs_scan_open(s, &range, &scan, seq, err);
+    if (status == REPLOG_OK) status = runs_scan_next(scan, &entry, err);
+    if (status == REPLOG_NOT_FOUND || (!status && slice_compare(entry.key, key)))
+        status = error_set(err, REPLOG_NOT_FOUND, "no such key");
+    *seq = entry.seq;
+    if (!status && value) buffer_append(value, entry.value.data, entry.value.size_bytes);
+    runs_scan_close(scan);
+    return !status && value && value->failed ? error_no_memory(err, "a block") : status;
+}

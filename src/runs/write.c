@@ -1,0 +1,197 @@
+/* Divides a batch: blocks go to the active buffer, their deletions become floors, and all else goes
+ * to the index. The index is written first, because only that can fail. */
+#include "base/array.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "record/levels.h"
+#include "runs/runs_impl.h"
+
+enum { PREPARE_AGAIN_MS = 60000 };
+
+struct write {
+    const struct store_op *ops;
+    size_t n;
+    uint64_t applied_seq, plain_seq;
+    size_t block_bytes;
+    bool has_floors;
+};
+
+/* Returns the place of a block of a named log, or of the last one that a range deletes; otherwise
+ * {0, 0}. */
+static struct run_place last_place(const struct store_op *op) {
+    bool is_range = op->type == STORE_LOG_DELETE_RANGE;
+    if (!is_range && op->type != STORE_LOG_PUT) return (struct run_place){0};
+    struct run_place place = run_place_of(op->type, is_range ? op->value : op->key);
+    place.seq -= is_range;
+    return run_place_is_named(place) ? place : (struct run_place){0};
+}
+
+static bool may_begin_runs(struct runs *r) {
+    replog_error err;
+    if (wal_level(r->options.wal) < LEVEL_RUNS || clock_mono_ms() < r->prepare_ms) return false;
+    replog_status status = run_dir_prepare(&r->dir, &err);
+    if (status == REPLOG_OK) return true;
+    r->prepare_ms =
+        status == REPLOG_UNIMPLEMENTED ? UINT64_MAX : clock_mono_ms() + PREPARE_AGAIN_MS;
+    log_event(r->options.log, LOG_WARN, "runs_not_used", log_text("error", err.text),
+              log_text("effect", "named logs stay in RocksDB, which writes them several times"));
+    return false;
+}
+
+static void pass(struct runs *r, const struct store_op *op) {
+    if (ARRAY_GROW(r->passed, r->n_passed, r->passed_capacity))
+        r->passed[r->n_passed++] = *op;
+    else
+        r->notes.bytes.failed = true;
+}
+
+static void divide(struct runs *r, struct write *w) {
+    r->n_passed = 0;
+    store_batch_clear(&r->notes);
+    for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
+        struct run_place last = last_place(op);
+        if (last.seq <= w->plain_seq) {
+            r->plain_upto = max_u64(r->plain_upto, last.seq);
+            pass(r, op);
+        } else if (op->type == STORE_LOG_PUT) {
+            w->block_bytes += RUN_ITEM_HEAD_BYTES + op->value.size_bytes;
+        } else {
+            struct run_key end = run_block_key((struct run_place){last.id, w->plain_seq + 1});
+            if (slice_compare(op->key, run_key_slice(&end)) < 0)
+                store_batch_add(&r->notes, op->type, 0, op->key, run_key_slice(&end));
+            run_set_note(&r->notes, RUN_NOTE_FLOOR, last.id, last.seq + 1);
+            w->has_floors = true;
+        }
+    }
+}
+
+static struct run_buffer *new_buffer(struct runs *r, size_t least_bytes) {
+    if (least_bytes > r->options.buffer_bytes) return run_buffer_new(least_bytes);
+    mutex_lock(&r->lock);
+    struct run_buffer *b = r->spare;
+    r->spare = NULL;
+    mutex_unlock(&r->lock);
+    return b ? b : run_buffer_new(r->options.buffer_bytes);
+}
+
+static void publish(struct runs *r, const struct write *w) {
+    for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
+        struct run_place last = last_place(op);
+        if (last.seq <= w->plain_seq) continue;
+        if (op->type == STORE_LOG_PUT)
+            run_buffer_add(r->buffers[ACTIVE], last.id,
+                           &(struct run_item){last.seq, op->seq, op->value});
+        else
+            (void)runs_raise_floor(r, run_place_of(op->type, op->key), last.seq + 1);
+    }
+    r->applied_seq = w->applied_seq;
+}
+
+static replog_status commit(struct runs *r, const struct write *w, replog_error *err) {
+    struct runs_header header = r->header;
+    struct run_buffer *fresh = NULL;
+    header.plain_seq = w->plain_seq;
+    if (w->block_bytes && !r->buffers[ACTIVE]) {
+        fresh = new_buffer(r, w->block_bytes);
+        if (!fresh) return error_no_memory(err, "a buffer for named logs");
+        fresh->refs = 1;
+        fresh->after_seq = r->applied_seq;
+        header.whole_seq = min_u64(header.whole_seq, r->applied_seq);
+    }
+    if (memcmp(&header, &r->header, sizeof header) != 0) runs_header_put(&r->notes, &header);
+    replog_status status = store_batch_finish(&r->notes, err);
+    for (size_t i = 0; status == REPLOG_OK && i < r->notes.n; i++) pass(r, &r->notes.ops[i]);
+    if (r->notes.bytes.failed) {
+        run_buffer_free(fresh);
+        return error_no_memory(err, "a store batch");
+    }
+    if (w->has_floors) {
+        status = runs_change(r, r->passed, r->n_passed, w->applied_seq, err);
+    } else {
+        status = r->index->ops->write(r->index, r->passed, r->n_passed, w->applied_seq, err);
+        mutex_lock(&r->lock);
+    }
+    if (status == REPLOG_OK) {
+        r->header = header;
+        if (fresh) r->buffers[ACTIVE] = fresh;
+        publish(r, w);
+    }
+    mutex_unlock(&r->lock);
+    if (status != REPLOG_OK) run_buffer_free(fresh);
+    return status;
+}
+
+static replog_status write_blocks(struct runs *r, struct write *w, replog_error *err) {
+    mutex_lock(&r->lock);
+    const struct run_buffer *active = r->buffers[ACTIVE];
+    size_t room_bytes = active ? active->capacity - active->used_bytes : SIZE_MAX;
+    w->plain_seq = r->header.plain_seq;
+    mutex_unlock(&r->lock);
+    if (w->plain_seq == UINT64_MAX && may_begin_runs(r))
+        w->plain_seq = max_u64(r->applied_seq, r->plain_upto);
+    divide(r, w);
+    replog_status status = w->block_bytes > room_bytes ? runs_freeze(r, err) : REPLOG_OK;
+    if (status != REPLOG_OK) return status;
+    mutex_lock(&r->order);
+    status = commit(r, w, err);
+    mutex_unlock(&r->order);
+    return status;
+}
+
+static void forget_all(struct runs *r) {
+    for (int i = BUFFERS; i-- > 0;) {
+        struct run_buffer *b = r->buffers[i];
+        r->buffers[i] = NULL;
+        runs_release_buffer(r, b);
+    }
+    r->has_cleared_files |= r->header.last_file > 0;
+    r->header = RUNS_NO_HEADER;
+    r->n_floors = 0;
+    r->applied_seq = r->plain_upto = r->wanted_seq = r->durable_seq = 0;
+    r->has_failed = false;
+    r->n_clears++;
+}
+
+/* The files go once no crash can bring their index back. */
+static replog_status delete_files(struct runs *r, replog_error *err) {
+    replog_status status = runs_flush_index(r, err);
+    if (status == REPLOG_OK) status = run_dir_cut(&r->dir, 0, err);
+    r->has_cleared_files = status != REPLOG_OK;
+    return status;
+}
+
+static replog_status clear(struct runs *r, const struct store_op *op, replog_error *err) {
+    mutex_lock(&r->cleaning);
+    mutex_lock(&r->sealing);
+    mutex_lock(&r->order);
+    replog_status status = runs_change(r, op, 1, 0, err);
+    if (status == REPLOG_OK) forget_all(r);
+    mutex_unlock(&r->lock);
+    mutex_unlock(&r->order);
+    mutex_unlock(&r->sealing);
+    mutex_unlock(&r->cleaning);
+    return status;
+}
+
+replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
+                         uint64_t applied_seq, replog_error *err) {
+    struct runs *r = runs_of(s);
+    replog_status status = REPLOG_OK;
+    if (n > 0 && ops->type == STORE_CLEAR) {
+        status = clear(r, ops++, err);
+        n--;
+    }
+    if (status == REPLOG_OK && r->has_cleared_files) status = delete_files(r, err);
+    if (status != REPLOG_OK) return status;
+    for (size_t i = 0; i < n; i++)
+        if (last_place(&ops[i]).id)
+            return write_blocks(r, &(struct write){.ops = ops, .n = n, .applied_seq = applied_seq},
+                                err);
+    mutex_lock(&r->order);
+    status = r->index->ops->write(r->index, ops, n, applied_seq, err);
+    mutex_lock(&r->lock);
+    if (status == REPLOG_OK) r->applied_seq = applied_seq;
+    mutex_unlock(&r->lock);
+    mutex_unlock(&r->order);
+    return status;
+}

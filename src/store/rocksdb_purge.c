@@ -1,0 +1,60 @@
+/* Bounds the time for which the bytes of deleted entries of named logs stay in the tables. A purge
+ * compacts all entries of that kind. The larger they are, the longer it waits.
+ *
+ * The entry 'b' has the wall-clock time of the first deletion that no purge has covered. */
+#include "base/clock.h"
+#include "store/rocksdb_impl.h"
+
+enum { LEAST_WAIT_S = 10, MOST_WAIT_S = 24 * 3600, BYTES_PER_S = 128 << 10 };
+
+static const char key[1] = {'b'};
+
+static uint64_t now_s(void) {
+    return max_u64(clock_wall_us() / 1000000, 1);
+}
+
+replog_status rocks_purge_load(struct store_rocksdb *r, replog_error *err) {
+    char *text = NULL;
+    size_t size_bytes = 0;
+    char *value = rocksdb_get(r->db, r->read_options, key, sizeof key, &size_bytes, &text);
+    if (value && size_bytes == 8) r->purge.since_s = get_u64((const uint8_t *)value);
+    r->purge.stored_s = r->purge.since_s;
+    rocksdb_free(value);
+    return text ? rocks_fail(r, err, text, "open") : REPLOG_OK;
+}
+
+static replog_status store(struct store_rocksdb *r, replog_error *err) {
+    uint8_t value[8];
+    char *text = NULL;
+    put_u64(value, r->purge.since_s);
+    rocksdb_put(r->db, r->write_options, key, sizeof key, (const char *)value, sizeof value, &text);
+    if (text) return rocks_fail(r, err, text, "write");
+    r->purge.stored_s = r->purge.since_s;
+    return REPLOG_OK;
+}
+
+replog_status rocks_purge_before_deletion(struct store_rocksdb *r, replog_error *err) {
+    if (!r->purge.since_s) r->purge.since_s = now_s();
+    return r->purge.stored_s ? REPLOG_OK : store(r, err);
+}
+
+bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes) {
+    struct purge *p = &r->purge;
+    uint64_t wait_s = min_u64(LEAST_WAIT_S + bytes / BYTES_PER_S, MOST_WAIT_S), now = now_s();
+    p->since_s = min_u64(p->since_s, now); /* the clock was set back */
+    if (!p->since_s || now - p->since_s < wait_s) return false;
+    p->since_s = 0;
+    p->is_running = true;
+    p->errors = rocks_property(r, "rocksdb.background-errors");
+    return true;
+}
+
+replog_status rocks_purge_end(struct store_rocksdb *r, bool has_run, replog_error *err) {
+    struct purge *p = &r->purge;
+    if (!p->is_running) return REPLOG_OK;
+    p->is_running = false;
+    if (has_run && p->errors == rocks_property(r, "rocksdb.background-errors"))
+        return store(r, err);
+    p->since_s = now_s();
+    return REPLOG_OK;
+}

@@ -1,0 +1,499 @@
+/* Tests a store with runs against a plain one. Both apply the same WAL, and must always have the
+ * same entries. The runs have a disk of their own, and the test sets the time. */
+#include "base/error.h"
+#include "base/thread.h"
+#include "record/levels.h"
+#include "runs/format.h"
+#include "runs/runs.h"
+#include "state_stage.h"
+
+enum { BUFFER_BYTES = 64 << 10, MINUTE_MS = 60000 };
+
+static _Atomic uint64_t now_ms = 1;
+uint64_t clock_mono_ms(void) {
+    return now_ms;
+}
+uint64_t clock_mono_ns(void) {
+    return now_ms * 1000000;
+}
+uint64_t clock_wall_us(void) {
+    return now_ms * 1000;
+}
+uint64_t random_u64(void) {
+    return 1;
+}
+
+static struct {
+    struct stage *plain;
+    struct disk_mem *mem;
+    struct disk disk;
+    struct store *index, *store;
+    struct applier *applier;
+    uint64_t rng;
+    replog_error err;
+} t;
+#define OK(call) world_ok(&t, call)
+
+static void ignore(void *user) {
+    (void)user;
+}
+
+static replog_status open_runs(void) {
+    const struct runs_options options = {.index = t.index,
+                                         .wal = t.plain->w->wal,
+                                         .disk = &t.disk,
+                                         .dir = ".",
+                                         .buffer_bytes = BUFFER_BYTES,
+                                         .wake = ignore};
+    replog_status status = runs_open(&options, &t.store, &t.err);
+    return status ? status : apply_open(options.wal, t.store, 0, &t.applier, &t.err);
+}
+
+static void lose_power(enum disk_mem_loss loss) {
+    apply_close(t.applier);
+    store_close(t.store);
+    t.applier = NULL;
+    t.store = NULL;
+    store_mem_crash(t.index);
+    disk_mem_crash(t.mem, loss, t.rng);
+}
+
+static void permit_runs(void) {
+    OK(wal_save_level(t.plain->w->wal, LEVEL_RUNS, &t.err));
+}
+static void catch_up(void) {
+    (void)apply_all(t.plain, t.applier, 20000);
+}
+static void flush(struct store *store) {
+    OK(store->ops->flush(store, &(uint64_t){0}, &t.err));
+}
+
+static int begin(void **state) {
+    (void)setup(state);
+    t.plain = *state;
+    t.mem = disk_mem_new(0);
+    t.disk = *disk_mem_table(t.mem);
+    t.index = store_mem_new();
+    t.rng = 1;
+    OK(open_runs());
+    create(t.plain, "a");
+    create(t.plain, "b");
+    catch_up();
+    flush(t.store);
+    return 0;
+}
+
+static int end(void **state) {
+    lose_power(DISK_LOSE_NONE);
+    store_close(t.index);
+    disk_mem_free(t.mem);
+    apply_close(t.plain->applier);
+    store_close(t.plain->store);
+    world_free(t.plain->w);
+    free(*state);
+    return 0;
+}
+
+/* Appends a record that cannot be compressed, and begins with `text`. */
+static uint64_t put_noise(const char *log, const char *text, size_t bytes) {
+    static uint8_t value[16 << 10];
+    struct block_builder b;
+    for (size_t i = 0; i < bytes; i += 8) put_u64(value + i, rng_next(&t.rng));
+    memcpy(value, text, strlen(text));
+    block_begin(&b);
+    OK(block_add(&b, REPLOG_OP_PUT, (struct slice){0}, (struct slice){value, bytes}, &t.err));
+    return add(t.plain, log, &b);
+}
+
+static void fill(unsigned n) {
+    for (unsigned i = 0; i < n; i++)
+        put_noise(i % 2 ? "b" : "a", i % 2 ? "of log b" : "of log a", 3000);
+}
+
+static void trim(const char *log, uint64_t upto) {
+    change(t.plain, log,
+           trim_at(state_of(t.plain, log).id, find(t.plain, log, HISTORY_BY_SEQ, upto)));
+}
+
+static void delete_log(const char *log) {
+    change(t.plain, log,
+           (struct log_record){.change = LOG_DELETE, .id = state_of(t.plain, log).id});
+}
+
+static void check_equal(void) {
+    catch_up();
+    assert_int_equal(sum_of(t.store).hash, sum_of(t.plain->store).hash);
+}
+
+static void clean_for(unsigned minutes) {
+    for (bool has_more = false; has_more || minutes-- > 0;) {
+        if (!has_more) now_ms += MINUTE_MS;
+        OK(runs_clean(t.store, &has_more, &t.err));
+        runs_seal(t.store);
+    }
+}
+
+static void read_file(const char *name, void *content) {
+    struct disk_file *file;
+    char path[64];
+    uint64_t bytes;
+    snprintf(path, sizeof path, "./runs/%s", name);
+    OK(t.disk.open(t.disk.ctx, path, DISK_READ, &file, &t.err));
+    OK(t.disk.size(file, &bytes, &t.err));
+    OK(t.disk.read(file, buffer_extend(content, bytes), bytes, 0, &(size_t){0}, &t.err));
+    t.disk.close(file);
+}
+
+/* Returns the size of all files if they contain the text, and otherwise 0. */
+static size_t files_with(const char *text) {
+    struct buffer all = {0};
+    (void)t.disk.list(t.disk.ctx, "./runs", read_file, &all, NULL);
+    size_t bytes =
+        all.data && memmem(all.data, all.size_bytes, text, strlen(text)) ? all.size_bytes : 0;
+    buffer_free(&all);
+    return bytes;
+}
+
+/* Reads the rest of a scan, and closes it. */
+static replog_status finish_scan(struct store_scan *scan, struct seed_sum *sum) {
+    struct buffer entries = {0};
+    struct store_op entry;
+    replog_status status;
+    while (!(status = t.store->ops->scan_next(scan, &entry, &t.err)))
+        seed_add_entry(&entries, &entry, sum);
+    t.store->ops->scan_close(scan);
+    buffer_free(&entries);
+    return status;
+}
+
+static struct store_scan *scan_all(struct store *store) {
+    struct store_scan *scan;
+    OK(store->ops->scan_open(store, NULL, &scan, &(uint64_t){0}, &t.err));
+    return scan;
+}
+
+static void fill_files(void) {
+    permit_runs();
+    fill(60);
+    catch_up();
+    flush(t.store);
+    assert_true(files_with("of log a"));
+}
+
+/* ---- Scenarios */
+
+static void runs_wait_for_their_level_and_continue_plain_blocks(void **state) {
+    fill(60);
+    catch_up();
+    flush(t.store);
+    assert_int_equal(sum_of(t.index).hash, sum_of(t.plain->store).hash);
+    fill_files();
+    for (uint64_t upto = 20; upto < 130; upto += 30) {
+        trim("a", upto);
+        check_equal();
+        clean_for(1);
+    }
+    assert_int_equal(count_blocks(*state, 1), 6);
+}
+
+static replog_status no_holes(struct disk_file *file, uint64_t offset, uint64_t bytes,
+                              replog_error *err) {
+    (void)file, (void)offset, (void)bytes;
+    return error_set(err, REPLOG_UNIMPLEMENTED, "no holes");
+}
+
+static void a_file_system_without_holes_gets_no_runs(void **state) {
+    (void)state;
+    t.disk.punch = no_holes;
+    permit_runs();
+    fill(60);
+    catch_up();
+    assert_int_equal(sum_of(t.index).hash, sum_of(t.plain->store).hash);
+}
+
+static void runs_that_were_moved_to_such_a_file_system_are_erased(void **state) {
+    (void)state;
+    fill_files();
+    t.disk.punch = no_holes;
+    delete_log("a");
+    catch_up();
+    clean_for(1);
+    assert_false(files_with("of log a"));
+    check_equal();
+}
+
+static void runs_are_compressed(void **state) {
+    permit_runs();
+    for (int i = 0; i < 100; i++) put(*state, "a", 1, 4000);
+    catch_up();
+    flush(t.store);
+    assert_in_range(files_with(""), 1, 100 * 4000 / 8);
+    check_equal();
+}
+
+static void an_index_that_flushed_itself_gets_its_blocks_on_a_full_disk(void **state) {
+    fill_files();
+    uint64_t durable_seq = apply_seq(t.applier);
+    put(*state, "a", 3, 10);
+    delete_log("b");
+    create(*state, "b");
+    fill(30);
+    catch_up();
+    flush(t.index);
+    lose_power(DISK_LOSE_ALL);
+    disk_mem_set_capacity(t.mem, 1);
+    OK(open_runs());
+    assert_int_equal(apply_seq(t.applier), apply_seq(t.plain->applier));
+    assert_int_equal(apply_durable_seq(t.applier), durable_seq);
+    assert_int_equal(t.store->ops->flush(t.store, &durable_seq, NULL), REPLOG_RESOURCE_EXHAUSTED);
+    check_equal();
+    clean_for(1);
+    assert_false(files_with("of log b"));
+}
+
+static void a_run_stays_until_its_deletion_is_durable(void **state) {
+    (void)state;
+    fill_files();
+    struct seed_sum before = sum_of(t.store);
+    delete_log("a");
+    catch_up();
+    OK(runs_clean(t.store, &(bool){false}, &t.err));
+    lose_power(DISK_LOSE_NONE);
+    OK(open_runs());
+    assert_int_equal(sum_of(t.store).hash, before.hash);
+}
+
+static void a_scan_keeps_its_runs_and_no_others(void **state) {
+    (void)state;
+    fill_files();
+    fill(4);
+    delete_log("b");
+    catch_up();
+    struct seed_sum before = sum_of(t.store), sum = {0};
+    struct store_scan *scan = scan_all(t.store);
+    put_noise("a", "", 100);
+    delete_log("a");
+    catch_up();
+    clean_for(3);
+    assert_false(files_with("of log b"));
+    assert_int_equal(finish_scan(scan, &sum), REPLOG_NOT_FOUND);
+    assert_int_equal(sum.hash, before.hash);
+    clean_for(1);
+    assert_false(files_with(""));
+}
+
+static void the_dropped_part_of_a_run_is_erased(void **state) {
+    (void)state;
+    permit_runs();
+    uint64_t seq = put_noise("a", "a secret", 100);
+    fill_files();
+    trim("a", seq);
+    catch_up();
+    clean_for(2);
+    assert_true(files_with("a secret"));
+    clean_for(10);
+    assert_false(files_with("a secret"));
+    check_equal();
+}
+
+static void a_scan_continues_after_any_entry(void **state) {
+    fill(4);
+    put(*state, NULL, 1, 1);
+    catch_up();
+    fill_files();
+    put(*state, "b", 2, 1);
+    fill(4);
+    catch_up();
+    struct store *plain = t.plain->store;
+    struct store_scan *entries = scan_all(plain);
+    uint64_t n_left = sum_of(plain).n_entries;
+    for (struct store_op e; plain->ops->scan_next(entries, &e, NULL) == REPLOG_OK;) {
+        struct store_scan *scan = scan_all(t.store);
+        struct seed_sum sum = {0};
+        for (int i = 0; i < 40; i++)
+            OK(t.store->ops->scan_next(scan, &(struct store_op){0}, &t.err));
+        OK(t.store->ops->scan_rewind(scan, &e, &t.err));
+        assert_int_equal(finish_scan(scan, &sum), REPLOG_NOT_FOUND);
+        assert_int_equal(sum.n_entries, --n_left);
+    }
+    plain->ops->scan_close(entries);
+}
+
+static void check_damaged(const char *how) {
+    assert_int_equal(finish_scan(scan_all(t.store), &(struct seed_sum){0}), REPLOG_DATA_LOSS);
+    assert_non_null(strstr(t.err.text, how));
+}
+
+static void a_damaged_run_is_reported_until_it_is_deleted(void **state) {
+    (void)state;
+    const char *path = "./runs/00000002.run";
+    fill_files();
+    OK(disk_mem_damage(t.mem, path, 3, 1));
+    check_damaged("00000002.run: the run at offset 0 has a wrong checksum");
+    OK(disk_mem_shorten(t.mem, path, 5000));
+    check_damaged("cut off");
+    OK(t.disk.unlink(t.disk.ctx, path, &t.err));
+    check_damaged("missing");
+    delete_log("a");
+    delete_log("b");
+    check_equal();
+    clean_for(1);
+    assert_false(files_with(""));
+}
+
+static void a_cleared_store_has_no_files_and_reports_no_damage(void **state) {
+    (void)state;
+    fill_files();
+    struct store_scan *scan = scan_all(t.store);
+    OK(t.store->ops->write(t.store, &(struct store_op){.type = STORE_CLEAR}, 1, 0, &t.err));
+    assert_false(files_with(""));
+    assert_int_equal(finish_scan(scan, &(struct seed_sum){0}), REPLOG_UNAVAILABLE);
+    lose_power(DISK_LOSE_NONE);
+    OK(open_runs());
+    check_equal();
+}
+
+/* ---- Drawn histories, from fixed seeds */
+
+static void write_anything(void) {
+    const char *log = rng_next(&t.rng) % 4 ? "a" : "b";
+    uint64_t dice = rng_between(&t.rng, 1, 100);
+    struct log_state s = state_of(t.plain, log);
+    if (dice <= 60) {
+        put_noise(log, "", rng_between(&t.rng, 0, dice % 2 ? 200 : 16000));
+    } else if (dice <= 90) {
+        put(t.plain, dice % 4 ? log : NULL, 1 + dice % 3, rng_between(&t.rng, 0, 4096));
+    } else if (dice <= 98) {
+        trim(log, rng_between(&t.rng, s.first_seq - 1, s.last_seq + 5));
+    } else {
+        delete_log(log);
+        create(t.plain, log);
+    }
+}
+
+/* Any call may fail. */
+static void work_anyhow(uint64_t *checkpoint) {
+    uint64_t dice = rng_between(&t.rng, 1, 100), unused;
+    if (dice % 2) (void)apply_run(t.applier, apply_seq(t.plain->applier), 80000, &unused, &t.err);
+    if (dice <= 15) {
+        runs_seal(t.store);
+    } else if (dice <= 30) {
+        now_ms += dice % 3 ? 300 : 6 * MINUTE_MS;
+        (void)runs_clean(t.store, &(bool){false}, &t.err);
+    } else if (dice <= 36) {
+        flush(t.index);
+    } else if (dice <= 39) {
+        (void)apply_flush(t.applier, checkpoint, &t.err);
+    } else if (dice <= 45) {
+        disk_mem_set_capacity(t.mem, dice == 45);
+    } else if (dice == 46) {
+        disk_mem_fail_syncs(t.mem, 1);
+    }
+}
+
+static void check_nothing_is_left(void) {
+    struct runs_header header;
+    delete_log("a");
+    delete_log("b");
+    catch_up();
+    clean_for(3);
+    assert_false(files_with(""));
+    assert_int_equal(sum_of(t.index).n_entries, sum_of(t.plain->store).n_entries + 1);
+    OK(runs_header_get(t.index, &header, &t.err));
+    assert_int_equal(header.raw_bytes, 0);
+}
+
+static void power_cuts_and_disk_errors_lose_and_leave_nothing(void **state) {
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        uint64_t checkpoint = 0;
+        t.rng = seed;
+        for (unsigned life = 0; life < 12; life++) {
+            if (life == seed % 2) permit_runs();
+            disk_mem_cut_at(t.mem, disk_mem_calls(t.mem) + rng_between(&t.rng, 1, 60));
+            for (int i = 0; i < 100 && !disk_mem_is_off(t.mem); i++) {
+                write_anything();
+                work_anyhow(&checkpoint);
+            }
+            lose_power((enum disk_mem_loss)(life % 3));
+            disk_mem_set_capacity(t.mem, 0);
+            disk_mem_fail_syncs(t.mem, 0);
+            OK(open_runs());
+            assert_true(apply_durable_seq(t.applier) >= checkpoint);
+            assert_int_equal(finish_scan(scan_all(t.store), &(struct seed_sum){0}),
+                             REPLOG_NOT_FOUND);
+            check_equal();
+        }
+        check_nothing_is_left();
+        (void)end(state);
+        (void)begin(state);
+    }
+}
+
+/* ---- Threads */
+
+enum { LAST_SEQ = 1500 };
+static uint64_t hashes[LAST_SEQ + 2]; /* of the store, by its applied seq */
+static atomic_bool is_over, has_failed;
+
+static void *seal_on(void *arg) {
+    while (!is_over) runs_seal(t.store);
+    return arg;
+}
+
+static void *clean_on(void *arg) {
+    for (replog_error err; !is_over; now_ms += MINUTE_MS)
+        if (runs_clean(t.store, &(bool){false}, &err)) has_failed = true;
+    return arg;
+}
+
+static void *scan_on(void *arg) {
+    while (!is_over) {
+        struct store_scan *scan;
+        struct seed_sum sum = {0};
+        uint64_t seq;
+        if (t.store->ops->scan_open(t.store, NULL, &scan, &seq, NULL) ||
+            finish_scan(scan, &sum) != REPLOG_NOT_FOUND || (hashes[seq] && sum.hash != hashes[seq]))
+            has_failed = true;
+    }
+    return arg;
+}
+
+static void scans_see_one_moment_while_threads_write_seal_and_clean(void **state) {
+    (void)state;
+    void *(*const bodies[])(void *) = {seal_on, clean_on, scan_on, scan_on};
+    struct thread threads[4];
+    permit_runs();
+    while (apply_seq(t.plain->applier) + 3 < LAST_SEQ) {
+        write_anything();
+        hashes[apply_seq(t.plain->applier)] = sum_of(t.plain->store).hash;
+    }
+    for (int i = 0; i < 4; i++) OK(thread_start(&threads[i], "test", bodies[i], NULL, &t.err));
+    (void)apply_all(t.plain, t.applier, 1);
+    is_over = true;
+    for (int i = 0; i < 4; i++) thread_join(threads[i]);
+    assert_false(has_failed);
+    check_equal();
+    check_nothing_is_left();
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+
+int main(int argc, char **argv) {
+    if (argc > 1) cmocka_set_test_filter(argv[1]);
+    const struct CMUnitTest tests[] = {
+        TEST(runs_wait_for_their_level_and_continue_plain_blocks),
+        TEST(a_file_system_without_holes_gets_no_runs),
+        TEST(runs_that_were_moved_to_such_a_file_system_are_erased),
+        TEST(runs_are_compressed),
+        TEST(an_index_that_flushed_itself_gets_its_blocks_on_a_full_disk),
+        TEST(a_run_stays_until_its_deletion_is_durable),
+        TEST(a_scan_keeps_its_runs_and_no_others),
+        TEST(the_dropped_part_of_a_run_is_erased),
+        TEST(a_scan_continues_after_any_entry),
+        TEST(a_damaged_run_is_reported_until_it_is_deleted),
+        TEST(a_cleared_store_has_no_files_and_reports_no_damage),
+        TEST(power_cuts_and_disk_errors_lose_and_leave_nothing),
+        TEST(scans_see_one_moment_while_threads_write_seal_and_clean),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
