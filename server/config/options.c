@@ -131,7 +131,7 @@ static const struct spec specs[] = {
      "free disk space below which appends are refused; default: two store write\n"
      "                              buffers and two log files"},
     {"store_write_buffer_bytes", KIND_SIZE, AT(store_write_buffer_bytes), 0, MIB, GIB, "SIZE",
-     "16M", "write buffer of the store; there are two at most"},
+     "16M", "write buffer of the store; two for keys, and two for named logs"},
     {"store_block_cache_bytes", KIND_SIZE, AT(store_block_cache_bytes), 0, MIB, 64 * GIB, "SIZE",
      "16M", "cache for reads of the store"},
     {"max_connections", KIND_NUMBER, AT(max_connections), 0, 8, 65536, "N", NULL,

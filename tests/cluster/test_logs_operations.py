@@ -21,7 +21,7 @@ from operations import change, join, restored
 def damage_store(node: Node, value: bytes) -> None:
     """Damages the places of a stopped member's store that have this value."""
     places = [(path, path.read_bytes().find(value))
-              for path in pathlib.Path(node.dir, "store").glob("*.sst")]
+              for path in pathlib.Path(node.dir, "store").glob("runs/*.run")]
     check(any(at >= 0 for _, at in places), f"the store of member {node.id} has the value")
     for path, at in places:
         if at >= 0:

@@ -248,9 +248,10 @@ class Stage:
 @pytest.mark.timeout(600)
 def test_every_way_out_of_a_damaged_store_is_complete_or_fails(t):
     stage = Stage(t)
-    for path in sorted(pathlib.Path(stage.saved, "store").iterdir()):
+    store = pathlib.Path(stage.saved, "store")
+    for path in sorted(filter(pathlib.Path.is_file, store.rglob("*"))):
         for place in PLACES if path.stat().st_size else ["missing"]:
-            stage.check(path.name, place)
+            stage.check(str(path.relative_to(store)), place)
     wanted = {*WAYS, *(f"{way} of {log!r}" for way in ("read", "scan") for log in ("", "keyed"))}
     equal(wanted - stage.failed, set(), "ways that have met no damage")
 

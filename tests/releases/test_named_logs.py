@@ -1,5 +1,6 @@
-"""Tests named logs during and after an upgrade from version 0.3, with its programs."""
+"""Tests named logs during and after an upgrade from version 0.3 or 0.4, with its programs."""
 
+import glob
 import json
 import os
 import re
@@ -117,3 +118,31 @@ def test_an_old_reader_passes_gaps_and_the_carried_part(t: Test) -> None:
     for path in paths:
         wait(lambda p=path: (last_seq, "PUT") in followed(p), 10, f"{path} has the last record")
         equal(followed(path)[:len(wanted)], wanted, path)
+
+
+def test_runs_wait_for_all_members_and_continue_the_old_history(t: Test) -> None:
+    old, new = release(t, "0_4"), current(t)
+    c, path = old.cluster(3, SMALL_WAL, calm=True), os.path.join(t.dir, "backup")
+    Logs(t, c[1]).create("log")
+    seqs: list[int] = []
+
+    def members_with_runs() -> list[int]:
+        seqs.extend(Logs(t, c.leader()).fill("log", 20))
+        c.cli("checkpoint").ok()
+        return [n.id for n in c.nodes if glob.glob(os.path.join(n.dir, "store/runs/*.run"))]
+
+    for node, version in (c[1], new), (c[1], old), (c[1], new), (c[2], new), (c[3], new):
+        equal(members_with_runs(), [], "members with runs")
+        install(node, version)
+        takes_part(c, node)
+    wait(lambda: members_with_runs() == [1, 2, 3], 20, "all members use runs")
+    logs = Logs(t, c.leader())
+    equal(logs.seqs("log"), seqs, "the records of both formats")
+    carry(logs, c[1], seqs[-1], "log")
+    c.cli("verify").ok()
+    old.client_of(c).cli("backup", path).ok()
+    check_content(t, restored(t, path, "restored")[0][1], content(logs))
+    c[1].stop()
+    c[1].program, files = old.replogd, t.files(c[1])
+    t.run(*c[1].argv()).fails("feature level 5", "0.5.0")
+    equal(t.files(c[1]), files, "the files after the refusal")

@@ -1,5 +1,7 @@
 /* Tests a store with runs against a plain one. Both apply the same WAL, and must always have the
  * same entries. The runs have a disk of their own, and the test sets the time. */
+#include <stdatomic.h>
+
 #include "base/error.h"
 #include "base/thread.h"
 #include "record/levels.h"
@@ -362,7 +364,7 @@ static void write_anything(void) {
     if (dice <= 60) {
         put_noise(log, "", rng_between(&t.rng, 0, dice % 2 ? 200 : 16000));
     } else if (dice <= 90) {
-        put(t.plain, dice % 4 ? log : NULL, 1 + dice % 3, rng_between(&t.rng, 0, 4096));
+        put(t.plain, dice % 4 ? log : NULL, 1 + (unsigned)dice % 3, rng_between(&t.rng, 0, 4096));
     } else if (dice <= 98) {
         trim(log, rng_between(&t.rng, s.first_seq - 1, s.last_seq + 5));
     } else {
