@@ -89,13 +89,25 @@ void keeping_find_cut(struct store *store, struct log_cut *cut) {
 
 /* ---- Blocks to carry */
 
-static replog_status add_blocks(struct wal_reader *reader, struct carry_job *job,
+/* Moves the reader past the blocks of named logs after r->upto_seq, without reading them. */
+static replog_status skip_named(struct wal *wal, struct wal_reader **reader, struct carry_job *job,
+                                const struct carry_record *r) {
+    uint64_t seq = wal_skip_named(wal, r->upto_seq + 1);
+    if (seq == r->upto_seq + 1 || wal_segment_end(wal, seq) > job->upto_seq) return REPLOG_OK;
+    struct wal_shares s = wal_shares(wal, r->upto_seq, seq - 1);
+    job->passed_bytes += s.named_bytes + s.carried_bytes;
+    wal_reader_close(*reader);
+    *reader = NULL;
+    return wal_reader_open(wal, seq, reader, &job->error);
+}
+
+static replog_status add_blocks(struct wal *wal, struct wal_reader **reader, struct carry_job *job,
                                 struct carry_record *r) {
     replog_status status = REPLOG_OK;
-    while (job->passed_bytes < SEARCHED_BYTES) {
-        struct block_header h;
+    struct block_header h = {0};
+    for (uint64_t read_bytes = 0; !status && read_bytes < SEARCHED_BYTES; read_bytes += h.length) {
         const uint8_t *bytes;
-        status = wal_reader_next(reader, job->upto_seq, &h, &bytes, &job->error);
+        status = wal_reader_next(*reader, job->upto_seq, &h, &bytes, &job->error);
         if (status != REPLOG_OK) break;
         bool is_own = !(h.flags & BLOCK_LOG);
         size_t size_bytes = job->value.size_bytes - CARRY_HEADER_BYTES;
@@ -104,6 +116,7 @@ static replog_status add_blocks(struct wal_reader *reader, struct carry_job *job
         if (job->passed_bytes == 0) r->after_seq = h.first_seq - 1;
         r->upto_seq = block_last_seq(&h);
         job->passed_bytes += h.length;
+        if (!is_own) status = skip_named(wal, reader, job, r);
     }
     return status == REPLOG_NOT_FOUND && job->passed_bytes > 0 ? REPLOG_OK : status;
 }
@@ -117,7 +130,7 @@ void keeping_gather(struct wal *wal, struct carry_job *job) {
     replog_status status = buffer_extend(&job->value, CARRY_HEADER_BYTES)
                                ? wal_reader_open(wal, job->after_seq + 1, &reader, &job->error)
                                : REPLOG_OK;
-    if (reader) status = add_blocks(reader, job, &r);
+    if (reader) status = add_blocks(wal, &reader, job, &r);
     wal_reader_close(reader);
     if (job->value.failed) status = error_no_memory(&job->error, "blocks of the default log");
     job->error.status = status;

@@ -36,7 +36,7 @@ struct carry_job {
     /* Results */
     replog_error error;  /* status OK: the next ones are set. NOT_FOUND: no block is in the range */
     struct buffer value; /* of the CARRY record; the owner of the job frees it */
-    uint64_t passed_bytes; /* of all blocks that it covers, also those of other logs */
+    uint64_t passed_bytes; /* about the size of all blocks that it covers, of any log */
 };
 /* Sets the results. Reads a limited amount of the log. */
 void keeping_gather(struct wal *wal, struct carry_job *job);

@@ -48,6 +48,20 @@ struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t
     return sum;
 }
 
+uint64_t wal_skip_named(const struct wal *wal, uint64_t seq) {
+    uint64_t next_seq = seq;
+    mutex_lock(mutex_of(wal));
+    const struct wal_segment *s = wal_find_segment_locked(wal, seq);
+    if (s && s->mix.n_seqs == s->last.seq - s->header.prev.seq &&
+        s->mix.own_blocks <= SEGMENT_OWN_SEQS) {
+        next_seq = max_u64(seq, s->last.seq);
+        for (uint64_t i = 0; i < s->mix.own_blocks; i++)
+            if (s->mix.own_seqs[i] >= seq) next_seq = min_u64(next_seq, s->mix.own_seqs[i]);
+    }
+    mutex_unlock(mutex_of(wal));
+    return next_seq;
+}
+
 uint64_t wal_retention_seq(const struct wal *wal, const struct wal_retention *retention) {
     uint64_t seq = 0, bytes_above = 0;
     mutex_lock(mutex_of(wal));

@@ -181,9 +181,13 @@ bool segment_seal_peek(const uint8_t slot[SEGMENT_SEAL_BYTES], uint64_t number,
                               .last_us = get_u64(slot + 64),
                               .runs_incomplete = get_u16(slot + 14) & RUNS_INCOMPLETE,
                               .n_runs = get_u32(slot + 76)};
-    seal->mix = (struct segment_mix){get_u64(slot + AT_MIX), get_u64(slot + AT_MIX + 8),
-                                     get_u64(slot + AT_MIX + 16), get_u64(slot + AT_MIX + 24),
-                                     get_u64(slot + AT_MIX + 32)};
+    seal->mix = (struct segment_mix){get_u64(slot + AT_MIX),
+                                     get_u64(slot + AT_MIX + 8),
+                                     get_u64(slot + AT_MIX + 16),
+                                     get_u64(slot + AT_MIX + 24),
+                                     get_u64(slot + AT_MIX + 32),
+                                     0,
+                                     {0}};
     return seal->data_end >= SEGMENT_DATA_OFFSET;
 }
 

@@ -88,6 +88,8 @@ void index_add(struct segment_index *index, uint64_t seq_delta, uint64_t offset)
 /* Returns the offset of the last group in the index that begins at or below seq_delta. */
 uint64_t index_find(const struct segment_index *index, uint64_t seq_delta);
 
+enum { SEGMENT_OWN_SEQS = 32 };
+
 /* The blocks of a segment by their logs. Only valid if segment_is_mixed. */
 struct segment_mix {
     uint64_t own_bytes;     /* of the blocks of the default log */
@@ -95,18 +97,23 @@ struct segment_mix {
     uint64_t carried_bytes; /* of CARRY */
     uint64_t data_seq;      /* the last PUT or DELETE of the default log; 0: it has none here */
     uint64_t own_blocks;    /* the number of its blocks */
+    /* Not in the seal. */
+    uint64_t n_seqs;                     /* of the blocks that were added */
+    uint64_t own_seqs[SEGMENT_OWN_SEQS]; /* where the first blocks of the default log begin */
 };
 static inline bool segment_is_mixed(const struct segment_mix *mix) {
     return mix->named_bytes || mix->carried_bytes;
 }
 static inline void segment_mix_add(struct segment_mix *mix, const struct block_header *h,
                                    const uint8_t *bytes) {
+    mix->n_seqs += h->n_records;
     if (h->flags & BLOCK_LOG) {
         *(block_first_op(bytes) == REPLOG_OP_CARRY ? &mix->carried_bytes : &mix->named_bytes) +=
             h->length;
         return;
     }
     mix->own_bytes += h->length;
+    if (mix->own_blocks < SEGMENT_OWN_SEQS) mix->own_seqs[mix->own_blocks] = h->first_seq;
     mix->own_blocks++;
     if (block_data_seq(h)) mix->data_seq = block_data_seq(h);
 }

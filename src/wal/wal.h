@@ -90,6 +90,9 @@ struct wal_retention {
 uint64_t wal_retention_seq(const struct wal *wal, const struct wal_retention *retention);
 /* Returns the last seq of the segment that contains `seq`, or `seq` if none does. */
 uint64_t wal_segment_end(const struct wal *wal, uint64_t seq);
+/* Returns a seq of the same segment, such that no block of the default log begins from `seq` on and
+ * below it. That is `seq` itself if nothing is known. */
+uint64_t wal_skip_named(const struct wal *wal, uint64_t seq);
 /* Returns the size at which a segment is sealed. */
 uint64_t wal_segment_bytes(const struct wal *wal);
 /* Disk space by owner: the default log, the other blocks except for CARRY records, and those. */

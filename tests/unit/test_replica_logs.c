@@ -10,6 +10,7 @@
 #include "replica_world.h"
 #include "sim_io.h"
 #include "sim_rpc.h"
+#include "replica/inside.h"
 #include "runs/files.h"
 #include "state/history.h"
 #include "wire/read.h"
