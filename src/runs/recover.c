@@ -47,10 +47,11 @@ static replog_status go_back(struct refill *f, struct named_log *log, const stru
                              const uint8_t *bytes, replog_error *err) {
     (void)bytes;
     (void)err;
+    f->bytes += RUN_ITEM_HEAD_BYTES + HISTORY_MARK_BYTES + h->length;
+    if (h->first_seq > log->state.last_seq) return REPLOG_OK;
     log->state.end.bytes -= h->length;
     log->state.end.records -= block_data_count(h);
     log->notes.is_touched = true;
-    f->bytes += RUN_ITEM_HEAD_BYTES + HISTORY_MARK_BYTES + h->length;
     return REPLOG_OK;
 }
 
@@ -78,6 +79,21 @@ static replog_status find_data_seq(const struct runs *r, struct log_state *s, ui
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+/* Adds a block that the state in the index does not have (ends.h). */
+static replog_status advance(struct refill *f, struct log_state *s, const struct block_header *h,
+                             replog_error *err) {
+    struct buffer *b = &f->value;
+    log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
+    buffer_clear(b);
+    history_put_name(b, slice_of_text(s->name), NULL);
+    size_t n = b->size_bytes;
+    history_put_state(b, s);
+    if (b->failed) return error_no_memory(err, "the state of a log");
+    run_ends_set(&f->runs->ends, (struct slice){b->data, n},
+                 (struct slice){b->data + n, b->size_bytes - n});
+    return REPLOG_OK;
+}
+
 static replog_status put_again(struct refill *f, struct named_log *log,
                                const struct block_header *h, const uint8_t *bytes,
                                replog_error *err) {
@@ -92,6 +108,7 @@ static replog_status put_again(struct refill *f, struct named_log *log,
     run_buffer_add(f->runs->buffers[FROZEN], s->id,
                    &(struct run_item){
                        block_last_seq(h), s->end.data_seq, {f->value.data, f->value.size_bytes}});
+    if (h->first_seq > s->last_seq) return advance(f, s, h, err);
     log_mark_add(&s->end, log_mark_of(h));
     return REPLOG_OK;
 }

@@ -30,7 +30,7 @@ static replog_status each(struct store *s,
 }
 
 static uint64_t applied(const struct store *s) {
-    return index_of(s)->ops->applied(index_of(s));
+    return runs_of(s)->applied_seq;
 }
 
 struct sizes {
@@ -86,6 +86,7 @@ static void close_runs(struct store *s) {
     for (int i = 0; i < BUFFERS; i++) run_buffer_free(r->buffers[i]);
     run_buffer_free(r->spare);
     store_batch_free(&r->notes);
+    blob_unref(r->ends);
     free(r->passed);
     free(r->floors);
     mutex_destroy(&r->cleaning);

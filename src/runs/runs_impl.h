@@ -6,6 +6,7 @@
 
 #include "base/thread.h"
 #include "runs/buffer.h"
+#include "runs/ends.h"
 #include "runs/files.h"
 #include "runs/runs.h"
 
@@ -57,8 +58,9 @@ struct runs {
     /* Changed with both, read with either. */
     struct runs_header header;
     struct run_buffer *buffers[BUFFERS]; /* each may be NULL */
-    uint64_t applied_seq;
-    uint64_t version;     /* odd during a write that changes runs or floors */
+    struct blob *ends;
+    _Atomic uint64_t applied_seq;
+    uint64_t version;     /* odd during a write that changes runs or floors, or outdates ends */
     struct floor *floors; /* in the order of their ids; `goal` needs only `lock` */
     size_t n_floors, floors_capacity;
     /* With `lock`. */

@@ -1,17 +1,20 @@
 /* Merges a scan of the index with the buffers, expands its runs, and hides notes and what lies below
- * floors. Index, buffers and floors are those of one moment. */
+ * floors. Index, buffers, ends and floors are those of one moment. */
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/check.h"
 #include "base/error.h"
 #include "runs/runs_impl.h"
+#include "state/history.h"
 
 struct scan {
     struct runs *runs;
     struct store_scan *index;
     uint64_t applied_seq, n_clears;
-    struct pin pin; /* without a link if the range has no blocks of named logs */
+    struct pin pin; /* without a link if the range has neither blocks nor states of named logs */
+    bool has_states;
+    struct blob *ends;
     struct run_buffer *buffers[BUFFERS];
     struct run_place *floors;
     size_t n_floors;
@@ -40,6 +43,7 @@ static replog_status capture(struct runs *r, struct scan *s, replog_error *err) 
             (struct run_place){r->floors[first].id, r->floors[first].now.seq};
     for (int i = 0; i < BUFFERS; i++)
         if ((s->buffers[i] = r->buffers[i])) s->buffers[i]->refs++;
+    if (s->has_states) s->ends = blob_ref(r->ends);
     s->n_clears = r->n_clears;
     s->pin.version = r->version;
     s->pin.link = &r->pins;
@@ -66,7 +70,7 @@ static replog_status try_open(struct runs *r, struct scan *s, const struct store
 }
 
 /* The first attempt does not delay writes. */
-static replog_status open_blocks(struct runs *r, struct scan *s, const struct store_range *range,
+static replog_status open_pinned(struct runs *r, struct scan *s, const struct store_range *range,
                                  replog_error *err) {
     replog_status status = try_open(r, s, range, err);
     if (status != REPLOG_OK || s->pin.link) return status;
@@ -77,6 +81,12 @@ static replog_status open_blocks(struct runs *r, struct scan *s, const struct st
     mutex_unlock(&r->order);
     CHECK(status != REPLOG_OK || s->pin.link);
     return status;
+}
+
+static bool has_states(const struct store_range *range) {
+    return range->is_of_logs &&
+           (!range->from.size_bytes || range->from.data[0] <= HISTORY_CATALOG) &&
+           (!range->to.size_bytes || range->to.data[0] >= HISTORY_CATALOG);
 }
 
 replog_status runs_scan_open(struct store *store, const struct store_range *range,
@@ -91,11 +101,13 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
         if (range->to.size_bytes) end = run_place_of(STORE_LOG_PUT, range->to);
     }
     s->pin = (struct pin){.first_id = max_u64(s->at.id, 1), .end_id = end.id};
+    s->has_states = !range || has_states(range);
     bool has_blocks = s->pin.first_id < s->pin.end_id;
     CHECK(!(run_place_is_named(end) && end.seq) && !(has_blocks && range && range->is_reversed));
     replog_status status =
-        has_blocks ? open_blocks(r, s, range, err)
-                   : r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
+        has_blocks || s->has_states
+            ? open_pinned(r, s, range, err)
+            : r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
     if (status != REPLOG_OK) {
         runs_scan_close((void *)s);
         return status;
@@ -118,6 +130,7 @@ void runs_scan_close(struct store_scan *scan) {
         mutex_unlock(&r->lock);
     }
     buffer_free(&s->memory);
+    blob_unref(s->ends);
     free(s->floors);
     free(s);
 }
@@ -208,6 +221,8 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
             s->has_ahead = false;
             s->at = place;
             *entry = s->ahead;
+            if (entry->type == STORE_LOG_PUT)
+                (void)run_ends_get(s->ends, entry->key, &entry->value);
             return REPLOG_OK;
         }
         status = enter_run(s, place, err);
@@ -233,10 +248,30 @@ replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *l
     return status;
 }
 
+/* Waits for a change, because the caller may have seen its other entries in the index. */
+static bool get_end(struct runs *r, struct slice key, struct buffer *value) {
+    struct slice found;
+    mutex_lock(&r->lock);
+    if (r->version % 2 && run_ends_get(r->ends, key, &found)) {
+        mutex_unlock(&r->lock);
+        mutex_lock(&r->order);
+        mutex_lock(&r->lock);
+        mutex_unlock(&r->order);
+    }
+    bool is_there = run_ends_get(r->ends, key, &found);
+    if (is_there && value) buffer_append(value, found.data, found.size_bytes);
+    mutex_unlock(&r->lock);
+    return is_there;
+}
+
 replog_status runs_get_log(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                            replog_error *err) {
     struct store *index = runs_of(s)->index;
     struct run_place place = run_place_of(STORE_LOG_PUT, key);
+    if (run_ends_is_key(key) && get_end(runs_of(s), key, value)) {
+        *seq = 0;
+        return value && value->failed ? error_no_memory(err, "the state of a log") : REPLOG_OK;
+    }
     if (!run_place_is_named(place)) return index->ops->get_log(index, key, value, seq, err);
     struct run_key end = run_block_key((struct run_place){place.id + 1, 0});
     const struct store_range range = {.from = key, .to = run_key_slice(&end), .is_of_logs = true};

@@ -68,10 +68,13 @@ static replog_status enter(struct runs *r, struct sealing *s, replog_error *err)
         header.raw_bytes += s->writer.raw_bytes;
         run_set_note(&s->batch, RUN_NOTE_FILE, s->writer.number, s->writer.n_runs);
     }
+    run_ends_put_all(r->ends, &s->batch);
     replog_status status = runs_change_header(r, &s->batch, &header, err);
     if (status == REPLOG_OK) {
         runs_release_buffer(r, r->buffers[FROZEN]);
         r->buffers[FROZEN] = NULL;
+        blob_unref(r->ends);
+        r->ends = NULL;
         r->has_failed = false;
     }
     mutex_unlock(&r->lock);

@@ -1,4 +1,4 @@
-/* Divides a batch: blocks go to the active buffer, their deletions become floors, and all else goes
+/* Divides a batch: blocks go to the active buffer, the states that they change to the ends, their deletions become floors, and all else goes
  * to the index. The index is written first, because only that can fail. */
 #include "base/array.h"
 #include "base/clock.h"
@@ -13,7 +13,7 @@ struct write {
     size_t n;
     uint64_t applied_seq, plain_seq;
     size_t block_bytes;
-    bool has_floors;
+    bool is_change; /* see runs_change */
 };
 
 /* Returns the place of a block of a named log, or of the last one that a range deletes; otherwise
@@ -24,6 +24,14 @@ static struct run_place last_place(const struct store_op *op) {
     struct run_place place = run_place_of(op->type, is_range ? op->value : op->key);
     place.seq -= is_range;
     return run_place_is_named(place) ? place : (struct run_place){0};
+}
+
+static bool is_state(const struct store_op *op) {
+    return op->type >= STORE_LOG_PUT && run_ends_is_key(op->key);
+}
+
+static bool is_deferred(const struct write *w, const struct store_op *op) {
+    return op->type == STORE_LOG_PUT_END && w->plain_seq != UINT64_MAX;
 }
 
 static bool may_begin_runs(struct runs *r) {
@@ -50,7 +58,9 @@ static void divide(struct runs *r, struct write *w) {
     store_batch_clear(&r->notes);
     for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
         struct run_place last = last_place(op);
+        if (is_deferred(w, op)) continue;
         if (last.seq <= w->plain_seq) {
+            w->is_change |= op->type != STORE_LOG_PUT_END && is_state(op);
             r->plain_upto = max_u64(r->plain_upto, last.seq);
             pass(r, op);
         } else if (op->type == STORE_LOG_PUT) {
@@ -60,7 +70,7 @@ static void divide(struct runs *r, struct write *w) {
             if (slice_compare(op->key, run_key_slice(&end)) < 0)
                 store_batch_add(&r->notes, op->type, 0, op->key, run_key_slice(&end));
             run_set_note(&r->notes, RUN_NOTE_FLOOR, last.id, last.seq + 1);
-            w->has_floors = true;
+            w->is_change = true;
         }
     }
 }
@@ -77,6 +87,8 @@ static struct run_buffer *new_buffer(struct runs *r, size_t least_bytes) {
 static void publish(struct runs *r, const struct write *w) {
     for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
         struct run_place last = last_place(op);
+        if (is_state(op))
+            run_ends_set(&r->ends, op->key, is_deferred(w, op) ? op->value : (struct slice){0});
         if (last.seq <= w->plain_seq) continue;
         if (op->type == STORE_LOG_PUT)
             run_buffer_add(r->buffers[ACTIVE], last.id,
@@ -105,7 +117,7 @@ static replog_status commit(struct runs *r, const struct write *w, replog_error 
         run_buffer_free(fresh);
         return error_no_memory(err, "a store batch");
     }
-    if (w->has_floors) {
+    if (w->is_change) {
         status = runs_change(r, r->passed, r->n_passed, w->applied_seq, err);
     } else {
         status = r->index->ops->write(r->index, r->passed, r->n_passed, w->applied_seq, err);
@@ -146,6 +158,8 @@ static void forget_all(struct runs *r) {
     }
     r->has_cleared_files |= r->header.last_file > 0;
     r->header = RUNS_NO_HEADER;
+    blob_unref(r->ends);
+    r->ends = NULL;
     r->n_floors = 0;
     r->applied_seq = r->plain_upto = r->wanted_seq = r->durable_seq = 0;
     r->has_failed = false;
@@ -184,7 +198,7 @@ replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
     if (status == REPLOG_OK && r->has_cleared_files) status = delete_files(r, err);
     if (status != REPLOG_OK) return status;
     for (size_t i = 0; i < n; i++)
-        if (last_place(&ops[i]).id)
+        if (last_place(&ops[i]).id || is_state(&ops[i]))
             return write_blocks(r, &(struct write){.ops = ops, .n = n, .applied_seq = applied_seq},
                                 err);
     mutex_lock(&r->order);

@@ -7,7 +7,7 @@
 #include "state/history.h"
 #include "state/job_store.h"
 
-static void touch(struct log_applier *a, struct named_log *log) {
+static void note(struct log_applier *a, struct named_log *log) {
     if (log->notes.is_touched) return;
     if (!ARRAY_GROW(a->touched, a->n_touched, a->capacity)) {
         a->batch->bytes.failed = true;
@@ -17,12 +17,17 @@ static void touch(struct log_applier *a, struct named_log *log) {
     log->notes.is_touched = true;
 }
 
+static void touch(struct log_applier *a, struct named_log *log) {
+    a->has_change = true;
+    note(a, log);
+}
+
 void apply_logs_finish(struct log_applier *a) {
+    enum store_op_type type = a->has_change ? STORE_LOG_PUT : STORE_LOG_PUT_END;
     for (size_t i = 0; i < a->n_touched; i++) {
         const struct named_log *log = a->touched[i].log;
         if (!log) continue;
-        history_put_name(store_batch_key(a->batch, STORE_LOG_PUT, 0),
-                         slice_of_text(log->state.name), NULL);
+        history_put_name(store_batch_key(a->batch, type, 0), slice_of_text(log->state.name), NULL);
         history_put_state(store_batch_value(a->batch), &log->state);
     }
 }
@@ -31,6 +36,7 @@ void apply_logs_clear(struct log_applier *a) {
     for (size_t i = 0; i < a->n_touched; i++)
         if (a->touched[i].log) a->touched[i].log->notes.is_touched = false;
     a->n_touched = 0;
+    a->has_change = false;
 }
 
 /* ---- Blocks and keys */
@@ -61,7 +67,7 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
     put_block(a->batch, s->id, s->end, h, bytes);
     if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
-    touch(a, log);
+    note(a, log);
 }
 
 /* Deletes the blocks from the beginning of the local part in `before` up to a new one. So no two

@@ -15,6 +15,7 @@ struct log_applier {
         struct named_log *log; /* NULL: it was deleted */
     } * touched;
     size_t n_touched, capacity;
+    bool has_change; /* a control record has touched one of them */
 };
 
 /* Applies a block with BLOCK_LOG, except for its effect on sessions and consumers. After an error,

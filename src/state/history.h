@@ -26,7 +26,7 @@
 /* ---- The form. Each function appends to `out`. */
 
 enum history_kind { HISTORY_CATALOG = 'c', HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
-enum { HISTORY_PREFIX_BYTES = 9, HISTORY_MARK_BYTES = 16 };
+enum { HISTORY_PREFIX_BYTES = 9, HISTORY_MARK_BYTES = 16, HISTORY_MAX_STATE_BYTES = 137 };
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
 void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);

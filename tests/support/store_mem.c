@@ -120,8 +120,9 @@ static bool apply(struct store_mem *m, const struct store_op *op) {
                             find(&m->logs, op->value, &there));
     }
     bool meta = op->type == STORE_META_PUT || op->type == STORE_META_DELETE;
-    bool logs = op->type == STORE_LOG_PUT || op->type == STORE_LOG_DELETE;
-    bool put = op->type == STORE_PUT || op->type == STORE_META_PUT || op->type == STORE_LOG_PUT;
+    bool logs = op->type >= STORE_LOG_PUT;
+    bool put = op->type == STORE_PUT || op->type == STORE_META_PUT || op->type == STORE_LOG_PUT ||
+               op->type == STORE_LOG_PUT_END;
     struct table *table = meta ? &m->meta : logs ? &m->logs : &m->user;
     if (!ARRAY_GROW(m->journal, m->n_journal, m->journal_capacity) ||
         !ARRAY_GROW(table->entries, table->n, table->capacity))

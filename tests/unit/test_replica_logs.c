@@ -100,8 +100,9 @@ static void flush_stores(void) {
 
 static struct log_state stored(const char *name) {
     struct log_state state;
-    assert_int_equal(
-        history_find_log(member(leader)->disk.store, slice_of_text(name), &state, NULL), REPLOG_OK);
+    assert_int_equal(history_find_log(replica_any_store(member(leader)->replica),
+                                      slice_of_text(name), &state, NULL),
+                     REPLOG_OK);
     return state;
 }
 
