@@ -131,7 +131,6 @@ def test_wrong_usage_is_refused_before_a_connection(t: Test) -> None:
                        ("log set a", "needs --retain-ms or"), ("log set a --no-kv", "no option"),
                        ("log create a --force", "no option"), ("bench --logs 16385", "16384"),
                        ("log create a --retain-ms 1G", "--retain-ms needs"),
-                       ("bench --logs 2 --readers 1", "one log"),
                        ("bench --logs 2 --read", "--logs")):
         refused(text, *line.split())
 
@@ -174,6 +173,13 @@ def test_bench_spreads_its_appends_over_logs(t: Test) -> None:
     equal(list(logs), [f"bench/{i}" for i in range(3)] + [f"load/{i}" for i in range(5)], "logs")
     check(all(log["records"] for log in logs.values()), f"each log has records: {logs}")
     equal(logs["load/1"]["retain_ms"], 86400000, "the retention of an existing log")
+
+
+def test_bench_divides_its_readers_among_the_logs(t: Test) -> None:
+    line = "bench --logs 3 --readers 6 --rate 50 --seconds 1 --warmup 0"
+    figures = t.cluster(1).cli(*line.split()).ok().json[0]
+    equal((figures["reader_count"], figures["readers_incomplete"]),
+          (2 * (figures["count"] - figures["late"]), 0), "received records, and incomplete readers")
 
 
 def test_a_lost_consumer_shows_in_the_list_and_the_metrics(t: Test) -> None:

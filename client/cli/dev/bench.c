@@ -46,7 +46,7 @@ const char help_bench[] =
     "      --clients N   clients that append, each with its own connection and session\n"
     "      --logs N      spreads the appends over the named logs NAME/0 to NAME/N-1, where\n"
     "                    NAME is that of --log, else bench. It creates missing ones, and\n"
-    "                    does not delete them\n"
+    "                    does not delete them. Readers are divided among the logs\n"
     "      --readers N   further clients that follow the appends; each must get them all\n"
     "      --idle-readers N  further clients that follow key prefixes without traffic\n"
     "      --fill [FROM:]N  writes N scattered keys instead; FROM skips those that\n"
@@ -291,7 +291,7 @@ static int report(const struct bench *b) {
 static replog_status append_with_readers(struct bench *b, replog_error *err) {
     struct bench_readers *readers;
     if (b->n_readers) b->load.tag = clock_mono_ns();
-    if (bench_readers_start(b->cli, b->n_readers, b->n_idle_readers, b->load.tag, &readers, err))
+    if (bench_readers_start(b->cli, b->n_readers, b->n_idle_readers, &b->load, &readers, err))
         return err->status;
     replog_status status = bench_run(&b->load, &b->figures, err);
     bench_readers_finish(readers, b->figures.acknowledged, &b->readers);
@@ -433,8 +433,6 @@ static int check_options(const struct bench *b, const bool *given) {
         return cli_usage("bench", "--fill ends with its last key: omit --seconds, or add --get");
     if (b->keys.fill_to && b->keys.get_to > b->keys.fill_to)
         return cli_usage("bench", "--get names more keys than --fill writes");
-    if (b->n_logs && has_readers(b))
-        return cli_usage("bench", "readers follow one log: omit them, or --logs");
     if (b->n_clients > 1 && b->load.rate)
         return cli_usage("bench", "--rate is for one client: omit it, or --clients");
     if (b->n_readers && b->load.size_bytes < sizeof(struct bench_stamp))

@@ -21,7 +21,7 @@ struct slot { /* one append in flight */
     struct slot *next; /* next free slot; only used by an open load (load.h) */
     replog_batch *batch;
     uint64_t due_ns, number;
-    uint64_t client; /* index */
+    uint64_t client, target; /* indexes */
 };
 
 struct run {
@@ -95,11 +95,15 @@ static void give_back(struct run *r, struct slot *slot) {
     mutex_unlock(&r->mu);
 }
 
-/* Returns the client or handle for an append. The numbers of a client are n_clients apart. */
-static replog_client *target_of(const struct bench_load *load, uint64_t client, uint64_t number) {
+/* Returns the index of the client or handle for an append. The numbers of a client are n_clients
+ * apart. */
+static uint64_t target_of(const struct bench_load *load, uint64_t client, uint64_t number) {
     uint64_t each = load->logs_per_client;
-    return load->logs ? load->logs[client * each + number / load->n_clients % each]
-                      : load->clients[client];
+    return load->logs ? client * each + number / load->n_clients % each : client;
+}
+
+static replog_client *target_at(const struct bench_load *load, uint64_t target) {
+    return load->logs ? load->logs[target] : load->clients[target];
 }
 
 static void start(struct slot *slot, uint64_t due_ns);
@@ -126,6 +130,8 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
     mutex_lock(&r->mu);
     if (!status) {
         r->figures->acknowledged += r->load->batch;
+        if (r->load->logs)
+            r->load->log_acknowledged[slot->target % r->load->n_logs] += r->load->batch;
         r->counted[slot->client] += counted;
         if (result->last_seq > r->last_seq) r->last_seq = result->last_seq;
     }
@@ -155,8 +161,8 @@ static void start(struct slot *slot, uint64_t due_ns) {
         options.conditions = &is_absent;
         options.n_conditions = 1;
     }
-    replog_client *client =
-        target_of(r->load, slot->client, r->load->rate ? r->n_sent : slot->number);
+    slot->target = target_of(r->load, slot->client, r->load->rate ? r->n_sent : slot->number);
+    replog_client *client = target_at(r->load, slot->target);
     if (ok && !replog_append_async(client, slot->batch, &options, on_answer, slot, &err)) return;
     note_error(r, &err);
     if (r->load->rate) give_back(r, slot);
@@ -375,8 +381,8 @@ static void on_first_answer(void *user, replog_status status, const replog_appen
 static void connect_clients(struct run *r) {
     for (uint64_t i = 0; i < r->load->n_clients; i++) {
         replog_error err;
-        if (replog_append_async(target_of(r->load, i, 0), r->plain, &r->load->append,
-                                on_first_answer, r, &err))
+        if (replog_append_async(target_at(r->load, target_of(r->load, i, 0)), r->plain,
+                                &r->load->append, on_first_answer, r, &err))
             note_error(r, &err);
     }
     bench_drain(r->load);

@@ -22,6 +22,9 @@ struct bench_load {
      * of the second one. NULL: the clients append themselves. */
     replog_client **logs;
     uint64_t logs_per_client;
+    const char *log_prefix;
+    uint64_t n_logs;            /* handle i belongs to log i % n_logs */
+    uint64_t *log_acknowledged; /* records of each log; a run adds its own */
     replog_append_options append;
     uint64_t size_bytes; /* of a value */
     uint64_t batch;      /* records in one append */

@@ -6,10 +6,8 @@
 #include "base/error.h"
 #include "client/cli/common/cli.h"
 
-enum { NAME_BYTES = REPLOG_MAX_NAME_BYTES + 24 };
-
-static const char *name_of(const char *prefix, uint64_t i, char name[NAME_BYTES]) {
-    snprintf(name, NAME_BYTES, "%s/%" PRIu64, prefix, i);
+const char *bench_log_name(const char *prefix, uint64_t i, char name[BENCH_NAME_BYTES]) {
+    snprintf(name, BENCH_NAME_BYTES, "%s/%" PRIu64, prefix, i);
     return name;
 }
 
@@ -20,8 +18,9 @@ static replog_status create_logs(replog_client *client, const char *prefix, uint
     replog_status status = REPLOG_OK;
     progress_start(&progress);
     for (uint64_t i = 0; i < n_logs && !status; i++) {
-        char name[NAME_BYTES];
-        status = replog_create_log(client, name_of(prefix, i, name), NULL, 0, NULL, NULL, err);
+        char name[BENCH_NAME_BYTES];
+        status =
+            replog_create_log(client, bench_log_name(prefix, i, name), NULL, 0, NULL, NULL, err);
         if (status == REPLOG_ALREADY_EXISTS) status = REPLOG_OK;
         if (cli_interrupted()) status = error_set(err, REPLOG_CANCELLED, "interrupted");
         if (progress_due(&progress)) progress_line("%" PRIu64 " of %" PRIu64 " logs", i, n_logs);
@@ -35,11 +34,14 @@ replog_status bench_logs_open(struct bench_load *load, const char *prefix, uint6
     uint64_t each = (n_logs + load->n_clients - 1) / load->n_clients;
     load->logs_per_client = each;
     load->logs = calloc(each * load->n_clients, sizeof(replog_client *));
-    if (!load->logs) return error_no_memory(err, "the logs");
+    load->log_prefix = prefix;
+    load->n_logs = n_logs;
+    load->log_acknowledged = calloc(n_logs, sizeof *load->log_acknowledged);
+    if (!load->logs || !load->log_acknowledged) return error_no_memory(err, "the logs");
     /* The handles come first, because they check all names. */
     for (uint64_t i = 0; i < each * load->n_clients; i++) {
-        char name[NAME_BYTES];
-        if (replog_client_log(load->clients[i / each], name_of(prefix, i % n_logs, name),
+        char name[BENCH_NAME_BYTES];
+        if (replog_client_log(load->clients[i / each], bench_log_name(prefix, i % n_logs, name),
                               &load->logs[i], err))
             return error_set(err, err->status, "%s: %s", name, err->text);
     }
@@ -50,5 +52,7 @@ void bench_logs_close(struct bench_load *load) {
     for (uint64_t i = 0; load->logs && i < load->logs_per_client * load->n_clients; i++)
         replog_client_close(load->logs[i]);
     free(load->logs);
+    free(load->log_acknowledged);
     load->logs = NULL;
+    load->log_acknowledged = NULL;
 }

@@ -9,6 +9,8 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/dev/load_logs.h"
+#include "client/lib/probe.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000, CONNECT_LOOK_MS = 500, LOOK_MS = 10 };
 
@@ -24,7 +26,8 @@ struct reader {
 };
 
 struct bench_readers {
-    uint64_t tag, timeout_ms, n_started;
+    const struct bench_load *load;
+    uint64_t timeout_ms, n_started;
     struct reader each[];
 };
 
@@ -33,7 +36,7 @@ static void take(struct reader *r, const replog_entry *e) {
     struct bench_stamp stamp;
     if (!r->latency || e->value_bytes < sizeof stamp) return;
     memcpy(&stamp, e->value, sizeof stamp);
-    if (stamp.tag != r->all->tag) return;
+    if (stamp.tag != r->all->load->tag) return;
     if (stamp.due_ns) histogram_add(r->latency, clock_mono_ns() - stamp.due_ns);
     atomic_fetch_add_explicit(&r->received, 1, memory_order_relaxed);
 }
@@ -65,7 +68,8 @@ static void close_reader(struct reader *r) {
 
 static replog_status start_reader(const struct cli *cli, struct reader *r, bool idle,
                                   replog_error *err) {
-    char prefix[48];
+    const struct bench_load *load = r->all->load;
+    char prefix[48], name[BENCH_NAME_BYTES];
     replog_read_options o = {.follow = true, .from_end = true};
     if (idle) {
         o.key_prefix = prefix;
@@ -76,6 +80,9 @@ static replog_status start_reader(const struct cli *cli, struct reader *r, bool 
         if (!r->latency) return error_no_memory(err, "a reader");
     }
     replog_status status = cli_open_client(cli, NULL, &r->client, err);
+    if (!status && load->logs)
+        client_use_log(r->client,
+                       bench_log_name(load->log_prefix, r->all->n_started % load->n_logs, name));
     if (!status) status = replog_reader_open(r->client, &o, &r->reader, err);
     if (!status) status = thread_start(&r->thread, "reader", follow, r, err);
     if (status) close_reader(r);
@@ -93,11 +100,12 @@ static void discard(struct bench_readers *all) {
 }
 
 replog_status bench_readers_start(const struct cli *cli, uint64_t n_following, uint64_t n_idle,
-                                  uint64_t tag, struct bench_readers **readers, replog_error *err) {
+                                  const struct bench_load *load, struct bench_readers **readers,
+                                  replog_error *err) {
     uint64_t n = n_following + n_idle;
     struct bench_readers *all = calloc(1, sizeof *all + n * sizeof all->each[0]);
     if (!all) return error_no_memory(err, "the readers");
-    all->tag = tag;
+    all->load = load;
     all->timeout_ms = cli->timeout_ms ? cli->timeout_ms : DEFAULT_TIMEOUT_MS;
     for (; all->n_started < n; all->n_started++) {
         struct reader *r = &all->each[all->n_started];
@@ -114,6 +122,8 @@ replog_status bench_readers_start(const struct cli *cli, uint64_t n_following, u
 }
 
 static bool lacks_records(const struct reader *r, uint64_t n_records) {
+    const struct bench_load *load = r->all->load;
+    if (load->logs) n_records = load->log_acknowledged[(uint64_t)(r - r->all->each) % load->n_logs];
     return r->latency && !r->failed && r->received < n_records;
 }
 

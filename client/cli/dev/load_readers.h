@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "client/cli/common/cli.h"
-#include "client/cli/common/histogram.h"
+#include "client/cli/dev/load.h"
 
 /* The beginning of each value that readers follow. */
 struct bench_stamp {
@@ -23,12 +23,14 @@ struct bench_reader_figures {
 
 struct bench_readers;
 
-/* Starts readers of all new records, and idle ones of prefixes without traffic. Waits until each
- * is served or has failed. RESOURCE_EXHAUSTED or UNAVAILABLE: out of memory or threads. */
+/* Starts readers of all new records, and idle ones of prefixes without traffic. Divides them among
+ * the logs of the load, which it borrows. Waits until each is served or has failed.
+ * RESOURCE_EXHAUSTED or UNAVAILABLE: out of memory or threads. */
 replog_status bench_readers_start(const struct cli *cli, uint64_t n_following, uint64_t n_idle,
-                                  uint64_t tag, struct bench_readers **readers, replog_error *err);
-/* Waits up to the client's timeout until each following reader has received `n_records` with the
- * tag. Then frees the readers, and adds their results to `figures`. */
+                                  const struct bench_load *load, struct bench_readers **readers,
+                                  replog_error *err);
+/* Waits up to the client's timeout until each following reader has received its log's part of the
+ * `n_records` with the tag. Then frees the readers, and adds their results to `figures`. */
 void bench_readers_finish(struct bench_readers *readers, uint64_t n_records,
                           struct bench_reader_figures *figures);
 
