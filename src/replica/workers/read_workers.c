@@ -29,25 +29,43 @@ struct read_workers {
     struct reader readers[READ_ARCHIVE_WORKERS];
 };
 
-/* Takes a delayed task that is due; after the stop, any. Sets *wait_ms to the time until the next
- * one is due, if that is less. */
-static struct task *take_later_locked(struct read_workers *w, uint64_t *wait_ms) {
-    uint64_t now_ms = w->later ? clock_mono_ms() : 0;
-    for (struct task **at = &w->later; *at; at = &(*at)->next) {
-        struct task *task = *at;
-        if (task->due_ms <= now_ms || w->stop) {
-            *at = task->next;
-            return task;
-        }
-        if (task->due_ms - now_ms < *wait_ms) *wait_ms = task->due_ms - now_ms;
+static void queue_locked(struct read_workers *w, struct task *task) {
+    task->next = NULL;
+    *w->tail = task;
+    w->tail = &task->next;
+    w->n_tasks++;
+}
+
+/* Returns a sleeping worker, which the caller must wake, or NULL. Busy workers take the next task
+ * without being woken. */
+static struct worker *take_sleeper_locked(struct read_workers *w) {
+    for (unsigned i = 0; i < w->n_readers; i++) {
+        if (!w->readers[i].sleeps) continue;
+        w->readers[i].sleeps = false;
+        return w->readers[i].worker;
     }
     return NULL;
 }
 
+/* Queues the delayed tasks that are due; after the stop, all. Sets *wait_ms to the time until the
+ * next one is due, if that is less. */
+static void queue_due_locked(struct read_workers *w, uint64_t *wait_ms) {
+    uint64_t now_ms = w->later ? clock_mono_ms() : 0;
+    for (struct task **at = &w->later, *task; (task = *at);) {
+        if (task->due_ms <= now_ms || w->stop) {
+            *at = task->next;
+            queue_locked(w, task);
+            continue;
+        }
+        if (task->due_ms - now_ms < *wait_ms) *wait_ms = task->due_ms - now_ms;
+        at = &task->next;
+    }
+}
+
 static struct task *take_locked(struct read_workers *w, uint64_t *wait_ms) {
-    struct task *task = take_later_locked(w, wait_ms);
-    if (task || !w->head) return task;
-    task = w->head;
+    queue_due_locked(w, wait_ms);
+    struct task *task = w->head;
+    if (!task) return NULL;
     w->head = task->next;
     if (!w->head) w->tail = &w->head;
     w->n_tasks--;
@@ -72,35 +90,24 @@ static uint64_t step(void *user) {
     struct task *task = stop ? NULL : take_locked(w, &wait_ms);
     reader->sleeps = !task;
     reader->n_looks = 0;
+    /* The task may take long, and a sleeper may not know of the delayed ones. */
+    struct worker *other = task && (w->head || w->later) ? take_sleeper_locked(w) : NULL;
     mutex_unlock(&w->lock);
     if (stop) return WORKER_ENDS;
+    if (other) w->io->wake(w->io->ctx, other);
     if (task) {
         task->run(task);
         return 0;
     }
-    if (wait_ms == IDLE_EVERY_MS && w->idle) w->idle(w->user);
+    if (w->idle) w->idle(w->user);
     return wait_ms;
-}
-
-/* Queues a task. Returns a sleeping worker, which the caller must wake, or NULL. Busy workers take
- * the next task without being woken. */
-static struct worker *push_locked(struct read_workers *w, struct task *task) {
-    task->next = NULL;
-    *w->tail = task;
-    w->tail = &task->next;
-    w->n_tasks++;
-    for (unsigned i = 0; i < w->n_readers; i++) {
-        if (!w->readers[i].sleeps) continue;
-        w->readers[i].sleeps = false;
-        return w->readers[i].worker;
-    }
-    return NULL;
 }
 
 static bool push(struct read_workers *w, struct task *task, unsigned limit) {
     mutex_lock(&w->lock);
     bool fits = w->n_tasks < limit && !(w->stop && limit != UINT32_MAX);
-    struct worker *worker = fits ? push_locked(w, task) : NULL;
+    if (fits) queue_locked(w, task);
+    struct worker *worker = fits ? take_sleeper_locked(w) : NULL;
     mutex_unlock(&w->lock);
     if (worker) w->io->wake(w->io->ctx, worker);
     return fits;

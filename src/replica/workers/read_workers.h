@@ -8,8 +8,8 @@
 /* A replica has a pool for each kind of work, so that none waits for another kind. */
 enum read_kind {
     READ_KEYS,    /* gets, the keys of conditions, and chain values */
-    READ_FEEDS,   /* blocks for followers that lag, and new records for readers that wait */
-    READ_BULK,    /* older records, scans, backups, and copies for other members */
+    READ_FEEDS,   /* blocks for followers that lag, and new records of the default log */
+    READ_BULK,    /* other records, scans, backups, and copies for other members */
     READ_ARCHIVE, /* requests to the archive. It has no workers on a member without one */
     READ_KINDS
 };
@@ -32,7 +32,7 @@ struct task {
 
 struct read_workers;
 
-/* Creates the workers. While there are no tasks, one of them calls `idle` (may be NULL) about once
+/* Creates the workers. While no task is due, they call `idle` (may be NULL) at least once
  * a second. Returns NULL if out of memory. */
 struct read_workers *read_workers_new(const struct replica_io *io, enum read_kind kind,
                                       void (*idle)(void *user), void *user);

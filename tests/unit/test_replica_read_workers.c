@@ -1,0 +1,93 @@
+/* Tests that delayed tasks and the other work of a pool do not hold each other up. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "replica/workers/read_workers.h"
+
+enum { HOUR_MS = 3600000 };
+
+/* The test runs the steps of the workers. */
+static struct world {
+    struct read_workers *pool;
+    worker_step *step;
+    void *users[READ_WORKERS];
+    unsigned wakes[READ_WORKERS], n_started, n_idle;
+    struct task delayed, plain, *last_run;
+} w;
+
+static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
+                           struct worker **worker, replog_error *err) {
+    (void)ctx, (void)kind, (void)err;
+    w.step = step;
+    w.users[w.n_started] = user;
+    *worker = (void *)&w.wakes[w.n_started++];
+    return REPLOG_OK;
+}
+
+static void wake(void *ctx, struct worker *worker) {
+    (void)ctx;
+    ++*(unsigned *)(void *)worker;
+}
+
+static void idle(void *user) {
+    (void)user;
+    w.n_idle++;
+}
+
+static void run(struct task *task) {
+    w.last_run = task;
+}
+
+static int begin(void **state) {
+    static const struct replica_io io = {.start = start, .wake = wake, .release = wake};
+    (void)state;
+    w = (struct world){
+        .pool = read_workers_new(&io, READ_BULK, idle, NULL), .delayed.run = run, .plain.run = run};
+    return !w.pool || read_workers_start(w.pool, NULL);
+}
+
+static int end(void **state) {
+    (void)state;
+    read_workers_free(w.pool);
+    return 0;
+}
+
+static void a_due_task_does_not_overtake_queued_ones(void **state) {
+    (void)state;
+    read_workers_push(w.pool, &w.plain);
+    read_workers_push_later(w.pool, &w.delayed, 0);
+    w.step(w.users[0]);
+    assert_ptr_equal(w.last_run, &w.plain);
+    w.step(w.users[0]);
+    assert_ptr_equal(w.last_run, &w.delayed);
+}
+
+static void a_busy_worker_leaves_a_delayed_task_to_another(void **state) {
+    (void)state;
+    w.step(w.users[1]);
+    read_workers_push_later(w.pool, &w.delayed, HOUR_MS);
+    w.step(w.users[0]);
+    read_workers_push(w.pool, &w.plain);
+    w.step(w.users[0]);
+    assert_int_equal(w.wakes[1], 1);
+}
+
+static void a_pool_is_idle_while_a_task_pauses(void **state) {
+    (void)state;
+    read_workers_push_later(w.pool, &w.delayed, 500);
+    while (w.step(w.users[0]) == 0) continue;
+    assert_int_equal(w.n_idle, 1);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        TEST(a_due_task_does_not_overtake_queued_ones),
+        TEST(a_busy_worker_leaves_a_delayed_task_to_another),
+        TEST(a_pool_is_idle_while_a_task_pauses),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
