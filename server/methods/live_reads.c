@@ -1,9 +1,10 @@
-/* The task works in rounds. A round reads the new blocks, adds their records to the groups that
+/* A task works in rounds. A round reads the new blocks, adds their records to the groups that
  * they concern, and sends each group's bytes to its readers. The position of all other readers is
  * `next_seq`, which they learn when they leave. */
 #include "server/methods/live_reads.h"
 
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/clock.h"
 #include "base/prefix_set.h"
@@ -12,6 +13,7 @@
 enum {
     QUIET_MS = 1400, /* with a look each second, this gives a reply about every 2 s */
     TOLD_AT_ONCE = 64,
+    BUCKETS = 4093, /* a prime, because the ids of logs may have any stride */
     /* Limit of the bytes of all groups in a round. A record may have thousands of prefixes. */
     ROUND_BYTES = 32 << 20,
     /* At the end of the log the task pauses, so that the next round covers more commits: for a
@@ -34,22 +36,35 @@ struct live_group {
     struct live_group *next_in_round, *next_in_block;
 };
 
+/* A log that has readers at its end. */
 struct live {
     struct task task; /* must be the first field */
-    struct server *s;
-    atomic_uint wakes; /* not 0: the task is queued or runs */
+    struct live_logs *all;
+    uint64_t id; /* 0: the default log */
+    LIST_ENTRY(live) of_bucket;
+    atomic_uint refs;     /* one for each reader, and one while `wakes` is not 0 */
+    atomic_uint wakes;    /* not 0: the task is queued or runs */
+    atomic_bool has_news; /* of a named log: the next round has to look at the store */
     _Atomic uint64_t n_readers, last_seq;
-    _Atomic uint64_t quiet_ms; /* readers whose last reply is older get their position */
 
     struct mutex lock;           /* guards all fields below */
     struct prefix_set groups[2]; /* indexed by `markers` */
     struct live_reader *oldest, *newest;
     uint64_t next_seq;    /* all readers have the records below it */
     uint64_t least_to;    /* no reader has a lower to_seq */
-    uint64_t dropped_seq; /* a CHECKPOINT permits to drop the log up to here */
-    struct wal_reader *log;
+    uint64_t dropped_seq; /* members may drop the log up to here */
+    struct read_source source;
     uint64_t read_ms; /* time at which the last block was read */
     struct buffer position;
+};
+
+struct live_logs {
+    struct server *s;
+    struct live *of_default; /* always exists */
+    _Atomic uint64_t n_readers;
+    _Atomic uint64_t quiet_ms; /* readers whose last reply is older get their position */
+    struct mutex lock;         /* guards the buckets, and each decrease of `refs` */
+    LIST_HEAD(, live) buckets[BUCKETS];
 };
 
 struct round {
@@ -57,7 +72,66 @@ struct round {
     uint64_t end_seq; /* the first record after the round */
     uint64_t time_us; /* the highest timestamp */
     size_t size_bytes;
+    bool is_end; /* the log has no more for now */
 };
+
+/* ---- Logs */
+
+static void run(struct task *task);
+
+/* Thousands of named logs may be queued, and must not delay the followers that lag. */
+static struct read_workers *workers_of(const struct live *l) {
+    return replica_read_workers(l->all->s->replica, l->id ? READ_BULK : READ_FEEDS);
+}
+
+/* The caller has a reference, or the lock of the buckets. */
+static void wake(struct live *l) {
+    if (l->n_readers == 0 || atomic_fetch_add(&l->wakes, 1) > 0) return;
+    l->refs++;
+    read_workers_push(workers_of(l), &l->task);
+}
+
+static struct live *find_locked(const struct live_logs *all, uint64_t id) {
+    struct live *l = LIST_FIRST(&all->buckets[id % BUCKETS]);
+    while (l && l->id != id) l = LIST_NEXT(l, of_bucket);
+    return l;
+}
+
+static struct live *add_locked(struct live_logs *all, uint64_t id) {
+    struct live *l = calloc(1, sizeof *l);
+    if (!l) return NULL;
+    l->task.run = run;
+    l->all = all;
+    l->id = id;
+    l->last_seq = UINT64_MAX;
+    mutex_init(&l->lock);
+    LIST_INSERT_HEAD(&all->buckets[id % BUCKETS], l, of_bucket);
+    if (id) replica_follow_logs(all->s->replica, 1);
+    return l;
+}
+
+/* Returns a reference to the log, or NULL if out of memory. */
+static struct live *acquire(struct live_logs *all, uint64_t id) {
+    mutex_lock(&all->lock);
+    struct live *l = find_locked(all, id);
+    if (!l) l = add_locked(all, id);
+    if (l) l->refs++;
+    mutex_unlock(&all->lock);
+    return l;
+}
+
+static void release(struct live *l) {
+    struct live_logs *all = l->all;
+    mutex_lock(&all->lock);
+    bool is_last = --l->refs == 0;
+    if (is_last) LIST_REMOVE(l, of_bucket);
+    mutex_unlock(&all->lock);
+    if (!is_last) return;
+    if (l->id) replica_follow_logs(all->s->replica, -1);
+    buffer_free(&l->position);
+    mutex_destroy(&l->lock);
+    free(l);
+}
 
 /* ---- Readers */
 
@@ -94,22 +168,23 @@ static void unlist_locked(struct live *l, struct live_reader *r) {
     *(r->newer ? &r->newer->older : &l->newest) = r->older;
 }
 
-static void close_log_locked(struct live *l) {
-    wal_reader_close(l->log);
-    l->log = NULL;
+static void advance_locked(const struct live *l, struct read_outlet *o, uint64_t next_seq) {
+    o->next_seq = max_u64(o->next_seq, next_seq);
+    o->known_seq = max_u64(o->known_seq, l->source.stored_seq);
 }
 
 static void leave_locked(struct live *l, struct live_reader *r) {
     struct live_group *g = r->group;
-    if (r->out.next_seq < l->next_seq) r->out.next_seq = l->next_seq;
+    advance_locked(l, &r->out, l->next_seq);
     unlist_locked(l, r);
     *r->at = r->next;
     if (r->next) r->next->at = r->at;
     r->group = NULL;
     remove_if_empty_locked(l, g);
+    l->all->n_readers--;
     if (--l->n_readers > 0) return;
     l->last_seq = UINT64_MAX;
-    close_log_locked(l);
+    read_source_close(&l->source);
 }
 
 static void hand_back_locked(struct live *l, struct live_reader *r) {
@@ -117,13 +192,18 @@ static void hand_back_locked(struct live *l, struct live_reader *r) {
     r->handed_back(r);
 }
 
-replog_status live_join(struct live *l, struct live_reader *r) {
-    const struct replica *replica = l->s->replica;
+replog_status live_join(struct live_logs *all, struct live_reader *r, const struct log_state *log) {
+    if (!r->live) r->live = acquire(all, log->id);
+    struct live *l = r->live;
+    if (!l) return REPLOG_RESOURCE_EXHAUSTED;
     mutex_lock(&l->lock);
-    if (l->n_readers == 0) {
-        uint64_t end_seq = replica_readable_seq(replica) + 1;
-        l->next_seq = r->out.next_seq < end_seq ? r->out.next_seq : end_seq;
+    bool is_first = l->n_readers == 0;
+    if (is_first) {
+        l->source = (struct read_source){.replica = all->s->replica, .log = *log};
+        l->next_seq = min_u64(r->out.next_seq, read_source_last_seq(&l->source) + 1);
         l->least_to = UINT64_MAX;
+        l->dropped_seq = 0;
+        l->has_news = true;
     }
     bool is_behind = r->out.next_seq < l->next_seq;
     struct live_group *g = is_behind ? NULL : group_for_locked(l, &r->out.ask);
@@ -137,25 +217,30 @@ replog_status live_join(struct live *l, struct live_reader *r) {
         if (r->out.to_seq < l->least_to) l->least_to = r->out.to_seq;
         l->last_seq = l->next_seq - 1;
         l->n_readers++;
+        all->n_readers++;
     }
-    bool has_work = g && replica_readable_seq(replica) >= l->next_seq;
     mutex_unlock(&l->lock);
-    if (has_work) live_wake(l);
+    if (is_first) wake(l); /* changes have not woken the task so far */
     return g ? REPLOG_OK : is_behind ? REPLOG_ABORTED : REPLOG_RESOURCE_EXHAUSTED;
 }
 
-void live_leave(struct live *l, struct live_reader *r) {
+void live_leave(struct live_reader *r) {
+    struct live *l = r->live;
     mutex_lock(&l->lock);
     if (r->group) leave_locked(l, r);
     mutex_unlock(&l->lock);
 }
 
-uint64_t live_last_seq(const struct live *l) {
-    return l->last_seq;
+void live_forget(struct live_reader *r) {
+    if (r->live) release(r->live);
 }
 
-uint64_t live_count(const struct live *l) {
-    return l->n_readers;
+uint64_t live_last_seq(const struct live_reader *r) {
+    return r->live ? r->live->last_seq : UINT64_MAX;
+}
+
+uint64_t live_count(const struct live_logs *all) {
+    return all->n_readers;
 }
 
 /* ---- Finding the records of a round */
@@ -218,34 +303,44 @@ static void add_block_locked(struct live *l, struct round *round, const struct b
         encode_last(round, round->of_block, h->timestamp_us, true);
         round->of_block->is_in_block = false;
     }
-    round->end_seq = block_last_seq(h) + 1;
     if (h->timestamp_us > round->time_us) round->time_us = h->timestamp_us;
 }
 
-/* Reads the blocks of a round. Returns NOT_FOUND at the end of the readable log. */
+/* Returns true if the log may have changed since the last round. */
+static bool take_news_locked(struct live *l, uint64_t readable) {
+    if (!l->id) return readable >= l->next_seq;
+    /* The blocks of other logs may end a range. */
+    return atomic_exchange(&l->has_news, false) || l->least_to <= readable;
+}
+
+/* Reads the blocks of a round. After an error other than ABORTED, the readers have to continue by
+ * themselves. */
 static replog_status gather_locked(struct live *l, struct round *round) {
-    uint64_t readable = replica_readable_seq(l->s->replica);
-    size_t searched_bytes = 0;
-    replog_error err;
-    replog_status status = readable < l->next_seq ? REPLOG_NOT_FOUND : REPLOG_OK;
-    if (status == REPLOG_OK && !l->log)
-        status = wal_reader_open(replica_log(l->s->replica), l->next_seq, &l->log, &err);
-    while (status == REPLOG_OK && searched_bytes < READ_CHUNK_BYTES &&
-           round->size_bytes < READ_CHUNK_BYTES) {
-        struct block_header h;
-        const uint8_t *block;
-        status = wal_reader_next(l->log, readable, &h, &block, &err);
+    uint64_t readable = read_source_last_seq(&l->source);
+    size_t searched_bytes = 0, share_bytes = read_outlet_share(l->all->n_readers / l->n_readers);
+    replog_status status = REPLOG_OK;
+    round->is_end = !take_news_locked(l, readable);
+    while (!round->is_end && searched_bytes < READ_CHUNK_BYTES && round->size_bytes < share_bytes) {
+        struct source_block b;
+        replog_error err;
+        status = read_source_next(&l->source, round->end_seq, readable, &b, &err);
+        /* The task neither waits for the archive, nor announces gaps between carried blocks. */
+        if (status == REPLOG_OK && (l->id ? b.is_pending : !l->source.wal))
+            status = REPLOG_UNAVAILABLE;
         if (status != REPLOG_OK) break;
-        searched_bytes += h.length;
-        if (!(h.flags & BLOCK_LOG)) {
-            add_block_locked(l, round, &h, block);
-            continue;
-        }
-        round->end_seq = block_last_seq(&h) + 1;
+        searched_bytes += b.header.length;
+        round->is_end = b.is_end;
+        round->end_seq = max_u64(round->end_seq, b.last_seq + 1);
+        if (b.bytes) add_block_locked(l, round, &b.header, b.bytes);
         /* With markers, a reply must not have a gap inside (send_group_locked). */
-        if (round->groups && l->groups[true].n > 0) break;
+        if (!b.bytes && round->groups && l->groups[true].n > 0) break;
     }
-    stats_add(&l->s->stats.read_searched_bytes, searched_bytes);
+    read_source_pause(&l->source);
+    if (!round->is_end) l->has_news = true;
+    if (l->id)
+        l->dropped_seq = min_u64(max_u64(l->source.log.drop_upto, l->source.bounds.lost_seq),
+                                 round->end_seq - 1);
+    stats_add(&l->all->s->stats.read_searched_bytes, searched_bytes);
     return status;
 }
 
@@ -254,10 +349,10 @@ static replog_status gather_locked(struct live *l, struct round *round) {
 /* Returns false if the reader was handed back. */
 static bool send_locked(struct live *l, struct live_reader *r, struct blob *records,
                         uint64_t next_seq) {
-    if (r->out.next_seq < next_seq) r->out.next_seq = next_seq;
+    advance_locked(l, &r->out, next_seq);
     unlist_locked(l, r);
     list_locked(l, r);
-    if (read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->n_readers)))
+    if (read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->all->n_readers)))
         return true;
     hand_back_locked(l, r);
     return false;
@@ -272,12 +367,12 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
         const struct read_outlet *o = &r->out;
         next = r->next;
         if (o->next_seq >= round->end_seq || o->ask.since_us > round->time_us) continue;
-        if (!records || o->next_seq > l->next_seq || o->ask.since_us) {
+        if (!records || o->next_seq > g->first_seq || o->ask.since_us) {
             hand_back_locked(l, r);
             continue;
         }
         /* With markers, the C client of 0.3 accepts a gap only if a position has announced it. */
-        bool has_gap = g->markers && o->sent_seq && o->sent_seq < g->first_seq;
+        bool has_gap = !l->id && g->markers && o->sent_seq && o->sent_seq < g->first_seq;
         if (!has_gap || send_locked(l, r, NULL, g->first_seq))
             (void)send_locked(l, r, records, round->end_seq);
     }
@@ -303,7 +398,8 @@ static void sweep_locked(struct live *l, uint64_t end_seq) {
 static bool tell_positions_locked(struct live *l) {
     for (int i = 0; i < TOLD_AT_ONCE; i++) {
         struct live_reader *r = l->oldest;
-        if (!r || (r->out.sent_ms >= l->quiet_ms && r->out.sent_seq > l->dropped_seq)) return false;
+        if (!r || (r->out.sent_ms >= l->all->quiet_ms && r->out.sent_seq > l->dropped_seq))
+            return false;
         (void)send_locked(l, r, NULL, l->next_seq);
     }
     return true;
@@ -325,21 +421,17 @@ static uint64_t round_locked(struct live *l) {
     }
     l->next_seq = round.end_seq;
     if (has_read) l->read_ms = began_ms;
-    /* An open reader keeps its segment from being recycled. ABORTED: the log was trimmed. */
-    if (status == REPLOG_ABORTED || began_ms - l->read_ms >= READ_IDLE_MS) close_log_locked(l);
-    bool has_more = status == REPLOG_OK || status == REPLOG_ABORTED;
+    /* An open reader keeps its segment from being recycled. */
+    if (began_ms - l->read_ms >= READ_IDLE_MS) read_source_close(&l->source);
     /* Each call reports an error in its own words. */
-    while (!has_more && status != REPLOG_NOT_FOUND && l->oldest) hand_back_locked(l, l->oldest);
-    if (tell_positions_locked(l) || has_more) return 0;
+    while (status != REPLOG_OK && status != REPLOG_ABORTED && l->oldest)
+        hand_back_locked(l, l->oldest);
+    if (tell_positions_locked(l) || !round.is_end) return 0;
     if (!has_read) return WORKER_SLEEPS;
     uint64_t pause_ms =
         is_useless ? USELESS_MS : (clock_mono_ns() - began_ns) * PAUSE_TIMES / 1000000;
     if (pause_ms == 0) return WORKER_SLEEPS;
     return pause_ms < LONGEST_PAUSE_MS ? pause_ms : LONGEST_PAUSE_MS;
-}
-
-static struct read_workers *workers_of(const struct live *l) {
-    return replica_read_workers(l->s->replica, READ_FEEDS);
 }
 
 static void run(struct task *task) {
@@ -348,37 +440,51 @@ static void run(struct task *task) {
     mutex_lock(&l->lock);
     uint64_t pause_ms = l->n_readers > 0 ? round_locked(l) : WORKER_SLEEPS;
     mutex_unlock(&l->lock);
-    if (pause_ms == WORKER_SLEEPS && atomic_fetch_sub(&l->wakes, wakes) == wakes) return;
-    if (pause_ms == WORKER_SLEEPS || pause_ms == 0)
+    if (pause_ms == WORKER_SLEEPS && atomic_fetch_sub(&l->wakes, wakes) == wakes)
+        release(l);
+    else if (pause_ms == WORKER_SLEEPS || pause_ms == 0)
         read_workers_push(workers_of(l), task);
     else
         read_workers_push_later(workers_of(l), task, pause_ms);
 }
 
-void live_wake(struct live *l) {
-    if (l->n_readers > 0 && atomic_fetch_add(&l->wakes, 1) == 0)
-        read_workers_push(workers_of(l), &l->task);
+void live_wake(struct live_logs *all) {
+    wake(all->of_default);
 }
 
-void live_idle(struct live *l) {
+void live_log_changed(struct live_logs *all, uint64_t id) {
+    mutex_lock(&all->lock);
+    struct live *l = find_locked(all, id);
+    if (l) {
+        l->has_news = true;
+        wake(l);
+    }
+    mutex_unlock(&all->lock);
+}
+
+void live_idle(struct live_logs *all) {
     uint64_t now_ms = clock_mono_ms();
-    l->quiet_ms = now_ms > QUIET_MS ? now_ms - QUIET_MS : 0;
-    live_wake(l);
+    all->quiet_ms = now_ms > QUIET_MS ? now_ms - QUIET_MS : 0;
+    mutex_lock(&all->lock);
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (struct live *l = LIST_FIRST(&all->buckets[i]); l; l = LIST_NEXT(l, of_bucket)) wake(l);
+    mutex_unlock(&all->lock);
 }
 
-struct live *live_new(struct server *s) {
-    struct live *l = calloc(1, sizeof *l);
-    if (!l) return NULL;
-    l->task.run = run;
-    l->s = s;
-    l->last_seq = UINT64_MAX;
-    mutex_init(&l->lock);
-    return l;
+struct live_logs *live_new(struct server *s) {
+    struct live_logs *all = calloc(1, sizeof *all);
+    if (!all) return NULL;
+    all->s = s;
+    mutex_init(&all->lock);
+    all->of_default = acquire(all, 0);
+    if (all->of_default) return all;
+    live_free(all);
+    return NULL;
 }
 
-void live_free(struct live *l) {
-    if (!l) return;
-    buffer_free(&l->position);
-    mutex_destroy(&l->lock);
-    free(l);
+void live_free(struct live_logs *all) {
+    if (!all) return;
+    if (all->of_default) release(all->of_default);
+    mutex_destroy(&all->lock);
+    free(all);
 }

@@ -1,7 +1,6 @@
 /* The method Read, which returns committed records in the order of the log. Each stream is a task
  * of the read workers. It runs while there is something to send, and is parked while its client
- * has to receive the sent records. At the end of the default log, live_reads.h continues the
- * stream. At the end of a named log, it is parked until the store has changed that log. */
+ * has to receive the sent records. At the end of its log, live_reads.h continues the stream. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -12,7 +11,6 @@
 #include "server/call/needs.h"
 #include "server/call/scope.h"
 #include "server/methods/live_reads.h"
-#include "server/methods/log_watchers.h"
 #include "replica/read_source.h"
 #include "server/methods/services.h"
 
@@ -25,8 +23,7 @@ enum {
     MAX_BUFFERED = 256,
     MAX_PREFIX_BYTES = 256 << 20, /* of all streams together */
     CHECK_QUEUES_MS = 100,
-    ENDED_AT_ONCE = 64,
-    QUIET_MS = 1400 /* with a look each second, a stream of a named log gets a reply every 2 s */
+    ENDED_AT_ONCE = 64
 };
 
 enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
@@ -37,7 +34,6 @@ struct read {
     struct task task;
     struct server *s;
     struct live_reader live;
-    struct log_watcher watcher;
     struct cold_waiter waiter;
     struct read *next, **at;                  /* in reads.all, under its lock */
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
@@ -55,7 +51,6 @@ struct read {
 
     /* from here on: only used by the worker that runs the task */
     struct read_source source;
-    bool is_at_end;   /* of its named log, unless the watcher has news */
     bool needs_index; /* constant */
     bool started, over;
     bool has_place;     /* the client or a time has fixed its first seq */
@@ -77,8 +72,7 @@ struct reads {
     struct read *all;
     unsigned n;
     size_t prefix_bytes;
-    struct live *live;
-    struct log_watchers watchers;
+    struct live_logs *live;
     atomic_uint max;             /* the option max_readers */
     _Atomic uint64_t checked_ms; /* time of the last look at the send queues */
 };
@@ -88,7 +82,6 @@ replog_status reads_start(struct server *s, replog_error *err) {
     if (s->reads) s->reads->live = live_new(s);
     if (!s->reads || !s->reads->live) return error_no_memory(err, "the reads");
     mutex_init(&s->reads->lock);
-    mutex_init(&s->reads->watchers.lock);
     reads_set_limit(s);
     return REPLOG_OK;
 }
@@ -124,16 +117,12 @@ static void handed_back(struct live_reader *reader) {
     wake((struct read *)(void *)((char *)reader - offsetof(struct read, live)));
 }
 
-static void wake_watcher(struct log_watcher *watcher) {
-    wake((struct read *)(void *)((char *)watcher - offsetof(struct read, watcher)));
-}
-
 static void wake_waiter(struct cold_waiter *waiter) {
     wake((struct read *)(void *)((char *)waiter - offsetof(struct read, waiter)));
 }
 
 void reads_log_changed(struct server *s, uint64_t id) {
-    if (s->reads) log_watchers_wake(&s->reads->watchers, id, wake_watcher);
+    if (s->reads) live_log_changed(s->reads->live, id);
 }
 
 void reads_wake(struct server *s) {
@@ -218,9 +207,8 @@ static void leave(struct read *r) {
     all->prefix_bytes -= r->key_prefix.size_bytes;
     mutex_unlock(&all->lock);
     atomic_fetch_sub(&r->s->stats.reads_open, 1);
-    if (r->watcher.id && r->live.out.ask.follow) replica_follow_logs(r->s->replica, -1);
     cold_cache_forget(replica_cold_cache(r->s->replica), &r->waiter);
-    log_watchers_remove(&all->watchers, &r->watcher);
+    live_forget(&r->live);
     read_source_close(&r->source);
 }
 
@@ -319,10 +307,7 @@ static bool find_place(struct read *r, uint64_t *index) {
         (void)finish(r, status, err.text);
         return false;
     }
-    if (!r->source.log.id) return true;
-    scope_bind(o->call, r->source.log.id);
-    log_watchers_add(&r->s->reads->watchers, &r->watcher, r->source.log.id);
-    if (o->ask.follow) replica_follow_logs(r->s->replica, 1);
+    if (r->source.log.id) scope_bind(o->call, r->source.log.id);
     return true;
 }
 
@@ -425,6 +410,10 @@ static replog_status gather(struct read *r, uint64_t readable, struct run *run, 
         if (st != REPLOG_OK || b.is_pending) break;
         run->searched_bytes += b.header.length;
         o->known_seq = r->source.stored_seq;
+        if ((b.bytes ? b.header.first_seq : b.last_seq) > readable) { /* the store has no limit */
+            b = (struct source_block){.last_seq = readable, .is_end = true};
+            read_source_pause(&r->source);
+        }
         if (b.bytes)
             add_block(r, &b, run);
         else
@@ -491,12 +480,7 @@ static enum run_result caught_up(struct read *r) {
                                                                   o->ask.since_us ? 0 : o->next_seq)
                                                    : needs_require(r->s, o->call, need));
     if (!may_stay) return give_up(r);
-    if (r->source.log.id) {
-        r->is_at_end = true;
-        buffer_free(&r->chunk);
-        return RUN_PARK;
-    }
-    replog_status st = live_join(r->s->reads->live, &r->live);
+    replog_status st = live_join(r->s->reads->live, &r->live, &r->source.log);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
     if (st != REPLOG_OK) return finish(r, st, "out of memory");
     r->has_joined = true;
@@ -505,17 +489,10 @@ static enum run_result caught_up(struct read *r) {
 }
 
 /* Returns the last seq that the stream reads by itself now. */
-static uint64_t own_last_seq(struct read *r) {
-    if (r->source.log.id) {
-        bool has_news = atomic_exchange(&r->watcher.has_news, false);
-        if (has_news) read_source_pause(&r->source); /* an open snapshot may lack the news */
-        /* With to_seq, the blocks of other logs may end the stream. */
-        if (has_news || r->live.out.to_seq != UINT64_MAX) r->is_at_end = false;
-        return r->is_at_end ? 0 : UINT64_MAX;
-    }
-    uint64_t readable = replica_readable_seq(r->s->replica);
-    uint64_t live_seq = r->live.out.ask.follow ? live_last_seq(r->s->reads->live) : UINT64_MAX;
-    return live_seq < readable ? live_seq : readable;
+static uint64_t own_last_seq(const struct read *r) {
+    /* A named log ends with its snapshot of the store, which also shows whether it still exists. */
+    uint64_t readable = r->source.log.id ? UINT64_MAX : replica_readable_seq(r->s->replica);
+    return r->live.out.ask.follow ? min_u64(readable, live_last_seq(&r->live)) : readable;
 }
 
 static enum run_result send_more(struct read *r, size_t share_bytes) {
@@ -531,11 +508,9 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
         if (run.is_full) return RUN_PARK;
         bool at_end = is_end || o->next_seq > o->to_seq;
         if (at_end && r->may_lack_time) warn_of_truncation(r, clock_wall_us());
-        bool is_quiet = r->source.log.id && clock_mono_ms() - o->sent_ms >= QUIET_MS;
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
-        bool is_due =
-            r->chunk.size_bytes > 0 || (at_end && (o->sent_seq != o->next_seq || is_quiet));
+        bool is_due = r->chunk.size_bytes > 0 || (at_end && o->sent_seq != o->next_seq);
         if (is_due && !send_chunk(r, share_bytes)) return RUN_PARK;
         if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
         if (is_end) return caught_up(r);
@@ -561,6 +536,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (read_outlet_is_full(&r->live.out)) {
         if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
+        limit_queues(s);
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, own_need(&o->ask))) return give_up(r);
@@ -575,7 +551,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
 
 static void read_run(struct task *task) {
     struct read *r = (struct read *)(void *)((char *)task - offsetof(struct read, task));
-    if (r->has_joined) live_leave(r->s->reads->live, &r->live);
+    if (r->has_joined) live_leave(&r->live);
     r->has_gap |= r->has_joined; /* live_reads.h passes blocks of other logs without a reply */
     r->has_joined = false;
     mutex_lock(&r->lock);

@@ -67,6 +67,12 @@ replog_status read_source_find_time(struct read_source *s, uint64_t since_us, ui
 
 /* ---- Blocks */
 
+uint64_t read_source_last_seq(const struct read_source *s) {
+    if (!s->log.id) return replica_readable_seq(s->replica);
+    struct store *store = replica_store(s->replica);
+    return store ? store->ops->applied(store) : 0;
+}
+
 /* Gets the piece with `seq` from the archive, unless it is still on its way. */
 static replog_status open_cold(struct read_source *s, struct store *store, uint64_t seq,
                                replog_error *err) {

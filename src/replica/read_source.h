@@ -40,6 +40,9 @@ replog_status read_source_begin(struct read_source *s, uint64_t id, replog_error
 replog_status read_source_find_time(struct read_source *s, uint64_t since_us, uint64_t *seq,
                                     replog_error *err);
 
+/* Returns the seq up to which this member can read the log now. Does not wait for the disk. */
+uint64_t read_source_last_seq(const struct read_source *s);
+
 struct source_block {
     struct block_header header;
     const uint8_t

@@ -9,8 +9,9 @@ import time
 
 from harness import check, equal, needs, sound, spawn, wait
 from http_port import metric, scrape
+from named_logs import Logs
 from raw_http2 import DATA, HEADERS, HELLO, connect, frame, request_headers
-from stock_grpc import Stub, fails, messages_of
+from stock_grpc import Stub, fails, grpc, messages_of
 
 
 def follow(node, pb, **fields):
@@ -59,25 +60,88 @@ def test_ten_thousand_readers_cost_little_memory_and_nothing_for_a_commit(t):
     wait(lambda: metric(node, "reads_open") == 0, 30, "the reads end")
 
 
+def take(stream, n):
+    got = []
+    while len(got) < n:
+        got += next(stream).records
+    return got
+
+
 def test_readers_at_the_end_get_the_same_as_later_ones(t):
     c = t.cluster(1, http=True)
-    stub = Stub(t, c[1])
-    first = c.append_lines(["start\tx"])[0]["last_seq"] + 1
+    logs, names = Logs(t, c[1]), ("", "x", "y")
+    logs.create("x")
+    logs.create("y")
+    first = logs.put("", b"start") + 1
     asks = [dict(from_seq=first, key_prefix=prefix, markers=markers)
             for prefix in (b"", b"a", b"a/", b"a/1", b"a/1", b"b/") for markers in (False, True)]
-    asks += [dict(from_seq=first, to_seq=first + 40), dict(from_seq=first + 42, local=True)]
-    streams = [stub.Read(stub.pb.ReadRequest(follow=True, **ask), timeout=60) for ask in asks]
+    for seq in (first + 24, first + 32, first + 40):  # begins a batch of each log
+        asks += [dict(from_seq=first, to_seq=seq), dict(from_seq=seq + 2, local=True)]
+    asks = [dict(ask, log=log) for ask in asks for log in names]
+    streams = [logs.open("Read", follow=True, **ask) for ask in asks]
     wait(lambda: metric(c[1], "reads_open") == len(asks), 20, "all readers wait")
-    c.append_lines([f"{'ab'[i % 3 == 0]}/{i}\t{i}" for i in range(300)], batch=7)
+    records = [(b"%c/%d" % (b"ab"[i % 3 == 0], i), b"%d" % i) for i in range(300)]
+    list(logs.stream("AppendStream", *(logs.stub.batch(records[i:i + 7], log=log, batch=True)
+                                       for i in range(0, 300, 7) for log in names)))
     for ask, stream in zip(asks, streams):
-        due = [r for reply in stub.Read(stub.pb.ReadRequest(**ask), timeout=60)
-               for r in reply.records]
-        got = []
-        while len(got) < len(due):
-            got += next(stream).records
+        due = logs.read(**ask)
         check(due, f"{ask} has records")
-        equal(got[:len(due)], due, f"the records of {ask}")
+        equal(take(stream, len(due))[:len(due)], due, f"the records of {ask}")
         stream.cancel()
+
+
+def test_the_readers_of_a_named_log_share_its_blocks_until_it_is_deleted(t):
+    c = t.cluster(1, http=True)
+    logs = Logs(t, c[1])
+    logs.create("busy")
+    for _ in range(2):  # the second log has the name of the first
+        logs.create("a")
+        streams = [logs.open("Read", log="a", follow=True) for _ in range(50)]
+        for stream in streams:
+            next(stream)
+        before = metric(c[1], "read_searched_bytes_total")
+        for _ in range(5):
+            logs.fill("busy", 200)
+            seq = logs.put("a", b"k", bytes(10_000))
+            equal([[r.seq for r in take(s, 1)] for s in streams], [[seq]] * 50, "the records")
+        searched = metric(c[1], "read_searched_bytes_total") - before
+        check(searched < 200_000, f"{searched} bytes were read for 50 kB of records")
+        logs("DeleteLog", log="a")
+        for stream in streams:
+            fails(lambda s=stream: take(s, 1), "NOT_FOUND", "there is no log a")
+
+
+def test_a_slow_reader_of_a_named_log_catches_up_or_learns_of_its_loss(t):
+    c = t.cluster(1)
+    logs = Logs(t, c[1])
+    logs.create("a")
+    narrow = Logs(t, channel=grpc.insecure_channel(c[1].address, [("grpc.http2.bdp_probe", 0)]))
+    fast, slow, lost = (via.open("Read", log="a", follow=True) for via in (logs, narrow, narrow))
+    quiet = logs.open("Read", log="a", follow=True, key_prefix=b"last")
+    for stream in (fast, slow, lost, quiet):
+        next(stream)
+    seqs = logs.fill("a", 800, size=20_000)
+    for stream in (fast, slow):
+        equal([r.seq for r in take(stream, 800)], seqs, "the records")
+    last = logs.put("a", b"last")
+    for stream in (fast, slow, quiet):
+        equal([r.seq for r in take(stream, 1)], [last], "the record before the truncation")
+    logs("Truncate", log="a", upto=last)
+    wait(lambda: logs.info("a").records == 0, 20, "the log is empty")
+    last = logs.put("a", b"last")
+    for stream in (fast, slow, quiet):
+        equal([r.seq for r in take(stream, 1)], [last], "the record after it")
+    got = []
+    fails(lambda: got.extend(r.seq for reply in lost for r in reply.records), "OUT_OF_RANGE")
+    equal(got, seqs[:len(got)], "the records before the loss")
+
+
+def test_the_records_of_other_logs_end_a_followed_range(t):
+    logs = Logs(t, t.cluster(1)[1])
+    stream = logs.open("Read", log="a", follow=True, to_seq=logs.create("a").id + 20)
+    next(stream)
+    logs.fill("", 30)
+    equal([r for reply in stream for r in reply.records], [], "the records")
 
 
 def test_a_reader_with_a_prefix_can_ask_for_markers(t):
