@@ -5,6 +5,7 @@ import contextlib
 import json
 import math
 import os
+import resource
 import statistics
 import subprocess
 import sys
@@ -32,9 +33,16 @@ class Logs(Cluster):
         out = self.group.output("command", self.program(*map(str, args)), 3600)
         return [json.loads(line) for line in out.splitlines()]
 
+    def call(self, *args: object) -> None:
+        """Runs a short command. Unlike `run`, which polls every 100 ms, it can be timed."""
+        done = subprocess.run(self.program(*map(str, args)), capture_output=True, text=True)
+        if done.returncode:
+            raise Failed(done.stderr)
+
     def load(self, log: str, seconds: float, *args: object) -> dict[str, Any]:
         appends = () if "--get" in args else ("--dir", self.directory)
-        out = self.run("--log", log, "bench", *appends, "--seconds", math.ceil(seconds), *args)
+        out = self.run(*(("--log", log) if log else ()), "bench", *appends,
+                       "--seconds", math.ceil(seconds), *args)
         return dict(check_figures(json.dumps(out[-1]), None))
 
     @contextlib.contextmanager
@@ -113,7 +121,7 @@ def idle_figures(c: Any) -> dict[str, float]:
         leader = c.wait_whole()
         began = time.monotonic()
         c.kill(leader)
-        c.run("append", "", "x")
+        c.call("append", "", "x")
         failovers.append(time.monotonic() - began)
         began = time.monotonic()
         c.start_node(leader)
@@ -148,14 +156,71 @@ def idle(o: argparse.Namespace) -> Iterator[Row]:
                ratio(many[key], few[key], unit), many[key] <= most * few[key])
 
 
+def writes(o: argparse.Namespace) -> Iterator[Row]:
+    kept = max(round(8 * MIB * o.scale), 65536)
+    limit = ("--retain-bytes", kept)
+    for what, settings, size, load in (
+            ("without retention", (), 1024, ()), ("with retention", limit, 1024, ()),
+            ("with retention, at 4 MiB/s", limit, 16384, ("--rate", 256))):
+        with cluster_of(o, (1,)) as c:
+            for i in range(100):
+                c.call("log", "create", f"w/{i}", *settings)
+            with c.pouring("w", "--logs", 100):
+                c.wait_for("w", 100 * kept)
+            c.run("checkpoint")
+            c.rest()
+            before = c.written_bytes()
+            appended = size * c.load("w", 40 * o.scale, "--logs", 100, "--warmup", 0,
+                                     "--size", size, *load)["count"]
+            c.run("checkpoint")
+            c.rest()
+            each = (c.written_bytes() - before) / appended
+        yield (f"bytes written for each appended one, with the WAL: 100 logs {what}", "at most 3",
+               f"{each:.1f} for {appended / MIB:,.0f} MiB", each <= 3)
+
+
+def medians(o: argparse.Namespace, key: str, n_logs: int, seconds: float,
+            *load: object) -> list[float]:
+    """Returns a figure of the load on the default log, on one named log, and on n_logs."""
+    def measure(*logs: object) -> float:
+        with cluster_of(o, NODES) as c:
+            return float(c.load("", seconds * o.scale, *logs, *load)[key])
+    rounds = [(measure(), measure("--logs", 1), measure("--logs", n_logs))
+              for _ in range(math.ceil(3 * o.scale))]
+    return [statistics.median(runs) for runs in zip(*rounds)]
+
+
 def spread(o: argparse.Namespace) -> Iterator[Row]:
-    rates: dict[int, list[float]] = {1: [], 1000: []}
-    for _ in range(3):
-        for n, runs in rates.items():
-            with cluster_of(o, NODES) as c:
-                runs.append(c.load("spread", max(20 * o.scale, 1), "--logs", n)["records_per_s"])
-    one, many = (statistics.median(runs) for runs in rates.values())
-    yield "appends over 1,000 logs against one", "80 %", ratio(many, one, "/s"), many >= 0.8 * one
+    default, one, many = medians(o, "records_per_s", 1000, 20, "--inflight", 256)
+    for what, rate, base in (("a named log against the default log", one, default),
+                             ("1,000 logs against one", many, one)):
+        yield (f"single appends, 256 in flight: {what}", "80 %", ratio(rate, base, "/s"),
+               rate >= 0.8 * base)
+
+
+def latency(o: argparse.Namespace) -> Iterator[Row]:
+    limit = ("--retain-bytes", str(round(256 * MIB * o.scale)))
+    rates, p99 = {}, {}
+    for log in ("", "named"):
+        with cluster_of(o, NODES, *limit) as c:
+            if log:
+                c.run("log", "create", log, *limit)
+            rates[log] = round(c.load(log, 20 * o.scale, "--inflight", 256)["records_per_s"] / 2)
+            p99[log] = c.load(log, 60 * o.scale, "--rate", rates[log],
+                              "--warmup", math.ceil(5 * o.scale))["p99_us"] / 1000
+    yield ("p99 at half of the highest rate, with retention: a named log against the default log",
+           "under 200 %", f"{ratio(p99['named'], p99[''], ' ms', 1)}; at {rates['named']:,} and "
+           f"{rates['']:,}/s", p99["named"] < 2 * p99[""])
+
+
+def readers(o: argparse.Namespace) -> Iterator[Row]:
+    n, hard = max(round(1000 * o.scale), 2), resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    default, *named = medians(o, "reader_p99_us", n, 5, "--readers", n, "--rate", 1000,
+                              "--size", 256)
+    for what, p99 in zip(("one named log", "one log each"), named):
+        yield (f"p99 of {n:,} readers that follow {what}, against the default log", "under 200 %",
+               ratio(p99 / 1000, default / 1000, " ms", 1), p99 < 2 * default)
 
 
 def jetstream(o: argparse.Namespace) -> Iterator[Row]:
@@ -178,16 +243,26 @@ def jetstream(o: argparse.Namespace) -> Iterator[Row]:
                "over 100 %", ratio(own, other, "/s"), own > other)
 
 
-def read_ms(c: Any) -> float:
-    """Returns the median time in which `replog read` prints the small log."""
-    times = []
+def small_ms(c: Any) -> dict[str, float]:
+    """Returns the median times of the commands that a neighbour must not slow down."""
+    reads, lists = [], []
     for _ in range(31):
         began = time.monotonic()
         lines = c.read_lines(c.endpoints, "--log", "small")
-        times.append(time.monotonic() - began)
+        reads.append(time.monotonic() - began)
         if lines != 1000:
             raise Failed(f"the small log has {lines} records")
-    return 1000 * statistics.median(times)
+        began = time.monotonic()
+        c.call("log", "list")
+        lists.append(time.monotonic() - began)
+    return {"reading 1,000 records": 1000 * statistics.median(reads),
+            "`log list`": 1000 * statistics.median(lists)}
+
+
+def beside(c: Any, alone: dict[str, float], what: str) -> Iterator[Row]:
+    for command, ms in small_ms(c).items():
+        yield (f"{command} beside {what}", "under 200 %", ratio(ms, alone[command], " ms", 1),
+               ms < 2 * alone[command])
 
 
 def fill_small(c: Any, n: int) -> None:
@@ -196,12 +271,31 @@ def fill_small(c: Any, n: int) -> None:
                    input=lines, text=True, check=True, capture_output=True)
 
 
+def batches(o: argparse.Namespace) -> Iterator[Row]:
+    n = max(round(3000 * o.scale), 2)
+    with cluster_of(o, (1,)) as c:
+        c.run("log", "create", "files", "--no-kv")
+        c.load("t", 1, "--logs", n, "--size", 16, "--rate", n)
+        for i in range(n):  # `log list` looks up the lag of each
+            c.call("--log", f"t/{i}", "consumer", "create", "app")
+        c.run("log", "create", "small")
+        c.run("log", "create", "import", "--no-kv")
+        fill_small(c, 1000)
+        c.run("checkpoint")
+        alone = small_ms(c)
+        for _ in range(3):  # the ids of these two logs enclose all others
+            c.run("--log", "files", "bench", "--fill", 10)
+            c.run("--log", "import", "bench", "--fill", 2800, "--batch", 2800)
+            c.run("checkpoint")
+        yield from beside(c, alone, f"batches of 3 MiB, with {n:,} logs")
+
+
 def neighbour(o: argparse.Namespace) -> Iterator[Row]:
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "small")
         fill_small(c, 1000)
         c.run("checkpoint")
-        alone = read_ms(c)
+        alone = small_ms(c)
         for command in (("delete", "small"), ("create", "small"), ("create", "big")):
             c.run("log", *command)
         for step in range(1, 11):
@@ -210,9 +304,8 @@ def neighbour(o: argparse.Namespace) -> Iterator[Row]:
                 c.wait_for("big", 5 * GIB * o.scale * step / 10)
         c.run("checkpoint")
         time.sleep(20 * o.scale)
-        beside, full = read_ms(c), c.disk_bytes()
-        yield (f"reading 1,000 records beside a log of {5 * o.scale:g} GiB", "under 200 %",
-               ratio(beside, alone, " ms", 1), beside < 2 * alone)
+        yield from beside(c, alone, f"a log of {5 * o.scale:g} GiB")
+        full = c.disk_bytes()
         size, began = c.run("log", "list", "big")[0]["bytes"], time.monotonic()
         c.run("log", "delete", "big")
         while full - c.disk_bytes() < 0.95 * size and time.monotonic() - began < 120:
@@ -243,9 +336,8 @@ def retention(o: argparse.Namespace) -> Iterator[Row]:
            f"({len(sizes)} samples)", max(sizes) < 2 * GIB)
 
 
-def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
-    keys, seconds = max(round(50_000 * gib * o.scale), 100), max(10 * o.scale, 1)
-    c.run("--log", "keys", "bench", "--size", 256, "--fill", keys)
+def large_figures(c: Any, o: argparse.Namespace, keys: int, gib: int) -> dict[str, float]:
+    seconds = max(10 * o.scale, 1)
     with c.pouring("bulk", "--logs", 100):
         first = c.wait_for("bulk", (gib - max(gib / 5, 1)) * GIB * o.scale)
         began, written = time.monotonic(), c.written_bytes()
@@ -266,8 +358,10 @@ def large_figures(c: Any, o: argparse.Namespace, gib: int) -> dict[str, float]:
 def large(o: argparse.Namespace) -> Iterator[Row]:
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "keys")
-        small, big = (large_figures(c, o, gib) for gib in (2, 20))
-    what = f"a store of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
+        keys = max(round(100_000 * o.scale), 100)
+        c.run("--log", "keys", "bench", "--size", 256, "--fill", keys)
+        small, big = (large_figures(c, o, keys, gib) for gib in (2, 20))
+    what = f"a history of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
     written = f"; {big['written']:.1f} against {small['written']:.1f} bytes written for each"
     busy = (f"; {big['busy']:,.0f} against {small['busy']:,.0f}/s during the {big['rest']:.0f} and "
             f"{small['rest']:.0f} s of compactions before")
@@ -277,13 +371,14 @@ def large(o: argparse.Namespace) -> Iterator[Row]:
                                   ("gets", "gets after filling it", "/s", read["gets"] + busy),
                                   ("cached", "gets after a scan of the keys", "/s", read["cached"]),
                                   ("filling", "filling it", " MiB/s", written)):
-        yield (f"{what}: {name}", "70 %", ratio(big[key], small[key], unit) + more,
-               big[key] >= 0.7 * small[key])
+        yield (f"{what}: {name}", "80 %", ratio(big[key], small[key], unit) + more,
+               big[key] >= 0.8 * small[key])
     yield (f"{what}: memory", "at most 110 %", ratio(big["memory"], small["memory"], " MiB"),
            big["memory"] <= 1.1 * small["memory"])
 
 
-GROUPS = {f.__name__: f for f in (idle, spread, jetstream, neighbour, retention, large)}
+GROUPS = {f.__name__: f for f in (idle, writes, spread, latency, readers, jetstream, batches,
+                                  neighbour, retention, large)}
 Groups = dict[str, Callable[[argparse.Namespace], Iterator[Row]]]
 
 
