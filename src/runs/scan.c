@@ -63,8 +63,9 @@ static replog_status try_open(struct runs *r, struct scan *s, const struct store
     replog_status status =
         r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
     mutex_lock(&r->lock);
-    if (status == REPLOG_OK && version == r->version && s->applied_seq <= r->applied_seq)
-        status = capture(r, s, err);
+    /* Later blocks can be left out, but later ends have replaced the earlier ones. */
+    bool fits = s->has_states ? s->applied_seq == r->applied_seq : s->applied_seq <= r->applied_seq;
+    if (status == REPLOG_OK && version == r->version && fits) status = capture(r, s, err);
     mutex_unlock(&r->lock);
     return status;
 }
