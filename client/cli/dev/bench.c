@@ -306,6 +306,7 @@ static replog_status run_appends(struct bench *b, const replog_client_options *o
     replog_status status = REPLOG_OK;
     for (uint64_t i = 1; i < n && !status; i++)
         status = cli_open_client(b->cli, o, &b->load.clients[i], err);
+    b->load.varies = b->n_logs || b->cli->log;
     if (!status && b->n_logs)
         status = bench_logs_open(&b->load, b->cli->log ? b->cli->log : "bench", b->n_logs, err);
     if (!status) status = append_with_readers(b, err);

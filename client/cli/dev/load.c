@@ -27,7 +27,7 @@ struct slot { /* one append in flight */
 struct run {
     const struct bench_load *load;
     struct bench_figures *figures;
-    char *value;
+    char *value;         /* with POOL_BYTES more if the load varies */
     replog_batch *plain; /* shared by all slots without keys and stamps; never changed */
     struct slot *slots;
     uint64_t n_slots;
@@ -47,7 +47,7 @@ struct run {
 
 /* ---- Appends */
 
-enum { KEY_BYTES = 40 };
+enum { KEY_BYTES = 40, POOL_BYTES = 4 << 20 };
 
 /* Writes the key of record i of an append. Returns its size. */
 static size_t write_key(const struct run *r, uint64_t number, uint64_t i, char key[KEY_BYTES]) {
@@ -62,7 +62,10 @@ static bool fill(const struct run *r, replog_batch *batch, uint64_t number, cons
     for (uint64_t i = 0; i < load->batch; i++) {
         char key[KEY_BYTES];
         size_t key_bytes = load->keyed ? write_key(r, number, i, key) : 0;
-        if (replog_batch_put(batch, key, key_bytes, value, load->size_bytes, err)) return false;
+        uint64_t state = number * load->batch + i;
+        size_t at = load->varies && value == r->value ? rng_next(&state) % POOL_BYTES : 0;
+        if (replog_batch_put(batch, key, key_bytes, value + at, load->size_bytes, err))
+            return false;
     }
     return true;
 }
@@ -151,8 +154,9 @@ static void start(struct slot *slot, uint64_t due_ns) {
     replog_error err;
     slot->due_ns = due_ns;
     slot->number += r->n_slots;
-    bool ok = r->load->tag ? fill_stamped(r, slot, &err)
-                           : !r->load->keyed || fill(r, slot->batch, slot->number, r->value, &err);
+    bool ok = r->load->tag
+                  ? fill_stamped(r, slot, &err)
+                  : slot->batch == r->plain || fill(r, slot->batch, slot->number, r->value, &err);
     char key[KEY_BYTES];
     replog_condition is_absent = {.key = key};
     replog_append_options options = r->load->append;
@@ -253,7 +257,8 @@ static bool prepare(struct run *r, replog_error *err) {
     mutex_init(&r->mu);
     cond_init(&r->room);
     error_no_memory(err, "the load");
-    r->value = malloc(load->size_bytes + 1);
+    uint64_t value_bytes = load->size_bytes + (load->varies ? POOL_BYTES : 0);
+    r->value = malloc(value_bytes + 1);
     r->stamped = malloc(load->size_bytes + 1);
     r->n_slots = load->n_clients * load->inflight;
     r->slots = calloc(r->n_slots, sizeof *r->slots);
@@ -261,15 +266,14 @@ static bool prepare(struct run *r, replog_error *err) {
     r->plain = replog_batch_new();
     if (!r->value || !r->stamped || !r->slots || !r->counted || !r->plain) return false;
     uint64_t state = 1;
-    for (uint64_t i = 0; i < load->size_bytes; i++)
-        r->value[i] = (char)('a' + rng_next(&state) % 26);
+    for (uint64_t i = 0; i < value_bytes; i++) r->value[i] = (char)('a' + rng_next(&state) % 26);
     memcpy(r->stamped, r->value, load->size_bytes);
     for (uint64_t i = 0; i < r->n_slots; i++) {
         struct slot *slot = &r->slots[i];
         *slot = (struct slot){.run = r, .next = r->free, .batch = r->plain, .number = i};
         slot->client = i % load->n_clients;
         r->free = slot;
-        if (!load->keyed && !load->tag) continue;
+        if (!load->keyed && !load->tag && !load->varies) continue;
         slot->batch = replog_batch_new();
         if (!slot->batch) return false;
     }
