@@ -16,6 +16,7 @@ from certificates import Certificates
 from harness import check, equal, sound, wait
 from http_port import fetch
 from many_logs import check_content, content
+from named_logs import Logs
 from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error
 from s3_servers import S3Server
 
@@ -135,6 +136,7 @@ def test_a_service_that_hangs_delays_neither_appends_nor_a_stop(t):
     check("stop_timed_out" not in c[1].log(), "the stop has waited for the archive")
     c[1].start()
     c.ready()
+    logs = Logs(t, c[1])  # the old channel may not have noticed the restart
     time.sleep(1)
     goes_on.set()  # the requests of the first process take effect late
     await_moves(c, logs)
