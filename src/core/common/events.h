@@ -186,6 +186,7 @@ enum space_kind {
     SPACE_OF_LOG,   /* less than the reserve is free */
     SPACE_OF_STORE, /* the store fails */
     SPACE_OF_ROOM,  /* more data would leave the store no room for a compaction */
+    SPACE_OF_DRAIN, /* less than half of the reserve is free, or the log cannot be written */
     SPACE_KINDS
 };
 

@@ -56,8 +56,9 @@ void space_changed(struct core *c, const struct core_event *event, struct core_e
     struct space *s = &c->space;
     bool is_new = event->space.is_low && !s->lacks[event->space.kind];
     s->lacks[event->space.kind] = event->space.is_low;
-    bool is_stuck = s->lacks[SPACE_OF_LOG] || s->lacks[SPACE_OF_STORE];
+    bool is_stuck = s->lacks[SPACE_OF_DRAIN] || s->lacks[SPACE_OF_STORE];
     s->is_low = is_stuck || s->lacks[SPACE_OF_ROOM];
+    s->is_low |= s->lacks[SPACE_OF_LOG];
     s->takes_deletes = s->is_low && !is_stuck;
     c->publish = true;
     /* The log can only be truncated up to what the store has made durable. Later there may be no

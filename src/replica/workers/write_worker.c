@@ -16,6 +16,7 @@ struct write_worker {
     struct worker *worker;
     atomic_bool stop;
     struct forecast forecast;
+    bool stops_draining; /* as last reported with SPACE_OF_DRAIN */
 };
 
 /* ---- Conversion of the core's effects to jobs of the writer */
@@ -160,12 +161,23 @@ static void on_space(struct write_worker *w, bool is_low) {
                &(struct core_event){.type = CORE_EV_SPACE, .space.is_low = is_low});
 }
 
+/* Reports whether even deletes, sessions and leases must stop. They may use half of the reserve,
+ * because a backlog that has filled the disk cannot be processed without them. */
+static void stop_draining(struct write_worker *w, bool stops) {
+    if (w->stops_draining == stops) return;
+    w->stops_draining = stops;
+    inbox_post(w->options.inbox,
+               &(struct core_event){.type = CORE_EV_SPACE, .space = {stops, SPACE_OF_DRAIN}});
+}
+
 /* Warns some time before the disk is full, if the free space has been shrinking. */
 static void note_space(struct write_worker *w, const struct wal_result *result) {
     uint64_t free_bytes = result->space.free_bytes, reserve_bytes = result->space.reserve_bytes;
     atomic_store(&w->options.stats->disk_free_bytes, free_bytes);
     atomic_store(&w->options.stats->disk_reserve_bytes, reserve_bytes);
     atomic_store(&w->options.stats->disk_total_bytes, result->space.total_bytes);
+    /* The limit for resuming is higher, so that the state does not flap. */
+    stop_draining(w, free_bytes < reserve_bytes / 8 * (w->stops_draining ? 5 : 4));
     forecast_note(&w->forecast, free_bytes, clock_mono_ms());
     uint64_t room_bytes = stats_get(&w->options.stats->store_room_bytes);
     uint64_t minutes = forecast_minutes(&w->forecast, reserve_bytes + room_bytes);
@@ -227,6 +239,7 @@ static void on_result(void *user, const struct wal_result *result) {
     case WAL_RESULT_DISK_FULL:
         log_problem(w->options.inbox->io->log, LOG_WARN, "disk_full",
                     log_object(log_text("dir", w->options.dir)), log_text("error", result->reason));
+        stop_draining(w, true);
         return;
     case WAL_RESULT_FAILED:
         w->options.inbox->fail(w->options.inbox->user, result->reason);
