@@ -572,7 +572,7 @@ typedef struct replog_log_info {
  * `settings` (all zero), `info` and `created` may be NULL.
  *
  *     ALREADY_EXISTS       the log exists with other settings
- *     RESOURCE_EXHAUSTED   there are REPLOG_MAX_LOGS logs, or the disk is full
+ *     RESOURCE_EXHAUSTED   it is new, and there are REPLOG_MAX_LOGS logs or the disk is full
  *     FAILED_PRECONDITION  this is the first log of the cluster, and a member is absent, is too
  *                          old, or lacks disk space. The error message gives the cause */
 replog_status replog_create_log(replog_client *client, const char *name,

@@ -184,6 +184,7 @@ static void carry_out(struct core *c, const struct raft_effect *e, const struct 
     case RAFT_FX_READ_OK:
         reads_known(c, e->read_ok.context, true, e->read_ok.seq, fx);
         consumers_confirmed(c, e->read_ok.context, fx);
+        logs_confirmed(c, e->read_ok.context, fx);
         work_settle(c, e->read_ok.context, fx);
         break;
     case RAFT_FX_READ_FAIL:

@@ -129,7 +129,7 @@ static enum consumer_verdict move(const struct consumer_table *t, struct consume
     return CONSUMER_DONE;
 }
 
-static bool is_shared_as(const struct consumer *c, const struct consumer *wanted) {
+bool consumer_is_shared_as(const struct consumer *c, const struct consumer *wanted) {
     return c->is_shared == wanted->is_shared && c->is_ordered >= wanted->is_ordered &&
            (!wanted->lease_ms || wanted->lease_ms == c->lease_ms) &&
            (!wanted->attempts || wanted->attempts == c->attempts);
@@ -143,7 +143,7 @@ enum consumer_verdict consumer_table_apply(struct consumer_table *t,
     *result = record->consumer;
     if (!c && record->change != CONSUMER_CREATE) return CONSUMER_UNKNOWN;
     if (!c) return create(t, &record->consumer, result);
-    if (record->change == CONSUMER_CREATE && !is_shared_as(c, &record->consumer)) {
+    if (record->change == CONSUMER_CREATE && !consumer_is_shared_as(c, &record->consumer)) {
         *result = *c;
         return CONSUMER_DIFFERS;
     }

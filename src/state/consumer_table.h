@@ -20,6 +20,9 @@
     "consumer %.128s is shared, and has jobs instead of a read position: use a worker, such as "   \
     "'replog work'"
 
+/* Returns true if a CREATE of `wanted` accepts this existing consumer. */
+bool consumer_is_shared_as(const struct consumer *c, const struct consumer *wanted);
+
 struct consumer_table;
 
 /* Both return NULL if out of memory. */

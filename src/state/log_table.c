@@ -287,7 +287,7 @@ void log_state_set(struct log_state *s, const struct log_record *r) {
     if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
 }
 
-static bool has_settings(const struct log_state *s, const struct log_record *r) {
+bool log_state_has_settings(const struct log_state *s, const struct log_record *r) {
     return s->retain_ms == r->retain_ms && s->retain_bytes == r->retain_bytes &&
            s->no_kv == ((r->flags & LOG_NO_KV) != 0);
 }
@@ -301,7 +301,7 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     if ((r->change == LOG_DELETE || r->change == LOG_TRIM) && r->id != s->id) return LOG_UNKNOWN;
     switch (r->change) {
     case LOG_CREATE:
-        return has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
+        return log_state_has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
     case LOG_SET:
         log_state_set(s, r);
         break;

@@ -162,6 +162,8 @@ replog_status log_table_find_shared(const struct log_table *t,
 /* Adds a block with PUT or DELETE records to a named log. */
 void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
                    struct log_mark part);
+/* Returns true if a log has the settings of a CREATE. */
+bool log_state_has_settings(const struct log_state *s, const struct log_record *record);
 /* Takes over the limits of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is

@@ -334,7 +334,8 @@ struct consumers {
 /* A request that changes a named log. */
 struct log_wait {
     uint64_t token, started_ms, deadline_ms;
-    uint64_t seq; /* of its record; 0: a CREATE waits for LEVEL_LOGS */
+    uint64_t seq;     /* of its record; 0: a CREATE waits for LEVEL_LOGS, or for `context` */
+    uint64_t context; /* the read index that confirms an answer without a record; 0: none */
     char name[REPLOG_MAX_NAME_BYTES + 1];
     struct log_record record;
     bool is_committed; /* the next two are set */
@@ -512,7 +513,7 @@ struct holds {
 struct space {
     bool lacks[SPACE_KINDS];
     bool is_low;         /* one of them: this member lacks disk space */
-    bool takes_deletes;  /* only SPACE_OF_ROOM */
+    bool takes_deletes;  /* only SPACE_OF_ROOM or SPACE_OF_LOG */
     bool blocks_appends; /* a leader refuses appends */
     bool blocks_deletes; /* also those that only delete */
     uint64_t successor;  /* number of the member that should lead instead; 0: none */

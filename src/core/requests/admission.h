@@ -11,7 +11,7 @@ void admission_resume(struct core *c, const struct core_event *event, struct cor
 /* Returns true if this member leads and accepts requests. Otherwise fails the request. */
 bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx);
 /* Returns true if there is space for an append. Otherwise fails the request, and nothing was
- * appended. `adds_data` is false for deletes, and for the sessions that they need. */
+ * appended. `adds_data` is false for what helps to free space: deletes, sessions and consumers. */
 bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bool adds_data,
                          struct core_effects *fx);
 void admission_open_session(struct core *c, const struct core_event *event,

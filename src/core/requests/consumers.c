@@ -113,6 +113,13 @@ static bool is_idle_move(const struct scope *s, const struct consumer_record *re
     return record->consumer.next_seq <= present->next_seq || present->next_seq > s->last_data_seq;
 }
 
+/* Returns true if a CREATE is answered without a record, because the consumer exists and the disks
+ * are full. The program that can free them may create its consumer at each start. */
+static bool is_idle_create(const struct core *c, const struct scope *s,
+                           const struct consumer_record *record) {
+    return record->change == CONSUMER_CREATE && s->present && c->space.blocks_appends;
+}
+
 /* Returns true if a consumer holds back truncation, or will when its record is committed. */
 static bool has_hold(const struct core *c, const struct scope *s, const char *name) {
     const struct consumer_record *record;
@@ -196,7 +203,8 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
         return false;
     }
     /* Moves are always possible: they let a full disk be truncated. */
-    if (record->change == CONSUMER_CREATE && !admission_has_space(c, event->token, 0, true, fx))
+    if (record->change == CONSUMER_CREATE && !is_idle_create(c, s, record) &&
+        !admission_has_space(c, event->token, 0, false, fx))
         return false;
     if (record->consumer.is_shared && !may_share(c, event, s, fx)) return false;
     if (c->consumers.n_waits < MAX_WAITS &&
@@ -217,9 +225,12 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
                               .deadline_ms = event->deadline_ms ? event->deadline_ms : limit_ms};
     memcpy(w.log, s.name, strlen(s.name));
     bool is_shared = record.change == CONSUMER_MOVE && s.present && s.present->is_shared;
-    if (is_shared || is_idle_move(&s, &record)) { /* a later leader may have changed it */
+    bool exists = is_idle_create(c, &s, &record);
+    if (is_shared || exists || is_idle_move(&s, &record)) { /* a later leader may have changed it */
         w.context = reads_confirm(c, w.deadline_ms);
         w.verdict = is_shared ? CONSUMER_IS_SHARED : CONSUMER_DONE;
+        if (exists && !consumer_is_shared_as(s.present, &record.consumer))
+            w.verdict = CONSUMER_DIFFERS;
         w.result = *s.present;
     } else {
         if (record.consumer.next_seq && !s.hash)

@@ -1,7 +1,9 @@
 /* The leader appends a LOG record for each request, and every member applies it to its table when
- * it is committed (log_table.h). The answer follows from that. Three requests need more:
+ * it is committed (log_table.h). The answer follows from that. Four requests need more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force.
+ * - On full disks, the CREATE of an existing log gets no record. The program that can free them may
+ *   create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
  * - A TRUNCATE waits until the keeper has dropped what can go. */
 #include "core/requests/logs.h"
@@ -68,6 +70,12 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
     return !holder;
 }
 
+/* Returns the existing log of a CREATE that gets no record; NULL for any other request. */
+static const struct named_log *find_created(struct core *c, const struct core_event *event) {
+    if (event->log.record->change != LOG_CREATE || !c->space.blocks_appends) return NULL;
+    return catalog_find(c, slice_of_text(event->log.name));
+}
+
 /* Returns true if the record can be appended, now or at the next level. Otherwise fails the
  * request. */
 static bool is_possible(struct core *c, const struct core_event *event, struct log_record *record,
@@ -86,7 +94,8 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
     }
     if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
     /* The others are always possible: they free a full disk. */
-    if (record->change == LOG_CREATE && !admission_has_space(c, event->token, 0, true, fx))
+    if (record->change == LOG_CREATE && !find_created(c, event) &&
+        !admission_has_space(c, event->token, 0, true, fx))
         return false;
     if (k->n_waits < MAX_WAITS && ARRAY_GROW(k->waits, k->n_waits, k->capacity)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
@@ -106,6 +115,19 @@ static bool append(struct core *c, struct log_wait *w, struct core_effects *fx) 
     return w->seq != 0;
 }
 
+/* Decides a CREATE from the table. Its answer waits for the proof that this member still leads.
+ * Returns false, after failing the request, if too many wait for that. */
+static bool confirm(struct core *c, struct log_wait *w, const struct log_state *log,
+                    struct core_effects *fx) {
+    w->verdict = log_state_has_settings(log, &w->record) ? LOG_UNCHANGED : LOG_DIFFERS;
+    w->id = log->id;
+    w->context = reads_confirm(c, w->deadline_ms);
+    if (!w->context)
+        fx_refuse(c, fx, w->token, REPLOG_UNAVAILABLE,
+                  "too many requests wait for this leader: retry later");
+    return w->context != 0;
+}
+
 void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct log_wait w = {.token = event->token,
                          .started_ms = c->now_ms,
@@ -113,7 +135,9 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
                                                            : c->now_ms + CORE_DEFAULT_DEADLINE_MS,
                          .record = *event->log.record};
     (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
-    if (!is_possible(c, event, &w.record, fx) || (core_has_logs(c) && !append(c, &w, fx))) return;
+    if (!is_possible(c, event, &w.record, fx)) return;
+    const struct named_log *log = find_created(c, event);
+    if (log ? !confirm(c, &w, &log->state, fx) : core_has_logs(c) && !append(c, &w, fx)) return;
     c->log_requests.waits[c->log_requests.n_waits++] = w;
 }
 
@@ -230,12 +254,25 @@ void logs_settle(struct core *c, struct core_effects *fx) {
     }
 }
 
+void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
+    struct log_requests *k = &c->log_requests;
+    for (size_t i = 0; i < k->n_waits;) {
+        struct log_wait *w = &k->waits[i];
+        bool is_confirmed = w->context && w->context <= context;
+        w->is_committed |= is_confirmed;
+        if (is_confirmed && answer(c, w, fx))
+            *w = k->waits[--k->n_waits];
+        else
+            i++;
+    }
+}
+
 void logs_tick(struct core *c, struct core_effects *fx) {
     struct log_requests *k = &c->log_requests;
     for (size_t i = 0; i < k->n_waits;) {
         struct log_wait *w = &k->waits[i];
-        bool has_ended =
-            !w->seq && (core_has_logs(c) ? !append(c, w, fx) : gives_up_level(c, w, fx));
+        bool has_ended = !w->seq && !w->context &&
+                         (core_has_logs(c) ? !append(c, w, fx) : gives_up_level(c, w, fx));
         if (has_ended)
             *w = k->waits[--k->n_waits];
         else

@@ -1,0 +1,65 @@
+"""Tests that a program can start on full disks, and process the backlog that fills them."""
+
+import os
+
+from harness import Cluster, Test, equal, wait
+from jobs import Jobs
+from named_logs import Logs
+from small_disks import SMALL, fill, small_disk
+from stock_grpc import fails
+
+RESERVE_MIB = 64
+LOGS = ("", "jobs")
+
+
+def begin(logs: Logs) -> None:
+    """Makes the calls with which a program starts."""
+    logs.create("jobs", no_kv=True, retain_bytes=1 << 20)
+    for log in LOGS:
+        logs("CreateConsumer", log=log, consumer=logs.pb.Consumer(name="reader", hold=True))
+        Jobs(logs, log).create()
+
+
+def with_backlog(t: Test, size: int, n_records: int, free_mib: int) -> tuple[Cluster, Logs]:
+    """Returns a cluster that refuses appends. Its members share one disk."""
+    t.data_dir = os.path.join(t.dir, "disk")
+    small_disk(t.data_dir, 200 * size)
+    c = t.cluster(size, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"], calm=size > 1)
+    c.cli("consumer", "create", "w", "--shared").ok()
+    logs = Logs(t, c.leader())
+    begin(logs)
+    logs.fill("jobs", n_records, size=100000)
+    c.cli("checkpoint").ok()
+    fill(t.data_dir, free_mib)
+    wait(lambda: all(m.figures.disk_free_bytes < RESERVE_MIB << 20 for m in logs.status().members),
+         10, "all have measured their disks")
+    wait(lambda: "no disk space" in c.cli("append", "", "v", call_ms=300).text, 10, "a refusal")
+    return c, Logs(t, c.leader())
+
+
+def test_what_exists_can_be_created_again_without_disk_space(t: Test) -> None:
+    c, logs = with_backlog(t, 3, 1, RESERVE_MIB // 8)
+    seq = c.status()["last_seq"]
+    for _ in range(10):
+        begin(logs)
+    equal((c.status()["last_seq"] - seq) // 10, 0, "records for each start")
+    fails(lambda: logs.create("jobs"), "ALREADY_EXISTS")
+    fails(Jobs(logs, "jobs", "reader").create, "ALREADY_EXISTS")
+    for call in (lambda: logs.create("new"), Jobs(logs, "jobs", "new").create,
+                 Jobs(logs, "jobs").take):
+        fails(call, "RESOURCE_EXHAUSTED", "no disk space")
+    c.cli("--log", "jobs", "read", "--consumer", "reader").ok()
+
+
+def test_a_backlog_is_processed_within_the_reserve(t: Test) -> None:
+    c, logs = with_backlog(t, 1, 500, RESERVE_MIB - 12)
+    begin(logs)
+    logs.channel.unary_unary("/replog.v1.Log/OpenSession")(
+        logs.pb.OpenSessionRequest(name="worker").SerializeToString(), timeout=20)
+    c.cli("append", "--delete", "k").ok()
+    c.cli("--log", "jobs", "consumer", "create", "new").ok()
+    jobs = Jobs(logs, "jobs")
+    for _ in range(500):
+        jobs.work(done=[jobs.one()])
+    c.cli("--log", "jobs", "read", "--consumer", "reader").ok()
+    wait(lambda: c.cli("append", "", "v", call_ms=500).rc == 0, 60, "appends resume")
