@@ -372,6 +372,19 @@ static uint64_t rocks_content_bytes(const struct store *s) {
     return bytes;
 }
 
+static uint64_t rocks_range_bytes(const struct store *s, struct slice from, struct slice to) {
+    uint8_t bounds[2][1 + STORE_RANGE_KEY_BYTES];
+    const char *first = (const char *)bounds[0], *end = (const char *)bounds[1];
+    size_t first_bytes = put_bound(bounds[0], PREFIX_LOG, from).size_bytes;
+    size_t end_bytes = put_bound(bounds[1], PREFIX_LOG, to).size_bytes;
+    uint64_t bytes = 0;
+    char *text = NULL;
+    rocksdb_approximate_sizes(rocks_of(s)->db, 1, &first, &first_bytes, &end, &end_bytes, &bytes,
+                              &text);
+    rocksdb_free(text);
+    return bytes;
+}
+
 static uint64_t rocks_memory_bytes(const struct store *s) {
     return rocks_of(s)->memory_bytes;
 }
@@ -527,6 +540,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .scan_rewind = rocks_scan_rewind,
         .scan_close = rocks_scan_close,
         .content_bytes = rocks_content_bytes,
+        .range_bytes = rocks_range_bytes,
         .memory_bytes = rocks_memory_bytes,
         .room_bytes = rocks_room_bytes,
         .reclaim = rocks_reclaim,
