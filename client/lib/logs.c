@@ -77,7 +77,7 @@ replog_status replog_set_log(replog_client *client, const char *name, const uint
 
 struct list {
     struct list_logs_request request; /* for the next page */
-    replog_log_info *logs;            /* has room for one more, after the first page */
+    replog_log_info_v2 *logs;         /* has room for one more, after the first page */
     size_t n, capacity;
     bool has_more;
 };
@@ -98,7 +98,7 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
     l->has_more = false;
     while (valid && (has_room = ARRAY_GROW(l->logs, l->n, l->capacity)) &&
            list_logs_decode(&at, &l->logs[l->n], &l->has_more)) {
-        const char *name = l->logs[l->n++].name;
+        const char *name = l->logs[l->n++].base.name;
         valid = strcmp(name, l->request.after) > 0;
         memcpy(l->request.after, name, sizeof l->request.after);
     }
@@ -107,8 +107,8 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
     return status || has_room ? status : error_no_memory(err, "the list");
 }
 
-replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
-                               replog_log_info **logs, size_t *n, replog_error *err) {
+replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                                  replog_log_info_v2 **logs, size_t *n, replog_error *err) {
     struct list l = {.has_more = true};
     if (!prefix) prefix = "";
     if (*prefix && !name_is_valid(slice_of_text(prefix)))
@@ -126,6 +126,16 @@ replog_status replog_list_logs(replog_client *client, const char *prefix, uint32
     return REPLOG_OK;
 }
 
+replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               replog_log_info **logs, size_t *n, replog_error *err) {
+    replog_log_info_v2 *all = NULL;
+    replog_status status = replog_list_logs_v2(client, prefix, timeout_ms, &all, n, err);
+    if (status) return status;
+    *logs = (replog_log_info *)(void *)all;
+    for (size_t i = 1; i < *n; i++) memmove(*logs + i, &all[i].base, sizeof **logs);
+    return REPLOG_OK;
+}
+
 /* ---- Deleting */
 
 /* No log has this id. The cluster then reports whether the log or the right to it is missing. */
@@ -136,7 +146,7 @@ static replog_status find_id(replog_client *client, const char *name, uint64_t d
     struct list l = {.request.limit = 1};
     snprintf(l.request.prefix, sizeof l.request.prefix, "%s", name);
     replog_status status = add_page(client, &l, deadline_ms, err);
-    *id = l.n && strcmp(l.logs[0].name, name) == 0 ? l.logs[0].id : NO_ID;
+    *id = l.n && strcmp(l.logs[0].base.name, name) == 0 ? l.logs[0].base.id : NO_ID;
     free(l.logs);
     return status;
 }

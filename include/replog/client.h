@@ -591,6 +591,17 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
  * array that the caller frees with free(). */
 replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
                                replog_log_info **logs, size_t *n, replog_error *err);
+/* Members before version 0.5 report 0 for the added fields. Of each 1,000 logs, held_bytes is set
+ * for the 32 that may have most. */
+typedef struct replog_log_info_v2 {
+    replog_log_info base;
+    uint64_t key_bytes;      /* estimated disk space of its keys and values, in addition to bytes */
+    uint64_t held_bytes;     /* of bytes: consumers hold them back from retention or truncation */
+    uint64_t archived_bytes; /* of bytes: they are in the archive, and not on the disks */
+} replog_log_info_v2;
+/* Does the same as replog_list_logs, and also returns the space that each log takes. */
+replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                                  replog_log_info_v2 **logs, size_t *n, replog_error *err);
 
 /* ---- Sessions with a name */
 

@@ -180,6 +180,7 @@ static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f,
         {"named_log_lag_records", "gauge", "Records that its slowest consumer has to process."},
         {"named_log_held_bytes", "gauge",
          "What its consumers hold back from retention or truncation; 0 on a follower."},
+        {"named_log_key_bytes", "gauge", "Estimated disk space of its keys and their values."},
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         head(out, families[i].name, families[i].type, families[i].help);
@@ -189,7 +190,8 @@ static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f,
                                        l->appended_bytes,
                                        l->appended_records,
                                        l->lag,
-                                       f->held_bytes[l - f->logs]};
+                                       f->held_bytes[l - f->logs],
+                                       f->key_bytes[l - f->logs]};
             buffer_printf(out, "replog_%s{log_id=\"%" PRIu64 "\"", families[i].name, l->id);
             if (with_names) buffer_printf(out, ",log=\"%s\"", l->name);
             buffer_printf(out, "} %" PRIu64 "\n", values[i]);

@@ -148,25 +148,56 @@ const struct rpc_handlers preview_set_log_handlers = {.message = preview_message
 
 /* ---- ListLogs. `key` of the call has the request, and `items` the logs that were found. */
 
+enum { MEASURED_HOLDS = 32 }; /* in one reply */
+
 struct listed {
-    replog_log_info info;
-    struct log_state state;
+    replog_log_info_v2 info;
+    struct log_cut cut;
     uint64_t slowest_seq;
+    uint64_t unmeasured_bytes; /* held_at_most, until info.held_bytes is set */
 };
 
 static const struct list_logs_request *request_of(const struct unary *u) {
     return (const struct list_logs_request *)(const void *)u->key.data;
 }
 
-static void count_lags(struct task *task) {
+/* Returns an upper bound for the bytes that consumers keep from being dropped. */
+static uint64_t held_at_most(const struct listed *l) {
+    const struct retention_facts *f = &l->cut.facts;
+    if (f->hold_seq >= l->cut.log.end.data_seq) return 0;
+    return max_u64(f->requested_seq, f->age.seq) > f->hold_seq ? l->info.base.bytes
+                                                               : keeping_excess_bytes(&l->cut.log);
+}
+
+/* Finds the held bytes of the logs that may have most. Each takes a search in the store. */
+static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
+    for (unsigned round = 0; n > 0 && round < MEASURED_HOLDS; round++) {
+        struct listed *most = logs;
+        for (size_t i = 1; i < n; i++)
+            if (logs[i].unmeasured_bytes > most->unmeasured_bytes) most = &logs[i];
+        if (most->unmeasured_bytes == 0) return;
+        if (replica_find_cut(r, &most->cut) == REPLOG_OK) /* it may have been deleted meanwhile */
+            most->info.held_bytes = min_u64(most->cut.held_bytes, most->unmeasured_bytes);
+        most->unmeasured_bytes = 0;
+    }
+}
+
+/* Adds the size of the keys, and the lag. */
+static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
+    const struct log_state *log = &l->cut.log;
+    if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
+    return replica_count_from(r, log, l->slowest_seq, &l->info.base.lag, err);
+}
+
+static void measure_all(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct listed *logs = (struct listed *)(void *)u->items.data;
     size_t n = u->items.size_bytes / sizeof *logs, limit = request_of(u)->limit;
     struct buffer out = {0};
     replog_error err;
+    measure_holds(u->s->replica, logs, n < limit ? n : limit);
     for (size_t i = 0; i < n && i < limit; i++) {
-        if (replica_count_from(u->s->replica, &logs[i].state, logs[i].slowest_seq,
-                               &logs[i].info.lag, &err) != REPLOG_OK) {
+        if (measure(u->s->replica, &logs[i], &err) != REPLOG_OK) {
             buffer_free(&out);
             unary_refuse(u, err.status, err.text);
             return;
@@ -203,12 +234,16 @@ static void listed(struct replica_request *request, const struct replica_reply *
     for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
-        struct listed one = {.state = log->state, .slowest_seq = log_slowest_seq(log)};
-        log_describe(log, reply->read_index.now_ms, &one.info);
+        struct listed one = {.info.archived_bytes = log_state_archived_bytes(&log->state),
+                             .slowest_seq = log_slowest_seq(log)};
+        log_describe(log, reply->read_index.now_ms, &one.info.base);
+        keeping_ask(&log->state, log->consumers, reply->read_index.ages, reply->read_index.now_ms,
+                    &one.cut);
+        one.unmeasured_bytes = held_at_most(&one);
         buffer_append(&u->items, &one, sizeof one);
         n++;
     }
-    unary_read_store(u, count_lags);
+    unary_read_store(u, measure_all);
 }
 
 static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {

@@ -3,12 +3,13 @@ import { byId, el, prose, update } from "./dom.js";
 import { bytes, count } from "./format.js";
 
 /**
- * @typedef {{bytes: number, records: number, records_per_s: number, bytes_per_s: number}} Figures
+ * @typedef {{bytes: number, key_bytes: number, records: number, records_per_s: number,
+ *   bytes_per_s: number}} Figures
  * @typedef {Figures & {id: number, name?: string, lag: number}} Log
  * @typedef {Figures & {count: number, lagging: number, logs: Log[]}} AllLogs
  */
 
-const HEADINGS = ["Log", "Size", "Records", "Records/s", "Bytes/s", "Lag"];
+const HEADINGS = ["Log", "Size", "Keys", "Records", "Records/s", "Bytes/s", "Lag"];
 
 /**
  * @param {string | number} key
@@ -17,8 +18,8 @@ const HEADINGS = ["Log", "Size", "Records", "Records/s", "Bytes/s", "Lag"];
  * @param {string} lag
  */
 function row(key, name, figures, lag) {
-  const cells = [bytes(figures.bytes), count(figures.records), count(figures.records_per_s),
-    bytes(figures.bytes_per_s), lag];
+  const cells = [bytes(figures.bytes), `~${bytes(figures.key_bytes)}`, count(figures.records),
+    count(figures.records_per_s), bytes(figures.bytes_per_s), lag];
   return el("tr", { "data-key": key },
     el("th", { scope: "row" }, name), cells.map((text) => el("td", {}, text)));
 }
@@ -30,6 +31,7 @@ function note({ count: total, logs }) {
     rest > 0 && `These are the largest, the busiest and those with most lag. ${count(rest)} more:`
       + " see 'replog log list'.",
     logs.some((log) => !log.name) && "Names are hidden without the setting http_log_names.",
+    "Keys estimates the disk space of keys and values, in addition to the size of the records.",
     "Lag counts the records that the slowest consumer has not processed.",
   ];
   return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));

@@ -113,6 +113,7 @@ static void put_named_logs(struct buffer *b, struct replica *replica, bool with_
     json_number_member(b, "count", f.n_logs);
     json_number_member(b, "lagging", f.n_lagging);
     put_amounts(b, f.records, f.bytes, f.records_per_s, f.bytes_per_s);
+    json_number_member(b, "key_bytes", f.all_key_bytes);
     json_member(b, "logs");
     buffer_u8(b, '[');
     for (const replog_log_info *l = f.logs; l < f.logs + f.n; l++) {
@@ -120,6 +121,7 @@ static void put_named_logs(struct buffer *b, struct replica *replica, bool with_
         json_number_member(b, "id", l->id);
         if (with_names) json_text_member(b, "name", l->name);
         put_amounts(b, l->records, l->bytes, l->records_per_s, l->bytes_per_s);
+        json_number_member(b, "key_bytes", f.key_bytes[l - f.logs]);
         json_number_member(b, "lag", l->lag);
         buffer_u8(b, '}');
     }

@@ -4,6 +4,11 @@
 
 #include "base/thread.h"
 
+enum {
+    MAX_PROBES = 256,     /* logs whose keys are estimated in one update */
+    SWEEP_PAUSE_MS = 5000 /* between two sweeps over all logs */
+};
+
 struct log_meter {
     struct task task; /* must be the first member */
     struct replica *replica;
@@ -14,6 +19,13 @@ struct log_meter {
     struct log_figures fresh;
     struct log_state states[LOG_FIGURES_MAX]; /* as in fresh.logs */
     uint64_t slowest_seqs[LOG_FIGURES_MAX];
+    bool lacks_lags; /* `fresh` is not published yet */
+    struct probe {
+        uint64_t hash, id, key_bytes;
+    } probes[MAX_PROBES];
+    unsigned n_probes;
+    size_t sweep_at;   /* the number of the next log in the table */
+    uint64_t sweep_ms; /* start of the next sweep */
 
     struct mutex lock;
     struct log_figures figures;
@@ -85,13 +97,14 @@ static void add_up(const struct log_table *table, uint64_t now_ms, bool has_hold
         f->n_lost_consumers += info.lost_consumers;
         f->records += info.records;
         f->bytes += info.bytes;
+        f->all_key_bytes += log->key_bytes;
         f->records_per_s += info.records_per_s;
         f->bytes_per_s += info.bytes_per_s;
         if (lag) rank(&rankings[BY_LAG], log, lag);
         if (has_holds && log->notes.held_bytes)
             rank(&rankings[BY_HELD], log, log->notes.held_bytes);
         if (info.bytes_per_s) rank(&rankings[BY_RATE], log, info.bytes_per_s);
-        rank(&rankings[BY_SIZE], log, info.bytes);
+        rank(&rankings[BY_SIZE], log, info.bytes + log->key_bytes);
     }
 }
 
@@ -104,16 +117,46 @@ static void choose(struct log_meter *m, const struct ranking rankings[N_MEASURES
         const struct named_log *log = i / N_MEASURES < r->n ? r->places[i / N_MEASURES].log : NULL;
         for (unsigned k = 0; log && k < chosen.n; k++)
             if (chosen.places[k].log == log) log = NULL;
-        if (log) rank(&chosen, log, log->state.end.bytes - log->state.dropped.bytes);
+        if (log)
+            rank(&chosen, log, log->state.end.bytes - log->state.dropped.bytes + log->key_bytes);
     }
     m->fresh.n = chosen.n;
     for (unsigned i = 0; i < chosen.n; i++) {
         const struct named_log *log = chosen.places[i].log;
         log_describe(log, now_ms, &m->fresh.logs[i]);
         m->fresh.held_bytes[i] = m->held_bytes ? log->notes.held_bytes : 0;
+        m->fresh.key_bytes[i] = log->key_bytes;
         m->states[i] = log->state;
         m->slowest_seqs[i] = log_slowest_seq(log);
     }
+}
+
+/* ---- Estimating keys. Flushes and compactions change their size without new records. */
+
+static void choose_probes(struct log_meter *m, const struct log_table *table, uint64_t now_ms) {
+    const struct named_log *log;
+    if (now_ms < m->sweep_ms) return;
+    for (; (log = log_table_at(table, m->sweep_at)); m->sweep_at++) {
+        if (!log_state_may_have_keys(&log->state)) continue;
+        if (m->n_probes == MAX_PROBES) return;
+        m->probes[m->n_probes++] = (struct probe){
+            .hash = log_name_hash(slice_of_text(log->state.name)), .id = log->state.id};
+    }
+    m->sweep_at = 0;
+    m->sweep_ms = now_ms + SWEEP_PAUSE_MS;
+}
+
+/* Notes the results in the table. Returns true if one of them has changed. */
+static bool take_probes(struct log_meter *m, const struct log_table *table) {
+    bool has_changed = false;
+    while (m->n_probes > 0) {
+        const struct probe *p = &m->probes[--m->n_probes];
+        struct named_log *log = log_table_find_hash(table, p->hash);
+        if (!log || log->state.id != p->id) continue;
+        has_changed |= log->key_bytes != p->key_bytes;
+        log->key_bytes = p->key_bytes;
+    }
+    return has_changed;
 }
 
 /* ---- Publishing */
@@ -124,8 +167,7 @@ static void publish(struct log_meter *m) {
     mutex_unlock(&m->lock);
 }
 
-static void count_lags(struct task *task) {
-    struct log_meter *m = (struct log_meter *)(void *)task;
+static void count_lags(struct log_meter *m) {
     replog_status status = REPLOG_OK;
     replog_error err;
     for (unsigned i = 0; i < m->fresh.n && status == REPLOG_OK; i++)
@@ -133,27 +175,40 @@ static void count_lags(struct task *task) {
                                     &m->fresh.logs[i].lag, &err);
     if (status != REPLOG_OK) m->commit_seq = m->fresh.n = 0; /* only the totals are known */
     publish(m);
+}
+
+static void read_store(struct task *task) {
+    struct log_meter *m = (struct log_meter *)(void *)task;
+    if (m->lacks_lags) count_lags(m);
+    m->lacks_lags = false;
+    for (unsigned i = 0; i < m->n_probes; i++)
+        m->probes[i].key_bytes = replica_key_bytes(m->replica, m->probes[i].id);
     atomic_store(&m->is_counting, false);
 }
 
-void log_meter_update(struct log_meter *m, const struct log_table *table,
-                      const struct replica_view *view, uint64_t now_ms) {
+static void renew(struct log_meter *m, const struct log_table *table,
+                  const struct replica_view *view, uint64_t now_ms) {
     struct ranking rankings[N_MEASURES] = {0};
-    if (atomic_load(&m->is_counting) || !table || view->is_seeding) return;
-    /* Rates fall without new records. */
-    if (view->commit_seq == m->commit_seq && view->applied_seq == m->applied_seq &&
-        m->fresh.bytes_per_s == 0 && view->logs_held_bytes == m->held_bytes)
-        return;
     m->commit_seq = view->commit_seq;
     m->applied_seq = view->applied_seq;
     m->held_bytes = view->logs_held_bytes;
     add_up(table, now_ms, m->held_bytes > 0, &m->fresh, rankings);
     choose(m, rankings, now_ms);
-    if (m->fresh.n_lagging == 0) {
-        publish(m);
-        return;
-    }
-    m->task.run = count_lags;
+    m->lacks_lags = m->fresh.n_lagging > 0;
+    if (!m->lacks_lags) publish(m);
+}
+
+void log_meter_update(struct log_meter *m, const struct log_table *table,
+                      const struct replica_view *view, uint64_t now_ms) {
+    if (atomic_load(&m->is_counting) || !table || view->is_seeding) return;
+    /* Rates fall without new records. */
+    if (take_probes(m, table) || view->commit_seq != m->commit_seq ||
+        view->applied_seq != m->applied_seq || m->fresh.bytes_per_s > 0 ||
+        view->logs_held_bytes != m->held_bytes)
+        renew(m, table, view, now_ms);
+    choose_probes(m, table, now_ms);
+    if (!m->lacks_lags && m->n_probes == 0) return;
+    m->task.run = read_store;
     atomic_store(&m->is_counting, true);
     read_workers_push(replica_read_workers(m->replica, READ_BULK), &m->task);
 }

@@ -1,6 +1,7 @@
 /* log_figures.h: the sizes, rates and lags of the named logs, for the page and the metrics. The run
- * loop chooses some logs, and a read worker counts their lags in the store. Every member does that
- * with its own table, so it causes no traffic. */
+ * loop chooses some logs, and a read worker counts their lags in the store. That worker also
+ * estimates the keys of all logs, some at a time. Every member does that with its own table, so it
+ * causes no traffic. */
 #ifndef REPLICA_LOG_FIGURES_H
 #define REPLICA_LOG_FIGURES_H
 
@@ -11,11 +12,13 @@ enum { LOG_FIGURES_MAX = 32 };
 struct log_figures {
     /* Of all named logs. A log lags if one of its consumers has records to process. */
     uint64_t n_logs, n_lagging, n_lost_consumers, records, bytes, records_per_s, bytes_per_s;
+    uint64_t all_key_bytes;
     uint64_t carried_bytes; /* of the default log's blocks in the store */
     /* The logs with most lag or held bytes, the busiest and the largest ones, in equal parts.
-     * Sorted by size, the largest first. */
+     * Sorted by size with keys, the largest first. */
     replog_log_info logs[LOG_FIGURES_MAX];
     uint64_t held_bytes[LOG_FIGURES_MAX]; /* by their consumers; only a leader knows them */
+    uint64_t key_bytes[LOG_FIGURES_MAX];  /* estimates of the disk space */
     unsigned n;
 };
 

@@ -137,6 +137,21 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
     return status;
 }
 
+uint64_t replica_key_bytes(struct replica *r, uint64_t log_id) {
+    struct store *store = replica_store(r);
+    if (!store || !store->ops->range_bytes) return 0;
+    struct buffer from = {0}, to = {0};
+    uint64_t bytes = 0;
+    history_put_prefix(&from, HISTORY_KEYS, log_id);
+    history_put_prefix(&to, HISTORY_KEYS, log_id + 1);
+    if (!from.failed && !to.failed)
+        bytes = store->ops->range_bytes(store, (struct slice){from.data, from.size_bytes},
+                                        (struct slice){to.data, to.size_bytes});
+    buffer_free(&from);
+    buffer_free(&to);
+    return bytes;
+}
+
 uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes) {
     return seed_target_bytes(r->seed, total_bytes);
 }

@@ -58,6 +58,10 @@ static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
     return log_state_local_mark(s).bytes - s->dropped.bytes;
 }
 
+static inline bool log_state_may_have_keys(const struct log_state *s) {
+    return !s->no_kv && s->end.records > 0;
+}
+
 enum { ARCHIVE_MAX_INHERITED = 15 };
 struct archive_state {
     /* The cluster that has enabled the archive, and whose folder has the objects; 0: none has. A
@@ -115,6 +119,7 @@ struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
     struct log_notes notes;
+    uint64_t key_bytes; /* the last estimate for the page and the metrics; 0 in a copy */
 };
 
 /* Returns the position of its slowest consumer that is not lost; UINT64_MAX: there is none. */

@@ -16,27 +16,41 @@
     X(appended_records)                                                                            \
     X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag) X(lost_consumers)
 
-static void encode_info(struct buffer *out, uint32_t number, const replog_log_info *info) {
+static void encode_info(struct buffer *out, uint32_t number, const replog_log_info_v2 *all) {
+    const replog_log_info *info = &all->base;
     Replog__V1__LogInfo m =
         MESSAGE(log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
-                .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv);
+                .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv,
+                .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
+                .archived_bytes = all->archived_bytes);
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
 #undef PUT
     message_pack_field(out, number, &m.base);
 }
 
-static bool decode_info(const struct pb_field *field, replog_log_info *info) {
+static bool decode_listed(const struct pb_field *field, replog_log_info_v2 *all) {
+    replog_log_info *info = &all->base;
     struct unpacked u = {.accepts = name_is_valid};
     if (field->wire_type != PB_BYTES) return false;
     const Replog__V1__LogInfo *m =
         MESSAGE_UNPACK(&u, log_info, field->bytes.data, field->bytes.size_bytes);
-    *info = (replog_log_info){.settings = {m->retain_ms, m->retain_bytes, m->no_kv}};
+    *all = (replog_log_info_v2){.base.settings = {m->retain_ms, m->retain_bytes, m->no_kv},
+                                .key_bytes = m->key_bytes,
+                                .held_bytes = m->held_bytes,
+                                .archived_bytes = m->archived_bytes};
     MESSAGE_TEXT(info->name, m->name);
 #define TAKE(field) info->field = m->field;
     NUMBERS(TAKE)
 #undef TAKE
     return message_finish(&u) && info->name[0];
+}
+
+static bool decode_info(const struct pb_field *field, replog_log_info *info) {
+    replog_log_info_v2 all;
+    if (!decode_listed(field, &all)) return false;
+    *info = all.base;
+    return true;
 }
 
 /* ---- Changes */
@@ -86,7 +100,7 @@ _Static_assert((int)PB_CREATE_LOG_REPLY_INFO == (int)PB_SET_LOG_REPLY_INFO,
                "one codec serves both replies");
 
 void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created) {
-    encode_info(out, PB_CREATE_LOG_REPLY_INFO, info);
+    encode_info(out, PB_CREATE_LOG_REPLY_INFO, &(replog_log_info_v2){.base = *info});
     pb_put_varint(out, PB_CREATE_LOG_REPLY_CREATED, is_created);
 }
 
@@ -105,7 +119,7 @@ bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log
 /* ---- PreviewSetLog */
 
 void log_preview_encode(struct buffer *out, const struct log_preview *p) {
-    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &p->info);
+    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &(replog_log_info_v2){.base = p->info});
     MESSAGE_PACK(out, preview_set_log_reply, .records = p->records, .bytes = p->bytes,
                  .upto_seq = p->upto_seq, .held_records = p->held_records);
 }
@@ -146,7 +160,7 @@ bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
     return message_finish(&u);
 }
 
-void list_logs_encode(struct buffer *out, const replog_log_info *info) {
+void list_logs_encode(struct buffer *out, const replog_log_info_v2 *info) {
     encode_info(out, PB_LIST_LOGS_REPLY_LOGS, info);
 }
 
@@ -154,12 +168,12 @@ void list_logs_encode_end(struct buffer *out, bool has_more) {
     pb_put_varint(out, PB_LIST_LOGS_REPLY_MORE, has_more);
 }
 
-bool list_logs_decode(struct pb_reader *at, replog_log_info *info, bool *has_more) {
+bool list_logs_decode(struct pb_reader *at, replog_log_info_v2 *info, bool *has_more) {
     bool ok = true;
     for (struct pb_field f; ok && pb_next(at, &f);) {
         if (f.number == PB_LIST_LOGS_REPLY_MORE) ok = pb_get_bool(&f, has_more);
         if (f.number != PB_LIST_LOGS_REPLY_LOGS) continue;
-        if (decode_info(&f, info)) return true;
+        if (decode_listed(&f, info)) return true;
         ok = false;
     }
     at->failed |= !ok;

@@ -41,11 +41,11 @@ void list_logs_encode_request(struct buffer *out, const struct list_logs_request
 bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
                               struct list_logs_request *request);
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
-void list_logs_encode(struct buffer *out, const replog_log_info *info);
+void list_logs_encode(struct buffer *out, const replog_log_info_v2 *info);
 void list_logs_encode_end(struct buffer *out, bool has_more);
 /* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end,
  * or if the reply is malformed; at->failed is then set. Sets *has_more when it passes that
  * field. */
-bool list_logs_decode(struct pb_reader *at, replog_log_info *info, bool *has_more);
+bool list_logs_decode(struct pb_reader *at, replog_log_info_v2 *info, bool *has_more);
 
 #endif

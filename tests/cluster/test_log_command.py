@@ -48,9 +48,9 @@ def test_logs_are_created_changed_listed_and_deleted(t: Test) -> None:
     run(c, "--log orders read --consumer mailer --count 1").ok()
     check(b"2 records behind" in run(c, "--log orders consumer list").ok().out, "the lag")
     table = run(c, "log list").ok().out.decode()
-    check(re.fullmatch(r"NAME +SIZE +RECORDS +RATE +LAG +RETENTION\n"
-                       r"clicks/eu +0 B +0 +0/s +- +unlimited, no keys\n"
-                       r"orders +3\.\d KiB +3 +\d+/s +2 +90m\n", table), table)
+    check(re.fullmatch(r"NAME +SIZE +KEYS +RECORDS +RATE +LAG +RETENTION\n"
+                       r"clicks/eu +0 B +- +0 +0/s +- +unlimited, no keys\n"
+                       r"orders +3\.\d KiB +~[\d.]+ (Ki)?B +3 +\d+/s +2 +90m\n", table), table)
     for prefix in ("clicks/", "clicks/*"):
         equal(list(listed(c, prefix)), ["clicks/eu"], "a list with a prefix")
     run(c, "log delete orders").fails("FAILED_PRECONDITION", "mailer")
@@ -195,3 +195,18 @@ def test_a_lost_consumer_shows_in_the_list_and_the_metrics(t: Test) -> None:
     check(b"lost consumers: 1" in run(c, "log list").ok().out, "the table")
     equal(listed(c)["orders"]["lost_consumers"], 1, "the JSON")
     wait(lambda: scrape(c[1])["replog_named_logs_lost_consumers"] == 1, 10, "the metric")
+
+
+def test_every_member_lists_what_consumers_hold_back(t: Test) -> None:
+    c = t.cluster(2, calm=True)
+    for name, options in (("kept", ""), ("short", "--retain-bytes 1K")):
+        run(c, f"log create {name} {options}").ok()
+        run(c, f"--log {name} consumer create mailer --hold").ok()
+        for _ in range(4):
+            run(c, f"--log {name} append k {'v' * 2000}").ok()
+    for node in c.nodes:
+        kept, short = c.cli("log", "list", at=node).ok().json
+        equal((kept["held_bytes"], short["held_bytes"]), (0, short["bytes"] // 4 * 3), "held bytes")
+    check(b"1K; consumers hold back 6." in run(c, "log list").ok().out, "the table")
+    run(c, "--log short read --consumer mailer").ok()
+    equal(listed(c)["short"]["held_bytes"], 0, "held bytes after the read")

@@ -1,6 +1,7 @@
 """Tests what /metrics, /status.json and the page show about named logs and jobs."""
 
 import json
+import random
 from typing import Any
 
 from browser import browser
@@ -52,7 +53,7 @@ def test_the_figures_have_the_logs_that_matter_and_totals_of_all(t: Test) -> Non
           "the first logs")
     equal((len(shown["logs"]), shown["count"], shown["lagging"], shown["bytes"]),
           (32, 41, 1, sum(i.bytes for i in infos.values())), "the totals")
-    equal(len([series for series in values if "log_id=" in series]), 32 * 6, "series")
+    equal(len([series for series in values if "log_id=" in series]), 32 * 7, "series")
     equal([values[f'replog_named_log_{name}{{log_id="{log_id}",log="small"}}']
            for name in ("bytes", "records", "appended_records_total", "lag_records")],
           [infos["small"].bytes, 3, 3, 2], "the metrics of the log that lags")
@@ -62,6 +63,26 @@ def test_the_figures_have_the_logs_that_matter_and_totals_of_all(t: Test) -> Non
     equal(result.out + result.err, b"", "remarks of promtool")
     logs("DeleteLog", log="small")
     wait(lambda: b"small" not in fetch(follower, "/metrics"), 10, "a deleted log has no series")
+
+
+def test_a_log_whose_keys_fill_the_disk_is_the_largest(t: Test) -> None:
+    c = t.cluster(1, http=True)
+    logs, size = Logs(t, c[1]), 2_000_000
+    for i in range(300):  # more than a member estimates at a time
+        logs.create(f"small{i}")
+        logs.put(f"small{i}", b"k")
+    log_id = logs.create("users").id
+    seqs = [logs.put("users", b"%d" % i, random.randbytes(size // 100)) for i in range(100)]
+    logs("Truncate", log="users", upto=seqs[-1])
+    wait(lambda: logs.info("users").bytes == 0, 20, "only the keys are left")
+    *others, listed = c.cli("log", "list").ok().json
+    check(sum(log["key_bytes"] for log in others) < size / 10, "the keys of the other logs")
+    wait(lambda: document(c[1])["named_logs"]["key_bytes"] > 0.9 * size, 30, "the total")
+    first = document(c[1])["named_logs"]["logs"][0]
+    equal(first["id"], log_id, "the first log of the page")
+    for got in (listed["key_bytes"], first["key_bytes"],
+                scrape(c[1])[f'replog_named_log_key_bytes{{log_id="{log_id}"}}']):
+        check(0.9 * size < got < 1.1 * size, f"the estimate is {got} bytes")
 
 
 def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> None:
@@ -167,7 +188,8 @@ def test_the_page_has_a_table_of_named_logs(t: Test) -> None:
         page.shows("#logs", "2 more")
         page.shows("#logs tfoot", "103")
         cells = page.text(f'#logs [data-key="{log_id}"]').split("\t")
-        equal((cells[0], cells[2], cells[-1]), ("orders", "3", "2"), "name, records and lag")
+        equal((cells[0], cells[3], cells[-1]), ("orders", "3", "2"), "name, records and lag")
+        check(cells[2].startswith("~"), f"the keys are an estimate: {cells}")
         page.check_layout("named-logs")
 
         check("Jobs" not in page.text("main"), "a cluster without shared consumers has no table")

@@ -127,14 +127,14 @@ static void list_logs(struct sim_tenant *t) {
     uint64_t floor = sim_oracle_log_end(t->sim);
     if (sim_tenant_call(t, SIM_LOGS("ListLogs"), &request, 0) != REPLOG_OK) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    replog_log_info info;
+    replog_log_info_v2 info;
     bool has_more, has_next = list_logs_decode(&at, &info, &has_more);
     for (unsigned log = 1; log <= SIM_N_LOGS; log++) {
-        bool is_listed = has_next && strcmp(info.name, sim_log_name(log)) == 0;
-        sim_oracle_log_described(t->sim, log, floor, is_listed ? &info : NULL);
+        bool is_listed = has_next && strcmp(info.base.name, sim_log_name(log)) == 0;
+        sim_oracle_log_described(t->sim, log, floor, is_listed ? &info.base : NULL);
         if (is_listed) has_next = list_logs_decode(&at, &info, &has_more);
     }
-    if (has_next) sim_fail(t->sim, "[log-info] ListLogs returns '%s' out of order", info.name);
+    if (has_next) sim_fail(t->sim, "[log-info] ListLogs returns '%s' out of order", info.base.name);
 }
 
 static void manage(struct sim_tenant *t) {

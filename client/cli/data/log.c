@@ -22,7 +22,8 @@ const char help_log[] =
     "          all members, and older versions cannot take part afterwards\n"
     "  set     changes the given limits of the retention, and prints what that drops\n"
     "  list    shows the size, records, records per second, lag and retention of each log\n"
-    "          whose name begins with PREFIX. It does not show the default log\n"
+    "          whose name begins with PREFIX. It does not show the default log. KEYS\n"
+    "          estimates the disk space of its keys and values, in addition to SIZE\n"
     "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
     "  copy    copies a log from another cluster; 'replog log copy --help' has its options\n"
     "\n"
@@ -50,6 +51,9 @@ const char help_log[] =
     "  consumers                the number of its consumers\n"
     "  lost_consumers           of those that have missed records; they have no lag\n"
     "  lag                      only list: the records that its slowest consumer has not read\n"
+    "  key_bytes                only list: the estimated disk space of its keys and values\n"
+    "  held_bytes               only list: the part of bytes that only consumers keep\n"
+    "  archived_bytes           only list: the part of bytes that has moved to the archive\n"
     "  created                  only create: false if the log existed\n"
     "  drops.records            only set: the records that exceed the new retention\n"
     "  drops.bytes              their size\n"
@@ -144,16 +148,30 @@ static int print_changed(const struct log_cmd *cmd, const replog_log_info *log, 
     return CLI_DONE;
 }
 
-static void put_row(struct buffer *b, const replog_log_info *log, int name_width) {
+enum { SIZE_BYTES = 24 };
+
+static const char *format_size(const char *sign, uint64_t bytes, char text[SIZE_BYTES]) {
     static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
-    char lag[24] = "-";
-    double size = (double)log->bytes;
+    double size = (double)bytes;
     size_t unit = 0;
     for (; size >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) size /= 1024;
+    snprintf(text, SIZE_BYTES, "%s%.*f %s", sign, unit > 0, size, units[unit]);
+    return text;
+}
+
+static void put_row(struct buffer *b, const replog_log_info_v2 *all, int name_width) {
+    const replog_log_info *log = &all->base;
+    char lag[24] = "-", size[SIZE_BYTES], keys[SIZE_BYTES];
     if (log->consumers) snprintf(lag, sizeof lag, "%" PRIu64, log->lag);
-    buffer_printf(b, "%-*s %7.*f %-3s %12" PRIu64 " %8" PRIu64 "/s %10s  ", name_width, log->name,
-                  unit > 0, size, units[unit], log->records, log->records_per_s, lag);
+    buffer_printf(b, "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ", name_width, log->name,
+                  format_size("", log->bytes, size),
+                  log->settings.no_kv ? "-" : format_size("~", all->key_bytes, keys), log->records,
+                  log->records_per_s, lag);
     put_settings(b, &log->settings);
+    if (all->held_bytes)
+        buffer_printf(b, "; consumers hold back %s", format_size("", all->held_bytes, size));
+    if (all->archived_bytes)
+        buffer_printf(b, "; %s archived", format_size("", all->archived_bytes, size));
     if (log->lost_consumers) buffer_printf(b, "; lost consumers: %" PRIu32, log->lost_consumers);
 }
 
@@ -161,22 +179,26 @@ static void put_row(struct buffer *b, const replog_log_info *log, int name_width
 
 static int list_logs(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
-    replog_log_info *logs;
+    replog_log_info_v2 *logs;
     size_t n, width = strlen("NAME");
     replog_error err;
-    if (replog_list_logs(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
+    if (replog_list_logs_v2(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
         return cli_failed(err.status, err.text);
     for (size_t i = 0; i < n; i++)
-        if (strlen(logs[i].name) > width) width = strlen(logs[i].name);
+        if (strlen(logs[i].base.name) > width) width = strlen(logs[i].base.name);
     if (!cli->json && n)
-        printf("%-*s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "RECORDS",
-               "RATE", "LAG");
+        printf("%-*s %11s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "KEYS",
+               "RECORDS", "RATE", "LAG");
     struct buffer line = {0};
     for (size_t i = 0; i < n; i++) {
         buffer_clear(&line);
         if (cli->json) {
-            begin_json(&line, &logs[i]);
-            buffer_printf(&line, ",\"lag\":%" PRIu64 "}", logs[i].lag);
+            begin_json(&line, &logs[i].base);
+            buffer_printf(&line,
+                          ",\"lag\":%" PRIu64 ",\"key_bytes\":%" PRIu64 ",\"held_bytes\":%" PRIu64
+                          ",\"archived_bytes\":%" PRIu64 "}",
+                          logs[i].base.lag, logs[i].key_bytes, logs[i].held_bytes,
+                          logs[i].archived_bytes);
         } else {
             put_row(&line, &logs[i], (int)width);
         }

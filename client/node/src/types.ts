@@ -276,4 +276,10 @@ export interface LogInfo extends Required<LogOptions> {
   lostConsumers: number;
   /** The largest lag of its consumers that are not lost. Only `logs` reports it. */
   lag: bigint;
+  /** The estimated disk space of its keys and values, in addition to `bytes`. Only from `logs`. */
+  keyBytes: bigint;
+  /** The part of `bytes` that consumers keep from being dropped. Only from `logs`. */
+  heldBytes: bigint;
+  /** The part of `bytes` that is in the archive, and not on the disks. Only from `logs`. */
+  archivedBytes: bigint;
 }

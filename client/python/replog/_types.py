@@ -177,6 +177,10 @@ class LogInfo:
         consumers: The number of its consumers.
         lag: The largest lag of its consumers that are not lost; 0 except from `Client.logs`.
         lost_consumers: The number of its consumers that are lost.
+        key_bytes: An estimate of the disk space of its keys and values, in addition to `bytes`.
+            Like the next two, it is 0 except from `Client.logs`, and before version 0.5.
+        held_bytes: The part of `bytes` that consumers hold back from retention or truncation.
+        archived_bytes: The part of `bytes` that is in the archive, and not on the disks.
     """
 
     name: str
@@ -195,3 +199,6 @@ class LogInfo:
     consumers: int
     lag: int
     lost_consumers: int
+    key_bytes: int = 0
+    held_bytes: int = 0
+    archived_bytes: int = 0

@@ -481,14 +481,17 @@ class ListSessionsRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "bytes", "bytes_per_s", "consumers", "first_seq", "id", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     BYTES_PER_S_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    HELD_BYTES_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    KEY_BYTES_FIELD_NUMBER: _ClassVar[int]
     LAG_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
     LOST_CONSUMERS_FIELD_NUMBER: _ClassVar[int]
@@ -500,11 +503,14 @@ class LogInfo(_message.Message):
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
     appended_bytes: int
     appended_records: int
+    archived_bytes: int
     bytes: int
     bytes_per_s: int
     consumers: int
     first_seq: int
+    held_bytes: int
     id: int
+    key_bytes: int
     lag: int
     last_seq: int
     lost_consumers: int
@@ -514,7 +520,7 @@ class LogInfo(_message.Message):
     records_per_s: int
     retain_bytes: int
     retain_ms: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]
