@@ -1,4 +1,6 @@
 /* The method Status, which every member provides. */
+#include <stdio.h>
+
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/needs.h"
@@ -14,28 +16,33 @@ static enum role role_of(struct server *s, const struct rpc_call *call) {
     return caller.role;
 }
 
-/* Encodes a reply without the consumers of the default log, which the health may also name. */
-static void encode_without_consumers(struct buffer *out, const struct status_reply *reply,
-                                     const struct survey *survey) {
-    struct status_reply copy = *reply;
-    replog_cluster_status *c = &copy.cluster;
-    c->n_held_by = 0;
-    for (uint32_t i = 0; i < reply->cluster.n_held_by; i++)
-        if (reply->cluster.held_by[i].id) c->held_by[c->n_held_by++] = reply->cluster.held_by[i];
-    c->health = (replog_cluster_health){0};
+/* Removes the consumers of the default log, which the health may also name. */
+static void hide_consumers(replog_cluster_status *c, const struct survey *survey) {
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < c->n_held_by; i++)
+        if (c->held_by[i].id) c->held_by[n++] = c->held_by[i];
+    c->n_held_by = n;
     health_judge(survey, &c->health);
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
-    status_encode_reply(out, &copy);
+}
+
+/* Returns true if the caller may list all logs of a group. */
+static bool may_see(struct server *s, const struct rpc_call *call, const struct log_group *group) {
+    char grants[GRANTS_BYTES], any[sizeof group->prefix + 1];
+    access_find_grants(s, call, grants);
+    /* No grant for a single log, or for a longer prefix, applies to this name. */
+    (void)snprintf(any, sizeof any, "%s?", group->prefix);
+    return grants_level(grants, slice_of_text(any)) != ROLE_NONE;
 }
 
 static void answer(struct server *s, void *user, const struct status_reply *reply,
                    const struct survey *survey) {
     struct rpc_call *call = user;
+    struct status_reply shown = *reply;
     struct buffer out = {0};
-    if (role_of(s, call) >= ROLE_READ)
-        status_encode_reply(&out, reply);
-    else
-        encode_without_consumers(&out, reply, survey);
+    if (role_of(s, call) < ROLE_READ) hide_consumers(&shown.cluster, survey);
+    if (may_see(s, call, &survey->group)) health_name_group(&shown.cluster.health, &survey->group);
+    status_encode_reply(&out, &shown);
     server_answer(call, &out);
     rpc_call_unref(call);
     (void)atomic_fetch_sub(&s->status_calls, 1);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "rpc/tls.h"
+#include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 
 enum {
@@ -13,6 +14,8 @@ enum {
     FAR_FACTOR = 4,         /* see advise_place */
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
+
+#define MANY_LOGS "many_logs"
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -388,6 +391,11 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     } else if (!is_settled) {
         set_state(h, "lagging", "info", "Keep all members running until the change is complete.");
         add(h, "The members are changing");
+    } else if (s->n_logs > LOG_FIGURES_MANY) {
+        set_state(
+            h, MANY_LOGS, "warning",
+            "At the limit, nobody can create a log. Find unused ones with 'replog log list', and delete them.");
+        add(h, "%" PRIu64 " of at most %u named logs exist", s->n_logs, REPLOG_MAX_LOGS);
     } else {
         set_state(h, "healthy", "ok", "");
         add(h, "Healthy");
@@ -440,4 +448,12 @@ void health_name_holder(replog_cluster_health *h, const replog_holder *holder) {
     (void)snprintf(h->advice, sizeof h->advice,
                    "Free disk space. The log cannot shrink while %s %s holds back truncation.",
                    holder->id ? "member" : "consumer", holder->id ? id : holder->consumer);
+}
+
+void health_name_group(replog_cluster_health *h, const struct log_group *group) {
+    if (strcmp(h->state, MANY_LOGS) != 0 || group->n < 2) return;
+    (void)snprintf(
+        h->advice, sizeof h->advice,
+        "The largest group has %zu logs: %s*. Delete unused ones: at the limit, nobody can create a log.",
+        group->n, group->prefix);
 }

@@ -14,5 +14,7 @@ bool health_expires_soon(uint64_t expires_s, uint64_t now_s);
 const char *health_finding(const struct survey *survey, unsigned index);
 /* Replaces the advice to truncate the log, which has no effect while `holder` holds it back. */
 void health_name_holder(replog_cluster_health *health, const replog_holder *holder);
+/* Adds the largest group to a warning about the number of logs. For callers that may see it. */
+void health_name_group(replog_cluster_health *health, const struct log_group *group);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 #include "base/clock.h"
 #include "server/status/health.h"
@@ -230,10 +231,14 @@ static void compose(const struct status_op *op, const struct survey *survey,
 
 static void answer(struct status_op *op) {
     struct status_reply reply = {0};
+    struct log_figures logs;
+    replica_log_figures(op->s->replica, &logs);
     struct survey survey = {.time_ms = op->time_ms,
                             .has_cluster = op->view.bootstrap == WAL_BOOTSTRAPPED,
                             .config = &op->members,
-                            .config_seq = op->view.config_seq};
+                            .config_seq = op->view.config_seq,
+                            .n_logs = logs.n_logs,
+                            .group = logs.group};
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)
         if (op->answered[i]) survey.reports[i] = &op->reports[i];

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "server/status/health.h"
 #include "server/status/status.h"
 
 enum {
@@ -70,7 +71,9 @@ static void end_round(struct status_cache *c, struct buffer document) {
 static void gathered(struct server *s, void *user, const struct status_reply *reply,
                      const struct survey *survey) {
     struct buffer document = {0};
-    status_json(&document, s, reply, survey);
+    struct status_reply shown = *reply;
+    if (s->options.http_log_names) health_name_group(&shown.cluster.health, &survey->group);
+    status_json(&document, s, &shown, survey);
     end_round(user, document);
 }
 

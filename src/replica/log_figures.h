@@ -8,11 +8,13 @@
 #include "replica/replica.h"
 
 enum { LOG_FIGURES_MAX = 32 };
+enum { LOG_FIGURES_MANY = REPLOG_MAX_LOGS * 9 / 10 }; /* above this number, the health warns */
 
 struct log_figures {
     /* Of all named logs. A log lags if one of its consumers has records to process. */
     uint64_t n_logs, n_lagging, n_lost_consumers, records, bytes, records_per_s, bytes_per_s;
     uint64_t all_key_bytes;
+    struct log_group group; /* the largest one; only with more than LOG_FIGURES_MANY logs */
     uint64_t carried_bytes; /* of the default log's blocks in the store */
     /* The logs with most lag or held bytes, the busiest and the largest ones, in equal parts.
      * Sorted by size with keys, the largest first. */

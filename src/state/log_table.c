@@ -132,6 +132,33 @@ struct named_log *log_table_at(const struct log_table *t, size_t i) {
     return i < t->n ? t->by_name[i].log : NULL;
 }
 
+/* Finds the largest group within another one, by the next part of the names. */
+static struct log_group largest_within(const struct log_table *t, const struct log_group *outer) {
+    struct log_group best = {0};
+    size_t skip = strlen(outer->prefix),
+           at = log_table_lower_bound(t, slice_of_text(outer->prefix));
+    for (size_t end = at + outer->n; at < end;) {
+        const char *name = t->by_name[at].log->state.name;
+        size_t first = at++, length = skip + strcspn(name + skip, ".-_:/@+=#") + 1;
+        while (at < end && strncmp(t->by_name[at].log->state.name, name, length) == 0) at++;
+        if (!name[length - 1] || at - first <= best.n) continue;
+        best = (struct log_group){.n = at - first};
+        memcpy(best.prefix, name, length);
+    }
+    return best;
+}
+
+struct log_group log_table_largest_group(const struct log_table *t) {
+    enum { MAX_PARTS = 6 };
+    struct log_group group = largest_within(t, &(struct log_group){.n = t->n});
+    for (unsigned i = 1; i < MAX_PARTS; i++) {
+        struct log_group inner = largest_within(t, &group);
+        if (inner.n <= group.n / 2) break;
+        group = inner;
+    }
+    return group;
+}
+
 const struct consumer *log_table_find_consumer(const struct log_table *t,
                                                const struct consumer_table *of_default,
                                                struct slice log, const char *name) {

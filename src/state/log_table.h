@@ -151,6 +151,15 @@ struct named_log *log_table_at(const struct log_table *t, size_t i);
 /* Returns the number of the first log whose name is not lower. */
 size_t log_table_lower_bound(const struct log_table *t, struct slice name);
 
+/* The logs whose names begin with a prefix, usually those of one tenant. */
+struct log_group {
+    char prefix[REPLOG_MAX_NAME_BYTES + 1]; /* ends with punctuation; empty: there is no group */
+    size_t n;
+};
+/* Finds the largest group by the first part of the names. Narrows it by further parts while it
+ * keeps most of its logs. Reads all names. */
+struct log_group log_table_largest_group(const struct log_table *t);
+
 /* Finds a consumer of a log. An empty name means the default log, which has `of_default`. */
 const struct consumer *log_table_find_consumer(const struct log_table *t,
                                                const struct consumer_table *of_default,

@@ -9,6 +9,7 @@ from harness import check, equal, needs, sound, wait
 from jobs import Jobs
 from links import Links, address_of
 from named_logs import Logs
+from small_disks import healthy_disk
 from stock_grpc import T, fails, grpc, outcome, tls_channel, trailers_of
 
 DENIED = "PERMISSION_DENIED"
@@ -368,3 +369,26 @@ def test_new_rules_apply_to_open_calls(t):
     shop.reload(GRANTS, "ann = none")
     for read in kept:
         fails(lambda: read, DENIED)
+
+
+def test_the_health_names_a_tenant_with_many_logs_only_to_those_who_may_list_them(t) -> None:
+    healthy_disk(t)
+    shop = Shop(t, 1)
+    admin = shop.admin
+    for name in LISTED:
+        admin.create(name)
+    create = admin.channel.unary_unary("/replog.v1.Logs/CreateLog",
+                                       admin.pb.CreateLogRequest.SerializeToString)
+    for i in range(148):
+        for call in [create.future(admin.pb.CreateLogRequest(log=f"ann/tmp-{i}/{k}"), timeout=T)
+                     for k in range(100)]:
+            call.result()
+    named = "14800 logs: ann/tmp-*"
+    wait(lambda: named in admin.call("Status").health.advice, 10, "the warning")
+    for name in ("ann", "bob", "writer"):
+        health = shop.caller(name, shop.leader).call("Status").health
+        equal((health.state, health.level, "ann/" in str(health)),
+              ("many_logs", "warning", name == "ann"), f"what {name} sees")
+    for k in range(100):
+        admin("DeleteLog", log=f"ann/tmp-0/{k}")
+    wait(lambda: admin.call("Status").health.state == "healthy", 10, "the warning ends")

@@ -53,6 +53,17 @@ static void only_voters_add_tolerance(void **state) {
     expect("member_away", "Members 4 and 5 are away: 3 of 5 members, can lose 1");
 }
 
+static void many_logs_hide_no_finding_about_members(void **state) {
+    (void)state;
+    begin("vvv");
+    survey.n_logs = 14745;
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    survey.n_logs++;
+    expect("many_logs", "14746 of at most 16384 named logs exist: 3 of 3 members, can lose 1");
+    survey.reports[2] = NULL;
+    expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
+}
+
 static void a_change_counts_the_weaker_set(void **state) {
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
@@ -210,6 +221,7 @@ static void the_asked_member_may_lack_the_configuration(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
+        cmocka_unit_test(many_logs_hide_no_finding_about_members),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),
