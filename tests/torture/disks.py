@@ -11,6 +11,7 @@ import ctypes
 import errno
 import fcntl
 import functools
+import glob
 import os
 import select
 import shutil
@@ -144,17 +145,38 @@ class Disk:
             check(status == 0, f"{self.fs} itself is damaged: {text[-400:]}")
 
 
+def run_files(member_dir):
+    """Returns the files of a store that hold blocks of named logs."""
+    return sorted(glob.glob(os.path.join(glob.escape(member_dir), "store", "runs", "*.run")))
+
+
+def data_pages(fd):
+    """Returns the numbers of the pages of a file that are no holes."""
+    pages, end = [], 0
+    try:
+        while True:
+            start = os.lseek(fd, end, os.SEEK_DATA)
+            end = os.lseek(fd, start, os.SEEK_HOLE)
+            pages += range(start // PAGE, (end + PAGE - 1) // PAGE)
+    except OSError as e:
+        if e.errno != errno.ENXIO:
+            raise
+    return pages
+
+
 def write_some(rng, directory):
-    """Writes random pages of the last segments to the disk before a power failure, and sometimes
-    commits the file system's journal. The kernel may do the same at any time. Without this, either
-    everything that was not synced is lost, or nothing."""
+    """Writes random pages of the last segments, and of the runs of the store next to them, to the
+    disk before a power failure. Sometimes commits the file system's journal, and with it new holes
+    and deletions. The kernel may do the same at any time. Without this, either everything that was
+    not synced is lost, or nothing."""
     write, wait = 2, 1 | 4  # SYNC_FILE_RANGE_WRITE; wait before and after
     share = rng.choice((0, 0, 0.2, 0.5, 0.9))
     if share == 0 or not os.path.isdir(directory):
         return
-    for name in sorted(n for n in os.listdir(directory) if n.endswith(".seg"))[-2:]:
+    segments = sorted(glob.glob(os.path.join(glob.escape(directory), "*.seg")))
+    for path in segments[-2:] + run_files(os.path.dirname(directory)):
         try:
-            fd = os.open(os.path.join(directory, name), os.O_RDONLY)
+            fd = os.open(path, os.O_RDONLY)
         # the process may have been deleting or renaming it when it was killed
         except FileNotFoundError:
             continue
@@ -164,10 +186,13 @@ def write_some(rng, directory):
         _libc.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(0), wait)
         os.close(fd)
     if rng.random() < 0.5:
-        fd = os.open(os.path.join(directory, "..", "committed"), os.O_CREAT | os.O_WRONLY, 0o644)
-        os.write(fd, b"x")
-        os.fsync(fd)
-        os.close(fd)
+        try:
+            with open(os.path.join(directory, "..", "committed"), "ab", buffering=0) as f:
+                f.write(b"x")
+                os.fsync(f.fileno())
+        except OSError as e:
+            if e.errno != errno.ENOSPC:
+                raise
 
 
 class Watch:

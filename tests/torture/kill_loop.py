@@ -192,14 +192,16 @@ class KillLoop:
         weights = [w for n, w in self.EVENTS if n in names]
         return self.rng.choices(names, weights)[0]
 
+    def happen(self, name):
+        with open(os.path.join(self.t.dir, "events"), "a", encoding="utf-8") as f:
+            f.write(f"{time.strftime('%H:%M:%S')} {time.monotonic_ns() // 1000} {name}\n")
+        getattr(self, name)()
+        self.events += 1
+
     def faults(self, seconds):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            name = self.draw()
-            with open(os.path.join(self.t.dir, "events"), "a", encoding="utf-8") as f:
-                f.write(f"{time.strftime('%H:%M:%S')} {time.monotonic_ns() // 1000} {name}\n")
-            getattr(self, name)()
-            self.events += 1
+            self.happen(self.draw())
             check_alive(self.cluster.nodes)
             # Mostly a short pause, so that the cluster has not yet recovered from the last event.
             time.sleep(self.rng.choice((0, self.rng.uniform(0, 0.5), self.rng.uniform(0, 2))))

@@ -3,6 +3,7 @@ must have exactly its acknowledged records, from where its retention permits it 
 """
 import collections
 import concurrent.futures
+import hashlib
 import random
 import sys
 import time
@@ -21,13 +22,15 @@ WEIGHTS = (1, 2, 5, 5, 10)
 
 
 def value_of(name, number):
-    return f"{name} {number} ".encode() * (1 + number * 7919 % (10 if name in ("",
-                                                                               "kept") else 400))
+    """Every second value cannot be compressed."""
+    tag = f"{name} {number} ".encode()
+    rest = tag * (number * 7919 % (10 if name in ("", "kept") else 400))
+    return tag + (hashlib.shake_128(tag).digest(len(rest)) if number % 2 else rest)
 
 
 class ManyLogs(kill_loop.KillLoop):
-    def __init__(self, t):
-        super().__init__(t, "sync")
+    def __init__(self, t, fs="ext4"):
+        super().__init__(t, "sync", fs)
         import replog  # only in the process of this test, because it starts threads
         self.lib, self.is_running = replog, False
         self.acked = {name: [] for name in LOGS}  # the seq of each record
@@ -41,6 +44,10 @@ class ManyLogs(kill_loop.KillLoop):
     @staticmethod
     def handle(client, name):
         return client.log(name) if name else client
+
+    def with_space(self, call, *args, **options):
+        """Makes a call that full disks refuse. These disks are never full."""
+        return call(*args, **options)
 
     # -- the load
 
@@ -80,14 +87,16 @@ class ManyLogs(kill_loop.KillLoop):
         with self.connect() as client:
             while self.is_running:
                 name = f"churn/{rng.randrange(3)}"
-                tag, log = f"{client.create_log(name).id}".encode(), client.log(name)
+                log_id, log = self.with_space(client.create_log, name).id, client.log(name)
+                tag = f"{log_id} ".encode() * rng.choice((1, 1, 1, 4000))
                 keys = [f"k{i}" for i in range(rng.randint(1, 6))]
                 seqs = [log.append(self.lib.put(key, tag),
                                    conditions=[self.lib.Condition(key, 0)]).first_seq
                         for key in keys]
                 got = [(r.seq, r.value) for r in log.read(1)]
-                sound(got == [(seq, tag) for seq in seqs], f"{name} has {got}, not {seqs}")
-                log.create_consumer("c", hold=rng.random() < 0.5)
+                sound(got == [(seq, tag) for seq in seqs],
+                      f"{name} has {[(seq, value[:20]) for seq, value in got]}, not {seqs}")
+                self.with_space(log.create_consumer, "c", hold=rng.random() < 0.5)
                 if rng.random() < 0.3:
                     log.truncate(rng.choice(seqs))
                 client.delete_log(name, force=True)
@@ -182,6 +191,9 @@ class ManyLogs(kill_loop.KillLoop):
             equal(self.t.verify(node).rc, 0, f"wal verify of member {node.id}")
         check(self.counts["logs deleted"], "logs were deleted")
         print(f"{self.rounds} rounds, {self.events} events: {self.counts}")
+        self.check_lines()
+
+    def check_lines(self):
         check_said(self.cluster.nodes)
 
 
