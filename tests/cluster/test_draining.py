@@ -1,6 +1,7 @@
 """Tests that a program can start on full disks, and process the backlog that fills them."""
 
 import os
+import random
 
 from harness import Cluster, Test, equal, wait
 from jobs import Jobs
@@ -8,7 +9,7 @@ from named_logs import Logs
 from small_disks import SMALL, fill, small_disk
 from stock_grpc import fails
 
-RESERVE_MIB = 64
+RESERVE_MIB = 128  # a compaction of the backlog takes less than half of it
 LOGS = ("", "jobs")
 
 
@@ -20,25 +21,29 @@ def begin(logs: Logs) -> None:
         Jobs(logs, log).create()
 
 
-def with_backlog(t: Test, size: int, n_records: int, free_mib: int) -> tuple[Cluster, Logs]:
-    """Returns a cluster that refuses appends. Its members share one disk."""
+def with_backlog(t: Test, n_records: int, free_mib: int) -> tuple[Cluster, Logs]:
+    """Returns a cluster that refuses appends."""
     t.data_dir = os.path.join(t.dir, "disk")
-    small_disk(t.data_dir, 200 * size)
-    c = t.cluster(size, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"], calm=size > 1)
+    small_disk(t.data_dir, 400)
+    c = t.cluster(1, [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"])
     c.cli("consumer", "create", "w", "--shared").ok()
     logs = Logs(t, c.leader())
     begin(logs)
-    logs.fill("jobs", n_records, size=100000)
+    for _ in range(n_records):
+        logs.put("jobs", b"", random.randbytes(100000))
     c.cli("checkpoint").ok()
-    fill(t.data_dir, free_mib)
-    wait(lambda: all(m.figures.disk_free_bytes < RESERVE_MIB << 20 for m in logs.status().members),
-         10, "all have measured their disks")
-    wait(lambda: "no disk space" in c.cli("append", "", "v", call_ms=300).text, 10, "a refusal")
-    return c, Logs(t, c.leader())
+
+    def is_full() -> bool:  # the member may still be freeing segments and tables
+        os.rename(fill(t.data_dir, free_mib), f"{t.data_dir}/{len(os.listdir(t.data_dir))}")
+        return bool(logs.status().members[0].figures.disk_free_bytes >> 20 <= free_mib
+                    and "no disk space" in c.cli("append", "", "v", call_ms=300).text)
+
+    wait(is_full, 20, "appends are refused")
+    return c, logs
 
 
 def test_what_exists_can_be_created_again_without_disk_space(t: Test) -> None:
-    c, logs = with_backlog(t, 3, 1, RESERVE_MIB // 8)
+    c, logs = with_backlog(t, 1, RESERVE_MIB // 8)
     seq = c.status()["last_seq"]
     for _ in range(10):
         begin(logs)
@@ -52,14 +57,14 @@ def test_what_exists_can_be_created_again_without_disk_space(t: Test) -> None:
 
 
 def test_a_backlog_is_processed_within_the_reserve(t: Test) -> None:
-    c, logs = with_backlog(t, 1, 500, RESERVE_MIB - 12)
+    c, logs = with_backlog(t, 400, RESERVE_MIB - 4)
     begin(logs)
     logs.channel.unary_unary("/replog.v1.Log/OpenSession")(
         logs.pb.OpenSessionRequest(name="worker").SerializeToString(), timeout=20)
     c.cli("append", "--delete", "k").ok()
     c.cli("--log", "jobs", "consumer", "create", "new").ok()
     jobs = Jobs(logs, "jobs")
-    for _ in range(500):
+    for _ in range(400):
         jobs.work(done=[jobs.one()])
     c.cli("--log", "jobs", "read", "--consumer", "reader").ok()
     wait(lambda: c.cli("append", "", "v", call_ms=500).rc == 0, 60, "appends resume")

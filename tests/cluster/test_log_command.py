@@ -198,7 +198,7 @@ def test_a_lost_consumer_shows_in_the_list_and_the_metrics(t: Test) -> None:
 
 
 def test_every_member_lists_what_consumers_hold_back(t: Test) -> None:
-    c = t.cluster(2, calm=True)
+    c = t.cluster(2)
     for name, options in (("kept", ""), ("short", "--retain-bytes 1K")):
         run(c, f"log create {name} {options}").ok()
         run(c, f"--log {name} consumer create mailer --hold").ok()

@@ -70,6 +70,24 @@ static void stores_without_room_take_only_deletes(void **state) {
     assert_int_equal(append(REPLOG_OP_PUT), REPLOG_OK);
 }
 
+static replog_status create_log(const char *name) {
+    static const struct log_record record = {.change = LOG_CREATE};
+    struct core_event event = {.type = CORE_EV_LOG, .log = {.name = name, .record = &record}};
+    return world_wait(w, world_post(w, leader, event), 20000);
+}
+
+static void a_full_leader_confirms_an_existing_log_with_a_majority(void **state) {
+    (void)state;
+    start();
+    assert_int_equal(create_log("old"), REPLOG_OK);
+    for (uint64_t id = 1; id <= w->n; id++) take_room(id, true);
+    assert_int_equal(create_log("new"), REPLOG_RESOURCE_EXHAUSTED);
+    assert_int_equal(create_log("old"), REPLOG_OK);
+    for (uint64_t id = 1; id <= w->n; id++) sim_io_hold(member(id), WORKER_LOOP, id != leader);
+    assert_int_not_equal(create_log("old"), REPLOG_OK);
+    for (uint64_t id = 1; id <= w->n; id++) sim_io_hold(member(id), WORKER_LOOP, false);
+}
+
 static void the_scrub_finds_a_damaged_store(void **state) {
     (void)state;
     w->sim->scrub_ms = 6000;
@@ -160,6 +178,7 @@ static void a_late_message_shows_the_lag_together_with_the_leader(void **state) 
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {TEST(stores_without_room_take_only_deletes),
+                                       TEST(a_full_leader_confirms_an_existing_log_with_a_majority),
                                        TEST(the_scrub_finds_a_damaged_store),
                                        TEST(a_loop_that_stands_still_fails_every_probe),
                                        TEST(a_member_that_only_sends_delays_no_checkpoint),
