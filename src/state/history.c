@@ -393,6 +393,9 @@ static replog_status find_next(struct store *store, const struct log_state *stat
         *unit = (struct unit){c.first.before,
                               {h->first_seq, block_last_seq(h), h->timestamp_us, 0, log_mark_of(h)},
                               false};
+    /* A get costs much less than a scan of the pieces. */
+    if (history_refresh(store, &c.log, &why) == REPLOG_OK && c.log.archived_seq == 0)
+        return REPLOG_OK;
     status = archived_find(store, state->id, seq, &p, err);
     if (status == REPLOG_OK) *unit = (struct unit){p.before, p.piece, false};
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
