@@ -53,6 +53,10 @@ static uint64_t content_bytes(const struct store *s) {
     return index_of(s)->ops->content_bytes(index_of(s)) + sizes.in_buffers + sizes.in_files;
 }
 
+static uint64_t range_bytes(const struct store *s, struct slice from, struct slice to) {
+    return index_of(s)->ops->range_bytes(index_of(s), from, to);
+}
+
 static uint64_t memory_bytes(const struct store *s) {
     return index_of(s)->ops->memory_bytes(index_of(s)) + measure(runs_of(s)).memory;
 }
@@ -111,6 +115,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .scan_rewind = runs_scan_rewind,
                               .scan_close = runs_scan_close,
                               .content_bytes = index->content_bytes ? content_bytes : NULL,
+                              .range_bytes = index->range_bytes ? range_bytes : NULL,
                               .memory_bytes = memory_bytes,
                               .room_bytes = index->room_bytes ? room_bytes : NULL,
                               .reclaim = index->reclaim ? reclaim : NULL,
