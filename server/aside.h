@@ -1,6 +1,10 @@
-/* aside.h: sets a damaged log or store aside, on the disk where it is (replica/damage.h). */
+/* aside.h: sets a damaged log or store aside, on the disk where it is (replica/damage.h), and
+ * deletes stores (replica/room_maker.h). */
 #ifndef SERVER_ASIDE_H
 #define SERVER_ASIDE_H
+
+#include <stdbool.h>
+#include <stdint.h>
 
 #include "replog/status.h"
 
@@ -12,9 +16,14 @@ replog_status aside_begin(const char *path, replog_error *err);
 /* Completes aside_begin, also one of an earlier process. Does nothing otherwise. Nobody may write
  * to the directory any more. */
 replog_status aside_finish(const char *path, replog_error *err);
-/* Deletes everything that was set aside from `path`. */
-void aside_drop(const char *path);
+/* Deletes what was set aside from `path`; with `all`, also what is marked as kept. */
+void aside_drop(const char *path, bool all);
 /* Makes aside_drop spare the present files of `path`, once they are set aside. */
 replog_status aside_mark_kept(const char *path, replog_error *err);
+
+/* These implement used_bytes, discard and finish_discard of struct replica_io. */
+uint64_t aside_used_bytes(const char *path);
+replog_status aside_discard(const char *path, replog_error *err);
+replog_status aside_finish_discard(const char *path, replog_error *err);
 
 #endif

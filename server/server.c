@@ -27,6 +27,7 @@
 #include "server/objects/location.h"
 #include "server/own_address.h"
 #include "server/retention.h"
+#include "server/start_reserve.h"
 #include "server/stderr_writer.h"
 #include "server/methods/services.h"
 #include "server/methods/table.h"
@@ -109,9 +110,24 @@ static replog_status mark_kept(void *ctx, const char *path, replog_error *err) {
     return aside_mark_kept(path, err);
 }
 
-static void drop_aside(void *ctx, const char *path) {
+static void drop_aside(void *ctx, const char *path, bool all) {
     (void)ctx;
-    aside_drop(path);
+    aside_drop(path, all);
+}
+
+static uint64_t used_bytes(void *ctx, const char *path) {
+    (void)ctx;
+    return aside_used_bytes(path);
+}
+
+static replog_status discard(void *ctx, const char *path, replog_error *err) {
+    (void)ctx;
+    return aside_discard(path, err);
+}
+
+static replog_status finish_discard(void *ctx, const char *path, replog_error *err) {
+    (void)ctx;
+    return aside_finish_discard(path, err);
 }
 
 /* The store may still be open. open_store finishes the work for it. */
@@ -130,6 +146,9 @@ void server_use_system(struct server *s) {
                                 .set_aside = set_aside,
                                 .mark_kept = mark_kept,
                                 .drop_aside = drop_aside,
+                                .used_bytes = used_bytes,
+                                .discard = discard,
+                                .finish_discard = finish_discard,
                                 .close_store = close_store};
     replica_io_use_threads(&s->io);
 }
@@ -318,6 +337,12 @@ static replog_status open_when_possible(struct server *s, replog_error *err) {
     replog_error ignored;
     for (bool had_space = false;;) {
         replog_status status = open_data(s, err);
+        if (status == REPLOG_OK) start_reserve_restore(s->options.dir);
+        if (status == REPLOG_RESOURCE_EXHAUSTED && start_reserve_use(s->options.dir)) {
+            replica_free(s->replica);
+            s->replica = NULL;
+            continue;
+        }
         if (status != REPLOG_RESOURCE_EXHAUSTED || had_space) return status;
         replog_status space = reserve_try(s->io.disk, s->options.dir, RESERVE_MORE_BYTES, &ignored);
         /* The space may have become free just now. If the next attempt fails too, something else is

@@ -41,6 +41,7 @@
 #include "core/retention/default_log.h"
 #include "core/retention/holds.h"
 #include "core/retention/keeper.h"
+#include "core/retention/room.h"
 #include "core/retention/space.h"
 
 /* ---- Opening */
@@ -143,6 +144,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     vitals_tick(c, fx);
     leadership_tick(c, fx);
     space_tick(c, fx);
+    room_tick(c);
     admission_tick(c, fx);
     conditions_tick(c, fx);
     consumers_tick(c, fx);
@@ -286,6 +288,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_WHOLENESS:
         vitals_set_wholeness(c, event->wholeness);
         break;
+    case CORE_EV_ROOM:
+        room_measured(c, event);
+        break;
     case CORE_EV_READS_WAIT:
         vitals_reads_wait(c, event->waited_ms);
         break;
@@ -383,6 +388,7 @@ static void view_peer(const struct core *c, const struct core_peer *p, struct re
     const struct peer_report *report = &p->report;
     v->online = core_peer_online(c, p);
     v->is_stalled = report->is_stalled;
+    v->is_full = report->full_ms != 0;
     v->wholeness = vitals_wholeness_of(c, p);
     v->checkpoint_seq = report->checkpoint_seq;
     v->applied_seq = report->applied_seq;
@@ -507,14 +513,15 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
                        !config_find_directory(config, c->bootstrap.incarnation));
 }
 
-/* Lists the members for which named logs wait. Those that are online flush their stores soon. */
+/* Lists the absent members for which named logs wait. The others flush their stores soon. */
 static void view_absent_holders(struct core *c, struct replica_view *out) {
     unsigned n;
     checkpoint_fill_holders(c, checkpoint_logs_wanted_seq(c), HOLD_WAL, out->held_by, &n);
     for (unsigned i = 0; i < n; i++) {
         bool is_online = false;
         for (unsigned k = 0; k < out->n_peers; k++)
-            is_online |= out->peers[k].id == out->held_by[i].id && out->peers[k].online;
+            is_online |= out->peers[k].id == out->held_by[i].id && out->peers[k].online &&
+                         !out->peers[k].is_full;
         if (!is_online) out->held_by[out->n_held_by++] = out->held_by[i];
     }
 }
@@ -582,4 +589,5 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);
+    room_view(c, &out->room);
 }

@@ -49,6 +49,7 @@ struct replica_member {
     uint64_t silence_ms;      /* time since its last message; UINT64_MAX: none received */
     bool online;              /* a message arrived within the last two election timeouts */
     bool is_stalled;          /* according to its last message */
+    bool is_full;             /* likewise: it has no disk space, even for deletes */
     enum wholeness wholeness; /* likewise; unknown for this member itself */
     uint64_t lag_bytes;
 };
@@ -93,11 +94,12 @@ struct replica_view {
     uint64_t pending_bytes, tail_bytes, sessions, appends, bytes_appended, elections;
     uint64_t n_address_changes; /* rises when core_client_addresses changes */
     unsigned n_holding;         /* number of consumers for which truncation waits (core_holding) */
-    bool space_low;             /* this member lacks disk space */
-    bool blocks_appends;        /* this leader refuses appends for lack of disk space */
-    char full[120];  /* ": no disk space on member 2, 3"; empty: this member knows of none */
-    bool is_seeding; /* the store is being filled, and cannot be read yet */
-    bool cut_off;    /* no leader was known for some time (reads_cut_off): other members may have
+    struct room_view room;
+    bool space_low;      /* this member lacks disk space */
+    bool blocks_appends; /* this leader refuses appends for lack of disk space */
+    char full[120];      /* ": no disk space on member 2, 3"; empty: this member knows of none */
+    bool is_seeding;     /* the store is being filled, and cannot be read yet */
+    bool cut_off; /* no leader was known for some time (reads_cut_off): other members may have
                           newer records */
     bool lacks_majority; /* it is cut off, and reaches no majority */
     unsigned n_waiting;  /* number of directories that wait to be taken in (core_waiting) */

@@ -24,6 +24,7 @@
 
 enum {
     MAX_MESSAGE_BLOCKS = 16384,
+    FULL_LINGERS_MS = 2000, /* a process that has just started has not measured its disk yet */
     /* In units of election_ms. If a message needs longer, another member may have better links. */
     MAX_ARRIVING_ELECTIONS = 30
 };
@@ -157,6 +158,17 @@ static bool is_from_leader(const struct core *c, const struct core_peer *p,
            (m->seq <= c->log.base.seq || raft_term_at(c->raft, m->seq) == m->seq_term);
 }
 
+/* A member that has gained some space stays full while the cluster's data would not fit. */
+static void note_room(struct core *c, struct peer_report *report, const struct peer_msg *msg) {
+    if (memcmp(&report->room, &msg->room, sizeof msg->room) != 0) c->publish = true;
+    report->room = msg->room;
+    if ((msg->space_low && !msg->takes_deletes) ||
+        (report->full_ms && msg->room.step == ROOM_TOO_SMALL))
+        report->full_ms = c->now_ms;
+    else if (c->now_ms - report->full_ms >= FULL_LINGERS_MS)
+        report->full_ms = 0;
+}
+
 static void take_message(struct core *c, struct core_peer *p, const struct peer_msg *msg,
                          struct core_effects *fx) {
     struct violation violation = {.text = ""};
@@ -175,6 +187,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->is_stalled = msg->is_stalled;
     report->wholeness = msg->wholeness;
     report->n_logs = msg->n_logs;
+    note_room(c, report, msg);
     report->misses_receiver = msg->misses_receiver;
     if (msg->kind == PEER_RAFT) report->seeks_leader = msg->raft.type == RAFT_PREVOTE;
     if (msg->wall_ms) report->n_online = msg->n_online;
@@ -217,6 +230,8 @@ static void take_hello(struct core *c, const struct core_event *event, struct co
     if (has_restarted) /* it may have lost its store */
         p->report.checkpoint_seq = p->report.applied_seq = 0;
     if (p->report.wholeness == WHOLENESS_PROVEN) p->report.wholeness = WHOLENESS_UNKNOWN;
+    if (has_restarted && p->report.full_ms) p->report.full_ms = c->now_ms;
+    p->report.room = (struct peer_room){0};
     p->report.heard_ms = c->now_ms;
     times_received(c, p, msg);
     bootstrap_advance(c, fx);

@@ -1,6 +1,5 @@
 #include "replica/damage.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -70,25 +69,6 @@ bool damage_leader_is_whole(const struct replica_view *view) {
 
 /* ---- Setting aside */
 
-replog_status damage_keep_store(struct replica *r, const struct replica_io *io, const char *dir,
-                                replog_error *err) {
-    char path[PATH_BYTES];
-    struct store *store;
-    uint64_t free_bytes, total_bytes;
-    if (!io->mark_kept) return REPLOG_OK;
-    (void)snprintf(path, sizeof path, "%s/store", dir);
-    replog_status status = replica_find_store(r, &store, err);
-    if (!status) status = io->disk->free_bytes(io->disk->ctx, path, &free_bytes, &total_bytes, err);
-    if (status != REPLOG_OK) return status;
-    uint64_t needed_bytes = stats_get(&replica_stats(r)->disk_reserve_bytes) +
-                            (store->ops->content_bytes ? store->ops->content_bytes(store) : 0);
-    if (free_bytes >= needed_bytes) return io->mark_kept(io->ctx, path, err);
-    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
-                     "a second store may need %" PRIu64 " MiB, and %" PRIu64
-                     " MiB are free: make room, or move the store to another disk by hand",
-                     (needed_bytes >> 20) + 1, free_bytes >> 20);
-}
-
 static replog_status set_aside(const struct replica_io *io, const char *path, const char *cause,
                                bool is_store, replog_error *err) {
     if (!io->set_aside) return error_set(err, REPLOG_DATA_LOSS, "%s", cause);
@@ -143,7 +123,7 @@ bool damage_clean(struct replica *r, const struct replica_io *io, const char *di
     if (!is_complete) return false;
     for (int i = 0; i < 2 && io->drop_aside; i++) {
         (void)snprintf(path, sizeof path, "%s/%s", dir, i ? "wal" : "store");
-        io->drop_aside(io->ctx, path);
+        io->drop_aside(io->ctx, path, false);
     }
     return true;
 }

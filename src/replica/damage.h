@@ -9,7 +9,7 @@
  * not go on with a part of it. It sets the whole directory aside, and waits with an empty one,
  * which is a new member for the others. The leader lets it take the old one's place (changes.c).
  * The files that were set aside stay, until the member is complete again, for the case that
- * every copy is damaged. A cluster of one member never does any of this. */
+ * every copy is damaged. A store goes earlier if its space is needed (room_maker.h). A cluster of one member never does any of this. */
 #ifndef REPLICA_DAMAGE_H
 #define REPLICA_DAMAGE_H
 
@@ -39,10 +39,6 @@ enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own
  * Only then may a store with a gap be replaced: gaps come from copies, so all may have one. */
 bool damage_leader_is_whole(const struct replica_view *view);
 
-/* Prepares to keep a store with a gap next to its successor, because the leader's proof does not
- * cover keys and consumers. RESOURCE_EXHAUSTED: the disk has no room for both. */
-replog_status damage_keep_store(struct replica *r, const struct replica_io *io, const char *dir,
-                                replog_error *err);
 /* Sets the log in `path` aside. `cause` is for the log line. */
 replog_status damage_set_log_aside(const struct replica_io *io, const char *path, const char *cause,
                                    replog_error *err);

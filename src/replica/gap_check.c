@@ -5,7 +5,7 @@
 #include "replica/replica_impl.h"
 
 enum {
-    SLICE_BYTES = 1 << 20,
+    SLICE_BYTES = 8 << 20,
     SLICE_WAIT_MS = 10,
     ENTRY_COST_BYTES = 64,
     RETRY_MS = 10000,
@@ -54,7 +54,7 @@ static void advance(struct gap_check *c) {
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err.text);
 }
 
-/* Returns true if this member could become the source for one with a gap. */
+/* Returns true if this member could become the source for one that gives up its store. */
 static bool is_needed(struct replica *r) {
     struct replica_view v;
     replica_view(r, &v);
@@ -62,7 +62,7 @@ static bool is_needed(struct replica *r) {
         config_find_directory(&v.config, wal_identity(r->wal).incarnation);
     for (unsigned i = 0; self && config_votes(self) && i < v.n_peers; i++)
         if (v.peers[i].online && v.peers[i].wholeness == WHOLENESS_GAP) return true;
-    return false;
+    return v.room.needs_proof;
 }
 
 static bool is_outdated(const struct gap_check *c, uint64_t now_ms) {

@@ -2,6 +2,7 @@
  * the core, which sends it to the other members. A check reads the whole store. It runs:
  *
  * - on a voter while another member has a gap, because only a whole store may replace that one;
+ * - on a leader before another member deletes a store to make room (room_maker.h);
  * - after a reader has met a gap, to confirm and locate the first one;
  * - when that gap has left its log, to find the next one.
  *

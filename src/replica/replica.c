@@ -110,11 +110,24 @@ static bool can_fill(const struct replica *r) {
 static void replace_store(struct replica *r, const char *text) {
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof path, "%s/store", r->options.dir);
+    store_space_before_open(&r->store_space); /* the next store needs the reserve */
     mutex_lock(&r->damage_lock); /* the new process must not begin before the store is renamed */
     if (!atomic_load(&r->must_restart))
         atomic_store(&r->must_restart, !damage_set_store_aside(r->io, path, text, NULL));
     mutex_unlock(&r->damage_lock);
     fail(r, text);
+}
+
+void replica_discard_store(struct replica *r) {
+    replog_error err;
+    mutex_lock(&r->damage_lock);
+    if (!atomic_load(&r->must_restart))
+        atomic_store(&r->must_restart, !r->io->discard(r->io->ctx, r->store_space.dir.text, &err));
+    mutex_unlock(&r->damage_lock);
+    if (atomic_load(&r->must_restart))
+        fail(r, "the disk is full, and a new copy of the cluster's data fits");
+    else
+        log_problem(r->io->log, LOG_WARN, "store_frees_no_space", log_text("error", err.text));
 }
 
 /* Returns true if a damaged store that is open may be replaced now. */
@@ -162,7 +175,9 @@ void replica_review_gap(struct replica *r) {
     struct replica_view v;
     replica_view(r, &v);
     if (!damage_leader_is_whole(&v) || atomic_load(&r->draining)) return;
-    if (damage_keep_store(r, r->io, r->options.dir, &err) == REPLOG_OK)
+    /* It is kept if there is room, because the leader's proof does not cover keys and consumers. */
+    if (!r->io->mark_kept ||
+        r->io->mark_kept(r->io->ctx, r->store_space.dir.text, &err) == REPLOG_OK)
         replace_store(r, "the store has a gap, and that of the leader has none");
     else
         log_problem(r->io->log, LOG_WARN, "gap_not_repaired", log_text("error", err.text));
@@ -364,8 +379,20 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     return status;
 }
 
+static replog_status finish_discard(struct replica *r, replog_error *err) {
+    const char *dir = r->store_space.dir.text;
+    if (!r->io->finish_discard) return REPLOG_OK;
+    replog_status status = r->io->finish_discard(r->io->ctx, dir, err);
+    if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    r->options.core.was_store_discarded = true;
+    log_event(r->io->log, LOG_WARN, "store_discarded", log_text("dir", dir),
+              log_text("action", "it is copied from the leader"));
+    return REPLOG_OK;
+}
+
 static replog_status open_state(struct replica *r, replog_error *err) {
-    replog_status status = open_store(r, err);
+    replog_status status = finish_discard(r, err);
+    if (status == REPLOG_OK) status = open_store(r, err);
     return status ? status : open_core(r, err);
 }
 

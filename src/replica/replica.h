@@ -168,6 +168,8 @@ void replica_report_store_damage(struct replica *r, const char *text);
 void replica_review_store_damage(struct replica *r);
 /* Does the same for a store with a confirmed gap (gap_check.h). */
 void replica_review_gap(struct replica *r);
+/* Ends the replica, which starts again with an empty store (room_maker.h). Not within a turn. */
+void replica_discard_store(struct replica *r);
 /* Writes the address at which clients reach a member: the one that it advertises, or else the one
  * that the members use. Returns false if the member is unknown, or has not sent yet whether it
  * advertises one. A `size` of CONFIG_MAX_ADDRESS + 1 is always sufficient. */

@@ -9,6 +9,7 @@
 #include "replica/damage.h"
 #include "replica/gap_check.h"
 #include "replica/repair.h"
+#include "replica/room_maker.h"
 #include "state/continuity.h"
 
 enum {
@@ -36,6 +37,7 @@ struct scrub_worker {
     bool is_at_history; /* it has passed the files of the store, too */
     struct continuity_walk walk;
     struct gap_check gaps;
+    struct room_maker room;
     struct repair *repair;
     atomic_bool is_clean;
     bool has_saved_successor;
@@ -203,6 +205,7 @@ static uint64_t step(void *user) {
         atomic_store(&s->is_clean, true);
     save_successor(s);
     uint64_t gaps_ms = gap_check_step(&s->gaps);
+    room_maker_step(&s->room);
     replica_review_store_damage(s->options.replica);
     uint64_t now_ms = clock_mono_ms();
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
@@ -236,7 +239,7 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
     struct scrub_worker *s = calloc(1, sizeof *s);
     if (!s) return NULL;
     s->options = *options;
-    s->gaps.replica = options->replica;
+    s->gaps.replica = s->room.replica = options->replica;
     s->due_ms = clock_mono_ms() + options->first_round_ms;
     s->repair = repair_new(options->replica, options->writer, wake, s);
     if (s->repair) return s;

@@ -109,6 +109,12 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_WHOLENESS, msg->wholeness);
         pb_put_varint(out, PB_PEER_MESSAGE_N_LOGS, msg->n_logs);
     }
+    if (msg->room.step || msg->room.store_bytes) {
+        pb_put_varint(out, PB_PEER_MESSAGE_ROOM_STEP, msg->room.step);
+        pb_put_varint(out, PB_PEER_MESSAGE_ROOM_STORE_BYTES, msg->room.store_bytes);
+        pb_put_varint(out, PB_PEER_MESSAGE_ROOM_WAL_BYTES, msg->room.wal_bytes);
+        pb_put_varint(out, PB_PEER_MESSAGE_ROOM_BASE_SEQ, msg->room.base_seq);
+    }
     pb_put_varint(out, PB_PEER_MESSAGE_MISSES_RECEIVER, msg->misses_receiver);
     pb_put_varint(out, PB_PEER_MESSAGE_STORE_LAG_MS, msg->store_lag_ms);
     pb_put_varint(out, PB_PEER_MESSAGE_SENT_MS, msg->sent_ms);
@@ -242,6 +248,14 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u32(f, &msg->wholeness);
     case PB_PEER_MESSAGE_N_LOGS:
         return pb_get_u32(f, &msg->n_logs);
+    case PB_PEER_MESSAGE_ROOM_STEP:
+        return pb_get_u64(f, &msg->room.step);
+    case PB_PEER_MESSAGE_ROOM_STORE_BYTES:
+        return pb_get_u64(f, &msg->room.store_bytes);
+    case PB_PEER_MESSAGE_ROOM_WAL_BYTES:
+        return pb_get_u64(f, &msg->room.wal_bytes);
+    case PB_PEER_MESSAGE_ROOM_BASE_SEQ:
+        return pb_get_u64(f, &msg->room.base_seq);
     case PB_PEER_MESSAGE_MISSES_RECEIVER:
         return pb_get_bool(f, &msg->misses_receiver);
     case PB_PEER_MESSAGE_N_ONLINE:

@@ -44,6 +44,21 @@ struct peer_read_index {
 /* What a member knows about gaps in its store (replica/gap_check.h). */
 enum wholeness { WHOLENESS_UNKNOWN, WHOLENESS_GAP, WHOLENESS_PROVEN };
 
+/* What a member without disk space asks of the leader (replica/room_maker.h). */
+enum room_step {
+    ROOM_NONE,
+    ROOM_TOO_SMALL,  /* nothing: the cluster's data would not fit */
+    ROOM_DROP_LOG,   /* an ADMIT, because it has deleted its store, and may still be full */
+    ROOM_DROP_ASIDE, /* to delete the stores that it has set aside */
+    ROOM_DROP_STORE  /* to be released, and to delete its store */
+};
+
+/* See the fields room_* in peer.proto. */
+struct peer_room {
+    uint64_t step; /* enum room_step */
+    uint64_t store_bytes, wal_bytes, base_seq;
+};
+
 struct peer_msg {
     enum peer_kind kind;
     struct peer_hello hello;      /* PEER_HELLO */
@@ -71,6 +86,7 @@ struct peer_msg {
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */
+    struct peer_room room;
     struct peer_read_index read_index; /* PEER_READ_ANSWER */
     uint64_t chain;           /* a probe: at raft.seq; a reply: at raft.match_seq; 0: none */
     struct wal_pos base;      /* PEER_ADMIT: the receiver's log begins after this */

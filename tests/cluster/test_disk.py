@@ -192,9 +192,9 @@ def test_a_member_that_starts_on_a_full_disk_waits(t):
     c = small_cluster(t, [1], first=100)
     c[1].kill()
     disk = os.path.join(t.dir, "disk1")
-    for name in ("wal", "store"):  # they were used up earlier
+    for name in ("wal/RESERVE", "store/RESERVE", "store/RESERVE.start"):  # used up earlier
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(os.path.join(c[1].dir, name, "RESERVE"))
+            os.unlink(os.path.join(c[1].dir, name))
     ballast = fill_to_the_last_byte(disk)
     c[1].start()
     wait(lambda: "start_waits_for_disk_space" in c[1].log(), 20, "it waits")

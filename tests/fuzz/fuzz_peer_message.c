@@ -38,6 +38,7 @@ static void same(const struct peer_msg *a, const struct peer_msg *b) {
           a->flush_seq == b->flush_seq);
     CHECK(a->checkpoint_seq == b->checkpoint_seq && a->applied_seq == b->applied_seq);
     CHECK(a->space_low == b->space_low && a->takes_deletes == b->takes_deletes);
+    CHECK(a->room.step == b->room.step && a->room.store_bytes == b->room.store_bytes);
     CHECK(a->wholeness == b->wholeness && (!a->wholeness || a->n_logs == b->n_logs));
     CHECK(a->is_stalled == b->is_stalled && a->misses_receiver == b->misses_receiver);
     CHECK(a->store_lag_ms == b->store_lag_ms && a->sent_ms == b->sent_ms);

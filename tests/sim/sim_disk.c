@@ -208,7 +208,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
     s->base.ops = &ops;
     s->inner = store_mem_new();
     s->disk = disk;
-    disk->is_store_rotten = false;
+    disk->is_store_rotten = disk->is_discarded = false;
     CHECK(s->inner);
     return &s->base;
 }

@@ -19,6 +19,9 @@ struct sim_disk {
     unsigned slow;            /* factor for these times */
     uint64_t stalled_until_us;
     bool full;
+    bool is_bloated;      /* while it is full: the store has filled it, and a new copy would not */
+    bool is_discarded;    /* the store is marked for deletion */
+    bool has_large_aside; /* a store that was set aside takes space */
     uint64_t full_until_us;
     uint64_t no_room_until_us; /* until then, the store needs more room than the disk has */
     unsigned n_reclaims;       /* calls of store_ops.reclaim */

@@ -531,6 +531,7 @@ static bool fill_disk(struct sim *sim, struct fault *f, struct sim_member *m) {
     if (leader) m = leader;
     if (m->disk.full) return false;
     sim_disk_set_full(sim, &m->disk, true);
+    m->disk.is_bloated = f->length_us % 4 != 0;
     m->disk.full_until_us = sim->now_us + length_us;
     sim_after(sim, length_us, undo_full, m, 0);
     return true;

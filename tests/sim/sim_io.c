@@ -181,9 +181,12 @@ static void keep_identity(const struct disk *disk, const char *dir) {
     copy_file(disk, dir, "VOTE", aside);
 }
 
-static void drop_aside(void *ctx, const char *path) {
-    const struct sim_member *m = ctx;
+static void drop_aside(void *ctx, const char *path, bool all) {
+    struct sim_member *m = ctx;
     char aside[100];
+    (void)all;
+    if (m->disk.has_large_aside) sim_disk_set_full(m->sim, &m->disk, false);
+    m->disk.has_large_aside = false;
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
         damage_aside_path(aside, sizeof aside, path, n);
         hidden_log_remove_files(m->io.disk, aside);
@@ -208,6 +211,34 @@ static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
     return status;
 }
 
+static uint64_t used_bytes(void *ctx, const char *path) {
+    const struct sim_member *m = ctx;
+    if (strstr(path, ".damaged")) return m->disk.has_large_aside ? 1u << 30 : 0;
+    bool is_large = m->disk.full && m->disk.is_bloated && strcmp(path, SIM_LOG_DIR) != 0;
+    return is_large ? 1u << 30 : 1;
+}
+
+static replog_status discard(void *ctx, const char *path, replog_error *err) {
+    struct sim_member *m = ctx;
+    (void)path;
+    (void)err;
+    sim_watch_space_discard(m);
+    m->disk.is_discarded = true;
+    m->lost_store_seq = max_u64(m->lost_store_seq, sim_disk_store_durable(&m->disk));
+    sim_member_damaged(m, SIM_STORE_WIPED);
+    return REPLOG_OK;
+}
+
+static replog_status finish_discard(void *ctx, const char *path, replog_error *err) {
+    struct sim_member *m = ctx;
+    (void)path;
+    (void)err;
+    if (!m->disk.is_discarded) return REPLOG_NOT_FOUND;
+    sim_disk_wipe(&m->disk, false, true);
+    sim_disk_set_full(m->sim, &m->disk, false);
+    return REPLOG_OK;
+}
+
 void sim_io_init(struct sim_member *m) {
     m->log = (struct logger){.member = m->id};
     m->io = (struct replica_io){.ctx = m,
@@ -218,6 +249,9 @@ void sim_io_init(struct sim_member *m) {
                                 .close_store = close_store,
                                 .set_aside = set_aside,
                                 .drop_aside = drop_aside,
+                                .used_bytes = used_bytes,
+                                .discard = discard,
+                                .finish_discard = finish_discard,
                                 .start = start,
                                 .wake = wake,
                                 .join = join,

@@ -98,10 +98,11 @@ static void go_on_moving(struct sim_member *leader, const struct replica_view *v
     }
 }
 
-/* Sometimes releases a member that is down. */
+/* Sometimes releases a member that is down, or whose disk is full. */
 static void release_absent(struct sim_member *leader, struct sim_member *m) {
     struct sim *sim = m->sim;
-    if (m->running || m->released_us || sim->quiet || !sim_is_spare(sim, m) || sim_draw(sim, 0, 1))
+    bool is_absent = !m->running || (m->disk.full && !m->disk.is_bloated);
+    if (!is_absent || m->released_us || sim->quiet || !sim_is_spare(sim, m) || sim_draw(sim, 0, 1))
         return;
     m->released_us = sim->now_us;
     change(leader, (struct core_change){.change = MEMBER_RELEASE, .id = m->id});

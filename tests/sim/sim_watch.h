@@ -43,6 +43,8 @@ void sim_watch_space_event(struct sim_member *m, const struct core_event *ev);
 /* Notes an operator's request for a transfer, which replaces the leader's own attempt. */
 void sim_watch_space_request(struct sim_member *m);
 void sim_watch_space_written(struct sim_member *m);
+/* Checks that a member never deletes the last complete store. */
+void sim_watch_space_discard(struct sim_member *m);
 /* Notes that the log was wiped. Its promises no longer count. */
 void sim_watch_destroyed(struct sim_member *m);
 /* Reads the whole log of each member whose disk was damaged, as a scrubber does. */

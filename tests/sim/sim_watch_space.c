@@ -79,9 +79,34 @@ void sim_watch_space_turn(struct sim_member *m) {
                  m->id);
 }
 
+static void check_grant(const struct sim_member *m, const struct core_effect *fx) {
+    const struct peer_room *offer = &fx->send.msg.room;
+    if (m->sim->unchecked || !offer->store_bytes || offer->step != ROOM_DROP_STORE) return;
+    const struct members *k = &m->node->members;
+    const struct config_member *now = config_find_directory(&k->current.config, fx->send.peer);
+    const struct config_member *old = config_find_directory(&k->previous.config, fx->send.peer);
+    if (now && !now->is_released && !(old && old->is_released))
+        sim_fail(m->sim, "[room] member %" PRIu64 " may delete its store, but is not released",
+                 now->id);
+}
+
+void sim_watch_space_discard(struct sim_member *m) {
+    uint64_t base_seq = wal_base(m->wal).seq;
+    for (uint64_t id = 1; id <= m->sim->n_nodes; id++) {
+        const struct sim_disk *k = &sim_member(m->sim, id)->disk;
+        if (id != m->id && !k->is_discarded && k->store->ops->applied(k->store) >= base_seq) return;
+    }
+    if (!m->sim->unchecked)
+        sim_fail(m->sim, "[room] member %" PRIu64 " deletes the last store with seq %" PRIu64,
+                 m->id, base_seq);
+}
+
 void sim_watch_space_effect(struct sim_member *m, const struct core_effect *fx) {
     struct space_record *r = space_of(m);
     if (fx->type == CORE_FX_TRIM_HEAD && r->trims++ == 0) r->trim_steps = 0;
+    if (fx->type == CORE_FX_SEND && m->node->room.request == ROOM_DROP_STORE)
+        m->released_us = m->sim->now_us; /* like a command of the operator */
+    if (fx->type == CORE_FX_SEND && m->node->role == RAFT_LEADER) check_grant(m, fx);
     if (fx->type == CORE_FX_SEND && fx->send.msg.kind == PEER_RAFT &&
         fx->send.msg.raft.type == RAFT_TIMEOUT_NOW)
         r->keeps_ms = 0;

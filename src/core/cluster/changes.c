@@ -25,6 +25,7 @@
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/room.h"
 #include "record/levels.h"
 
 enum {
@@ -76,7 +77,7 @@ static bool has_caught_up(struct core *c, const struct config_member *m) {
     if (m->incarnation == c->bootstrap.incarnation)
         return is_flushed(c, c->checkpoints.durable_seq);
     const struct core_peer *p = core_find_peer(c, m->incarnation);
-    if (!p || !core_peer_online(c, p)) return false;
+    if (!p || !core_peer_online(c, p) || m->is_released) return false;
     uint64_t match_seq = raft_match(c->raft, m->incarnation);
     /* It must have at least the CONFIG that lists it, and a store: in a short log, a member without
      * any records would seem to lack little. */
@@ -141,19 +142,22 @@ static bool settle_complete(struct core *c, struct config *next) {
 
 /* ---- Released members */
 
-/* Releases an absent member that holds back more log than --absent-limit. */
+/* Releases an absent member that holds back more log than --absent-limit, or a full one that
+ * asks for it. */
 static bool release_absent(struct core *c, struct config *next, struct core_effects *fx) {
     uint64_t limit_bytes = c->options.absent_limit_bytes;
-    for (uint32_t i = 0; limit_bytes && i < next->n_members; i++) {
+    for (uint32_t i = 0; i < next->n_members; i++) {
         const struct config_member *m = &next->members[i];
         uint64_t held_bytes = checkpoint_held_bytes(c, m);
-        if (held_bytes <= limit_bytes) continue;
+        bool asks = room_should_release(c, m) && !upgrade_find_old(c);
+        if (!asks && !(limit_bytes && held_bytes > limit_bytes)) continue;
         struct core_event event = {.change_member = {.change = MEMBER_RELEASE,
                                                      .id = m->id,
                                                      .incarnation = m->incarnation}};
         if (!commands_apply(c, &event, next, fx)) continue; /* too many are incomplete */
         log_event(c->options.log, LOG_WARN, "member_released", log_u64("peer", m->id),
-                  log_u64("held_bytes", held_bytes));
+                  log_u64("held_bytes", held_bytes),
+                  log_text("reason", asks ? "disk_full" : "absent_limit"));
         return true;
     }
     return false;
@@ -193,7 +197,7 @@ static bool take_back(struct core *c, struct config *next) {
         struct config_member *m = &next->members[i];
         const struct core_peer *p = core_find_peer(c, m->incarnation);
         bool is_self = m->incarnation == c->bootstrap.incarnation;
-        bool is_back = p && core_peer_online(c, p) && p->link.hello.bootstrap == WAL_BOOTSTRAPPED;
+        bool is_back = !core_peer_is_absent(c, p) && p->link.hello.bootstrap == WAL_BOOTSTRAPPED;
         if (!m->is_released || !(is_self || is_back) || !checkpoint_keep_log(c, m)) continue;
         m->is_released = false;
         any = true;
@@ -381,7 +385,7 @@ void changes_leader_lost(struct core *c, struct core_effects *fx) {
 /* Returns true if the peer is new, or if its log is not known to match. It decides itself whether
  * it lacks dropped records. A complete member whose directory is empty was set back to an old
  * state, and has to be replaced. */
-static bool is_admitted(const struct core *c, const struct core_peer *p) {
+static bool is_admitted(struct core *c, const struct core_peer *p) {
     bool is_new = p->link.hello.bootstrap == WAL_EMPTY;
     const struct config_at *at = is_new ? members_committed(c) : &c->members.current;
     const struct config_member *m = config_find_directory(&at->config, p->incarnation);
@@ -389,6 +393,7 @@ static bool is_admitted(const struct core *c, const struct core_peer *p) {
     if (is_new) return m->needed_seq || (m->is_released && !config_votes(m));
     /* Its log matches, or its version does not know this message. */
     if (p->replication.streaming || p->link.hello.level < LEVEL_MEMBERS) return false;
+    if (m->is_released && room_delays_return(c, p)) return false;
     /* The old log is dropped only if there is a store that has its records. */
     return !c->seeding.is_needed || leadership_find_successor(c, false) != NULL;
 }

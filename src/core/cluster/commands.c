@@ -231,9 +231,12 @@ static bool release(struct core *c, const struct core_event *event, struct confi
     struct config_member *m = find_named(c, event, next, fx);
     if (!m) return false;
     const struct core_peer *p = core_find_peer(c, m->incarnation);
-    if (m->incarnation == c->bootstrap.incarnation || (p && core_peer_online(c, p))) {
-        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
-                  "member %" PRIu64 " is connected: only absent members can be released", m->id);
+    if (m->incarnation == c->bootstrap.incarnation || !core_peer_is_absent(c, p)) {
+        fx_refuse(
+            c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+            "member %" PRIu64
+            " is connected: only absent members can be released, and followers with a full disk",
+            m->id);
         return false;
     }
     m->is_released = true;

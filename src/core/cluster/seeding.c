@@ -37,7 +37,8 @@ void seeding_begin(struct core *c) {
     uint64_t applied_seq = c->replay.applied_seq;
     /* A new member could build the store from the log, but a copy is faster. Voters
      * apply the log instead: in a young cluster, perhaps no member has a store yet. */
-    c->seeding.is_needed = applied_seq < c->log.base.seq || (applied_seq == 0 && !is_voter(c));
+    bool prefers_copy = !is_voter(c) || (c->options.was_store_discarded && has_other_voter(c));
+    c->seeding.is_needed = applied_seq < c->log.base.seq || (applied_seq == 0 && prefers_copy);
 }
 
 replog_status seeding_load(struct core *c, replog_error *err) {
@@ -59,6 +60,7 @@ void seeding_tick(struct core *c, struct core_effects *fx) {
     if (!s->is_needed || s->is_running || !c->raft || c->now_ms < s->retry_ms) return;
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     if (!leader || !leader->link.up) return;
+    if (leader->report.room.base_seq > tail_end(&c->log.tail).seq) return; /* it needs an ADMIT */
     struct core_effect *e = fx_add(fx, CORE_FX_SEED);
     e->seed.peer = leader->incarnation;
     e->seed.min_seq = c->log.base.seq;

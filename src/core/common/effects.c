@@ -115,7 +115,9 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         msg->wholeness = WHOLENESS_UNKNOWN;
     if (msg->wholeness == WHOLENESS_PROVEN)
         msg->n_logs = (uint32_t)log_table_count(c->catalog.table);
+    msg->room.step = c->room.request;
     if (core_is_leader(c)) {
+        msg->room = p->offer;
         msg->misses_receiver = !core_peer_online(c, p);
         msg->n_online = c->vitals.n_online;
         uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;

@@ -59,8 +59,9 @@ struct core_options {
     uint64_t absent_limit_bytes;
     /* While all logs together exceed this size, old blocks move to the archive. Default: 16 GiB. */
     uint64_t local_bytes;
-    uint64_t disk_bytes;     /* the size of this member's disk; 0: replica_load finds it out */
-    const struct ages *ages; /* of the records, from the last process; NULL: unknown. Only used by
+    uint64_t disk_bytes;      /* the size of this member's disk; 0: replica_load finds it out */
+    bool was_store_discarded; /* set by replica_load: a store built from the log would not fit */
+    const struct ages *ages;  /* of the records, from the last process; NULL: unknown. Only used by
                                 core_open */
     /* The wall clock at core_open, in microseconds since 1970. Without `ages`, they follow from the
      * timestamps in the log, of which the last one may be in the future. 0: unknown. */
@@ -150,6 +151,7 @@ enum core_event_type {
     CORE_EV_UPLOADED, /* from the uploader: the backup reaches up to seq; 0: there is none */
     /* from the watchdog */
     CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
+    CORE_EV_ROOM,       /* the request of this member for room, or the size of its store */
     CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
 
     /* client requests: each one gets exactly one REPLY effect with its token */
@@ -340,6 +342,10 @@ struct core_event {
         } archive;
         uint64_t waited_ms;
         enum wholeness wholeness;
+        struct {
+            enum room_step request;
+            uint64_t store_bytes; /* with the room for a compaction; 0: not measured */
+        } room;
         unsigned fetched; /* the slot of the effect */
         struct work_request *work;
         struct core_append append;
@@ -600,5 +606,14 @@ void core_effects_free(struct core_effects *fx);
  * sends replies, and the third sends the remaining messages, such as a new commit seq. */
 enum { CORE_PASSES = 3 };
 unsigned core_effect_pass(const struct core_effect *fx);
+
+/* The part of the view for replica/room_maker.h. */
+struct room_view {
+    bool is_stuck;          /* the log or the store cannot go on for lack of space */
+    bool is_overtaken;      /* the leader has dropped records that this log lacks */
+    bool needs_size;        /* on a leader: a member has to know the size of its store */
+    bool needs_proof;       /* on a leader: a member waits for the proof that its store is whole */
+    struct peer_room offer; /* of the leader; zeros: none */
+};
 
 #endif

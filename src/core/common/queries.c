@@ -36,6 +36,10 @@ bool core_peer_works(const struct core *c, const struct core_peer *p) {
     return core_peer_online(c, p) && !p->report.is_stalled && !p->report.seeks_leader;
 }
 
+bool core_peer_is_absent(const struct core *c, const struct core_peer *p) {
+    return !p || !core_peer_online(c, p) || p->report.full_ms;
+}
+
 /* ---- Records that must stay in the log */
 
 bool core_archives(const struct core *c) {

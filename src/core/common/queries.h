@@ -16,6 +16,8 @@ uint64_t core_silence_ms(const struct core *c, const struct core_peer *p);
 bool core_peer_online(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is online, reports no stall, and is not looking for a leader. */
 bool core_peer_works(const struct core *c, const struct core_peer *p);
+/* Returns true if a peer may be released: it is NULL or not online, or its disk is full. */
+bool core_peer_is_absent(const struct core *c, const struct core_peer *p);
 /* Returns true if the peer is connected with an empty directory, and can be taken in. */
 bool core_is_waiting(const struct core_peer *p);
 /* Returns true if this member leads, and its cluster has enabled the archive. */

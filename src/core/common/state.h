@@ -168,6 +168,8 @@ struct peer_report {
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t wholeness, n_logs;                      /* likewise */
+    struct peer_room room;                           /* likewise */
+    uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
     uint64_t scan_seq; /* as in struct peer_msg */
@@ -520,6 +522,14 @@ struct space {
     char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
 };
 
+/* ---- room.c */
+
+struct room {
+    enum room_step request; /* this and the next: of the last CORE_EV_ROOM */
+    uint64_t store_bytes;
+    uint64_t looked_ms;
+};
+
 /* ---- checkpoint.c */
 
 enum { CHECKPOINT_MAX_WAITS = 64 };
@@ -663,6 +673,7 @@ struct core_peer {
     struct peer_report report;
     struct replication replication;
     struct copy_watch copies;
+    struct peer_room offer; /* what this member sends it while it leads (room.c) */
 };
 
 struct core {
@@ -710,6 +721,7 @@ struct core {
     struct times times;
     struct presence presence;
     struct space space;
+    struct room room;
 
     bool publish; /* set by all files if the view has changed */
     bool fatal;   /* set by fx_fatal */

@@ -100,7 +100,9 @@ uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m) {
     bool is_online;
     uint64_t seq = checkpoint_of(c, m, &is_online);
     uint64_t upto = max_u64(checkpoint_wanted_seq(c), checkpoint_logs_wanted_seq(c));
-    if (is_online || m->is_released) return 0;
+    if (m->is_released || m->incarnation == c->bootstrap.incarnation ||
+        !core_peer_is_absent(c, core_find_peer(c, m->incarnation)))
+        return 0;
     if (m->needed_seq) seq = m->needed_seq - 1;
     if (seq >= upto) return 0;
     return local_log_bytes_above(c, seq) - local_log_bytes_above(c, upto);

@@ -38,7 +38,7 @@ uint64_t checkpoint_logs_wanted_seq(const struct core *c);
 uint64_t checkpoint_wanted_seq(const struct core *c);
 /* Returns the same for status and metrics: on any member, and without uncommitted requests. */
 uint64_t checkpoint_shown_seq(const struct core *c);
-/* Returns the size of the log that could be dropped without this member; 0 if it is online. */
+/* Returns the size of the log that could be dropped without this member; 0 unless it is absent. */
 uint64_t checkpoint_held_bytes(struct core *c, const struct config_member *m);
 /* Makes truncation wait for the member, which needs the whole log. Returns false if the log is
  * being truncated at this moment. */

@@ -49,10 +49,16 @@ struct replica_io {
      * names it by damage_aside_path (damage.h). Keeps those that were moved earlier. OK if there is
      * nothing. NULL: not supported. */
     replog_status (*set_aside)(void *ctx, const char *path, replog_error *err);
-    /* Exempts the present files of `path` from drop_aside. NULL: not supported. */
+    /* Exempts the present files of `path` from drop_aside without `all`. NULL: not supported. */
     replog_status (*mark_kept)(void *ctx, const char *path, replog_error *err);
     /* Deletes the files that were moved away from `path`. NULL: not supported. */
-    void (*drop_aside)(void *ctx, const char *path);
+    void (*drop_aside)(void *ctx, const char *path, bool all);
+    /* Returns the disk space of the log or store in `path`; 0 if there is none. NULL: not supported, and neither are the next two. */
+    uint64_t (*used_bytes)(void *ctx, const char *path);
+    /* Marks the open store in `path` for deletion. Needs no disk space. */
+    replog_status (*discard)(void *ctx, const char *path, replog_error *err);
+    /* Deletes a store with that mark, before it is opened again. NOT_FOUND: it has no mark. */
+    replog_status (*finish_discard)(void *ctx, const char *path, replog_error *err);
     /* Starts a worker. The steps of one worker never overlap; those of different workers may. */
     replog_status (*start)(void *ctx, enum worker_kind kind, worker_step *step, void *user,
                            struct worker **worker, replog_error *err);

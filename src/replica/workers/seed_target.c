@@ -33,6 +33,7 @@ struct seed_target {
     struct store_op *ops;
     size_t n_ops, capacity;
     uint64_t stuck_seq, stuck_ms; /* end of the log, and since when it is there */
+    uint64_t full_ms;             /* since when the disk is full; 0: it is not */
     uint64_t differs_ms;          /* since when the log has another history; 0: it has not */
 };
 
@@ -42,6 +43,8 @@ enum { SEAL_WAIT_MS = 5000 };
 /* A transfer is continued with a member that no longer leads, until this number of calls has
  * failed. */
 enum { OLD_SOURCE_TRIES = 3 };
+/* Limit of the wait for disk space: the snapshot keeps the source from freeing any. */
+enum { FULL_WAIT_MS = 20000 };
 
 struct seed_target *seed_target_new(struct wal *wal, struct store *store, void (*wake)(void *user),
                                     void *user) {
@@ -92,7 +95,7 @@ static enum seed_state end_call(struct seed_target *t, enum seed_state state) {
     t->is_received = false;
     t->n_failures++;
     t->n_ops = 0;
-    t->stuck_ms = t->differs_ms = 0;
+    t->stuck_ms = t->differs_ms = t->full_ms = 0;
     mutex_lock(&t->lock);
     t->is_active = false;
     mutex_unlock(&t->lock);
@@ -148,8 +151,12 @@ static enum seed_state write_piece(struct seed_target *t, struct slice message, 
     if (status == REPLOG_OK && t->id && reply.id != t->id)
         status = error_set(err, REPLOG_ABORTED, "the source has begun another transfer");
     if (status == REPLOG_OK) status = t->store->ops->write(t->store, t->ops, t->n_ops, 0, err);
-    if (status == REPLOG_RESOURCE_EXHAUSTED) return SEED_FULL;
+    if (status == REPLOG_RESOURCE_EXHAUSTED) {
+        if (!t->full_ms) t->full_ms = clock_mono_ms();
+        if (clock_mono_ms() - t->full_ms < FULL_WAIT_MS) return SEED_FULL;
+    }
     if (status != REPLOG_OK) return end(t, SEED_FAILED);
+    t->full_ms = 0;
     t->is_cleared = true;
     t->sum = sum;
     t->pos = reply.pos;

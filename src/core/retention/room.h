@@ -1,0 +1,17 @@
+/* room.h: the leader's part in making room on the full disk of another member. */
+#ifndef CORE_RETENTION_ROOM_H
+#define CORE_RETENTION_ROOM_H
+
+#include "core/common/state.h"
+
+/* Carries out CORE_EV_ROOM. */
+void room_measured(struct core *c, const struct core_event *event);
+void room_tick(struct core *c);
+/* Returns true if the member asks to delete its store, and lacks only a release for that. */
+bool room_should_release(struct core *c, const struct config_member *m);
+/* Returns true if the log of a released member should not begin again yet. It would lose its old
+ * copy for one that may not fit, and the next truncation would overtake it again. */
+bool room_delays_return(struct core *c, const struct core_peer *p);
+void room_view(const struct core *c, struct room_view *out);
+
+#endif
