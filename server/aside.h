@@ -21,7 +21,7 @@ void aside_drop(const char *path, bool all);
 /* Makes aside_drop spare the present files of `path`, once they are set aside. */
 replog_status aside_mark_kept(const char *path, replog_error *err);
 
-/* These implement used_bytes, discard and finish_discard of struct replica_io. */
+/* Returns the disk space of a log or store. replica/workers/io.h describes all three. */
 uint64_t aside_used_bytes(const char *path);
 replog_status aside_discard(const char *path, replog_error *err);
 replog_status aside_finish_discard(const char *path, replog_error *err);

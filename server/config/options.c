@@ -99,7 +99,7 @@ static const struct spec specs[] = {
      "the limits that a record must exceed if both are set; default: either, but\n"
      "                              both in a directory of version 0.1 or 0.2"},
     {"absent_limit", KIND_SIZE, AT(absent_limit), 0, 0, UINT64_MAX, "SIZE", "0",
-     "release an absent member that holds back more log than this; 0: never"},
+     "release an absent or full member that holds back more log; 0: never"},
     {"archive", KIND_PATH, TEXT(archive), 0, 0, "LOCATION", NULL,
      "place for the continuous backup and old records, the same for all members:\n"
      "                              DIR, s3://BUCKET/PREFIX or https://HOST/BUCKET/PREFIX. Needs\n"

@@ -9,7 +9,8 @@
  * not go on with a part of it. It sets the whole directory aside, and waits with an empty one,
  * which is a new member for the others. The leader lets it take the old one's place (changes.c).
  * The files that were set aside stay, until the member is complete again, for the case that
- * every copy is damaged. A store goes earlier if its space is needed (room_maker.h). A cluster of one member never does any of this. */
+ * every copy is damaged. A store goes earlier if its space is needed (room_maker.h).
+ * A cluster of one member never does any of this. */
 #ifndef REPLICA_DAMAGE_H
 #define REPLICA_DAMAGE_H
 

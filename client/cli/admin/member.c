@@ -34,7 +34,7 @@ const char help_member[] =
     "  replace  does the same, and removes the old directory of the member in one step\n"
     "  remove   removes a member. A leader transfers leadership first\n"
     "  promote  makes a learner a voter\n"
-    "  release  gives up on an absent member: old records can be dropped without it. When it\n"
+    "  release  gives up on an absent or full member: old records can go without it. When it\n"
     "           returns and lacks some of them, it receives everything again\n"
     "  lead     makes a voter the leader, for example before the present one is stopped\n"
     "\n"

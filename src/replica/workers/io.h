@@ -53,7 +53,8 @@ struct replica_io {
     replog_status (*mark_kept)(void *ctx, const char *path, replog_error *err);
     /* Deletes the files that were moved away from `path`. NULL: not supported. */
     void (*drop_aside)(void *ctx, const char *path, bool all);
-    /* Returns the disk space of the log or store in `path`; 0 if there is none. NULL: not supported, and neither are the next two. */
+    /* Returns the disk space of the log or store in `path`; 0 if there is none. NULL: not
+     * supported, and neither are the next two. */
     uint64_t (*used_bytes)(void *ctx, const char *path);
     /* Marks the open store in `path` for deletion. Needs no disk space. */
     replog_status (*discard)(void *ctx, const char *path, replog_error *err);
