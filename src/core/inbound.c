@@ -162,6 +162,7 @@ static bool is_from_leader(const struct core *c, const struct core_peer *p,
 static void note_room(struct core *c, struct peer_report *report, const struct peer_msg *msg) {
     if (memcmp(&report->room, &msg->room, sizeof msg->room) != 0) c->publish = true;
     report->room = msg->room;
+    report->free_bytes = msg->free_bytes;
     if ((msg->space_low && !msg->takes_deletes) ||
         (report->full_ms && msg->room.step == ROOM_TOO_SMALL))
         report->full_ms = c->now_ms;

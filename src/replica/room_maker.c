@@ -23,6 +23,11 @@ static struct usage measure(const struct replica *r, const char *dir) {
     return u;
 }
 
+static uint64_t least_free_bytes(const struct replica *r) {
+    return min_u64(measure(r, r->store_space.dir.text).free_bytes,
+                   stats_get(&r->stats.disk_free_bytes));
+}
+
 static uint64_t aside_bytes(const struct replica *r) {
     uint64_t bytes = 0;
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
@@ -108,11 +113,13 @@ void room_maker_step(struct room_maker *m) {
         store_bytes = r->io->used_bytes(r->io->ctx, r->store_space.dir.text) +
                       stats_get(&r->stats.store_room_bytes);
     enum room_step request = choose(r, &v, stays_stuck(m, &v, now_ms));
-    if (request != m->request || store_bytes != m->store_bytes)
-        inbox_post(&r->inbox,
-                   &(struct core_event){.type = CORE_EV_ROOM, .room = {request, store_bytes}});
+    uint64_t free_bytes = v.space_low && !v.room.is_stuck ? least_free_bytes(r) : 0;
+    if (request != m->request || store_bytes != m->store_bytes || free_bytes != m->free_bytes)
+        inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_ROOM,
+                                                   .room = {request, store_bytes, free_bytes}});
     m->request = request;
     m->store_bytes = store_bytes;
+    m->free_bytes = free_bytes;
     if (request < ROOM_DROP_ASIDE || v.room.offer.step != request) return;
     m->stuck_ms = 0;
     if (request == ROOM_DROP_ASIDE) drop_aside(r);

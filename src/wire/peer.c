@@ -109,6 +109,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_WHOLENESS, msg->wholeness);
         pb_put_varint(out, PB_PEER_MESSAGE_N_LOGS, msg->n_logs);
     }
+    if (msg->space_low) pb_put_varint(out, PB_PEER_MESSAGE_FREE_BYTES, msg->free_bytes);
     if (msg->room.step || msg->room.store_bytes) {
         pb_put_varint(out, PB_PEER_MESSAGE_ROOM_STEP, msg->room.step);
         pb_put_varint(out, PB_PEER_MESSAGE_ROOM_STORE_BYTES, msg->room.store_bytes);
@@ -248,6 +249,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u32(f, &msg->wholeness);
     case PB_PEER_MESSAGE_N_LOGS:
         return pb_get_u32(f, &msg->n_logs);
+    case PB_PEER_MESSAGE_FREE_BYTES:
+        return pb_get_u64(f, &msg->free_bytes);
     case PB_PEER_MESSAGE_ROOM_STEP:
         return pb_get_u64(f, &msg->room.step);
     case PB_PEER_MESSAGE_ROOM_STORE_BYTES:

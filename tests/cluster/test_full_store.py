@@ -81,12 +81,12 @@ def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
     check("store_disk_full" not in c[1].log(), "appends are refused before the store fails")
 
 
-def test_dense_records_of_the_default_log_do_not_keep_a_full_wal(t):
+def check_that_a_full_wal_shrinks(t, n_dense):
     c = t.cluster(1, extra=["--segment-bytes", "8MiB", *OPTIONS[4:]], start=False)
     small_disk(c[1].dir, 200)
     c.start().ready()
     logs = Logs(t, c[1])
-    logs.fill("", 15, size=100000)  # more than one CARRY takes
+    logs.fill("", n_dense, size=100000)
     seqs = logs.seqs("")
     logs.create("a", no_kv=True)
     backup = logs.channel.unary_stream("/replog.v1.Admin/Backup")(
@@ -97,6 +97,14 @@ def test_dense_records_of_the_default_log_do_not_keep_a_full_wal(t):
     wait(lambda: logs.wal_first_seq(c[1]) > seqs[-1], 60, "the WAL shrinks")
     wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
     equal(logs.seqs("", to_seq=seqs[-1]), seqs, "the records of the default log")
+
+
+def test_dense_records_of_the_default_log_do_not_keep_a_full_wal(t):
+    check_that_a_full_wal_shrinks(t, 15)  # more than one CARRY takes
+
+
+def test_dense_records_that_fill_a_segment_do_not_keep_a_full_wal(t):
+    check_that_a_full_wal_shrinks(t, 100)
 
 
 def test_the_first_named_log_needs_space_to_carry_the_default_log(t):

@@ -345,6 +345,7 @@ struct core_event {
         struct {
             enum room_step request;
             uint64_t store_bytes; /* with the room for a compaction; 0: not measured */
+            uint64_t free_bytes;  /* measured while space is low */
         } room;
         unsigned fetched; /* the slot of the effect */
         struct work_request *work;

@@ -168,6 +168,7 @@ struct peer_report {
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t wholeness, n_logs;                      /* likewise */
+    uint64_t free_bytes;                             /* likewise */
     struct peer_room room;                           /* likewise */
     uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
     uint32_t n_online;
@@ -525,8 +526,8 @@ struct space {
 /* ---- room.c */
 
 struct room {
-    enum room_step request; /* this and the next: of the last CORE_EV_ROOM */
-    uint64_t store_bytes;
+    enum room_step request; /* this and the next two: of the last CORE_EV_ROOM */
+    uint64_t store_bytes, free_bytes;
     uint64_t looked_ms;
 };
 

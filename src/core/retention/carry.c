@@ -11,6 +11,7 @@
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/space.h"
 
 enum {
     SPARED_SEGMENTS = 2, /* the WAL may have so much that it no longer needs */
@@ -67,12 +68,31 @@ static bool frees_enough(const struct core *c, const struct carry_job *job) {
            s.own_bytes + s.named_bytes + s.carried_bytes >= LOW_SPACE_GAIN * s.own_bytes;
 }
 
+/* Returns true if later segments repay what the next ones cost, and the disks last until then. A
+ * carried block takes space in the WAL and in the store, and a segment goes only as a whole. */
+static bool pays_off_later(struct core *c, uint64_t after_seq) {
+    uint64_t end_seq = min_u64(c->carry.wanted_seq, checkpoint_unneeded_seq(c));
+    uint64_t freed_seq =
+        after_seq ? wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = after_seq}) : 0;
+    for (uint64_t cost_bytes = 0;;) {
+        uint64_t seq = wal_segment_end(c->wal, after_seq + 1);
+        cost_bytes += 2 * wal_shares(c->wal, after_seq, seq).own_bytes;
+        if (seq > end_seq || !space_suffices(c, cost_bytes)) return false;
+        struct wal_shares s = wal_shares(c->wal, freed_seq, seq);
+        uint64_t freed_bytes = s.own_bytes + s.named_bytes + s.carried_bytes;
+        if (freed_bytes > cost_bytes) return true;
+        cost_bytes -= freed_bytes;
+        after_seq = freed_seq = seq;
+    }
+}
+
 void carry_gathered(struct core *c, struct core_effects *fx) {
     struct carry *k = &c->carry;
     struct slice value = {k->job.value.data, k->job.value.size_bytes};
     bool is_current =
         k->job.error.status == REPLOG_OK && core_may_propose(c) && k->term == raft_term(c->raft);
-    bool has_space = !c->space.blocks_appends || frees_enough(c, &k->job);
+    bool has_space =
+        !c->space.blocks_appends || frees_enough(c, &k->job) || pays_off_later(c, k->job.after_seq);
     k->is_running = false;
     if (is_current && has_space)
         k->record_seq = local_log_append_named(c, "", REPLOG_OP_CARRY, value, fx);

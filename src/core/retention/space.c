@@ -32,6 +32,18 @@ static bool lacks_majority(struct core *c, uint32_t online, uint32_t full) {
     return members_are_quorum(c, online) && !members_are_quorum(c, online & ~full);
 }
 
+bool space_suffices(struct core *c, uint64_t bytes) {
+    const struct config *config = &c->members.current.config;
+    uint32_t online, full, stuck;
+    if (c->space.is_low && c->room.free_bytes < bytes) return false;
+    look_at_disks(c, &online, &full, &stuck);
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
+        if (!p || p->report.free_bytes >= bytes) full &= ~(1u << i);
+    }
+    return members_are_quorum(c, online & ~full);
+}
+
 void space_tick(struct core *c, struct core_effects *fx) {
     struct space *s = &c->space;
     uint32_t online, full, stuck;

@@ -6,5 +6,7 @@
 
 void space_changed(struct core *c, const struct core_event *event, struct core_effects *fx);
 void space_tick(struct core *c, struct core_effects *fx);
+/* Returns true if this member and a majority can still write `bytes`, into their reserve_bytes. */
+bool space_suffices(struct core *c, uint64_t bytes);
 
 #endif
