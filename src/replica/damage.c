@@ -69,6 +69,19 @@ bool damage_leader_is_whole(const struct replica_view *view) {
 
 /* ---- Setting aside */
 
+replog_status damage_mark_log(const struct replica_io *io, const char *path) {
+    return disk_replace(io->disk, path, "DAMAGED", &(struct buffer){0}, &(bool){false}, NULL);
+}
+
+bool damage_take_mark(const struct replica_io *io, const char *path) {
+    char mark[PATH_BYTES + 16];
+    (void)snprintf(mark, sizeof mark, "%s/DAMAGED", path);
+    struct disk_file *file = NULL;
+    if (io->disk->open(io->disk->ctx, mark, DISK_READ, &file, NULL) != REPLOG_OK) return false;
+    io->disk->close(file);
+    return io->disk->unlink(io->disk->ctx, mark, NULL) == REPLOG_OK;
+}
+
 static replog_status set_aside(const struct replica_io *io, const char *path, const char *cause,
                                bool is_store, replog_error *err) {
     if (!io->set_aside) return error_set(err, REPLOG_DATA_LOSS, "%s", cause);

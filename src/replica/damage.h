@@ -40,6 +40,10 @@ enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own
  * Only then may a store with a gap be replaced: gaps come from copies, so all may have one. */
 bool damage_leader_is_whole(const struct replica_view *view);
 
+/* Marks an open log that is beyond repair, so that the next start sets it aside. */
+replog_status damage_mark_log(const struct replica_io *io, const char *path);
+/* Returns true if the log has that mark, and removes it: the cause would be found again. */
+bool damage_take_mark(const struct replica_io *io, const char *path);
 /* Sets the log in `path` aside. `cause` is for the log line. */
 replog_status damage_set_log_aside(const struct replica_io *io, const char *path, const char *cause,
                                    replog_error *err);

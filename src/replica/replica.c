@@ -98,6 +98,9 @@ static void sweep(void *user) {
 static void fail(void *user, const char *text) {
     struct replica *r = user;
     if (r->loop) run_loop_kill(r->loop);
+    if (r->wal && wal_is_beyond_repair(r->wal) &&
+        damage_mark_log(r->io, wal_dir(r->wal)) == REPLOG_OK)
+        atomic_store(&r->must_restart, true);
     r->owner.fatal(r->owner.user, text);
 }
 
@@ -256,6 +259,9 @@ static replog_status open_log(struct replica *r, replog_error *err) {
     if (status == REPLOG_OK)
         status = lineage_load(disk, path, wal_identity(r->wal).cluster_id, &r->options.core.lineage,
                               &why);
+    if (status == REPLOG_OK && damage_take_mark(r->io, path) && damage_is_repairable(r->io, o))
+        status = error_set(&why, REPLOG_DATA_LOSS,
+                           "uncommitted records cannot be removed from a damaged segment");
     if (status == REPLOG_DATA_LOSS && damage_is_repairable(r->io, o)) {
         status = give_up_log(r, why.text, err);
         if (status == REPLOG_OK) status = wal_open(&options, &r->wal, err);

@@ -35,6 +35,14 @@ void wal_forget_damage(struct wal *wal, uint64_t from_seq, uint64_t to_seq) {
         (void)atomic_compare_exchange_strong(&wal->damaged_seq, &seq, 0);
 }
 
+void wal_set_beyond_repair(struct wal *wal) {
+    atomic_store(&wal->is_beyond_repair, true);
+}
+
+bool wal_is_beyond_repair(const struct wal *wal) {
+    return atomic_load(&wal->is_beyond_repair);
+}
+
 /* ---- The new file */
 
 static replog_status create_file(struct wal_repair *r, replog_error *err) {

@@ -13,6 +13,11 @@ uint64_t wal_damaged_seq(const struct wal *wal);
 /* Forgets it if it lies within these seqs. Thread-safe. */
 void wal_forget_damage(struct wal *wal, uint64_t from_seq, uint64_t to_seq);
 
+/* Notes that damage prevents a truncation of the tail. No other member has the end of that segment,
+ * so none can repair it. Thread-safe, like the next one. */
+void wal_set_beyond_repair(struct wal *wal);
+bool wal_is_beyond_repair(const struct wal *wal);
+
 /* Begins to rebuild the segment that contains `seq`. Any thread, but only one repair at a time.
  * Errors:
  *   OUT_OF_RANGE         the log does not contain the seq any more

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "record/levels.h"
+#include "wal/repair.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal_impl.h"
 
@@ -264,6 +265,7 @@ replog_status wal_truncate_tail(struct wal *wal, uint64_t keep_seq, replog_error
     struct truncation *t = calloc(1, sizeof *t);
     if (!t) return error_no_memory(err, "truncating the tail");
     status = prepare_truncation(wal, keep_seq, t, err);
+    if (status == REPLOG_DATA_LOSS) wal_set_beyond_repair(wal);
     if (!status && wal->durable.seq < keep_seq) status = wal_sync(wal, err);
     if (!status) {
         struct manifest manifest = wal->manifest;

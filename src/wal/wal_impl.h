@@ -69,6 +69,7 @@ struct wal {
     uint64_t truncations;         /* number of truncations of the tail since the log was opened */
     uint64_t last_truncation_seq; /* last seq that the last truncation kept */
     atomic_bool must_reopen;      /* see wal_must_reopen */
+    atomic_bool is_beyond_repair; /* see wal_is_beyond_repair */
     bool is_truncating;           /* `durable` may be that before the manifest's last truncation */
     bool broken;
     replog_error cause;           /* the first error, if broken */

@@ -209,6 +209,29 @@ static void a_log_that_cannot_be_replayed_is_replaced(void **state) {
     survives_a_damaged_record(true);
 }
 
+static void a_log_whose_tail_cannot_be_truncated_is_replaced(void **state) {
+    (void)state;
+    static char large[30000];
+    struct damage d = {member(leader)->disk.mem, "this value rots", 0};
+    const struct disk *disk = disk_mem_table(d.mem);
+    put("key", d.value);
+    put("later", "value");
+    world_isolate(w, leader, true);
+    memset(large, 'v', sizeof large - 1);
+    for (int i = 0; i < 5; i++) /* closes the segment */
+        world_append(w, leader, "uncommitted", large, 1, ACK_QUORUM, 0, 0, 0);
+    world_run(w, 3000);
+    sim_member_end(member(leader), SIM_STOP, DISK_LOSE_NONE);
+    assert_int_equal(disk->list(disk->ctx, SIM_LOG_DIR, damage_file, &d, NULL), REPLOG_OK);
+    sim_member_damaged(member(leader), SIM_DISK_DAMAGED);
+    put("new", "value");
+    world_heal(w);
+    world_start(w, leader);
+    assert_int_equal(world_snapshot(w, leader).bootstrap, WAL_BOOTSTRAPPED);
+    recovers();
+    assert_int_equal(n_keys(leader), 3);
+}
+
 static void a_condition_waits_for_the_repair_of_the_last_record(void **state) {
     (void)state;
     struct damage d = {member(first)->disk.mem, "this value rots", 0};
@@ -332,6 +355,7 @@ int main(void) {
         TEST(a_store_that_a_full_disk_has_broken_is_opened_again),
         TEST(a_damaged_record_is_fetched_from_another_member),
         TEST(a_log_that_cannot_be_replayed_is_replaced),
+        TEST(a_log_whose_tail_cannot_be_truncated_is_replaced),
         TEST(a_condition_waits_for_the_repair_of_the_last_record),
         TEST(a_released_member_returns_to_an_unready_leader),
         cmocka_unit_test_setup_teardown(a_member_with_a_lost_removal_has_diverged,
