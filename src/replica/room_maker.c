@@ -90,12 +90,15 @@ static enum room_step choose(const struct replica *r, const struct replica_view 
     return ROOM_TOO_SMALL;
 }
 
-/* Those that are kept for a person go last. */
-static void drop_aside(const struct replica *r) {
+/* Those that are kept for a person go last, and not for a mere forecast. */
+static void drop_aside(struct room_maker *m, bool is_stuck) {
+    const struct replica *r = m->replica;
     const char *dir = r->store_space.dir.text;
     uint64_t bytes = aside_bytes(r);
     r->io->drop_aside(r->io->ctx, dir, false);
-    if (aside_bytes(r) == bytes) r->io->drop_aside(r->io->ctx, dir, true);
+    if (is_stuck && aside_bytes(r) == bytes) r->io->drop_aside(r->io->ctx, dir, true);
+    if (aside_bytes(r) == bytes) return;
+    m->stuck_ms = 0;
     log_problem(
         r->io->log, LOG_WARN, "damaged_store_deleted",
         log_u64("freed_mib", (bytes - aside_bytes(r)) >> 20),
@@ -112,7 +115,8 @@ void room_maker_step(struct room_maker *m) {
     if (v.room.needs_size)
         store_bytes = r->io->used_bytes(r->io->ctx, r->store_space.dir.text) +
                       stats_get(&r->stats.store_room_bytes);
-    enum room_step request = choose(r, &v, stays_stuck(m, &v, now_ms));
+    bool is_stuck = stays_stuck(m, &v, now_ms);
+    enum room_step request = choose(r, &v, is_stuck);
     uint64_t free_bytes = v.space_low && !v.room.is_stuck ? least_free_bytes(r) : 0;
     if (request != m->request || store_bytes != m->store_bytes || free_bytes != m->free_bytes)
         inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_ROOM,
@@ -120,8 +124,7 @@ void room_maker_step(struct room_maker *m) {
     m->request = request;
     m->store_bytes = store_bytes;
     m->free_bytes = free_bytes;
-    if (request < ROOM_DROP_ASIDE || v.room.offer.step != request) return;
-    m->stuck_ms = 0;
-    if (request == ROOM_DROP_ASIDE) drop_aside(r);
+    if (v.room.offer.step != request) return;
+    if (request == ROOM_DROP_ASIDE) drop_aside(m, is_stuck);
     if (request == ROOM_DROP_STORE) replica_discard_store(r);
 }
