@@ -64,8 +64,8 @@ static bool is_buffered(const struct runs *r, struct run_place end) {
     return false;
 }
 
-/* Finds the next floor with work. Its goal stays until it is reached: the last state of a floor that
- * rises all the time is never ripe. */
+/* Finds the next floor with work. Its goal stays until it is reached: the last state of a floor
+ * that rises all the time is never ripe. */
 static bool choose(struct runs *r, uint64_t now_ms, struct job *job) {
     for (size_t i = ARRAY_COUNT_BELOW(r->floors, r->n_floors, r->next_id); i < r->n_floors; i++) {
         struct floor *f = &r->floors[i];

@@ -38,7 +38,8 @@ void run_writer_close(struct run_writer *w, bool keeps_file);
 replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
                        replog_error *err);
 
-/* Frees runs of one file durably. They are in the order of their offsets, and may be free already. */
+/* Frees runs of one file durably. They are in the order of their offsets, and may be free
+ * already. */
 replog_status run_free(const struct run_dir *dir, const struct run *runs, size_t n,
                        bool are_the_last, replog_error *err);
 

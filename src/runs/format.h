@@ -7,7 +7,8 @@
  *   'r' ID LAST_SEQ  with the seq RUN_MARK: struct run, in the place of its last block
  *
  * A run has successive blocks of one log. For each: the seq in its key, the seq of its entry, the
- * size of its value (4), and that value. A file has nothing but runs, each padded to whole pages. */
+ * size of its value (4), and that value. A file has nothing but runs, each padded to whole
+ * pages. */
 #ifndef RUNS_FORMAT_H
 #define RUNS_FORMAT_H
 

@@ -1,5 +1,5 @@
-/* Merges a scan of the index with the buffers, expands its runs, and hides notes and what lies below
- * floors. Index, buffers, ends and floors are those of one moment. */
+/* Merges a scan of the index with the buffers, expands its runs, and hides notes and what lies
+ * below floors. Index, buffers, ends and floors are those of one moment. */
 #include <stdlib.h>
 
 #include "base/array.h"

@@ -7,7 +7,7 @@
 
 enum {
     RUN_BYTES = 128 << 10, /* a larger block is a run of its own */
-    PACK_EVERY = 16        /* after a run of a log that does not shrink, one of so many is tried */
+    PACK_EVERY = 16        /* the runs between two attempts, while a log does not shrink */
 };
 
 struct sealing {

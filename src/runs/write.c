@@ -1,5 +1,6 @@
-/* Divides a batch: blocks go to the active buffer, the states that they change to the ends, their deletions become floors, and all else goes
- * to the index. The index is written first, because only that can fail. */
+/* Divides a batch: blocks go to the active buffer, the states that they change to the ends, their
+ * deletions become floors, and all else goes to the index. The index is written first, because only
+ * that can fail. */
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/error.h"

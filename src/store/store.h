@@ -101,8 +101,8 @@ struct store_ops {
      * from the disk. NULL: the store has no estimate. */
     uint64_t (*content_bytes)(const struct store *s);
     /* Estimates the disk space of the entries of named logs in a range, which is given as for
-     * STORE_LOG_DELETE_RANGE. Omits runs and unflushed entries, and may include overwritten and deleted
-     * ones. May read from the disk. NULL: the store has no estimate. */
+     * STORE_LOG_DELETE_RANGE. Omits runs and unflushed entries, and may include overwritten and
+     * deleted ones. May read from the disk. NULL: the store has no estimate. */
     uint64_t (*range_bytes)(const struct store *s, struct slice from, struct slice to);
     /* Returns the maximum size of caches and write buffers, in bytes. */
     uint64_t (*memory_bytes)(const struct store *s);

@@ -66,8 +66,8 @@ static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
         const char *end[2] = {&prefix, (const char *)op->value.data};
         size_t end_bytes[2] = {1, op->value.size_bytes};
         rocksdb_writebatch_delete_rangev(batch, 2, key, key_bytes, end, end_bytes);
-        /* RocksDB before 8.1 ends a table only at a single key. One table with two ranges would span
-         * all between them, and its compaction would rewrite that. */
+        /* RocksDB before 8.1 ends a table only at a single key. One table with two ranges would
+         * span all between them, and its compaction would rewrite that. */
         if (slice_compare(op->key, op->value) < 0)
             rocksdb_writebatch_deletev(batch, 2, key, key_bytes);
         return;

@@ -1,5 +1,5 @@
-/* run_workers.h: the two workers of runs/runs.h. One seals buffers, and one frees deleted runs, which
- * can take long. */
+/* run_workers.h: the two workers of runs/runs.h. One seals buffers, and one frees deleted runs,
+ * which can take long. */
 #ifndef REPLICA_WORKERS_RUN_WORKERS_H
 #define REPLICA_WORKERS_RUN_WORKERS_H
 
