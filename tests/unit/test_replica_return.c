@@ -215,7 +215,7 @@ static void a_log_whose_tail_cannot_be_truncated_is_replaced(void **state) {
     struct damage d = {member(leader)->disk.mem, "this value rots", 0};
     const struct disk *disk = disk_mem_table(d.mem);
     put("key", d.value);
-    put("later", "value");
+    succeeds(world_append(w, leader, "later", "value", 100, ACK_QUORUM, 0, 0, 0));
     world_isolate(w, leader, true);
     memset(large, 'v', sizeof large - 1);
     for (int i = 0; i < 5; i++) /* closes the segment */
@@ -228,8 +228,11 @@ static void a_log_whose_tail_cannot_be_truncated_is_replaced(void **state) {
     world_heal(w);
     world_start(w, leader);
     assert_int_equal(world_snapshot(w, leader).bootstrap, WAL_BOOTSTRAPPED);
+    sim_io_hold(member(leader), WORKER_SCRUB, true); /* no repair precedes the truncation */
+    world_run(w, 15000);
+    assert_int_equal(n_keys(leader), 102);
+    sim_io_hold(member(leader), WORKER_SCRUB, false);
     recovers();
-    assert_int_equal(n_keys(leader), 3);
 }
 
 static void a_condition_waits_for_the_repair_of_the_last_record(void **state) {
