@@ -158,13 +158,13 @@ static bool is_from_leader(const struct core *c, const struct core_peer *p,
            (m->seq <= c->log.base.seq || raft_term_at(c->raft, m->seq) == m->seq_term);
 }
 
-/* A member that has gained some space stays full while the cluster's data would not fit. */
+/* A member that has gained some space stays full until it has room for the cluster's data. */
 static void note_room(struct core *c, struct peer_report *report, const struct peer_msg *msg) {
     if (memcmp(&report->room, &msg->room, sizeof msg->room) != 0) c->publish = true;
     report->room = msg->room;
     report->free_bytes = msg->free_bytes;
-    if ((msg->space_low && !msg->takes_deletes) ||
-        (report->full_ms && msg->room.step == ROOM_TOO_SMALL))
+    bool lacks_room = msg->room.step == ROOM_TOO_SMALL || msg->room.step == ROOM_DROP_STORE;
+    if ((msg->space_low && !msg->takes_deletes) || (report->full_ms && lacks_room))
         report->full_ms = c->now_ms;
     else if (c->now_ms - report->full_ms >= FULL_LINGERS_MS)
         report->full_ms = 0;

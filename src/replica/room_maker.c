@@ -79,7 +79,9 @@ static enum room_step choose(const struct replica *r, const struct replica_view 
     if (!v->room.offer.store_bytes || v->has_diverged || !needs_copy) return ROOM_NONE;
     bool fits = would_fit(r, v, is_stuck);
     if (v->is_seeding && (is_stuck || !fits) && aside_bytes(r)) return ROOM_DROP_ASIDE;
-    if (fits && is_stuck) return ROOM_DROP_STORE;
+    /* A copy over the old store would leave garbage, and no room to compact it. */
+    bool is_in_the_way = v->room.is_overtaken && v->space_low && !v->is_seeding;
+    if (fits && (is_stuck || is_in_the_way)) return ROOM_DROP_STORE;
     if (fits)
         return r->options.core.was_store_discarded && v->is_seeding ? ROOM_DROP_LOG : ROOM_NONE;
     if (is_stuck || v->room.is_overtaken)

@@ -110,6 +110,23 @@ static void a_full_member_stays_released_until_it_has_space(void **state) {
     recovers();
 }
 
+static void a_store_without_room_to_compact_is_deleted_before_the_copy(void **state) {
+    (void)state;
+    struct sim_member *m = member(full);
+    fill_disk(false);
+    world_isolate(w, full, true);
+    m->released_us = sim_now_us(w->sim);
+    world_change(w, leader, &(struct core_change){.change = MEMBER_RELEASE, .id = full});
+    put();
+    assert_true(truncates());
+    world_heal(w);
+    stays_full();
+    m->disk.no_room_until_us = UINT64_MAX;
+    sim_disk_set_full(w->sim, &m->disk, false);
+    recovers();
+    assert_int_equal(m->life, 3); /* one start without the store, and one without the log */
+}
+
 static void a_store_stays_until_that_of_the_leader_is_proven(void **state) {
     (void)state;
     fill_disk(false);
@@ -155,6 +172,7 @@ int main(void) {
         TEST(truncation_waits_until_the_data_fit),
         TEST(a_discarded_store_is_not_built_from_the_log_again),
         TEST(a_full_member_stays_released_until_it_has_space),
+        TEST(a_store_without_room_to_compact_is_deleted_before_the_copy),
         TEST(a_store_stays_until_that_of_the_leader_is_proven),
         TEST(a_store_stays_while_the_majority_needs_it),
         TEST(a_damaged_store_goes_once_that_of_the_leader_is_proven),
