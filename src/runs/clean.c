@@ -171,12 +171,14 @@ static replog_status free_in_file(struct step *s, const struct run *runs, size_t
     return run_free(&s->runs->dir, runs, n, n_live == n, err);
 }
 
+/* Goes on after an error: a hole may need the space that a deleted file frees. */
 static replog_status free_dead(struct step *s, replog_error *err) {
     replog_status status = REPLOG_OK;
     qsort(s->dead, s->n_dead, sizeof *s->dead, by_place);
-    for (size_t first = 0, end = 0; status == REPLOG_OK && first < s->n_dead; first = end) {
+    for (size_t first = 0, end = 0; first < s->n_dead; first = end) {
         while (end < s->n_dead && s->dead[end].file == s->dead[first].file) end++;
-        status = free_in_file(s, &s->dead[first], end - first, err);
+        replog_status freed = free_in_file(s, &s->dead[first], end - first, status ? NULL : err);
+        if (status == REPLOG_OK) status = freed;
     }
     return status;
 }

@@ -64,7 +64,8 @@ static uint64_t memory_bytes(const struct store *s) {
 /* Padding can double the size of small runs. */
 static uint64_t room_bytes(const struct store *s) {
     struct runs *r = runs_of(s);
-    uint64_t bytes = r->index_room_bytes = r->index->ops->room_bytes(r->index);
+    uint64_t bytes = r->index->ops->room_bytes(r->index);
+    r->index_room_bytes = bytes;
     return bytes + 2 * measure(r).in_buffers;
 }
 

@@ -62,7 +62,6 @@ static void divide(struct runs *r, struct write *w) {
         if (is_deferred(w, op)) continue;
         if (last.seq <= w->plain_seq) {
             w->is_change |= op->type != STORE_LOG_PUT_END && is_state(op);
-            r->plain_upto = max_u64(r->plain_upto, last.seq);
             pass(r, op);
         } else if (op->type == STORE_LOG_PUT) {
             w->block_bytes += RUN_ITEM_HEAD_BYTES + op->value.size_bytes;
@@ -90,8 +89,9 @@ static void publish(struct runs *r, const struct write *w) {
         struct run_place last = last_place(op);
         if (is_state(op))
             run_ends_set(&r->ends, op->key, is_deferred(w, op) ? op->value : (struct slice){0});
-        if (last.seq <= w->plain_seq) continue;
-        if (op->type == STORE_LOG_PUT)
+        if (last.seq <= w->plain_seq)
+            r->plain_upto = max_u64(r->plain_upto, last.seq);
+        else if (op->type == STORE_LOG_PUT)
             run_buffer_add(r->buffers[ACTIVE], last.id,
                            &(struct run_item){last.seq, op->seq, op->value});
         else

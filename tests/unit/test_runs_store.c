@@ -101,7 +101,7 @@ static uint64_t put_noise(const char *log, const char *text, size_t bytes) {
     static uint8_t value[16 << 10];
     struct block_builder b;
     for (size_t i = 0; i < bytes; i += 8) put_u64(value + i, rng_next(&t.rng));
-    memcpy(value, text, strlen(text));
+    memcpy(value, text, strlen(text) + 1);
     block_begin(&b);
     OK(block_add(&b, REPLOG_OP_PUT, (struct slice){0}, (struct slice){value, bytes}, &t.err));
     return add(t.plain, log, &b);
@@ -196,6 +196,35 @@ static void runs_wait_for_their_level_and_continue_plain_blocks(void **state) {
         clean_for(1);
     }
     assert_int_equal(count_blocks(*state, 1), 6);
+}
+
+static replog_status refuse(struct store *s, const struct store_op *ops, size_t n, uint64_t seq,
+                            replog_error *err) {
+    (void)s, (void)ops, (void)n, (void)seq;
+    return error_set(err, REPLOG_RESOURCE_EXHAUSTED, "the index is full");
+}
+
+static void set_index_full(bool is_full) {
+    static struct store_ops full;
+    full = *t.plain->store->ops;
+    full.write = refuse;
+    t.index->ops = is_full ? &full : t.plain->store->ops;
+}
+
+static void runs_may_begin_with_the_retry_of_a_failed_write(void **state) {
+    (void)state;
+    fill(4);
+    set_index_full(true);
+    assert_int_equal(
+        apply_run(t.applier, apply_seq(t.plain->applier), SIZE_MAX, &(uint64_t){0}, NULL),
+        REPLOG_RESOURCE_EXHAUSTED);
+    set_index_full(false);
+    permit_runs();
+    catch_up();
+    flush(t.store);
+    lose_power(DISK_LOSE_ALL);
+    OK(open_runs());
+    check_equal();
 }
 
 static replog_status no_holes(struct disk_file *file, uint64_t offset, uint64_t bytes,
@@ -414,7 +443,10 @@ static void power_cuts_and_disk_errors_lose_and_leave_nothing(void **state) {
             disk_mem_cut_at(t.mem, disk_mem_calls(t.mem) + rng_between(&t.rng, 1, 60));
             for (int i = 0; i < 100 && !disk_mem_is_off(t.mem); i++) {
                 write_anything();
+                set_index_full(rng_next(&t.rng) % 8 == 0);
                 work_anyhow(&checkpoint);
+                set_index_full(false);
+                if (seed % 4 == 1 && i == 50) permit_runs();
             }
             lose_power((enum disk_mem_loss)(life % 3));
             disk_mem_set_capacity(t.mem, 0);
@@ -484,6 +516,7 @@ int main(int argc, char **argv) {
     if (argc > 1) cmocka_set_test_filter(argv[1]);
     const struct CMUnitTest tests[] = {
         TEST(runs_wait_for_their_level_and_continue_plain_blocks),
+        TEST(runs_may_begin_with_the_retry_of_a_failed_write),
         TEST(a_file_system_without_holes_gets_no_runs),
         TEST(runs_that_were_moved_to_such_a_file_system_are_erased),
         TEST(runs_are_compressed),
