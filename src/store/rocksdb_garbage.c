@@ -2,7 +2,8 @@
  * deletion. That needs further writes, and it may never choose the file with the deletion, because
  * others are cheaper to move. So a thread requests the compaction of ranges that are worth it.
  *
- * The ranges are not saved: after a restart, their space returns with the next purge. */
+ * The entry 'c' has the large ranges, as pairs of struct range_key. After a restart, the space of
+ * the others returns with the next purge. */
 #include "base/check.h"
 #include "store/rocksdb_impl.h"
 
@@ -70,12 +71,56 @@ static void add(struct garbage *g, struct garbage_range range) {
     if (g->n > GARBAGE_RANGES) merge(g, smallest_pair(g));
 }
 
-void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to) {
-    struct garbage_range range = {.from = key_of(prefix, from), .to = key_of(prefix, to)};
-    range.one_from = range.from;
-    range.one_to = range.to;
+static uint64_t note(struct store_rocksdb *r, struct range_key from, struct range_key to) {
+    struct garbage_range range = {.from = from, .to = to, .one_from = from, .one_to = to};
     range.bytes = range.one_bytes = size_of(r, &range);
     add(&r->garbage, range);
+    return range.bytes;
+}
+
+static const char saved_key[1] = {'c'};
+
+static void save(struct store_rocksdb *r) {
+    const struct garbage *lists[] = {&r->garbage, &r->sinking};
+    struct range_key keys[4 * GARBAGE_RANGES];
+    size_t n = 0;
+    char *text = NULL;
+    for (int k = 0; k < 2; k++)
+        for (unsigned i = 0; i < lists[k]->n; i++) {
+            if (lists[k]->ranges[i].bytes < LEAST_BYTES) continue;
+            keys[n++] = lists[k]->ranges[i].one_from;
+            keys[n++] = lists[k]->ranges[i].one_to;
+        }
+    if (n == 0) return;
+    rocksdb_put(r->db, r->write_options, saved_key, sizeof saved_key, (const char *)keys,
+                n * sizeof *keys, &text);
+    rocksdb_free(text); /* the next write reports it */
+}
+
+void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to) {
+    if (note(r, key_of(prefix, from), key_of(prefix, to)) >= LEAST_BYTES) save(r);
+}
+
+/* The store may have been filled again since the range was saved. */
+static bool is_still_deleted(const struct store_rocksdb *r, const struct range_key pair[2]) {
+    struct rocks_iterator it;
+    if (max_u64(pair[0].size_bytes, pair[1].size_bytes) > sizeof pair->bytes) return false;
+    rocks_iterator_open(&it, r, (struct slice){pair[0].bytes, pair[0].size_bytes},
+                        (struct slice){pair[1].bytes, pair[1].size_bytes}, false);
+    bool is_empty = rocks_iterator_seek(&it, it.first, NULL) == REPLOG_NOT_FOUND;
+    rocks_iterator_close(&it);
+    return is_empty;
+}
+
+void rocks_load_garbage(struct store_rocksdb *r) {
+    char *text = NULL;
+    size_t bytes = 0;
+    struct range_key *keys = (struct range_key *)rocksdb_get(r->db, r->read_options, saved_key,
+                                                             sizeof saved_key, &bytes, &text);
+    for (size_t i = 0; keys && i + 2 <= bytes / sizeof *keys; i += 2)
+        if (is_still_deleted(r, keys + i)) (void)note(r, keys[i], keys[i + 1]);
+    rocksdb_free(keys);
+    rocksdb_free(text);
 }
 
 static bool is_working(const struct store_rocksdb *r) {

@@ -111,6 +111,8 @@ replog_status rocks_check_current(const char *path, replog_error *err);
 
 /* Notes a range that was deleted. `prefix` precedes both of its keys. */
 void rocks_note_garbage(struct store_rocksdb *r, char prefix, struct slice from, struct slice to);
+/* Notes the large ones from before a restart. */
+void rocks_load_garbage(struct store_rocksdb *r);
 /* Starts to free the space of such ranges, if that is worth it and no earlier ones are still
  * `sinking`. All files have total_bytes. With room for any compaction, also starts a purge. */
 replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, bool has_room,

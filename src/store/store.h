@@ -27,7 +27,7 @@ enum store_op_type {
     STORE_LOG_PUT_END, /* the same, for the state of a log that only its new blocks have changed */
     STORE_LOG_DELETE,
     /* Deletes those from `key` up to `value`, which is excluded. Both have at most
-     * STORE_RANGE_KEY_BYTES. Ranges should not overlap, because that slows reads. No key of
+     * STORE_RANGE_KEY_BYTES. Large ranges must not overlap. No key of
      * the range is put again before a STORE_CLEAR. */
     STORE_LOG_DELETE_RANGE
 };

@@ -1,7 +1,8 @@
-/* The store in RocksDB. Its only column family holds five kinds of keys:
+/* The store in RocksDB. Its only column family holds these keys:
  *
  *   'a'        the applied seq (8 bytes, little-endian)
  *   'b'        see rocksdb_purge.c
+ *   'c'        see rocksdb_garbage.c
  *   'd' KEY    a user key: seq of the record that wrote it (8 bytes), value
  *   'l' KEY    an entry of the named logs, with a seq like a user key
  *   'm' KEY    a meta entry
@@ -54,6 +55,7 @@ static char prefix_of(enum store_op_type type) {
 static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
     if (op->type == STORE_CLEAR) { /* everything but the applied seq */
         const char first = PREFIX_USER, end = PREFIX_META + 1;
+        rocksdb_writebatch_delete(batch, "c", 1);
         rocksdb_writebatch_delete_range(batch, &first, 1, &end, 1);
         return;
     }
@@ -521,6 +523,7 @@ static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_er
     uint64_t seq;
     replog_status status = read_applied(r, r->read_options, &seq, err);
     atomic_store(&r->applied, seq);
+    if (status == REPLOG_OK) rocks_load_garbage(r);
     return status ? status : rocks_purge_load(r, err);
 }
 

@@ -605,6 +605,27 @@ static void a_deleted_range_frees_the_disk_of_an_idle_store(void **state) {
                      REPLOG_NOT_FOUND);
 }
 
+static void a_large_range_is_freed_without_room_after_a_restart(void **state) {
+    struct fixture *f = *state;
+    uint64_t seq;
+    write_bulk(f, 4096);
+    flush(f, 0);
+    write_one(f, STORE_LOG_DELETE_RANGE, "b", "c", 1);
+    store_close(f->store);
+    open_rocks(f);
+    for (int i = 0; i < 3000 && directory_bytes(f) > 8 << 20; i++) {
+        assert_int_equal(f->store->ops->reclaim(f->store, true, 10 << 20, NULL), REPLOG_OK);
+        nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+    }
+    assert_in_range(directory_bytes(f), 4 << 20, 8 << 20);
+    for (unsigned i = 0; i < 4096; i++) {
+        char key[32];
+        snprintf(key, sizeof key, "%c4096/%04u", i % 16 ? 'b' : 'c', i);
+        assert_int_equal(f->store->ops->get_log(f->store, text(key), NULL, &seq, NULL),
+                         i % 16 ? REPLOG_NOT_FOUND : REPLOG_OK);
+    }
+}
+
 #define ON_ROCKS(test)                                                                             \
     { "rocksdb: " #test, test, rocks_setup, teardown, NULL }
 #define ON_MEM(test)                                                                               \
@@ -634,6 +655,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         ON_BOTH(an_empty_store),
         ON_ROCKS(a_deleted_range_frees_the_disk_of_an_idle_store),
+        ON_ROCKS(a_large_range_is_freed_without_room_after_a_restart),
         ON_ROCKS(a_store_may_be_closed_while_it_frees_a_range),
         ON_BOTH(keys_are_put_and_deleted),
         ON_BOTH(get_appends_to_the_buffer),
