@@ -9,6 +9,7 @@ enum {
     SLICE_WAIT_MS = 10,
     ENTRY_COST_BYTES = 64,
     RETRY_MS = 10000,
+    PROOF_MS = 3600 * 1000, /* the limit for one that stays needed */
     FORGET_MS = 10000 /* a proof that nobody needs expires, because files may be damaged later */
 };
 
@@ -41,6 +42,7 @@ static void advance(struct gap_check *c) {
     c->gap = c->continuity.gap;
     if (status == REPLOG_NOT_FOUND) {
         c->found = WHOLENESS_PROVEN;
+        c->proven_ms = clock_mono_ms();
         atomic_store(&r->has_gap, false);
         log_event(r->io->log, LOG_INFO, "store_has_no_gap",
                   log_u64("entries", c->continuity.n_entries));
@@ -68,7 +70,8 @@ static bool is_needed(struct replica *r) {
 static bool is_outdated(const struct gap_check *c, uint64_t now_ms) {
     const struct replica *r = c->replica;
     if (c->found == WHOLENESS_GAP) return continuity_gap_is_gone(&c->gap, r->store);
-    return atomic_load(&r->has_gap) || now_ms >= c->needed_ms + FORGET_MS;
+    return atomic_load(&r->has_gap) || now_ms >= c->needed_ms + FORGET_MS ||
+           now_ms >= c->proven_ms + PROOF_MS;
 }
 
 uint64_t gap_check_step(struct gap_check *c) {

@@ -20,7 +20,7 @@ struct gap_check {
     struct continuity continuity;
     enum wholeness found, reported;
     struct continuity_gap gap; /* if one was found */
-    uint64_t due_ms;
+    uint64_t due_ms, proven_ms;
     uint64_t needed_ms; /* when another member last had a gap */
 };
 

@@ -345,7 +345,7 @@ static replog_status open_store(struct replica *r, replog_error *err) {
     replog_error why;
     replog_status status = try_store(r, path, &why);
     bool is_ahead = r->store && r->store->ops->applied(r->store) > wal_tail(r->wal).seq;
-    if (status == REPLOG_DATA_LOSS && !is_ahead && can_fill(r)) {
+    if (status == REPLOG_DATA_LOSS && !is_ahead && !wal_damaged_seq(r->wal) && can_fill(r)) {
         close_store(r);
         status = damage_set_store_aside(r->io, path, why.text, err);
         if (status == REPLOG_OK) status = try_store(r, path, err);
