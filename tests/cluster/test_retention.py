@@ -68,7 +68,9 @@ def test_a_longer_retention_saves_what_a_consumer_has_held(t, log, setting):
 def test_each_drop_has_its_reason_in_the_log_and_warns_a_read_by_time(t, log):
     def reasons():
         name = log or '""'
-        return re.findall(rf"records_dropped log={name} upto_seq=\d+ reason=(\w+)", k.leader.log())
+        # The last request may be noticed after the change of the settings, and get a line again.
+        text = k.leader.log().replace("reason=request retain_bytes=100000", "")
+        return re.findall(rf"records_dropped log={name} upto_seq=\d+ reason=(\w+)", text)
 
     k = Kept(t, log, 1)
     k.release()
