@@ -9,6 +9,8 @@
 #include "base/hash.h"
 
 enum { PIECE_BYTES = 256 << 10 }; /* a larger write would delay those of the WAL */
+/* After a few runs that do not shrink, only some are tried. */
+enum { PACK_TRIES = 4, PACK_EVERY = 16 };
 
 static const char *path_of(const struct run_dir *dir, uint64_t number, struct wal_path *path) {
     (void)snprintf(path->text, sizeof path->text, "%s/%08" PRIu64 ".run", dir->path, number);
@@ -128,11 +130,12 @@ static struct slice pack(struct buffer *packed, struct slice raw) {
     return n > 0 ? (struct slice){packed->data, (size_t)n} : raw;
 }
 
-replog_status run_writer_add(struct run_writer *w, struct run *run, bool may_compress,
-                             replog_error *err) {
+replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error *err) {
     replog_status status = w->file ? REPLOG_OK : begin_file(w, err);
     if (status != REPLOG_OK) return status;
-    struct slice stored = may_compress ? pack(&w->packed, run->bytes) : run->bytes;
+    bool tries = w->n_unpacked < PACK_TRIES || w->n_unpacked % PACK_EVERY == 0;
+    struct slice stored = tries ? pack(&w->packed, run->bytes) : run->bytes;
+    w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
     run->file = w->number;
     run->offset = w->size_bytes;
     run->raw_bytes = run->bytes.size_bytes;

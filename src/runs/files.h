@@ -25,10 +25,10 @@ struct run_writer {
     uint8_t *piece; /* the bytes after the last whole piece */
     struct buffer packed;
     uint64_t size_bytes, raw_bytes, n_runs;
+    unsigned n_unpacked; /* the runs since the last compressed one */
 };
 /* Writes run->bytes, and sets the numbers that find them again. */
-replog_status run_writer_add(struct run_writer *w, struct run *run, bool may_compress,
-                             replog_error *err);
+replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error *err);
 /* Makes the file and its name durable. */
 replog_status run_writer_finish(struct run_writer *w, replog_error *err);
 void run_writer_close(struct run_writer *w, bool keeps_file);

@@ -5,10 +5,7 @@
 #include "runs/runs_impl.h"
 #include "state/history.h"
 
-enum {
-    RUN_BYTES = 128 << 10, /* a larger block is a run of its own */
-    PACK_EVERY = 16        /* the runs between two attempts, while a log does not shrink */
-};
+enum { RUN_BYTES = 128 << 10 }; /* a larger block is a run of its own */
 
 struct sealing {
     const struct run_buffer *buffer;
@@ -40,7 +37,6 @@ static struct slice gather(struct sealing *s, const struct run_list *list, size_
 /* A log with less than a page stays in the index, whose compactions keep it together. */
 static replog_status seal_log(struct sealing *s, const struct run_list *list, uint64_t floor_seq,
                               replog_error *err) {
-    bool has_shrunk = false;
     size_t at = floor_seq ? run_buffer_count_below(s->buffer, list, floor_seq) : 0;
     for (unsigned n = 0; at < list->n; n++) {
         struct run run = {.first_seq = run_buffer_item(s->buffer, list, at).key_seq};
@@ -49,11 +45,9 @@ static replog_status seal_log(struct sealing *s, const struct run_list *list, ui
         struct run_item last = run_buffer_item(s->buffer, list, at - 1);
         run.data_seq = history_data_seq(last.value);
         if (n > 0 || at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
-            replog_status status =
-                run_writer_add(&s->writer, &run, has_shrunk || n % PACK_EVERY == 0, err);
+            replog_status status = run_writer_add(&s->writer, &run, err);
             if (status != REPLOG_OK) return status;
         }
-        has_shrunk = run.stored_bytes < run.raw_bytes;
         run_put(&s->batch, (struct run_place){list->id, last.key_seq}, &run);
     }
     return REPLOG_OK;
