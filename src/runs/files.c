@@ -8,7 +8,8 @@
 #include "base/error.h"
 #include "base/hash.h"
 
-enum { PIECE_BYTES = 256 << 10 }; /* a larger write would delay those of the WAL */
+/* Each write delays those of the WAL, so they are small unless the writer is in a hurry. */
+enum { PIECE_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
 /* After a few runs that do not shrink, only some are tried. */
 enum { PACK_TRIES = 4, PACK_EVERY = 16 };
 
@@ -103,8 +104,13 @@ static replog_status begin_file(struct run_writer *w, replog_error *err) {
 }
 
 static replog_status write_piece(struct run_writer *w, size_t bytes, replog_error *err) {
-    const struct iovec piece = {w->piece, bytes};
-    return w->dir->disk->write_direct(w->file, &piece, 1, w->size_bytes - bytes, err);
+    replog_status status = REPLOG_OK;
+    size_t most = w->is_hurried ? PIECE_BYTES : GENTLE_BYTES;
+    for (size_t at = 0; status == REPLOG_OK && at < bytes; at += most) {
+        const struct iovec part = {w->piece + at, min_u64(most, bytes - at)};
+        status = w->dir->disk->write_direct(w->file, &part, 1, w->size_bytes - bytes + at, err);
+    }
+    return status;
 }
 
 static replog_status write_padded(struct run_writer *w, struct slice rest, replog_error *err) {

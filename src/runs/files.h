@@ -21,6 +21,7 @@ void run_dir_uncache(const struct run_dir *dir);
 struct run_writer {
     const struct run_dir *dir;
     uint64_t number;
+    bool is_hurried; /* may change between runs */
     struct disk_file *file;
     uint8_t *piece; /* the bytes after the last whole piece */
     struct buffer packed;

@@ -8,6 +8,7 @@
 enum { RUN_BYTES = 128 << 10 }; /* a larger block is a run of its own */
 
 struct sealing {
+    struct runs *runs;
     const struct run_buffer *buffer;
     struct run_writer writer;
     struct store_batch batch;
@@ -34,6 +35,15 @@ static struct slice gather(struct sealing *s, const struct run_list *list, size_
     return (struct slice){s->gathered.data, bytes};
 }
 
+/* Returns true if the active buffer fills at over half the speed at which this one is written. */
+static bool is_behind(const struct sealing *s) {
+    mutex_lock(&s->runs->lock);
+    const struct run_buffer *b = s->runs->buffers[ACTIVE];
+    bool is_late = b && b->used_bytes > b->capacity / 16 + s->writer.raw_bytes / 2;
+    mutex_unlock(&s->runs->lock);
+    return is_late;
+}
+
 /* A log with less than a page stays in the index, whose compactions keep it together. */
 static replog_status seal_log(struct sealing *s, const struct run_list *list, uint64_t floor_seq,
                               replog_error *err) {
@@ -45,6 +55,7 @@ static replog_status seal_log(struct sealing *s, const struct run_list *list, ui
         struct run_item last = run_buffer_item(s->buffer, list, at - 1);
         run.data_seq = history_data_seq(last.value);
         if (n > 0 || at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
+            s->writer.is_hurried = is_behind(s);
             replog_status status = run_writer_add(&s->writer, &run, err);
             if (status != REPLOG_OK) return status;
         }
@@ -87,7 +98,8 @@ static uint64_t floor_of(struct runs *r, uint64_t id) {
 /* Seals the frozen buffer, if there is one. The caller holds `sealing`. */
 static replog_status seal(struct runs *r, replog_error *err) {
     mutex_lock(&r->lock);
-    struct sealing s = {.buffer = r->buffers[FROZEN],
+    struct sealing s = {.runs = r,
+                        .buffer = r->buffers[FROZEN],
                         .writer = {.dir = &r->dir, .number = r->header.last_file + 1}};
     mutex_unlock(&r->lock);
     if (!s.buffer) return REPLOG_OK;
