@@ -55,7 +55,8 @@ static replog_status seal_log(struct sealing *s, const struct run_list *list, ui
         struct run_item last = run_buffer_item(s->buffer, list, at - 1);
         run.data_seq = history_data_seq(last.value);
         if (n > 0 || at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
-            s->writer.is_hurried = is_behind(s);
+            /* With large blocks, each small write would wait for a large one of the WAL. */
+            s->writer.is_hurried = last.value.size_bytes >= RUN_BYTES / 2 || is_behind(s);
             replog_status status = run_writer_add(&s->writer, &run, err);
             if (status != REPLOG_OK) return status;
         }

@@ -21,7 +21,6 @@ from steps import ROOT, build_release, end_on_signals, prepare_peers, say, settl
 from systems import NODES, WINDOW_64, Nats, check_figures
 
 GIB = 1 << 30
-# A load repeats one value. Records of this size share no block of the store, so none is compressed.
 BULK = ["--size", "16384", "--inflight", "64", "--warmup", "0"]
 
 Row = tuple[str, str, str, bool]  # what, goal, measured, met
