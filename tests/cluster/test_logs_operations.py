@@ -257,3 +257,23 @@ def test_offline_commands_show_logs_and_refer_to_the_store(t: Test) -> None:
           str(result))
     copied = t.run(t.replog, "--json", "wal", "dump", copy).ok().json
     equal([{**r, "term": 1} for r in records], copied, "the records of the copy")
+
+
+def test_a_damaged_log_of_the_only_member_can_be_listed_and_deleted(t: Test) -> None:
+    c = t.cluster(1, SMALL_WAL)
+    logs, value = Logs(t, c[1]), random.randbytes(9000)
+    for log in ("busy", "damaged"):
+        logs.create(log)
+    c.cli("--log", "damaged", "consumer", "create", "reader").ok()
+    carry(logs, c[1], logs.put("damaged", b"", value))
+    c.stop()
+    damage_store(c[1], value[100:116])
+    c[1].start()
+    c.ready()
+    equal([log["lag"] for log in c.cli("log", "list").ok().json], [0, 1], "the lags")
+    wait(lambda: "store_damaged" in c[1].log(), 10, "the damage is reported")
+    c.cli("log", "delete", "damaged").ok()
+    c.stop()
+    c[1].start()
+    c.ready()
+    c.cli("verify").ok()
