@@ -206,7 +206,8 @@ static void *sink(void *arg) {
     const struct garbage *g = &r->sinking;
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
     rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0); /* writes would stop */
-    for (const struct garbage_range *range = g->ranges; range < g->ranges + g->n; range++)
+    unsigned n = !r->purge.is_running || rocks_purge_check(r) ? g->n : 0;
+    for (const struct garbage_range *range = g->ranges; range < g->ranges + n; range++)
         rocksdb_compact_range_opt(r->db, options, (const char *)range->from.bytes,
                                   range->from.size_bytes, (const char *)range->to.bytes,
                                   range->to.size_bytes);
@@ -215,9 +216,9 @@ static void *sink(void *arg) {
     return NULL;
 }
 
-static void choose_purge(struct store_rocksdb *r) {
+static void choose_purge(struct store_rocksdb *r, uint64_t total_bytes) {
     const struct garbage_range all = {.from = {{PREFIX_LOG}, 1}, .to = {{PREFIX_LOG + 1}, 1}};
-    if (!r->purge.since_s || !rocks_purge_begin(r, size_of(r, &all))) return;
+    if (!rocks_purge_begin(r, total_bytes)) return;
     r->sinking.ranges[r->sinking.n++] = all;
 }
 
@@ -226,13 +227,13 @@ replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, 
     if (r->sinking.n && !atomic_exchange(&r->has_sunk, false)) return REPLOG_OK;
     if (r->sinking.n) thread_join(r->sinker);
     r->sinking.n = 0;
-    replog_status status = rocks_purge_end(r, true, err);
+    replog_status status = rocks_purge_end(r, err);
     if (status != REPLOG_OK) return status;
-    if (has_room) choose_purge(r);
+    if (has_room) choose_purge(r, total_bytes);
     if (r->garbage.n && !r->sinking.n) choose(r, total_bytes);
     if (r->sinking.n == 0) return REPLOG_OK;
     status = thread_start(&r->sinker, "garbage", sink, r, err);
-    if (status != REPLOG_OK) (void)rocks_purge_end(r, false, NULL);
+    if (status != REPLOG_OK) (void)rocks_purge_end(r, NULL);
     for (; status != REPLOG_OK && r->sinking.n > 0; r->sinking.n--)
         add(&r->garbage, r->sinking.ranges[r->sinking.n - 1]);
     return status;
@@ -240,6 +241,7 @@ replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, 
 
 void rocks_end_sinking(struct store_rocksdb *r) {
     if (r->sinking.n == 0) return;
+    r->purge.is_cancelled = true;
     /* Closing would cancel a flush that the thread has begun. If this fails, more is replayed. */
     char *text = NULL;
     rocksdb_flush(r->db, r->flush_options, &text);

@@ -53,6 +53,8 @@ struct store_rocksdb {
         uint64_t since_s, stored_s; /* the time of the first deletion that waits for one, or 0 */
         uint64_t errors;            /* of RocksDB, when it began */
         bool is_running;
+        bool is_readable; /* set by the sinker */
+        atomic_bool is_cancelled;
     } purge;
     char dir[];
 };
@@ -127,9 +129,11 @@ void rocks_end_sinking(struct store_rocksdb *r);
 
 replog_status rocks_purge_load(struct store_rocksdb *r, replog_error *err);
 replog_status rocks_purge_before_deletion(struct store_rocksdb *r, replog_error *err);
-/* Returns true if the caller has to compact the entries of named logs, which have this size. */
+/* Returns true if the caller has to compact the entries of named logs. All tables have `bytes`. */
 bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes);
+/* Reads the whole store. Returns false if the purge has to be left out. For the sinker. */
+bool rocks_purge_check(struct store_rocksdb *r);
 /* Notes the end of a compaction. Does nothing if it was no purge. */
-replog_status rocks_purge_end(struct store_rocksdb *r, bool has_run, replog_error *err);
+replog_status rocks_purge_end(struct store_rocksdb *r, replog_error *err);
 
 #endif

@@ -1,5 +1,5 @@
 /* Bounds the time for which the bytes of deleted entries of named logs stay in the tables. A purge
- * compacts all entries of that kind. The larger they are, the longer it waits.
+ * compacts all entries of that kind. The larger the store is, the longer it waits.
  *
  * The entry 'b' has the wall-clock time of the first deletion that no purge has covered. */
 #include "base/clock.h"
@@ -45,15 +45,32 @@ bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes) {
     if (!p->since_s || now - p->since_s < wait_s) return false;
     p->since_s = 0;
     p->is_running = true;
+    p->is_readable = false;
     p->errors = rocks_property(r, "rocksdb.background-errors");
     return true;
 }
 
-replog_status rocks_purge_end(struct store_rocksdb *r, bool has_run, replog_error *err) {
+/* A compaction that meets damage ends the process. A member that nobody can repair would then end
+ * after each start, although most of its data can still be read. */
+bool rocks_purge_check(struct store_rocksdb *r) {
+    rocksdb_readoptions_t *options = rocks_witness_options((struct slice){0});
+    rocksdb_iterator_t *it = rocksdb_create_iterator(r->db, options);
+    char *text = NULL;
+    rocksdb_iter_seek_to_first(it);
+    while (rocksdb_iter_valid(it) && !r->purge.is_cancelled) rocksdb_iter_next(it);
+    rocksdb_iter_get_error(it, &text);
+    r->purge.is_readable = !text && !r->purge.is_cancelled;
+    rocksdb_free(text);
+    rocksdb_iter_destroy(it);
+    rocksdb_readoptions_destroy(options);
+    return r->purge.is_readable;
+}
+
+replog_status rocks_purge_end(struct store_rocksdb *r, replog_error *err) {
     struct purge *p = &r->purge;
     if (!p->is_running) return REPLOG_OK;
     p->is_running = false;
-    if (has_run && p->errors == rocks_property(r, "rocksdb.background-errors"))
+    if (p->is_readable && p->errors == rocks_property(r, "rocksdb.background-errors"))
         return store(r, err);
     p->since_s = now_s();
     return REPLOG_OK;

@@ -22,7 +22,7 @@ from stock_grpc import grpc
 PLACES = ("start", "middle", "end", "missing")
 WAYS = ("scrub", "verify", "clients", "backup", "seeding", "archive")
 WITHOUT_DATA = ("IDENTITY", "LOG", "OPTIONS", "RESERVE")  # copies are made only if they are missing
-TABLE_BYTES, RECORDS = 200 << 10, 80
+TABLE_BYTES, RECORDS = 100 << 10, 80
 JOBS = RECORDS + 3  # see Stage.load
 
 
