@@ -132,7 +132,7 @@ replog_status replog_list_logs(replog_client *client, const char *prefix, uint32
     replog_status status = replog_list_logs_v2(client, prefix, timeout_ms, &all, n, err);
     if (status) return status;
     *logs = (replog_log_info *)(void *)all;
-    for (size_t i = 1; i < *n; i++) memmove(*logs + i, &all[i].base, sizeof **logs);
+    for (size_t i = 1; all && i < *n; i++) memmove(*logs + i, &all[i].base, sizeof **logs);
     return REPLOG_OK;
 }
 
