@@ -127,7 +127,9 @@ class Simulator:
         again = self.run(*shlex.split(command.group(1)), seconds=SEED_SECONDS,
                          mutant=mutant).stdout
         failure = re.search(r"^FAILED seed \d+ at [\d.]+ s: (.*)", again, re.M)
-        if not failure or manner(failure.group(1), again)[0] != rule:
+        # A single seed runs in the main process, which a CHECK ends without that line.
+        has_crashed = rule == CHECKED and "broken invariant" in again
+        if not has_crashed and (not failure or manner(failure.group(1), again)[0] != rule):
             raise ValueError(f"{command.group(1)} does not fail by {rule}: {again[-300:]}")
         return figures.group(0)
 
