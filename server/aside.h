@@ -16,7 +16,7 @@ replog_status aside_begin(const char *path, replog_error *err);
 /* Completes aside_begin, also one of an earlier process. Does nothing otherwise. Nobody may write
  * to the directory any more. */
 replog_status aside_finish(const char *path, replog_error *err);
-/* Deletes what was set aside from `path`; with `all`, also what is marked as kept. */
+/* Deletes the files that were set aside from `path`. Those marked as kept go only with `all`. */
 void aside_drop(const char *path, bool all);
 /* Makes aside_drop spare the present files of `path`, once they are set aside. */
 replog_status aside_mark_kept(const char *path, replog_error *err);

@@ -86,7 +86,7 @@ struct peer_msg {
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */
-    uint64_t free_bytes;      /* with space_low: what is left */
+    uint64_t free_bytes;      /* the free disk space, if space_low is set */
     struct peer_room room;
     struct peer_read_index read_index; /* PEER_READ_ANSWER */
     uint64_t chain;           /* a probe: at raft.seq; a reply: at raft.match_seq; 0: none */
