@@ -6,7 +6,7 @@ set -euo pipefail
 
 usage() {
     echo "usage: deploy/packages.sh [--packages] [--image] [--unit-tests] [--short-tests]"
-    echo "                          [--ci-tests] [--tests] [--list]"
+    echo "                          [--ci-tests] [--tests] [--bench] [--list]"
     echo "  --packages     also the tools of deploy/package.sh, which builds Debian packages"
     echo "  --image        also the tools of deploy/image.sh, which builds the container image"
     echo "  --unit-tests   also what tests/run.sh --fast needs"
@@ -15,6 +15,7 @@ usage() {
     echo "  --tests        all of these, and what tests/run.sh --long needs;"
     echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests;"
     echo "                 so are MinIO and SeaweedFS from conda-forge, if there is micromamba"
+    echo "  --bench        also what tests/bench/run.sh needs"
     echo "  --list         print the names and install nothing"
 }
 
@@ -36,6 +37,7 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     libclang-rt-dev e2fsprogs xfsprogs mount nftables
     lintian systemd-container podman runc curl)
+bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev)
 packages=(debhelper)
 image=(mmdebstrap buildah)
 
@@ -67,6 +69,7 @@ for arg in "$@"; do
         want_releases
         unpacked=(nginx haproxy)
         ;;
+    --bench) wanted+=("${unit_tests[@]}" "${bench[@]}") ;;
     --list) list_only=1 ;;
     -h | --help) usage; exit 0 ;;
     *) usage >&2; exit 2 ;;

@@ -8,6 +8,7 @@
 #   shell     bash -n on every script
 #   python (flake8), shellcheck, eslint
 #             on every file of their language that tests/lint/exempt.txt does not list
+#   go        gofmt on the Go files of the benchmark; `go vet` runs when they are built
 #   mypy, tsc the same, but not on tests
 #   paths     nothing in the tree depends on a place outside it
 #   width     no line of a comment or document is longer than 100 columns
@@ -40,7 +41,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-[ "${#checks[@]}" != 0 ] || checks=(format shell shellcheck python mypy eslint tsc paths
+[ "${#checks[@]}" != 0 ] || checks=(format shell shellcheck python mypy go eslint tsc paths
     width verbs words links events layers mutants "${with_build[@]}")
 
 # Other versions of clang-format and clang-tidy give other results.
@@ -131,6 +132,11 @@ check_python() {
     /usr/bin/python3 -c 'import flake8' 2>/dev/null || { why="no flake8"; return 77; }
     files_like '\.py$' | not_exempt |
         each /usr/bin/python3 -m flake8 --isolated --max-line-length 100
+}
+
+check_go() {
+    command -v gofmt >/dev/null || { why="no gofmt"; return 77; }
+    ! gofmt -d tests/bench 2>&1 | grep .
 }
 
 check_mypy() {

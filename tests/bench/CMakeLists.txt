@@ -1,4 +1,4 @@
-# The workers of jobs.py. They use only the public library, like a user's program.
+# The workers of queues.py. They use only the public library, like a user's program.
 add_executable(bench-workers workers.c)
 target_include_directories(bench-workers PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(bench-workers PRIVATE replog_client replog_options)

@@ -1,16 +1,15 @@
-"""Measures the archive against its goals. README.md has the method."""
+"""Measures the archive."""
 
 import argparse
 import base64
 import contextlib
 import json
+import math
 import os
 import re
 import shutil
 import socket
-import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -18,18 +17,14 @@ import zlib
 from collections.abc import Iterator
 from typing import Any
 
-from cluster import MIB
-from logs import GIB, Row, cluster_of, main, ratio
+from cluster import GIB, MIB, NODES, cluster_of
+from figures import AGAINST, MEASURED, Figure, Figures, compared, peaks
 from processes import Failed
-from steps import ROOT
-from systems import NODES
-
-sys.path.append(os.path.join(ROOT, "tests", "lib"))
-from s3_mock import BUCKET, KEY_ID, REGION, SECRET  # noqa: E402
-from s3_servers import S3Server, request  # noqa: E402
+from s3_mock import BUCKET, KEY_ID, REGION, SECRET
+from s3_servers import S3Server, request
 
 LOCAL_MIB, VALUE_BYTES, ROUNDS = 128, 8192, 5
-HISTORY_MIB_PER_S = 20  # about half of the top rate of a named log on two cores
+HISTORY_MIB_PER_S = 20
 LOGS = {"the default log": (), "a named log": ("--log", "old")}
 
 
@@ -129,15 +124,8 @@ def read_checksum(c: Any, log: tuple[str, ...]) -> int:
     return checksum if reader.returncode == 0 else -1
 
 
-def levels_off(what: str, samples: list[int]) -> Row:
-    half = len(samples) // 2
-    first, second = max(samples[:half]) / MIB, max(samples[half:]) / MIB
-    return (f"{what}: the peak of the second half against the first", "at most 120 %",
-            ratio(second, first, " MiB"), second <= 1.2 * first)
-
-
-def history(o: argparse.Namespace) -> Iterator[Row]:
-    size_bytes = 20 * LOCAL_MIB * MIB * o.scale
+def archive_history(o: argparse.Namespace) -> Figures:
+    size_bytes = max(20 * o.scale, 2) * LOCAL_MIB * MIB
     for name, log in LOGS.items():
         disk: list[int] = []
         memory: list[int] = []
@@ -153,43 +141,35 @@ def history(o: argparse.Namespace) -> Iterator[Row]:
             written = fill(c, log, size_bytes, watch)
             catch_up(c)
             for_writes = requests(c) - before
-            is_equal = read_checksum(c, log) == written
+            if read_checksum(c, log) != written:
+                raise Failed(f"{name} has not returned the bytes that were appended")
             for_reads = requests(c) - before - for_writes
             time.sleep(15)
             before = requests(c)
             time.sleep(30 * o.scale)
             idle = requests(c) - before
         what = f"{size_bytes / MIB:,.0f} MiB in {name}"
-        yield f"{what}: read back", "the same bytes", "equal" if is_equal else "different", is_equal
-        yield levels_off(f"{what}, disk", disk)
-        yield levels_off(f"{what}, memory", memory)
-        writes, reads = (n * GIB / size_bytes for n in (for_writes, for_reads))
-        yield (f"{what}: requests for a GiB", "under 500",
-               f"{writes:.0f} to write it, {reads:.0f} to read it", max(writes, reads) < 500)
-        yield f"{what}: requests in {30 * o.scale:g} idle seconds", "0", str(idle), idle == 0
+        yield from peaks("archive", f"{what}, disk", disk)
+        yield from peaks("archive", f"{what}, memory", memory)
+        for verb, n in (("write", for_writes), ("read", for_reads)):
+            yield Figure("archive", f"{what}: requests to {verb} a GiB", n * GIB / size_bytes)
+        yield Figure("archive", f"{what}: requests in {30 * o.scale:g} idle seconds", idle, least=0)
 
 
-def appends(o: argparse.Namespace) -> Iterator[Row]:
-    seconds = max(round(20 * o.scale), 1)
-    with cluster_of(o, NODES) as c:
-        rate = round(c.bench("top", seconds // 2 + 1)["records_per_s"] / 2)
-    runs: dict[bool, list[dict[str, Any]]] = {False: [], True: []}
-    for _ in range(3):
-        for is_enabled, figures in runs.items():
-            with archiving(o, NODES, is_apart=True) as c:
-                if is_enabled:
-                    enable(c)
-                figures.append(c.bench("half", seconds, "--rate", str(rate), "--warmup", "10"))
-                figures[-1]["lag_ms"] = status(c)["lag_ms"]
-    (rate_off, p99_off), (rate_on, p99_on) = (
-        [statistics.median(f[key] for f in figures) for key in ("records_per_s", "p99_us")]
-        for figures in runs.values())
+def archive_appends(o: argparse.Namespace) -> Figures:
     what = "appends at half of the top rate, with the archive against without"
-    yield f"{what}: rate", "99 %", ratio(rate_on, rate_off, "/s"), rate_on >= 0.99 * rate_off
-    yield (f"{what}: p99", "at most 200 %", ratio(p99_on / 1000, p99_off / 1000, " ms", 1),
-           p99_on <= 2 * p99_off)
-    lag_s = max(f["lag_ms"] for f in runs[True]) / 1000
-    yield "the lag of the backup at the end of these", "at most 10 s", f"{lag_s:.1f} s", lag_s <= 10
+    with cluster_of(o, NODES) as c:
+        rate = round(c.load("", 10 * o.scale)["records_per_s"] / 2)
+    for column in (AGAINST, MEASURED) * math.ceil(3 * o.scale):
+        with archiving(o, NODES, is_apart=True) as c:
+            if column == MEASURED:
+                enable(c)
+            report = c.load("", 20 * o.scale, "--rate", rate, "--warmup", 10)
+            yield Figure("archive", f"{what}: rate", report["records_per_s"], "/s", column)
+            yield Figure("archive", f"{what}: p99", report["p99_us"] / 1000, " ms", column)
+            if column == MEASURED:
+                yield Figure("archive", "the lag of the backup at the end of these",
+                             status(c)["lag_ms"] / 1000, " s", least=0)
 
 
 def curl_mib_per_s(c: Any) -> float:
@@ -204,27 +184,22 @@ def curl_mib_per_s(c: Any) -> float:
     return sum(map(int, sizes.split())) / MIB / (time.monotonic() - began)
 
 
-def reads(o: argparse.Namespace) -> Iterator[Row]:
+def archive_reads(o: argparse.Namespace) -> Figures:
     with archiving(o, (1,), relayed=True) as c:
         enable(c)
         fill(c, log := LOGS["a named log"], max(2 * GIB * o.scale, 2 * LOCAL_MIB * MIB))
         catch_up(c)
         c.rest()
         for c.s3.delay_s in (0, 0.03):
-            own, curl = [], []
+            row = f"cold reads against curl, with {1000 * c.s3.delay_s:.0f} ms for each request"
             for _ in range(ROUNDS):
-                own.append(c.run(*log, "bench", "--read", "--seconds", 600)[-1]["mib_per_s"])
-                curl.append(curl_mib_per_s(c))
-            a, b = statistics.median(own), statistics.median(curl)
-            yield (f"cold reads against curl, with {1000 * c.s3.delay_s:.0f} ms for each request",
-                   "70 %", ratio(a, b, " MiB/s"), a >= 0.7 * b)
+                own = c.run(*log, "bench", "--read", "--seconds", 600)[-1]["mib_per_s"]
+                yield from compared("archive", row, own, curl_mib_per_s(c), " MiB/s")
         time.sleep(7)  # the cache empties
         before = requests(c)
         seq = c.run("log", "list", "old")[0]["first_seq"]
         c.run(*log, "read", "--from", seq + 5000, "--to", seq + 5001)
-        n = requests(c) - before
-        yield "requests for the first record", "at most 3", str(n), n <= 3
+        yield Figure("archive", "requests for the first record", requests(c) - before)
 
 
-if __name__ == "__main__":
-    sys.exit(main("archive", __doc__, {f.__name__: f for f in (history, appends, reads)}))
+GROUPS = [archive_history, archive_appends, archive_reads]

@@ -1,22 +1,28 @@
-"""A cluster of three replogd processes. Single nodes can be killed, paused, restarted and
-inspected. All appended records are counted."""
+"""Clusters whose members can be killed, restarted and inspected."""
 
+import argparse
+import contextlib
 import http.client
 import json
+import math
 import os
 import shutil
 import signal
 import subprocess
+import tempfile
 import time
+from collections.abc import Callable, Iterator
+from typing import Any
 
+from figures import Report, checked
+from machine import counter, settle
 from processes import Failed, Group, free_ports
-from systems import NODES, READY_S, RECORD_BYTES, check_figures
 
-MIB = 1 << 20
-HTTP_OFFSET = 50
-SLOWEST_MIB_PER_S = 5  # a slower load or catch-up fails
-POLL_S = 0.05
-SEQS_A_RECORD = 1.01  # for fill(): each batch of a hundred records has a COMMIT
+MIB, GIB = 1 << 20, 1 << 30
+NODES = (1, 2, 3)
+READY_S = 60
+SECOND_PORT = 50  # above the first one
+BULK = ["--size", "16384", "--inflight", "64", "--warmup", "0"]
 
 
 class Load:
@@ -39,7 +45,7 @@ class Load:
             group.stop(self.process)
         group.check()
         with open(os.path.join(group.directory, self.name + ".out")) as f:
-            return check_figures(f.read(), None)
+            return checked(f.read())
 
     def stop(self):
         """Interrupts the load, and returns its figures so far."""
@@ -48,51 +54,36 @@ class Load:
         return self.finish(READY_S)
 
 
-class Cluster:
-    def __init__(self, directory, bin_dir, *flags):
-        self.directory, self.bin_dir, self.flags = directory, bin_dir, flags
-        os.makedirs(directory)
+class Members:
+    """The servers of any system. command(i) starts one."""
+
+    def __init__(self, directory: str, command: Callable[[int], list[str]]) -> None:
+        self.directory, self.command, self.ids = directory, command, NODES
         self.group = Group(directory)
-        self.base = free_ports([i for k in NODES for i in (k, k + HTTP_OFFSET)])
-        self.use_nodes(NODES)
-        self.nodes = {}   # id: Popen
-        self.starts = {}  # id: how often it was started
-        # command that runs a node's program, such as valgrind
-        self.nodes_bin, self.under = bin_dir, lambda i: []
-        self.client_flags = []
+        self.base = free_ports([i for k in NODES for i in (k, k + SECOND_PORT)])
+        self.nodes = {}  # id: Popen
+        self.host = lambda i: "127.0.0.1"
+        self.under = lambda i: []  # runs the command, as valgrind does
 
-    def use_nodes(self, ids):
-        """Makes the cluster consist of these nodes, before its start."""
-        self.ids, self.endpoints = ids, ",".join(self.address(k) for k in ids)
+    @property
+    def endpoints(self) -> str:
+        return ",".join(map(self.address, self.ids))
 
-    def address(self, i):
-        return f"127.0.0.1:{self.base + i}"
+    def address(self, i: int) -> str:
+        return f"{self.host(i)}:{self.base + i}"
 
-    def data(self, i):
+    def second_address(self, i: int) -> str:
+        return f"{self.host(i)}:{self.base + SECOND_PORT + i}"
+
+    def data(self, i: int) -> str:
         return os.path.join(self.directory, str(i))
 
-    # ---- Nodes
+    def start_node(self, i: int) -> None:
+        self.nodes[i] = self.group.start(f"node{i}", [*self.under(i), *self.command(i)])
 
-    def start_node(self, i):
-        self.starts[i] = self.starts.get(i, 0) + 1
-        members = ",".join(f"{k}={self.address(k)}" for k in self.ids)
-        self.nodes[i] = self.group.start(f"node{i}-{self.starts[i]}", [
-            *self.under(i), os.path.join(self.nodes_bin, "replogd"), "--id", str(i),
-            "--listen", self.address(i), "--cluster", members, "--dir", self.data(i),
-            "--http", f"127.0.0.1:{self.base + HTTP_OFFSET + i}", *self.flags])
-        return self.nodes[i]
-
-    def said_by(self, i):
-        """Returns what the node has logged since its last start."""
-        path = os.path.join(self.directory, f"node{i}-{self.starts[i]}.err")
-        with open(path, errors="replace") as f:
-            return f.read()
-
-    def start(self):
+    def start(self) -> None:
         for i in self.ids:
             self.start_node(i)
-        subprocess.run(self.program("--timeout", "30000", "init"), check=True, capture_output=True)
-        return self.wait_whole()
 
     def kill(self, *ids):
         """Kills the nodes with SIGKILL, and waits until their processes have ended."""
@@ -101,18 +92,50 @@ class Cluster:
         for i in ids:
             self.group.stop(self.nodes.pop(i))
 
-    def stop(self):
-        for process in self.nodes.values():
-            if process.poll() is None:
-                process.send_signal(signal.SIGCONT)
+    def stop(self) -> None:
+        self.kill(*self.nodes)
         self.group.stop()
         shutil.rmtree(self.directory, ignore_errors=True)
 
-    # ---- State
+    def begin(self, name: str, command: list[str]) -> Load:
+        return Load(self, name, self.group.start(name, command))
+
+    def memory_bytes(self, i: int) -> int:
+        return 1024 * counter(self.nodes[i].pid, "status", "RssAnon")
+
+
+class Cluster(Members):
+    """The members of replog."""
+
+    def __init__(self, directory: str, bin_dir: str, *flags: str) -> None:
+        super().__init__(directory, self.replogd)
+        self.bin_dir = self.nodes_bin = bin_dir
+        self.flags, self.client_flags = flags, ()
+
+    def replogd(self, i: int) -> list[str]:
+        members = ",".join(f"{k}={self.address(k)}" for k in self.ids)
+        return [os.path.join(self.nodes_bin, "replogd"), "--id", str(i), "--cluster", members,
+                "--listen", self.address(i), "--dir", self.data(i), "--http",
+                self.second_address(i), *self.flags]
+
+    def start(self) -> None:
+        super().start()
+        self.call("--timeout", 30000, "init")
+        self.wait_whole()
+
+    def start_ms(self, i: int) -> float:
+        """Starts a member, and returns the time until it is ready."""
+        began = time.monotonic()
+        self.start_node(i)
+        while (self.http_get(i, "/ready") or (0,))[0] != 200:
+            if time.monotonic() > began + READY_S:
+                raise Failed(f"member {i} is not ready: {self.group.said(f'node{i}')}")
+            time.sleep(0.005)
+        return 1000 * (time.monotonic() - began)
 
     def program(self, *args):
         return [os.path.join(self.bin_dir, "replog"), "-e", self.endpoints, "--json",
-                *self.client_flags, *args]
+                *self.client_flags, *map(str, args)]
 
     def status(self):
         """Returns None if no node answers."""
@@ -123,7 +146,7 @@ class Cluster:
     def http_get(self, i, path):
         """Returns (code, text), or None if the node does not answer."""
         try:
-            link = http.client.HTTPConnection("127.0.0.1", self.base + HTTP_OFFSET + i, timeout=5)
+            link = http.client.HTTPConnection(self.second_address(i), timeout=5)
             try:
                 link.request("GET", path)
                 answer = link.getresponse()
@@ -142,20 +165,6 @@ class Cluster:
         lines = [line.rsplit(" ", 1) for line in answer[1].splitlines() if line[0] != "#"]
         return {name.removeprefix("replog_"): float(value) for name, value in lines}
 
-    def group_commits(self, i):
-        """Returns figures about the node's writes to its log since its start."""
-        m = self.metrics(i)
-        n = max(m["groups_total"], 1)
-        return {"groups": n, "bytes_a_group": m["group_bytes_total"] / n,
-                "sync_ms_a_group": 1000 * m["sync_seconds_sum"] / n}
-
-    def wait_leader(self):
-        """Waits for a leader, and returns its id. Works under load, too, if no member is paused."""
-        def led():
-            status = self.status()
-            return status["leader"] if status else 0
-        return self.group.wait_for("a leader", led, READY_S)
-
     def wait_whole(self, seconds=READY_S):
         """Waits until all running nodes are online and have the whole log. Returns the leader's
         id."""
@@ -168,49 +177,57 @@ class Cluster:
             return status["leader"] if all(m["online"] for m in members) and len(same) == 1 else 0
         return self.group.wait_for("a whole cluster", whole, seconds)
 
-    def check_chains(self):
-        """Checks that all running members have the same hash chain at the same seq."""
-        status = self.status()
-        members = [m for m in status["members"] if m["id"] in self.nodes] if status else []
-        if len({(m["chain_seq"], m["chain"]) for m in members}) != 1:
-            raise Failed(f"the members' chains differ, or one does not answer: {members}")
+    def run(self, *args: object) -> list[Any]:
+        """Runs a command, and returns its lines of JSON."""
+        out = self.group.output("command", self.program(*args), 3600)
+        return [json.loads(line) for line in out.splitlines()]
 
-    # ---- Loads
+    def call(self, *args: object) -> None:
+        """Runs a short command. Unlike `run`, which polls every 100 ms, it can be timed."""
+        done = subprocess.run(self.program(*args), capture_output=True, text=True)
+        if done.returncode:
+            raise Failed(done.stderr)
 
-    def begin(self, name, *args):
-        appends = ["--size", str(RECORD_BYTES), "--dir", self.directory]
-        command = self.program("bench", *([] if "--read" in args else appends), *args)
-        return Load(self, name, self.group.start(name, command))
+    def load(self, log: str, seconds: float, *args: object) -> Report:
+        appends = () if "--get" in args else ("--dir", self.directory)
+        out = self.run(*(("--log", log) if log else ()), "bench", *appends,
+                       "--seconds", math.ceil(seconds), *args)
+        return checked(json.dumps(out[-1]))
 
-    def bench(self, name, seconds, *args):
-        """Runs a closed load for that many seconds, and returns its figures."""
-        load = self.begin(name, "--seconds", str(seconds), *args)
-        return load.finish(seconds + 100)
-
-    def fill(self, total_bytes):
-        """Appends batches of 100 until the log's records have total_bytes. The last seq of the log
-        decides when to stop, so that existing records count."""
-        leader = self.wait_whole()
-        target = int(total_bytes / RECORD_BYTES * SEQS_A_RECORD)
-        missing = (target - self.metrics(leader)["commit_seq"]) * RECORD_BYTES / MIB
-        if missing <= 0:
-            return
-        load = self.begin("fill", "--batch", "100", "--inflight", "16", "--warmup", "0",
-                          "--seconds", "3600")
+    @contextlib.contextmanager
+    def pouring(self, log: str, *args: object) -> Iterator[None]:
+        """Appends large records as fast as it can."""
+        command = self.program(*(log and ("--log", log)), "bench", *BULK, "--seconds", 36000,
+                               "--dir", self.directory, *args)
+        process = self.group.start("pour", command)
         try:
-            until = time.monotonic() + READY_S + missing / SLOWEST_MIB_PER_S
-            while self.metrics(leader)["commit_seq"] < target:
-                load.check()
-                if time.monotonic() > until:
-                    raise Failed(f"{missing:.0f} MiB could not be appended at "
-                                 f"{SLOWEST_MIB_PER_S} MiB/s")
-                time.sleep(POLL_S)
-            load.stop()
+            yield
         finally:
-            self.group.stop(load.process)
-        self.wait_whole()
+            self.group.stop(process)
 
-    # ---- Content of the log
+    def wait_for(self, log: str, total_bytes: float,
+                 watch: Callable[[], object] = lambda: None) -> int:
+        """Waits until the logs with this prefix have had total_bytes, and returns their bytes.
+        Calls `watch` often."""
+        while (n := sum(x["appended_bytes"] for x in self.run("log", "list", log))) < total_bytes:
+            self.group.check()
+            watch()
+            time.sleep(1)
+        return int(n)
+
+    def written_bytes(self) -> int:
+        return counter(self.nodes[1].pid, "io", "wchar")
+
+    def rest(self) -> None:
+        """Waits until the store has ended its compactions."""
+        before = -MIB
+        while (now := self.written_bytes()) >= before + MIB:
+            before = now
+            time.sleep(3)
+
+    def disk_bytes(self) -> int:
+        out = subprocess.run(["du", "-s", "-B1", self.data(1)], capture_output=True, text=True)
+        return int(out.stdout.split()[0])
 
     def read_lines(self, endpoints, *args):
         """Returns the number of records that `replog read` prints. Values must not contain
@@ -230,17 +247,16 @@ class Cluster:
             raise Failed(f"replog read {' '.join(args)} ended with status {code}")
         return lines
 
-    def count_puts(self):
-        return self.read_lines(self.endpoints)
 
-    def check_count(self, i):
-        """Reads the whole log with markers from node i only. There must be a record for every
-        committed seq. Returns their number."""
-        status = self.status()
-        if not status:
-            raise Failed("no status")
-        due = status["commit_seq"] - status["first_seq"] + 1
-        lines = self.read_lines(self.address(i), "--node", "--markers")
-        if lines != due:
-            raise Failed(f"node {i} gives {lines} records, {due} are committed")
-        return lines
+@contextlib.contextmanager
+def cluster_of(o: argparse.Namespace, ids: tuple[int, ...], *flags: str,
+               prepare: Callable[[Cluster], None] = lambda c: None) -> Iterator[Cluster]:
+    c = Cluster(tempfile.mkdtemp(dir=o.data), o.bin, *flags)
+    c.ids = ids
+    try:
+        prepare(c)
+        settle()
+        c.start()
+        yield c
+    finally:
+        c.stop()

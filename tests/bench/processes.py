@@ -73,9 +73,6 @@ class Group:
             if status is not None and (status or not may_end):
                 raise Failed(f"{name} ended with status {process.returncode}: {self.said(name)}")
 
-    def lives(self):
-        return all(process.poll() is None for _, process in self.processes)
-
     def wait_for(self, what, ready, seconds, may_end=False):
         """Calls ready() until it returns a true value, and returns that."""
         until = time.monotonic() + seconds

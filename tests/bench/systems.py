@@ -1,288 +1,221 @@
-"""The systems of the comparison: how each one is started and loaded, and what it guarantees."""
+"""The systems that are compared: how each is started and loaded."""
 
+import argparse
 import json
+import math
 import os
-import shutil
-import socket
+import pathlib
+import re
+import statistics
+import tempfile
+from collections.abc import Callable
 
-from processes import Failed, Group, free_ports
+import install
+import queues
+from cluster import NODES, Cluster, Members
+from figures import Report, checked
+from processes import Failed
 
-RECORD_BYTES = 1024
-WARMUP_S = 1      # of each load
-WARM_LOAD_S = 3   # for each system after its start
-READY_S = 60
-NODES = (1, 2, 3)
-
-
-class Load:
-    def __init__(self, name, title, inflight, batch=1, keyed=False):
-        self.name, self.title = name, title
-        self.inflight, self.batch, self.keyed = inflight, batch, keyed
-
-
-ONE = Load("one", "one at a time", 1)
-WINDOW_64 = Load("64", "64 in flight", 64)
-WINDOW_256 = Load("256", "256 in flight", 256)
-BATCHES = Load("batches", "batches of 100, 16 in flight", 16, batch=100)
-KEYED = Load("keyed", "keyed, 64 in flight", 64, keyed=True)
-LOADS = [ONE, WINDOW_64, WINDOW_256, BATCHES, KEYED]
-FLOOR_LOADS = [ONE, WINDOW_64, WINDOW_256, BATCHES]  # of peers/floor.c
+Settings = tuple[str, ...]  # options of a load generator
+OWN_TOOL = "--own-tool"
 
 
 class System:
-    """A cluster of three nodes in a new directory. `tools` has the load generators."""
+    """Has `members`, which `begin` replaces with new ones for each load."""
 
-    name = title = package = ""
-    fsynced = True  # on a majority before the answer
-    promise = "yes"
-    loads = [ONE, WINDOW_64, WINDOW_256, BATCHES]
+    name = title = ""
+    lacks: tuple[str, ...] = ()  # loads
+    warmup_s = 2
 
-    def __init__(self, directory, tools, replog_bin, seconds):
-        self.directory, self.tools, self.replog_bin = directory, tools, replog_bin
-        self.seconds = seconds
-        self.client = None  # the `replog` that makes the loads of crowd.py
-        os.makedirs(directory)
-        self.group = Group(directory)
+    def __init__(self, o: argparse.Namespace,
+                 place: Callable[[Members], None] = lambda members: None) -> None:
+        self.o, self.place, self.members, self.n_loads = o, place, None, 0
 
-    def start(self):
-        raise NotImplementedError
+    def begin(self) -> None:
+        self.stop()
+        self.members = self.new_members(tempfile.mkdtemp(dir=self.o.data))
+        self.place(self.members)
+        self.members.start()
 
-    def target(self):
-        """Returns the address for the load generator."""
-        raise NotImplementedError
+    def stop(self) -> None:
+        if self.members:
+            self.members.stop()
+        self.members = None
 
-    def command(self, load):
-        return [os.path.join(self.tools, self.name), self.target(), str(load.inflight),
-                str(load.batch), str(RECORD_BYTES), str(self.seconds), str(WARMUP_S)]
+    def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
+        """Returns the settings of the client that may be the fastest for a load."""
+        return [()]
 
-    def wait_for_ports(self, ports):
-        def all_answer():
-            for port in ports:
-                with socket.socket() as s:
-                    if s.connect_ex(("127.0.0.1", port)):
-                        return False
-            return True
-        self.group.wait_for("an open port", all_answer, READY_S)
-
-    def run(self, load):
-        out = self.group.output("load", self.command(load), self.limit_s())
-        self.group.check()
-        return check_figures(out, load)
-
-    def warm(self):
-        """Runs a load that does not count. A JVM, for example, is slow in its first seconds."""
-        seconds, self.seconds = self.seconds, WARM_LOAD_S
-        self.run(WINDOW_64)
-        self.seconds = seconds
-
-    def limit_s(self):
-        return self.seconds + WARMUP_S + 100
-
-    def node_dir(self, i):
-        path = os.path.join(self.directory, str(i))
-        os.makedirs(path, exist_ok=True)
-        return path
-
-    def stop(self):
-        self.group.stop()
-        shutil.rmtree(self.directory, ignore_errors=True)
-
-
-def check_held(figures):
-    if figures["held"] < figures["answered"]:
-        raise Failed(f"answered {figures['answered']} records, but holds {figures['held']}")
-
-
-def check_figures(out, load):
-    """Returns the figures in the generator's last line, after checking that they are consistent."""
-    try:
-        figures = json.loads(out.strip().splitlines()[-1])
-    except (IndexError, ValueError):
-        raise Failed(f"no figures from the load: {out[-200:]!r}") from None
-    if figures.get("errors"):
-        raise Failed(f"{figures['errors']} errors under load")
-    if figures["records_per_s"] <= 0:
-        raise Failed("nothing was answered")
-    if "held" in figures:
-        check_held(figures)
-    if "mean_inflight" in figures:
-        figures["window_full"] = round(figures["mean_inflight"] / load.inflight, 3)
-    return figures
+    def run(self, seconds: float, *args: object) -> Report:
+        command = self.command("--seconds", math.ceil(seconds), *args)
+        return checked(self.members.group.output("load", command, seconds + 400))
 
 
 class Replog(System):
     name, title = "replog", "replog"
-    loads = LOADS
+    log = "bench"
+    failover: Settings = ()
 
-    def start(self):
-        base = free_ports([i for k in NODES for i in (k, k + 50)])
-        self.endpoints = ",".join(f"127.0.0.1:{base + k}" for k in NODES)
-        self.group.start("dev", [self.program(), "dev", "--nodes", "3", "--dir",
-                                 os.path.join(self.directory, "nodes"), "--base-port", str(base)])
-        ready = os.path.join(self.directory, "dev.out")
-        self.group.wait_for("a leader", lambda: "ready leader=" in open(ready).read(), READY_S)
+    def new_members(self, directory: str) -> Members:
+        return Cluster(directory, self.o.bin)
 
-    def run(self, load):
-        before = self.committed()
-        figures = super().run(load)
-        # without those of the warm-up
-        figures["answered"] = int(figures["records_per_s"] * self.seconds)
-        figures["held"] = self.committed() - before
-        check_held(figures)
-        return figures
+    def command(self, *args: object) -> list[str]:
+        if "--read" in args:
+            return self.members.program("bench", *args, *(self.log and ("--log", f"{self.log}/0")))
+        one_log = ("--logs", 1) if self.log and "--logs" not in args else ()
+        return self.members.program("bench", "--dir", self.members.directory, *one_log, *args)
 
-    def committed(self):
-        status = [self.program(), "-e", self.endpoints, "--json", "status"]
-        return json.loads(self.group.output("status", status, READY_S))["commit_seq"]
+    def run(self, seconds: float, *args: object) -> Report:
+        before = self.members.status()["commit_seq"]
+        report = super().run(seconds, *args)
+        grown = self.members.status()["commit_seq"] - before
+        if "--read" not in args and grown < 0.99 * report["records_per_s"] * report["seconds"]:
+            raise Failed(f"the log has grown by only {grown} records in this load: {report}")
+        return report
 
-    def program(self):
-        return os.path.join(self.replog_bin, "replog")
+    def leader(self) -> int:
+        return self.members.wait_whole()
 
-    def command(self, load):
-        command = [self.program(), "-e", self.endpoints, "--json", "bench", "--inflight",
-                   str(load.inflight), "--batch", str(load.batch), "--size", str(RECORD_BYTES),
-                   "--seconds", str(self.seconds), "--warmup", str(WARMUP_S),
-                   "--dir", self.directory]
-        return command + (["--keyed"] if load.keyed else [])
+    def work(self, n: int, n_jobs: int, seconds: int) -> Report:
+        queues.prepare(self.members, self.log, n_jobs)
+        return checked(queues.workers(self.members, self.log, n, 0, seconds))
 
 
-class Etcd(System):
-    name, title, package = "etcd", "etcd", "etcd-server"
-
-    def start(self):
-        self.base = free_ports(range(6))
-        url = [f"http://127.0.0.1:{self.base + i}" for i in range(6)]
-        self.urls = url[:3]
-        self.start_nodes(url[3:])
-
-    def start_nodes(self, peer_urls, on=lambda _: []):
-        url = self.urls + peer_urls
-        members = ",".join(f"n{k}={url[2 + k]}" for k in NODES)
-        for k in NODES:
-            self.group.start(f"node{k}", [
-                *on(k), "etcd", "--name", f"n{k}", "--data-dir", self.node_dir(k),
-                "--listen-client-urls", url[k - 1], "--advertise-client-urls", url[k - 1],
-                "--listen-peer-urls", url[2 + k], "--initial-advertise-peer-urls", url[2 + k],
-                "--initial-cluster", members, "--initial-cluster-state", "new",
-                "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30)])
-
-    def target(self):
-        return ",".join(self.urls)
+class DefaultLog(Replog):
+    name, title, log = "default-log", "replog, default log", ""
+    lacks = ("100-logs", "100-logs-batches", "1000-logs")
 
 
-class Nats(System):
-    name, title, package = "nats", "NATS JetStream (R3, file store)", "nats-server"
-    fsynced = False
-    promise = "**no**"
-    loads = [ONE, WINDOW_64, WINDOW_256]
-    streams = 1
+class Peer(System):
+    kind = ""  # for peers/load
+    failover: Settings = ("--failover",)
 
-    def command(self, load):
-        return [*super().command(load), str(self.streams)]
+    def new_members(self, directory: str) -> Members:
+        install.go_program("load")
+        return Members(directory, self.server)
 
-    def start(self):
-        self.base = free_ports(range(6))
-        routes = ", ".join(f"nats://127.0.0.1:{self.base + 2 + k}" for k in NODES)
-        for k in NODES:
-            path = os.path.join(self.directory, f"{k}.conf")
-            with open(path, "w") as f:
-                f.write(f'listen: "127.0.0.1:{self.base + k - 1}"\nserver_name: n{k}\n'
-                        f'jetstream {{ store_dir: "{self.node_dir(k)}", max_file_store: 20G }}\n'
-                        f'cluster {{ name: c, listen: "127.0.0.1:{self.base + 2 + k}", '
-                        f'routes: [ {routes} ] }}\n')
-            self.group.start(f"node{k}", ["nats-server", "-c", path])
-        self.wait_for_ports(range(self.base, self.base + 3))
+    def command(self, *args: object) -> list[str]:
+        return [install.go_program("load"), self.kind, "-e", self.members.endpoints,
+                "--log", f"bench{self.n_loads}", *map(str, args)]
 
-    def target(self):
-        return ",".join(f"nats://127.0.0.1:{self.base + i}" for i in range(3))
+    def leader(self) -> int:
+        return json.loads(self.members.group.output("ask", self.command("--leader"), 200))["leader"]
+
+    def work(self, n: int, n_jobs: int, seconds: int) -> Report:
+        return self.run(seconds, "--workers", n, "--jobs", n_jobs, "--size", queues.JOB_BYTES,
+                        "--warmup", self.warmup_s)
+
+    def configure(self, i: int, *lines: str) -> str:
+        path = pathlib.Path(self.members.directory, f"{i}.conf")
+        path.write_text("".join(f"{line}\n" for line in lines))
+        return str(path)
 
 
-class Redis(System):
-    name, title, package = "redis", "Redis (AOF always, WAIT 2)", "redis-server"
-    promise = "yes, but promised for one node only"
-
-    def start(self):
-        self.base = free_ports(NODES)
-        for k in NODES:
-            command = ["redis-server", "--bind", "127.0.0.1", "--port", str(self.base + k),
-                       "--dir", self.node_dir(k), "--appendonly", "yes", "--appendfsync", "always",
-                       "--save", "", "--auto-aof-rewrite-percentage", "0",
-                       "--repl-diskless-sync-delay", "0", "--loglevel", "warning"]
-            if k > 1:
-                command += ["--replicaof", "127.0.0.1", str(self.base + 1)]
-            self.group.start(f"node{k}", command)
-        self.wait_for_ports([self.base + k for k in NODES])
-
-    def target(self):
-        return str(self.base + 1)
-
-
-class Libraft(System):
-    name, title, package = "libraft", "libraft (in the leader's process)", "libraft-dev"
-
-    def start(self):
-        pass  # each load starts its own cluster, whose processes also generate the load
-
-    def run(self, load):
-        base = free_ports(NODES)
-        ports = ",".join(str(base + k) for k in NODES)
-        nodes = {}
-        for k in NODES:
-            shutil.rmtree(self.node_dir(k))  # from an earlier load
-            self.here = f"{k},{ports},{self.node_dir(k)}"
-            nodes[f"node{k}"] = self.group.start(f"node{k}", self.command(load))
-        try:  # the process that ends with figures was the leader
-            leader = self.group.wait_for("an end of the load", lambda: self.ended(nodes),
-                                         self.limit_s(), may_end=True)
-        finally:
-            self.group.stop()
-        with open(os.path.join(self.directory, leader + ".out")) as f:
-            return check_figures(f.read(), load)
+class Kafka(Peer):
+    name, title, kind = "kafka", "Kafka, no fsync", "kafka"
+    more: tuple[str, ...] = ()
+    warmup_s = 8
 
     @staticmethod
-    def ended(nodes):
-        return next((name for name, process in nodes.items() if process.poll() == 0), None)
+    def java(*args: object) -> list[str]:
+        return ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-cp",
+                install.kafka_classes(), *map(str, args)]
 
-    def target(self):
-        return self.here
+    def server(self, i: int) -> list[str]:
+        m = self.members
+        path = self.configure(
+            i, "process.roles=broker,controller", f"node.id={i}", f"log.dirs={m.data(i)}",
+            "controller.quorum.voters=" + ",".join(f"{k}@{m.second_address(k)}" for k in NODES),
+            f"listeners=PLAINTEXT://{m.address(i)},CONTROLLER://{m.second_address(i)}",
+            "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
+            "socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1",
+            "replica.socket.receive.buffer.bytes=-1", "log.segment.delete.delay.ms=100",
+            "log.initial.task.delay.ms=0", "offsets.topic.num.partitions=1",
+            "share.coordinator.state.topic.num.partitions=1", *self.more)
+        if not os.path.exists(m.data(i)):
+            m.group.output("format", self.java("kafka.tools.StorageTool", "format", "-t",
+                                               "cmVwbG9nLXBlZXJzLTAwMQ", "-c", path), 120)
+        return self.java("kafka.Kafka", path)
+
+    def begin(self) -> None:
+        """Keeps the brokers, whose code Java has compiled. A new name deletes the old topics."""
+        if not self.members:
+            super().begin()
+            self.run(50 * self.o.scale)
+            self.run(10 * self.o.scale, "--inflight", 256)
+        self.n_loads += 1
+        self.leader()
+        top = pathlib.Path(self.members.directory)
+        self.members.group.wait_for("the deletion", lambda: not [*top.glob("*/*-delete")], 200)
+
+    def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
+        return [(), *[("--linger", "1ms")] * (inflight > 1),
+                *[(OWN_TOOL,)] * (n_logs == 1 and batch > 1)]
+
+    def run(self, seconds: float, *args: object) -> Report:
+        if OWN_TOOL not in args:
+            return super().run(seconds, *args)
+        given = dict(zip(args[::2], args[1::2]))
+        return self.run_own_tool(seconds, *(given[f"--{n}"] for n in ("inflight", "batch", "size")))
+
+    def run_own_tool(self, seconds: float, inflight: int, batch: int, size: int) -> Report:
+        """kafka-producer-perf-test has no number of appends in flight, so its buffer limits them.
+        It reports every 5 s. The first two reports are its warm-up."""
+        group, window = self.members.group, inflight * batch * (size + 12)
+        values = self.configure(0, *(os.urandom(size // 2).hex() for _ in range(1000)))
+        process = group.start("tool", self.java(
+            "org.apache.kafka.tools.ProducerPerformance", "--topic", f"bench{self.n_loads}-0",
+            "--num-records", 10**9, "--throughput", -1, "--payload-file", values,
+            "--bootstrap-server", self.members.endpoints, "--command-property", "acks=all",
+            "send.buffer.bytes=-1", f"buffer.memory={window}",
+            f"batch.size={min(window // 4, 1_000_000)}"))
+
+        def rates() -> list[str]:
+            text = pathlib.Path(group.directory, "tool.out").read_text()
+            return re.findall(r"([\d.]+) records/sec", text)[2:]
+
+        group.wait_for("Kafka's tool", lambda: 5 * len(rates()) >= seconds, 2 * seconds + 100)
+        group.stop(process)
+        return {"records_per_s": statistics.mean(map(float, rates()))}
 
 
-class Zookeeper(System):
-    name, title, package = "zookeeper", "ZooKeeper", "zookeeper"
-    classes = "/usr/share/java/zookeeper.jar"
-    main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-
-    def start(self):
-        self.base = free_ports(range(9))
-        servers = "\n".join(f"server.{k}=127.0.0.1:{self.base + 2 + k}:{self.base + 5 + k}"
-                            for k in NODES)
-        for k in NODES:
-            directory = self.node_dir(k)
-            with open(os.path.join(directory, "myid"), "w") as f:
-                f.write(f"{k}\n")
-            path = os.path.join(self.directory, f"{k}.cfg")
-            with open(path, "w") as f:
-                f.write(f"tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={directory}\n"
-                        f"clientPortAddress=127.0.0.1\nclientPort={self.base + k - 1}\n"
-                        f"admin.enableServer=false\n{servers}\n")
-            self.group.start(f"node{k}", ["java", "-Dzookeeper.globalOutstandingLimit=10000",
-                                          "-cp", self.classes, self.main_class, path])
-        self.leader = self.group.wait_for("a leader", self.find_leader, READY_S)
-
-    def find_leader(self):
-        for port in range(self.base, self.base + 3):
-            try:
-                with socket.create_connection(("127.0.0.1", port), 2) as s:
-                    s.settimeout(2)
-                    s.sendall(b"srvr")
-                    if b"Mode: leader" in s.makefile("rb").read():
-                        return f"127.0.0.1:{port}"
-            except OSError:
-                continue
-        return None
-
-    def target(self):
-        return self.leader
+class KafkaFsync(Kafka):
+    name, title = "kafka-fsync", "Kafka, fsync"
+    more = ("log.flush.interval.messages=1", "num.replica.fetchers=4")
 
 
-SYSTEMS = [Replog, Etcd, Nats, Redis, Libraft, Zookeeper]
+class JetStream(Peer):
+    name, title, kind = "jetstream", "JetStream, no fsync", "nats"
+    more = ""
+
+    def server(self, i: int) -> list[str]:
+        m = self.members
+        routes = ", ".join(f'"nats://{m.second_address(k)}"' for k in NODES)
+        return [install.go_program("nats"), "-c", self.configure(
+            i, f'server_name: "{i}"', f'listen: "{m.address(i)}"',
+            f'jetstream {{ store_dir: "{m.data(i)}"{self.more} }}',
+            f'cluster {{ name: c, listen: "{m.second_address(i)}", routes: [{routes}] }}')]
+
+    def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
+        return [(), *[("--fast",)] * (batch > 1)]
+
+
+class JetStreamFsync(JetStream):
+    name, title, more = "jetstream-fsync", "JetStream, fsync", ", sync_interval: always"
+
+
+class Etcd(Peer):
+    name = title = kind = "etcd"
+    lacks = (*DefaultLog.lacks, "bulk", "replay", "workers")
+
+    def server(self, i: int) -> list[str]:
+        m = self.members
+        clients, peers = f"http://{m.address(i)}", f"http://{m.second_address(i)}"
+        return [install.go_program("etcd"), "--name", str(i), "--data-dir", m.data(i),
+                "--listen-client-urls", clients, "--advertise-client-urls", clients,
+                "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+                "--initial-cluster", ",".join(f"{k}=http://{m.second_address(k)}" for k in NODES),
+                "--log-level", "error", "--quota-backend-bytes", str(8 << 30)]
+
+
+SYSTEMS = [Replog, DefaultLog, KafkaFsync, JetStreamFsync, Etcd, Kafka, JetStream]

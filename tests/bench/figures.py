@@ -1,0 +1,74 @@
+"""What the loads yield, and the file that keeps it."""
+
+import json
+import math
+import pathlib
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from processes import Failed
+
+MEASURED, AGAINST = "measured", "against"
+Report = dict[str, Any]  # the JSON of a load generator
+Table = dict[str, dict[str, dict[str, Any]]]  # row: column: its unit and values
+
+
+class Figure(NamedTuple):
+    """One measurement for a cell of a table. A cell may get several."""
+
+    table: str
+    row: str
+    value: float
+    unit: str = ""
+    column: str = MEASURED
+    least: float = 1e-9  # a value below this cannot be true
+
+
+Figures = Iterator[Figure]
+
+
+def compared(table: str, row: str, value: float, base: float, unit: str) -> Figures:
+    yield Figure(table, row, value, unit)
+    yield Figure(table, row, base, unit, AGAINST)
+
+
+def peaks(table: str, what: str, sizes_bytes: list[int]) -> Figures:
+    half = len(sizes_bytes) // 2
+    return compared(table, f"{what}: peak of the second half against the first",
+                    max(sizes_bytes[half:]) / 2**20, max(sizes_bytes[:half + 1]) / 2**20, " MiB")
+
+
+def checked(out: str) -> Report:
+    """Returns the last line of a load generator, unless it shows a fault."""
+    try:
+        report = dict(json.loads(out.strip().splitlines()[-1]))
+    except (IndexError, ValueError):
+        raise Failed(f"no figures from the load: {out[-200:]!r}") from None
+    for field in ("errors", "get_errors", "readers_failed", "readers_incomplete"):
+        if report.get(field):
+            raise Failed(f"the load reports {field}: {report[field]}")
+    if report["records_per_s"] <= 0:
+        raise Failed("nothing was answered")
+    if report.get("held", 0) < report.get("answered", 0):
+        raise Failed(f"{report['answered']} records were acknowledged, {report['held']} are stored")
+    return report
+
+
+class Results:
+    """The first figure for a cell replaces those of earlier runs. Other cells stay."""
+
+    def __init__(self, path: pathlib.Path) -> None:
+        self.path = path
+        self.tables: dict[str, Table] = json.loads(path.read_text()) if path.exists() else {}
+        self.values: dict[tuple[str, str, str], list[float]] = {}
+
+    def add(self, f: Figure) -> None:
+        if not f.least <= f.value < math.inf:
+            raise Failed(f"{f.row}, {f.column}: {f.value:g}{f.unit} cannot be true")
+        values = self.values.setdefault((f.table, f.row, f.column), [])
+        values.append(f.value)
+        row = self.tables.setdefault(f.table, {}).setdefault(f.row, {})
+        row[f.column] = {"unit": f.unit, "values": values}
+        new = self.path.with_suffix(".new")
+        new.write_text(json.dumps(self.tables, indent=1))
+        new.replace(self.path)

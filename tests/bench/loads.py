@@ -1,0 +1,153 @@
+"""The loads that run on each system."""
+
+import argparse
+import functools
+import math
+import os
+import pathlib
+import tempfile
+import time
+
+import install
+from cluster import MIB, NODES, Members
+from figures import Figure, Figures, checked
+from machine import counter, processor_seconds, say, settle
+from processes import Failed
+from systems import System
+
+APPENDS = {  # logs, appends in flight, records in an append, bytes in a record, row
+    "one": (1, 1, 1, 1024, "one append at a time"),
+    "256": (1, 256, 1, 1024, "256 appends in flight"),
+    "batches": (1, 16, 100, 1024, "batches of 100"),
+    "bulk": (1, 32, 900, 1024, "batches of 900"),
+    "small": (1, 16, 100, 100, "batches of 100, records of 100 bytes"),
+    "100-logs": (100, 256, 1, 1024, "100 logs, 256 appends in flight"),
+    "100-logs-batches": (100, 16, 100, 1024, "100 logs, batches of 100"),
+    "1000-logs": (1000, 256, 1, 1024, "1,000 logs, 256 appends in flight")}
+REPLAY, PAUSE = "one reader replays a log", "pause after the leader is killed"
+HEADLINES = [*(("appends", APPENDS[name][4]) for name in ("one", "256", "bulk", "100-logs")),
+             ("readers", REPLAY), ("waits", PAUSE)]
+FASTEST_JOBS_PER_S = 20_000  # a backlog must last for a whole run
+
+
+def usage(members: Members) -> tuple[float, float]:
+    """Returns the processor time of all members, and the bytes that one has written."""
+    pids = [process.pid for process in members.nodes.values()]
+    return (sum(map(processor_seconds, pids)),
+            sum(counter(pid, "io", "write_bytes") - counter(pid, "io", "cancelled_write_bytes")
+                for pid in pids) / len(pids))
+
+
+def appends(name: str, s: System) -> Figures:
+    n_logs, inflight, batch, size, row = APPENDS[name]
+    load = ("--inflight", inflight, "--batch", batch, "--size", size,
+            *("--logs", n_logs) * (n_logs > 1))
+    rates = dict.fromkeys(s.settings(n_logs, inflight, batch), 0)
+    if len(rates) > 1:
+        for settings in rates:
+            rates[settings] = s.run(5 * s.o.scale, *load, *settings)["records_per_s"]
+            s.begin()
+        say(f"{s.name}: the settings for {name} reach {rates}")
+    os.sync()
+    before = usage(s.members)
+    report = s.run(60 * s.o.scale, *load, "--warmup", 0, *max(rates, key=rates.get))
+    yield Figure("appends", row, report["records_per_s"], "/s")
+    if name == "256":
+        seconds, written = (now - then for now, then in zip(usage(s.members), before))
+        yield Figure("costs", "processor time of all members for an append",
+                     1e6 * seconds / report["count"], " µs")
+        yield Figure("costs", "bytes that a member writes for each appended one",
+                     written / size / report["count"], least=0.9)
+        yield Figure("costs", "memory of a member", max(map(s.members.memory_bytes, NODES)) / MIB,
+                     " MiB")
+
+
+def clients(s: System) -> Figures:
+    n = math.ceil(1000 * s.o.scale)
+    report = s.run(10 * s.o.scale, "--clients", n, "--warmup", s.warmup_s)
+    yield Figure("appends", f"{n:,} clients, one append at a time", report["records_per_s"], "/s")
+
+
+def fixed_rate(s: System) -> Figures:
+    report = s.run(20 * s.o.scale, "--rate", 1000, "--warmup", s.warmup_s)
+    for percentile in ("p50", "p99"):
+        yield Figure("waits", f"{percentile} of 1,000 appends a second",
+                     report[f"{percentile}_us"] / 1000, " ms")
+
+
+def failover(s: System) -> Figures:
+    for _ in range(math.ceil(3 * s.o.scale)):
+        leader = s.leader()
+        load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, "--seconds", 5,
+                                                  *s.failover))
+        time.sleep(3)
+        s.members.kill(leader)
+        yield Figure("waits", PAUSE, load.finish(200)["max_us"] / 1000, " ms")
+        s.members.start_node(leader)
+
+
+def replay(s: System) -> Figures:
+    s.run(10 * s.o.scale, "--inflight", 16, "--batch", 100, "--warmup", 0)
+    os.sync()
+    for _ in range(3):
+        yield Figure("readers", REPLAY, s.run(20, "--read")["records_per_s"], "/s")
+
+
+def followers(s: System) -> Figures:
+    report = s.run(5 * s.o.scale, "--readers", 100, "--rate", 1000, "--size", 256,
+                   "--warmup", s.warmup_s)
+    yield Figure("readers", "100 readers follow 1,000 appends a second: p99",
+                 report["reader_p99_us"] / 1000, " ms")
+
+
+def workers(s: System) -> Figures:
+    seconds = math.ceil(10 * s.o.scale)
+    report = s.work(16, FASTEST_JOBS_PER_S * (seconds + 2), seconds)
+    yield Figure("readers", "16 workers finish empty jobs", report["records_per_s"], "/s")
+
+
+LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
+    load.__name__.replace("_", "-"): load
+    for load in (clients, fixed_rate, replay, followers, workers, failover)}
+
+
+def run_all(kind: type[System], o: argparse.Namespace) -> Figures:
+    s = kind(o)
+    settle()
+    try:
+        for name in (name for name in o.loads if name not in s.lacks):
+            s.begin()
+            try:
+                yield from (figure._replace(column=s.title) for figure in LOADS[name](s))
+            except Failed as error:
+                o.failures.append(f"{s.name} {name}: {error}")
+                say(f"FAILED {o.failures[-1]}")
+                s.stop()
+    finally:
+        s.stop()
+
+
+def bare(o: argparse.Namespace) -> Figures:
+    """Runs the programs that contain their own load."""
+    floor, libraft = install.c_program("floor"), install.c_program("libraft")
+    for name in ("one", "256", "batches"):
+        _, *shape, row = APPENDS[name]
+        load = [*map(str, shape), str(math.ceil(5 * o.scale)), "1"]
+        settle()
+        m = Members(tempfile.mkdtemp(dir=o.data), lambda i: [
+            libraft, ",".join(map(str, (i, *(m.base + k for k in NODES), m.data(i)))), *load])
+        try:
+            report = checked(m.group.output("floor", [floor, m.directory, *load], 100))
+            yield Figure("bare", row, report["records_per_s"], "/s", "three bare processes")
+            for i in NODES:
+                os.mkdir(m.data(i))
+            m.start()
+            leader = m.group.wait_for("libraft", lambda: [
+                i for i in NODES if m.nodes[i].poll() == 0], 100, may_end=True)[0]
+            report = checked(pathlib.Path(m.directory, f"node{leader}.out").read_text())
+            yield Figure("bare", row, report["records_per_s"], "/s", "libraft")
+        finally:
+            m.stop()
+
+
+GROUPS = [bare]

@@ -1,0 +1,57 @@
+"""Looks at the machine and its processes."""
+
+import os
+import pathlib
+import platform
+import re
+import subprocess
+import sys
+import textwrap
+import time
+
+from install import versions
+
+BUSY = 0.2  # the share of the processors above which figures are doubtful
+
+
+def say(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+def counter(pid: int, file: str, name: str) -> int:
+    with open(f"/proc/{pid}/{file}") as f:
+        return next(int(line.split()[1]) for line in f if line.startswith(f"{name}:"))
+
+
+def processor_seconds(pid: int) -> float:
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def settle() -> None:
+    """Writes back all dirty data, so that earlier work does not slow down the next measurement."""
+    def ticks() -> list[int]:
+        return [int(n) for n in pathlib.Path("/proc/stat").read_text().split()[1:9]]
+
+    os.sync()
+    before = ticks()
+    time.sleep(0.5)
+    passed = [now - then for now, then in zip(ticks(), before)]
+    if (busy := 1 - (passed[3] + passed[4]) / max(sum(passed), 1)) > BUSY:
+        say(f"warning: other work uses {busy:.0%} of the processors")
+
+
+def file_system(directory: str) -> str:
+    found = subprocess.run(["findmnt", "-n", "-o", "FSTYPE", "-T", directory], capture_output=True,
+                           text=True, check=False).stdout.split()
+    return found[-1] if found else ""
+
+
+def describe(directory: str) -> str:
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
+    gib = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / (1 << 30)
+    return textwrap.fill(
+        f"{model[1] if model else platform.machine()}, {len(os.sched_getaffinity(0))} cores, "
+        f"{gib:.0f} GiB; Linux {platform.release().partition('-')[0]}, "
+        f"{platform.freedesktop_os_release()['PRETTY_NAME']}, {file_system(directory)}. "
+        f"{versions()}.", 100)

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+var linger = flag.Duration("linger", 0, "Kafka: how long a producer waits for more records")
+
+// A log is a topic with one partition, and workers are a share group.
+type kafka struct {
+	client *kgo.Client
+	admin  *kadm.Client
+}
+
+func dialKafka(options ...kgo.Opt) *kgo.Client {
+	return must(kgo.NewClient(append(options, kgo.SeedBrokers(servers...),
+		kgo.MetadataMinAge(attempt), kgo.RetryBackoffFn(func(int) time.Duration { return attempt }))...))
+}
+
+// Deletes the topics of earlier loads, too: a restart would lose the work of Java's compiler.
+func newKafka() system {
+	client := dialKafka()
+	k := kafka{client, kadm.NewClient(client)}
+	retry(attempt, func() error {
+		topics, err := k.admin.ListTopics(ctx)
+		if err != nil {
+			return err
+		}
+		old := slices.DeleteFunc(topics.Names(), func(t string) bool { return slices.Contains(logs, t) })
+		if len(old) > 0 {
+			_, err = k.admin.DeleteTopics(ctx, old...)
+			return errors.Join(errors.New("old topics are left"), err)
+		}
+		for _, topic := range logs {
+			if len(topics[topic].Partitions[0].ISR) != len(servers) {
+				_, err = k.admin.CreateTopics(ctx, 1, int16(len(servers)), nil, logs...)
+				return errors.Join(errors.New("a topic lacks replicas"), err)
+			}
+		}
+		return nil
+	})
+	return k
+}
+
+func (k kafka) leader() int {
+	return int(must(k.admin.ListTopics(ctx))[logs[0]].Partitions[0].Leader) - 1
+}
+
+func (k kafka) held() (n int64) {
+	must(k.admin.ListEndOffsets(ctx, logs...)).Each(func(end kadm.ListedOffset) {
+		check(end.Err)
+		n += end.Offset
+	})
+	return n
+}
+
+func (kafka) writer() func(int, [][]byte) error {
+	client := dialKafka(kgo.ProducerLinger(*linger), kgo.UnknownTopicRetries(-1),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1<<16))
+	return func(log int, values [][]byte) error {
+		// ProduceSync would not linger.
+		answers := make(chan error, len(values))
+		answer := func(_ *kgo.Record, err error) { answers <- err }
+		for _, value := range values {
+			client.Produce(ctx, &kgo.Record{Topic: logs[log], Value: value}, answer)
+		}
+		for range values {
+			if err := <-answers; err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func (kafka) follow(take func([]byte)) {
+	client := dialKafka(kgo.ConsumeTopics(logs[0]))
+	go func() {
+		for {
+			fetches := client.PollFetches(ctx)
+			check(fetches.Err())
+			fetches.EachRecord(func(record *kgo.Record) { take(record.Value) })
+		}
+	}()
+}
+
+func (k kafka) worker() func() {
+	request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: *name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")}}}}}
+	must(request.RequestWith(ctx, k.client))
+	client := dialKafka(kgo.ConsumeTopics(logs[0]), kgo.ShareGroup(*name), kgo.ShareMaxRecords(1),
+		kgo.ShareMaxRecordsStrict(),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { check(results.Error()) }))
+	return func() {
+		var fetches kgo.Fetches
+		for fetches.NumRecords() == 0 {
+			fetches = client.PollRecords(ctx, 1)
+			check(fetches.Err())
+		}
+		client.MarkAcks(kgo.AckAccept, fetches.Records()...)
+		check(client.FlushAcks(ctx))
+	}
+}

@@ -1,0 +1,21 @@
+<!-- Kafka's broker and its tools, which install.py copies into one directory. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>replog</groupId>
+  <artifactId>peers</artifactId>
+  <version>1</version>
+  <properties><kafka>4.4.0</kafka></properties>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>${kafka}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-tools</artifactId>
+      <version>${kafka}</version>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,95 @@
+"""Measures the figures of docs/performance.md. The exit status is 1 if a load has failed."""
+
+import argparse
+import functools
+import os
+import pathlib
+import resource
+import signal
+import sys
+import tempfile
+
+import archive
+import count
+import distance
+import install
+import loads
+import logs
+import queues
+import upkeep
+import wal
+from figures import Results
+from harness import Skip
+from machine import describe, file_system, say
+from processes import Failed
+from systems import SYSTEMS
+from tables import render, write_pages
+
+GROUPS = {kind.name: functools.partial(loads.run_all, kind) for kind in SYSTEMS} | {
+    group.__name__.replace("_", "-"): group
+    for module in (loads, logs, queues, archive, upkeep, distance, wal, count)
+    for group in module.GROUPS}
+
+
+def parse() -> argparse.Namespace:
+    p = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
+    p.add_argument("groups", nargs="*", metavar="GROUP", default=list(GROUPS),
+                   help=f"of {', '.join(GROUPS)} (default: all); none only shows the last results")
+    p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
+                   help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
+    p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
+    p.add_argument("--scale", type=float, default=1, help="of sizes and times")
+    p.add_argument("--dir", default="/var/tmp", help="where the data go (default %(default)s)")
+    p.add_argument("--bin", help="the directory bin of a build (default: builds this source)")
+    p.add_argument("--out", type=pathlib.Path, default=install.ROOT / "build-bench",
+                   help="for the results")
+    p.add_argument("--no-install", action="store_true", help="installs no packages of Debian")
+    p.add_argument("--write", action="store_true", help="puts the tables into the documents")
+    o = p.parse_intermixed_args()
+    o.groups = [name for name in o.groups if name != "none"]
+    for name in {*o.groups} - {*GROUPS} | {*o.loads} - {*loads.LOADS}:
+        p.error(f"there is no group or load {name}: --help lists them")
+    if o.scale <= 0 or o.rounds < 1 or (o.write and o.scale != 1):
+        p.error("--scale and --rounds must be above 0, and --write needs the scale 1")
+    if file_system(o.dir) in ("", "tmpfs", "ramfs"):
+        p.error(f"--dir {o.dir} must be a directory on a disk: fsync does nothing in memory")
+    return o
+
+
+def main() -> int:
+    o = parse()
+    o.failures = []
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    if o.groups and not o.no_install:
+        install.step("bash", "deploy/packages.sh", "--bench")
+    if o.groups:
+        o.bin = os.path.abspath(o.bin or install.replog())
+    o.out.mkdir(parents=True, exist_ok=True)
+    results = Results(o.out / f"results-{o.scale:g}.json")
+    for name in o.groups * o.rounds:
+        with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as data:
+            o.data = os.path.abspath(data)
+            try:
+                for figure in GROUPS[name](o):
+                    say(f"{name}: {figure.row}; {figure.column}: {figure.value:,.2f}{figure.unit}")
+                    results.add(figure)
+            except (Failed, Skip) as error:
+                o.failures.append(f"{name}: {error}")
+                say(f"FAILED {o.failures[-1]}")
+    parts = {"machine": describe(o.dir), **render(results.tables)}
+    print("\n\n".join(parts.values()))
+    if o.failures:
+        raise Failed("\nFAILED ".join(o.failures))
+    if o.write:
+        write_pages([install.ROOT / "docs/performance.md", install.ROOT / "README.md"], parts)
+    return 0
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except Failed as failure:
+        sys.exit(f"FAILED {failure}")
+    except KeyboardInterrupt:
+        sys.exit(130)

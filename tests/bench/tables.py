@@ -1,0 +1,62 @@
+"""Turns results into Markdown, and puts that between the markers of documents."""
+
+import pathlib
+import re
+from statistics import median
+
+from figures import AGAINST, MEASURED, Table
+from loads import HEADLINES
+from machine import say
+from systems import SYSTEMS, DefaultLog
+
+NOISE = 0.1  # a smaller difference is none, also if there was only one round
+COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
+
+
+def number(value: float) -> str:
+    return f"{float(f'{value:.3g}'):,.0f}" if value >= 10 else f"{value:.2g}"
+
+
+def difference(values: list[float], bases: list[float]) -> str:
+    factor = median(values) / median(bases)
+    if abs(factor - 1) < NOISE or (min(values) <= max(bases) and min(bases) <= max(values)):
+        return "none"
+    return f"{number(factor)} times" if factor >= 2 else f"{100 * (factor - 1):+.0f} %"
+
+
+def markdown(table: Table) -> str:
+    used = [column for cells in table.values() for column in cells]
+    columns = [column for column in dict.fromkeys(COLUMNS + used) if column in used]
+    lines = [["", *columns, *["difference"] * (AGAINST in columns)]]
+    lines.append(["---"] * len(lines[0]))
+    for row, cells in table.items():
+        lines.append([row, *(number(median(cells[c]["values"])) + cells[c]["unit"] if c in cells
+                             else "" for c in columns)])
+        if AGAINST in columns:
+            lines[-1].append(difference(cells[MEASURED]["values"], cells[AGAINST]["values"])
+                             if {MEASURED, AGAINST} <= set(cells) else "")
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def render(tables: dict[str, Table]) -> dict[str, str]:
+    headlines = {row: {column: cell for column, cell in cells.items() if column != DefaultLog.title}
+                 for name, row in HEADLINES if (cells := tables.get(name, {}).get(row))}
+    return {name: markdown(table) for name, table in (tables | {"headlines": headlines}).items()
+            if table}
+
+
+def n_figures(text: str) -> int:
+    return len(re.findall(r" \| \d[\d,.]*(?![\d,.]| times)", text))
+
+
+def write_pages(paths: list[pathlib.Path], parts: dict[str, str]) -> None:
+    def replace(found: re.Match[str]) -> str:
+        name = found[1]
+        if name not in parts or n_figures(parts[name]) < n_figures(found[0]):
+            say(f"the table {name} stays as it is: the results lack some of its figures")
+            return found[0]
+        return f"<!-- figures: {name} -->\n\n{parts[name]}\n\n<!-- end -->"
+
+    for path in paths:
+        path.write_text(re.sub(r"<!-- figures: (\w+) -->.*?<!-- end -->", replace, path.read_text(),
+                               flags=re.DOTALL))
