@@ -11,10 +11,12 @@ import (
 	"log"
 	"math/rand"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -169,16 +171,24 @@ func openLoad(s system, send func(values [][]byte)) {
 	})
 	waitFor(&received, s.held()*int64(*nReaders))
 	first := time.Now()
-	parallel((*warmup+*seconds)**rate, 1024, func(i int) {
+	var wg sync.WaitGroup
+	for i := range (*warmup + *seconds) * *rate {
 		due := first.Add(time.Duration(i) * time.Second / time.Duration(*rate))
 		value := append(make([]byte, 8), values(1)[0][8:]...)
-		time.Sleep(time.Until(due))
-		if i >= *warmup**rate {
-			binary.LittleEndian.PutUint64(value, uint64(due.Sub(began)))
-			defer answers.add(due)
+		for time.Now().Before(due) { // time.Sleep can be a millisecond late
+			rest := syscall.NsecToTimespec(int64(time.Until(due)))
+			syscall.Nanosleep(&rest, nil)
 		}
-		send([][]byte{value})
-	})
+		wg.Go(func() {
+			if i >= *warmup**rate {
+				binary.LittleEndian.PutUint64(value, uint64(due.Sub(began)))
+				defer answers.add(due)
+			}
+			send([][]byte{value})
+		})
+		runtime.Gosched()
+	}
+	wg.Wait()
 	answers.report("")
 	if *nReaders > 0 {
 		waitFor(&received, s.held()*int64(*nReaders))
