@@ -584,7 +584,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->elections = c->consensus.elections;
     out->space_low = c->space.is_low;
     out->blocks_appends = core_is_leader(c) && c->space.blocks_appends;
-    snprintf(out->full, sizeof out->full, "%s", c->space.full);
+    out->full[0] = '\0';
+    if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);

@@ -124,7 +124,10 @@ void tail_evict(struct tail *t, uint64_t limit_bytes, uint64_t durable_seq) {
 
 /* Returns the number of blocks whose last seq is below `seq`. */
 static size_t below(const struct tail *t, uint64_t seq) {
-    size_t low = 0, high = t->n;
+    uint64_t end_seq = tail_end(t).seq;
+    if (seq > end_seq) return t->n;
+    /* Most searches are for one of the last blocks, and each block has at least one seq. */
+    size_t low = end_seq - seq < t->n ? t->n - 1 - (size_t)(end_seq - seq) : 0, high = t->n;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         if (at(t, middle)->last_seq < seq)
