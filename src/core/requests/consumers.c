@@ -302,10 +302,11 @@ static void settle_holder(struct core *c, const struct consumer *consumer, uint6
                           struct core_effects *fx) {
     struct consumer_record move = {.change = CONSUMER_MOVE, .consumer = *consumer};
     move.consumer.next_seq = upto + 1;
-    if (consumer->next_seq > c->log.last_data_seq)
-        (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
-    else
+    bool holds_data = consumer_table_limit(c->log.consumers) < c->log.last_data_seq;
+    if (consumer->next_seq <= c->log.last_data_seq)
         (void)drops_give_up(c, "", consumer, keeper_held_bytes(c, consumer, upto), fx);
+    else if (!holds_data) /* otherwise the move would free nothing */
+        (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
 }
 
 /* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
