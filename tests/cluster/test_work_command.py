@@ -186,6 +186,24 @@ def test_the_command_is_ended_with_its_lease_or_its_worker(t: Test) -> None:
     check(b"the lease was lost" in worker.communicate(timeout=T)[1], "the message")
 
 
+def test_the_children_of_a_command_end_with_its_lease(t: Test) -> None:
+    c = start(t, "--lease-ms 2s")
+    worker = spawn([t.replog, "-e", c.endpoints, "work", "w", "--until-empty", "--", "sh", "-c",
+                    "(trap '' TERM; touch started; exec sleep 300) & wait"], cwd=t.dir,
+                   stdout=subprocess.PIPE)
+    wait_for_file(t, "started")
+    c.cli("consumer", "skip", "w", c.read("--prefix", "k")[0]["seq"]).ok()
+    equal(worker.communicate(timeout=T)[0], b"", "the output, which ends with its last writer")
+
+
+def test_a_closed_output_ends_the_worker_instead_of_parking_all_jobs(t: Test) -> None:
+    c = start(t, "--attempts 2", 3)
+    reader, writer = os.pipe()
+    os.close(reader)
+    worker = spawn([t.replog, "-e", c.endpoints, "work", "w", "--", "cat"], stdout=writer)
+    equal((worker.wait(T), states(c)), (1, [("pending", 1)]), "the exit status and the jobs")
+
+
 def test_a_lost_reply_is_no_failure_and_an_old_member_is_one(t: Test) -> None:
     c = start(t, "--attempts 1")
     proxy = FaultyProxy(c[1])

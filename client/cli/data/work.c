@@ -1,5 +1,6 @@
 /* replog work: runs a command for each job of a shared consumer. */
 #include <inttypes.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +23,8 @@ const char help_work[] =
     "to run jobs concurrently. A worker renews its lease, and waits through outages.\n"
     "\n"
     "      --until-empty  ends once no job is waiting or open; parked ones only cause a\n"
-    "                     warning. Fails if no leader replies within the timeout\n"
+    "                     warning, unless --ordered keeps later jobs open. Fails if no\n"
+    "                     leader replies within the timeout\n"
     "\n"
     "The first SIGINT, SIGTERM or SIGHUP lets COMMAND finish, and then ends the worker. A\n"
     "second one, or the loss of the lease, sends SIGTERM to COMMAND and its children, and\n"
@@ -106,7 +108,13 @@ static bool supervise(struct work *w, pid_t pid, int *status) {
         kill(-pid, SIGTERM);
         kill_ms = clock_mono_ms() + KILL_AFTER_MS;
     }
+    if (kill_ms) kill(-pid, SIGKILL); /* its children would run during the next attempt */
     return !kill_ms;
+}
+
+static bool is_output_closed(void) {
+    struct pollfd out = {.fd = STDOUT_FILENO};
+    return poll(&out, 1, 0) > 0 && (out.revents & (POLLERR | POLLHUP));
 }
 
 static void warn(const replog_job *job, const char *text) {
@@ -142,6 +150,10 @@ static int run_job(struct work *w, const replog_job *job) {
     if (is_whole && status == 0) return finish(w, job);
     if (!is_whole && w->n_signals >= 2)
         return cli_failedf(REPLOG_CANCELLED, "job %" PRIu64 " was interrupted", job->entry.seq);
+    if (is_output_closed()) /* all further commands might fail, too */
+        return cli_failedf(REPLOG_CANCELLED,
+                           "job %" PRIu64 " has failed, and standard output is closed",
+                           job->entry.seq);
     if (!is_whole)
         snprintf(text, sizeof text, "the lease was lost, so the command was ended");
     else if (WIFSIGNALED(status))
