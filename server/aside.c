@@ -23,7 +23,6 @@
 
 #define UNFINISHED "set-aside.tmp"
 #define KEPT       "KEEP"
-#define DISCARDED  "DISCARD"
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw) {
     (void)st;
@@ -138,12 +137,12 @@ static struct wal_path path_in(const char *dir, const char *name) {
 /* A full disk may have no room for a new file. RocksDB creates its empty LOCK at each start. */
 replog_status aside_discard(const char *path, replog_error *err) {
     const struct disk *disk = disk_posix();
-    struct wal_path lock = path_in(path, "LOCK"), mark = path_in(path, DISCARDED);
+    struct wal_path lock = path_in(path, "LOCK"), mark = path_in(path, STORE_DISCARDED);
     return disk->rename(disk->ctx, lock.text, mark.text, err);
 }
 
 static int delete_file(int dir_fd, const char *name, const struct stat *st, void *user) {
-    if (strcmp(name, DISCARDED) == 0) return 0;
+    if (strcmp(name, STORE_DISCARDED) == 0) return 0;
     int errnum = S_ISDIR(st->st_mode) ? visit(dir_fd, name, delete_file, user) : 0;
     if (errnum) return errnum;
     return unlinkat(dir_fd, name, S_ISDIR(st->st_mode) ? AT_REMOVEDIR : 0) ? errno : 0;
@@ -152,7 +151,7 @@ static int delete_file(int dir_fd, const char *name, const struct stat *st, void
 /* The mark is durable before the first file goes, and goes last: no part of a store is opened. */
 replog_status aside_finish_discard(const char *path, replog_error *err) {
     const struct disk *disk = disk_posix();
-    struct wal_path mark = path_in(path, DISCARDED);
+    struct wal_path mark = path_in(path, STORE_DISCARDED);
     if (access(mark.text, F_OK) != 0) return REPLOG_NOT_FOUND;
     replog_status status = disk->sync_dir(disk->ctx, path, err);
     if (status) return status;

@@ -14,6 +14,8 @@ struct store;
 struct store_scan;
 
 enum { STORE_RANGE_KEY_BYTES = 17 };
+/* A file in the directory of a store that is being deleted. Any other file may be missing. */
+#define STORE_DISCARDED "DISCARD"
 
 /* One operation of a batch; `key` and `value` are borrowed until `write` returns. */
 enum store_op_type {

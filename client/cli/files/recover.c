@@ -1,11 +1,13 @@
 /* replog recover: makes a new cluster from one surviving directory. */
 #include <inttypes.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/owner.h"
 #include "client/cli/common/cli.h"
 #include "record/levels.h"
+#include "store/store.h"
 #include "wal/lineage.h"
 #include "wal/offline/adopt.h"
 
@@ -86,6 +88,11 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     char path[CLI_PATH_BYTES];
     struct wal_adoption a;
     replog_error err;
+    snprintf(path, sizeof path, "%s/store/" STORE_DISCARDED, argv[optind]);
+    if (access(path, F_OK) == 0)
+        return cli_failed(REPLOG_FAILED_PRECONDITION,
+                          "this member has begun to delete its store, to copy that of the leader: "
+                          "recover another member, or restore a backup");
     cli_log_dir(argv[optind], path);
     uint64_t cluster_id = random_u64() | 1; /* not 0 */
     replog_status status = owner_become(argv[optind], &err);
