@@ -182,15 +182,11 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
     }
 }
 
-/* Adds the size of the keys, and the lag. A damaged log gets its highest possible lag, because
- * clients list a log to delete it. */
+/* Adds the size of the keys, and the lag. */
 static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
     const struct log_state *log = &l->cut.log;
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
-    replog_status status = replica_count_from(r, log, l->slowest_seq, &l->info.base.lag, err);
-    if (status != REPLOG_DATA_LOSS) return status;
-    l->info.base.lag = l->info.base.records;
-    return REPLOG_OK;
+    return replica_count_from(r, log, l->slowest_seq, &l->info.base.lag, err);
 }
 
 static void measure_all(struct task *task) {

@@ -4,7 +4,8 @@
  * - on a voter while another member has a gap, because only a whole store may replace that one;
  * - on a leader before another member deletes a store to make room (room_maker.h);
  * - after a reader has met a gap, to confirm and locate the first one;
- * - when that gap has left its log, to find the next one.
+ * - when that gap has left its log, to find the next one;
+ * - from time to time after a damaged run, which counts as a gap, and may have been dropped.
  *
  * For the scrub worker. */
 #ifndef REPLICA_GAP_CHECK_H
@@ -20,7 +21,8 @@ struct gap_check {
     struct continuity continuity;
     enum wholeness found, reported;
     struct continuity_gap gap; /* if one was found */
-    uint64_t due_ms, proven_ms;
+    bool is_damaged_run;       /* instead */
+    uint64_t began_ms, due_ms, proven_ms;
     uint64_t needed_ms; /* when another member last had a gap */
 };
 

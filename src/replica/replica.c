@@ -157,7 +157,14 @@ static void report_gap(struct replica *r, const char *text) {
                                  "'A log has a gap' in recovery.md"));
 }
 
-void replica_report_store_damage(struct replica *r, const char *text) {
+static void log_store_damage(struct replica *r, const char *text) {
+    log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
+              log_text("action", can_fill(r)
+                                     ? "it is kept until another member has a complete store"
+                                     : "no other member has these records: restore a backup"));
+}
+
+static void give_up_store(struct replica *r, const char *text) {
     if (history_is_gap(text)) {
         report_gap(r, text);
         return;
@@ -166,18 +173,26 @@ void replica_report_store_damage(struct replica *r, const char *text) {
         replace_store(r, text);
         return;
     }
-    if (atomic_exchange(&r->has_damaged_store, true)) return;
-    log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
-              log_text("action", can_fill(r)
-                                     ? "it is kept until another member has a complete store"
-                                     : "no other member has these records: restore a backup"));
+    if (!atomic_exchange(&r->has_damaged_store, true)) log_store_damage(r, text);
 }
 
-void replica_review_gap(struct replica *r) {
+/* A damaged run counts as a gap, because the other runs may be the last copies. */
+void replica_report_store_damage(struct replica *r, const char *text) {
+    if (!runs_is_damage(text) || wal_base(r->wal).seq == 0 || !replica_store(r))
+        give_up_store(r, text);
+    else if (!atomic_exchange(&r->has_gap, true))
+        log_store_damage(r, text);
+}
+
+void replica_review_gap(struct replica *r, bool is_damaged_run) {
     replog_error err;
     struct replica_view v;
     replica_view(r, &v);
     if (!damage_leader_is_whole(&v) || atomic_load(&r->draining)) return;
+    if (is_damaged_run) {
+        replace_store(r, "a run of the store is damaged, and the store of the leader is whole");
+        return;
+    }
     /* It is kept if there is room, because the leader's proof does not cover keys and consumers. */
     if (!r->io->mark_kept ||
         r->io->mark_kept(r->io->ctx, r->store_space.dir.text, &err) == REPLOG_OK)
@@ -204,7 +219,7 @@ static void report_log_damage(void *user, const char *text) {
 static void store_damaged(void *user, const char *text) {
     struct replica *r = user;
     if (can_fill(r))
-        replica_report_store_damage(r, text);
+        give_up_store(r, text);
     else
         fail(r, text);
 }

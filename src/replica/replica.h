@@ -167,7 +167,7 @@ void replica_report_store_damage(struct replica *r, const char *text);
 /* Sets such a store aside if another member can fill a new one by now. Not within a turn. */
 void replica_review_store_damage(struct replica *r);
 /* Does the same for a store with a confirmed gap (gap_check.h). */
-void replica_review_gap(struct replica *r);
+void replica_review_gap(struct replica *r, bool is_damaged_run);
 /* Ends the replica, which starts again with an empty store (room_maker.h). Not within a turn. */
 void replica_discard_store(struct replica *r);
 /* Writes the address at which clients reach a member: the one that it advertises, or else the one
@@ -197,7 +197,8 @@ struct wal *replica_log(struct replica *r);
  * UNAVAILABLE after replica_stop. */
 replog_status replica_get(struct replica *r, struct slice log, struct slice key,
                           struct buffer *value, uint64_t *seq, replog_error *err);
-/* Counts records of a named log like history_count_from, with the errors of replica_get. */
+/* Counts records of a named log like history_count_from, with the errors of replica_get. A damaged
+ * log gets the highest possible number, because its repair needs the lists that show it. */
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,
                                  uint64_t *n, replog_error *err);
 /* Estimates the disk space of the keys of a named log; 0: unknown. May wait for the disk. */

@@ -133,8 +133,10 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
     struct store *store;
     replog_status status = replica_find_store(r, &store, err);
     if (status == REPLOG_OK) status = history_count_from(store, log, seq, n, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
-    return status;
+    if (status != REPLOG_DATA_LOSS) return status;
+    replica_report_store_damage(r, err->text);
+    *n = log->end.records - log->dropped.records;
+    return REPLOG_OK;
 }
 
 uint64_t replica_key_bytes(struct replica *r, uint64_t log_id) {

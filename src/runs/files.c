@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "base/hash.h"
+#include "runs/runs.h"
 
 /* Each write delays those of the WAL, so they are small unless the writer is in a hurry. */
 enum { PIECE_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
@@ -172,7 +173,7 @@ void run_writer_close(struct run_writer *w, bool keeps_file) {
 static replog_status damaged(const struct run_dir *dir, const struct run *run, const char *how,
                              replog_error *err) {
     struct wal_path path;
-    return error_set(err, REPLOG_DATA_LOSS, "store: %s: the run at offset %" PRIu64 " %s",
+    return error_set(err, REPLOG_DATA_LOSS, "store: %s: " RUNS_DAMAGE " %" PRIu64 " %s",
                      path_of(dir, run->file, &path), run->offset, how);
 }
 
@@ -189,6 +190,7 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer
     if (status != REPLOG_OK) return status;
     status = dir->disk->read(file, stored, run->stored_bytes, run->offset, &got, err);
     dir->disk->close(file);
+    if (status == REPLOG_DATA_LOSS) return damaged(dir, run, "cannot be read from the disk", err);
     if (status != REPLOG_OK) return status;
     if (got != run->stored_bytes) return damaged(dir, run, "is cut off", err);
     if (hash64(stored, got) != run->hash) return damaged(dir, run, "has a wrong checksum", err);

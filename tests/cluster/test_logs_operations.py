@@ -11,17 +11,17 @@ import signal
 import subprocess
 
 from damage import flip, flip_a_record, hash64
-from harness import Cluster, Node, Test, check, checkpoint_of, equal, spawn, wait
+from harness import Cluster, Node, Test, check, checkpoint_of, equal, sound, spawn, wait
 from http_port import metric
 from many_logs import carry, check_content, content, create, fill
 from named_logs import SMALL_WAL, Logs
 from operations import change, join, restored
 
 
-def damage_store(node: Node, value: bytes) -> None:
+def damage_store(node: Node, value: bytes, files: str = "runs/*.run") -> None:
     """Damages the places of a stopped member's store that have this value."""
     places = [(path, path.read_bytes().find(value))
-              for path in pathlib.Path(node.dir, "store").glob("runs/*.run")]
+              for path in pathlib.Path(node.dir, "store").glob(files)]
     check(any(at >= 0 for _, at in places), f"the store of member {node.id} has the value")
     for path, at in places:
         if at >= 0:
@@ -197,14 +197,17 @@ def test_the_last_complete_store_is_kept_although_it_is_damaged(t: Test) -> None
 def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> None:
     c = t.cluster(3, [*SMALL_WAL, "--scrub", "off"], calm=True)
     logs = fill(t, c)
-    place, wanted = add_incompressible(c, logs), content(logs)
+    pairs = [(b"a%d" % i, random.randbytes(40000)) for i in range(3)]  # a start reads the outer two
+    (_,) = logs.stream("Append", logs.stub.batch(pairs, log="keyed"))
+    add_incompressible(c, logs)
+    wanted = content(logs)
     c.wait_equal()
     c.stop()
     for node in c.nodes:
         del node.extra[-2:]  # the slow elections
     damaged = [c[1], c[2]]
     for node in damaged:
-        damage_store(node, place)
+        damage_store(node, pairs[1][1][20000:20016], "*.sst")
         node.start()
 
     def having(event: str) -> list[Node]:
@@ -222,6 +225,38 @@ def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> Non
     wait(lambda: kept in having("damaged_store_set_aside"), 20, "the other member follows")
     for node in c.nodes:
         check_content(t, node, wanted)
+
+
+def test_each_log_stays_readable_while_all_members_have_another_damaged_run(t: Test) -> None:
+    c = t.cluster(3, [*SMALL_WAL, "--scrub", "off"], calm=True)
+    logs, values = Logs(t, c.leader()), {log: random.randbytes(9000) for log in "abc"}
+    for log in ("busy", *values):
+        logs.create(log)
+    seq = max(logs.put(log, b"", value) for log, value in values.items())
+    for node in c.nodes:
+        carry(logs, node, seq)
+    c.stop()
+    for node, value in zip(c.nodes, values.values()):
+        del node.extra[-2:]  # the slow elections
+        damage_store(node, value[100:116])
+        node.start()
+    wait(lambda: c.cli("verify", call_ms=2000) and all(
+        c.member(node.id)["state"] == "damaged" for node in c.nodes), 20, "all find their damage")
+    for log in values:
+        equal(len(c.cli("--log", log, "read").ok().json), 1, f"the records of {log}")
+    equal([node.id for node in c.nodes if "set_aside" in node.log()], [], "replaced stores")
+    c.cli("log", "delete", "a").ok()
+    wait(lambda: c.cli("verify", call_ms=2000).rc == 0, 90, "member 1 fills the others")
+    for node in c.nodes:
+        sound([r.value for log in "bc" for r in Logs(t, node).read(log, local=True)]
+              == [values["b"], values["c"]], f"the records of member {node.id}")
+
+
+def test_recover_refuses_a_store_that_is_being_deleted(t: Test) -> None:
+    c = t.cluster(1)
+    c.stop()
+    pathlib.Path(c[1].dir, "store/DISCARD").touch()
+    t.run(t.replog, "recover", c[1].dir).fails("FAILED_PRECONDITION", "another member")
 
 
 def test_offline_commands_show_logs_and_refer_to_the_store(t: Test) -> None:
@@ -265,6 +300,7 @@ def test_a_damaged_log_of_the_only_member_can_be_listed_and_deleted(t: Test) -> 
     for log in ("busy", "damaged"):
         logs.create(log)
     c.cli("--log", "damaged", "consumer", "create", "reader").ok()
+    c.cli("--log", "damaged", "consumer", "create", "worker", "--shared").ok()
     carry(logs, c[1], logs.put("damaged", b"", value))
     c.stop()
     damage_store(c[1], value[100:116])
@@ -272,8 +308,8 @@ def test_a_damaged_log_of_the_only_member_can_be_listed_and_deleted(t: Test) -> 
     c.ready()
     equal([log["lag"] for log in c.cli("log", "list").ok().json], [0, 1], "the lags")
     wait(lambda: "store_damaged" in c[1].log(), 10, "the damage is reported")
-    c.cli("log", "delete", "damaged").ok()
-    c.stop()
-    c[1].start()
-    c.ready()
+    equal([(one["lag"], one.get("waiting")) for one in c.cli(
+        "--log", "damaged", "consumer", "list").ok().json], [(1, None), (1, 1)], "the consumers")
+    c.cli("log", "delete", "damaged", "--force").ok()
+    wait(lambda: c.member(1)["state"] == "leader", 60, "the damage has gone with its log")
     c.cli("verify").ok()

@@ -51,7 +51,8 @@ enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_has
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(h->replica, err->text);
     if (status != REPLOG_NOT_FOUND) return TRANSFER_FAILED;
     if (replica_is_damaged(h->replica)) {
-        error_set(err, REPLOG_DATA_LOSS, "its log is damaged, and was not repaired yet");
+        error_set(err, REPLOG_DATA_LOSS,
+                  "its log is damaged, or its store, and was not repaired yet");
         return TRANSFER_FAILED;
     }
     if (!h->pos.seq && wal_pos_at(wal, h->seq, &h->pos, err)) return TRANSFER_FAILED;
