@@ -151,10 +151,17 @@ static replog_status read_records(struct replica *r, struct job_fetch *f, bool *
     memcpy(w.source.log.name, f->log, sizeof f->log);
     f->next_seq = f->from_seq;
     replog_status status = read_source_begin(&w.source, f->log_id, &f->error);
-    if (status == REPLOG_OK) status = read_listed(&w);
-    if (status == REPLOG_OK && f->max_new > 0) status = read_new(&w);
+    if (status == REPLOG_OK) {
+        status = read_listed(&w);
+        if (status != REPLOG_OK && w.n_found < f->n_seqs) f->unreadable_seq = f->seqs[w.n_found];
+        /* An old job in a failing archive must not hold back new ones. */
+        *is_pending = w.is_pending;
+        w.is_pending = false;
+        replog_status of_new = f->max_new > 0 ? read_new(&w) : REPLOG_OK;
+        if (of_new != REPLOG_OK) status = of_new;
+    }
     read_source_close(&w.source);
-    *is_pending = w.is_pending;
+    *is_pending |= w.is_pending;
     return status;
 }
 

@@ -1,5 +1,6 @@
 """Tests the archive in a directory: the backup, old records, and what goes wrong with them."""
 
+import contextlib
 import json
 import pathlib
 import re
@@ -15,6 +16,7 @@ from jobs import Jobs, seqs
 from many_logs import check_content, content, create
 from named_logs import Logs
 from operations import change, waits_at
+from stock_grpc import fails, grpc
 
 
 def objects(t, folder):
@@ -144,6 +146,35 @@ def test_a_missing_mount_delays_no_append_and_loses_nothing(t):
     wait(lambda: c.status()["health"]["state"] == "healthy", 10, "the health")
     check_is_sound(c)
     check_content(t, restored(t, where, "restored")[1], content(logs))
+
+
+def test_an_unreadable_job_holds_back_no_other(t):
+    c = archiving(t, where := place(t))
+    logs, path = load(t, c), pathlib.Path(where[1])
+    jobs = Jobs(logs, "old").create(attempts=1)
+    jobs.work(release=[old := jobs.one()])
+    while jobs.counts()[0]:
+        jobs.work(done=jobs.take(wait_ms=1000))
+    wanted = [logs.put("old", b"retried")]
+    jobs.work(release=[jobs.one()])
+    c[1].stop()  # empties its cache
+    path.rename(away := path.with_name("away"))
+    c[1].start()
+    jobs.logs = logs = Logs(t, c.leader())
+    jobs("RetryJobs")
+    wanted.append(logs.put("old", b"new"))
+    taken = []
+
+    def has_taken():
+        with contextlib.suppress(grpc.RpcError):
+            taken.extend(seqs(jobs.work(3, 500).jobs))
+        return sorted(taken) == wanted
+
+    wait(has_taken, 20, "the local jobs")
+    fails(jobs.one, "UNAVAILABLE", "cannot read the jobs")
+    away.rename(path)
+    wanted.insert(0, old.record.seq)
+    wait(has_taken, 20, "the old job")
 
 
 def test_a_damaged_or_missing_object_is_an_error_and_no_gap(t):

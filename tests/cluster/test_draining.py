@@ -56,6 +56,19 @@ def test_what_exists_can_be_created_again_without_disk_space(t: Test) -> None:
     c.cli("--log", "jobs", "read", "--consumer", "reader").ok()
 
 
+def test_results_that_full_disks_refuse_cost_no_attempt(t: Test) -> None:
+    _, logs = with_backlog(t, 1, RESERVE_MIB - 4)
+    for attempts, after in ((2, ("PENDING", 0)), (1, ("PARKED", 1))):
+        jobs = Jobs(logs, "jobs", f"w{attempts}").create(attempts=attempts)
+        job = jobs.one()
+        fails(lambda: logs.put("", b"result", job=jobs.lease(job)), "RESOURCE_EXHAUSTED")
+        jobs.work(release=[job])
+        equal(jobs.listed(), [(job.record.seq, *after)], f"the job with {attempts} attempts")
+    jobs = Jobs(logs, "jobs", "w2")
+    jobs.work(release=[jobs.one()])
+    equal(jobs.listed()[0][2], 1, "the attempts after another kind of failure")
+
+
 def test_a_backlog_is_processed_within_the_reserve(t: Test) -> None:
     c, logs = with_backlog(t, 400, RESERVE_MIB - 4)
     begin(logs)

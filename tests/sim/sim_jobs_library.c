@@ -108,6 +108,7 @@ static void append_results(struct library_worker *w) {
     replog_error err = {.text = ""};
     CHECK(batch);
     sim_oracle_fill(t->sim, append, batch);
+    sim_oracle_results_sent(t->sim, a.job);
     replog_status status =
         replog_worker_append(w->worker, w->logs[a.log], batch, NULL, &result, &err);
     replog_batch_free(batch);

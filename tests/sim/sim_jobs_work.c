@@ -117,6 +117,7 @@ static void append_results(struct sim_worker *w) {
                        ? (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS)
                        : w->log;
     sim_note(t->sim, t->caller.who, "results for job, token", l.seq, l.token);
+    sim_oracle_results_sent(t->sim, (struct sim_job){w->log, l.seq, l.token});
     if (!sim_logs_append_results(t, log, (struct sim_job){w->log, l.seq, l.token})) return;
     w->n_leases--;
     w->stale = l;

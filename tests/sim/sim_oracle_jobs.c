@@ -189,7 +189,8 @@ void oracle_check_end(const struct oracle *o, const struct oracle_lease *l) {
         fail_job(o, "[lease-time]", l->seq,
                  "has lost its lease %" PRIu64 " within %" PRIu64 " ms, instead of %" PRIu32,
                  l->token, ms, l->queue->sharing.lease_ms);
-    if (l->end == END_RETURNED && !l->n_asked[LEASE_UNUSED] && l->is_received)
+    if (l->end == END_RETURNED && !l->n_asked[LEASE_UNUSED] && l->is_received &&
+        !(l->is_excused && l->n_asked[LEASE_RELEASE]))
         fail_job(o, "[one-lease]", l->seq, "was taken back from the worker with token %" PRIu64,
                  l->token);
 }

@@ -51,6 +51,8 @@ struct sim_work {
 void sim_oracle_work_asked(struct sim *sim, const struct sim_work *work);
 /* Notes that it has failed with the outcome "not applied". */
 void sim_oracle_work_refused(struct sim *sim, const struct sim_work *work);
+/* Notes an append that finishes a job, before it is sent. */
+void sim_oracle_results_sent(struct sim *sim, struct sim_job job);
 /* Notes a request to skip or retry a job, before it is sent. Seq 0 retries all. */
 void sim_oracle_change_asked(struct sim *sim, unsigned log, uint64_t seq, bool is_skip);
 

@@ -45,6 +45,7 @@ struct oracle_lease {
     uint32_t attempt;
     enum oracle_end end;
     bool is_received;
+    bool is_excused; /* full disks may have refused its results, so a release may be a return */
     unsigned n_asked[LEASE_UNUSED + 1]; /* requests that may have taken effect, by their use */
     struct sim_moment begun, ended;     /* not after its last renewal; not before its end */
 };

@@ -33,6 +33,11 @@ void sim_oracle_work_refused(struct sim *sim, const struct sim_work *work) {
     for (uint32_t i = 0; i < work->n_leases; i++) withdraw(oracle_of(sim), &work->leases[i]);
 }
 
+void sim_oracle_results_sent(struct sim *sim, struct sim_job job) {
+    struct oracle_lease *lease = oracle_find_lease(oracle_of(sim), job.seq, job.token);
+    if (lease) lease->is_excused = lease->queue->sharing.attempts > 1;
+}
+
 void sim_oracle_change_asked(struct sim *sim, unsigned log, uint64_t seq, bool is_skip) {
     struct oracle_jobs *k = oracle_of(sim)->jobs;
     k->changes = oracle_grow(k->changes, k->n_changes, &k->changes_capacity, sizeof *k->changes);
@@ -81,6 +86,7 @@ static const char *judge_lease(struct oracle *o, const struct sim_work *work,
         return may_report(o, &work->before, l->seq, l->has_ended) ? NULL : "`finished` is wrong";
     }
     if (ended_seq <= work->before.floor) return "it had ended before, and is accepted";
+    if (l->use == LEASE_RELEASE && lease->is_excused && lease->end == END_RETURNED) return NULL;
     if (l->use != LEASE_RENEW) return lease->end == ends[l->use] ? NULL : "that is not committed";
     lease->begun = work->sent;
     oracle_check_end(o, lease);

@@ -470,7 +470,10 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
     }
     if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
-    if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) return;
+    if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) {
+        if (a->flags & BLOCK_JOB) work_lacks_space(c, core_append_job(a));
+        return;
+    }
     c->admission.busy_ms = c->now_ms;
     append(c, a, &p, fx);
     if (p.last_seq == 0) {

@@ -332,6 +332,7 @@ static void take_results(struct core *c, struct job_queue *q, struct job_fetch *
         (void)snprintf(q->error, sizeof q->error, "%.*s", (int)sizeof q->error - 1, f->error.text);
         log_problem(c->options.log, LOG_WARN, "jobs_unreadable", log_text("log", q->log_name),
                     log_text("consumer", q->name), log_text("error", q->error));
+        if (f->kind == FETCH_RECORDS) job_window_fetched(&q->window, f);
     } else if (q->is_loaded) {
         job_window_fetched(&q->window, f);
     } else {

@@ -48,6 +48,7 @@ static void set_stage(struct job_window *w, struct job *job, enum job_stage stag
     w->n_parked += (size_t)(stage == JOB_PARKED) - (job->state.stage == JOB_PARKED);
     job->state.stage = stage;
     job->state.token = token;
+    job->lacks_space = false;
     set_timer(w, job, due_ms);
     note_ready(w, job);
     job_state_encode(&job->state, &w->changes);
@@ -137,10 +138,16 @@ size_t job_window_room(const struct job_window *w) {
     return w->max_open + w->max_open / 4 - n;
 }
 
-void job_window_list_lacking(struct job_window *w, struct job_fetch *f) {
+static void list_after(const struct job_window *w, uint64_t seq, struct job_fetch *f) {
     for (size_t i = 0; w->lacks_records && i < first_new(w) && f->n_seqs < JOB_FETCH_SEQS; i++)
-        if (is_ready(&w->jobs[i]) && !w->jobs[i].record)
+        if (is_ready(&w->jobs[i]) && !w->jobs[i].record && w->jobs[i].state.seq > seq)
             f->seqs[f->n_seqs++] = w->jobs[i].state.seq;
+}
+
+/* A fetch ends at an unreadable job, so the later ones get their turn first. */
+void job_window_list_lacking(struct job_window *w, struct job_fetch *f) {
+    list_after(w, w->unreadable_seq, f);
+    if (f->n_seqs == 0) list_after(w, 0, f);
     w->lacks_records = f->n_seqs > 0;
 }
 
@@ -178,6 +185,7 @@ void job_window_fetched(struct job_window *w, struct job_fetch *f) {
         else
             free(r);
     }
+    w->unreadable_seq = f->unreadable_seq;
     job_window_skip_to(w, f->next_seq);
     if (f->n_new > 0) find_blocked(w);
     if (f->n_seqs > 0) find_lacking(w);
@@ -261,6 +269,13 @@ void job_window_release(struct job_window *w, struct job *job, uint64_t now_ms) 
         set_stage(w, job, JOB_PARKED, 0, 0);
     else
         set_stage(w, job, JOB_PENDING, 0, now_ms + delay_ms(w, job->state.attempts));
+}
+
+/* A full disk is no fault of the job, and would park all of them. But with only one attempt, a job
+ * must never run twice. */
+void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms) {
+    if (job->lacks_space && w->consumer.attempts > 1) job->state.attempts--;
+    job_window_release(w, job, now_ms);
 }
 
 void job_window_give_back(struct job_window *w, struct job *job) {

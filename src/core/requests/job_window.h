@@ -11,6 +11,7 @@ struct job {
     uint64_t due_ms;           /* the end of its lease, or of its delay; 0: it has none */
     struct job_record *record; /* NULL: it is not in memory. A new job always has one */
     bool is_blocked;           /* an earlier job has the same key */
+    bool lacks_space;          /* full disks have refused results with its present lease */
 };
 
 struct job_window {
@@ -23,6 +24,7 @@ struct job_window {
     uint64_t passed, counted_seq; /* as in struct job_tally */
     uint64_t due_ms;              /* no timer ends before this time */
     bool lacks_records;           /* a job could be leased if its record were in memory */
+    uint64_t unreadable_seq;      /* as in the last fetch */
     size_t record_bytes;          /* of its records */
     size_t *all_bytes;            /* of those in all windows */
     struct buffer changes;        /* encoded jobs */
@@ -41,7 +43,7 @@ void job_window_clear(struct job_window *w);
 size_t job_window_room(const struct job_window *w);
 /* Lists jobs that lack their records in f->seqs. */
 void job_window_list_lacking(struct job_window *w, struct job_fetch *f);
-/* Takes over the results of FETCH_RECORDS or FETCH_COUNT. */
+/* Takes over the results of FETCH_COUNT, or those of FETCH_RECORDS also after an error. */
 void job_window_fetched(struct job_window *w, struct job_fetch *f);
 /* Notes that the log has no PUT or DELETE from fetch_seq on, and before `seq`. */
 void job_window_skip_to(struct job_window *w, uint64_t seq);
@@ -61,6 +63,8 @@ struct job_record *job_window_lease(struct job_window *w, size_t *at, uint64_t t
 void job_window_renew(struct job_window *w, struct job *job, uint64_t now_ms);
 /* Ends a lease. The job returns after a delay, or is parked after its last attempt. */
 void job_window_release(struct job_window *w, struct job *job, uint64_t now_ms);
+/* Does the same for a worker that reports a failure. */
+void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms);
 /* Ends a lease as if it had not been given. */
 void job_window_give_back(struct job_window *w, struct job *job);
 /* Lets a parked job begin again with its first attempt. */

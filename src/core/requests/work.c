@@ -203,7 +203,7 @@ static void use_lease(struct core *c, struct job_queue *q, struct work_lease *le
         job_window_end(window, job, false);
         break;
     case LEASE_RELEASE:
-        job_window_release(window, job, c->now_ms);
+        job_window_fail(window, job, c->now_ms);
         if (job->state.stage == JOB_PARKED) log_parked(c, q);
         break;
     case LEASE_RENEW:
@@ -395,6 +395,11 @@ enum lease_verdict work_check_lease(struct core *c, struct block_job job) {
     const struct job_queue *q = job_queues_find(c, job.log, job.consumer);
     if (q && !q->is_loaded) return LEASE_IS_UNKNOWN;
     return find_leased(q, job.seq, job.token) ? LEASE_HOLDS : LEASE_IS_LOST;
+}
+
+void work_lacks_space(struct core *c, struct block_job job) {
+    struct job *leased = find_leased(job_queues_find(c, job.log, job.consumer), job.seq, job.token);
+    if (leased) leased->lacks_space = true;
 }
 
 void work_finish(struct core *c, struct block_job job) {

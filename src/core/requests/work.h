@@ -22,6 +22,8 @@ void work_free(struct core *c);
 
 enum lease_verdict { LEASE_HOLDS, LEASE_IS_LOST, LEASE_IS_UNKNOWN /* not loaded yet */ };
 enum lease_verdict work_check_lease(struct core *c, struct block_job job);
+/* Notes that full disks or queues have refused the append. */
+void work_lacks_space(struct core *c, struct block_job job);
 /* Ends the job, whose lease holds. Its block was just appended. */
 void work_finish(struct core *c, struct block_job job);
 
