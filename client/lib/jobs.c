@@ -16,7 +16,8 @@ replog_status client_check_consumer_name(const char *name, replog_error *err) {
 
 replog_status client_explain_jobs(replog_error *err, const char *log, replog_status status,
                                   const char *text) {
-    if (status != REPLOG_UNIMPLEMENTED)
+    bool is_unknown = status == REPLOG_INVALID_ARGUMENT && strstr(text, "has the unknown field");
+    if (status != REPLOG_UNIMPLEMENTED && !is_unknown)
         return client_explain_log(err, slice_of_text(log), status, text);
     return error_set(err, status,
                      "cannot use shared consumers while a member runs an older version: finish the "

@@ -79,7 +79,8 @@ static enum MHD_Result send_health(struct server *s, struct MHD_Connection *conn
     if (view.refused[0] && (fitness_is_refusal(ailment) || ailment == AILMENT_DIVERGED)) {
         buffer_printf(&body, "not serving: %s: %s\n", why, view.refused);
     } else if (why) {
-        buffer_printf(&body, "not serving: %s\n", why);
+        buffer_printf(&body, "not serving: %s%s\n", why,
+                      view.space_low ? ", and its disk is full" : "");
     } else {
         buffer_printf(&body, "serving leader=%" PRIu64 "%s%s%s\n", view.leader,
                       replica_is_damaged(s->replica) ? ", its log is damaged" : "",

@@ -19,7 +19,7 @@ function truncation(status) {
     return [el("h3", {}, "Truncation is held back"), el("ul", {}, status.held_by.map(holder))];
   }
   return el("p", { class: "muted" },
-    status.leader ? "Nothing holds back truncation." : "Truncation needs a leader.");
+    status.leader ? "Nothing holds back truncation of the default log." : "Truncation needs a leader.");
 }
 
 const SHOWN_CONSUMERS = 8;

@@ -58,11 +58,14 @@ static const struct {
                   "Stop the writers, and save both histories. Then keep these records with 'replog "
                   "recover', or give them up with 'replog member replace'. Follow \"The logs "
                   "have diverged\" in recovery.md."},
-    [FULL] = {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
-              "Free disk space, shorten the log with 'replog truncate', or delete keys: the store "
-              "needs up to its own size to compact."},
-    [DAMAGED] = {"damaged", "damaged", "critical", "has a damaged log", "have damaged logs",
-                 "Check the disk. If the automatic repair fails, use 'replog member replace'."},
+    [FULL] =
+        {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
+         "Free disk space, delete or shorten logs ('replog log list', 'replog truncate'), or delete keys: the store "
+         "needs up to its own size to compact."},
+    [DAMAGED] =
+        {"damaged", "damaged", "critical", "has a damaged log or store",
+         "have damaged logs or stores",
+         "Check the disk. If the automatic repair fails, use 'replog member replace'. Without a whole member, restore a backup."},
     [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
                  "have stalled disks",
                  "Work takes longer than stall_ms. Check the disk and the log of the kernel."},
@@ -79,9 +82,10 @@ static const struct {
     [EXPIRED] = {"expired", "certificate", "critical", "has an expired certificate",
                  "have expired certificates",
                  "New connections fail. Renew certificates with 'replog tls init'."},
-    [LOW] = {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
-             "Free disk space, shorten the log with 'replog truncate', or delete keys: the store "
-             "needs up to its own size to compact."},
+    [LOW] =
+        {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
+         "Free disk space, delete or shorten logs ('replog log list', 'replog truncate'), or delete keys: the store "
+         "needs up to its own size to compact."},
     [STORE_LAGS] = {"store_lagging", "store_lagging", "warning", "has a store that lags",
                     "have stores that lag",
                     "Gets and scans wait for the store. Check the load of the disk and the CPU."},
@@ -443,11 +447,17 @@ void health_judge(const struct survey *survey, replog_cluster_health *health) {
 
 void health_name_holder(replog_cluster_health *h, const replog_holder *holder) {
     if (strcmp(h->state, texts[FULL].state) != 0 && strcmp(h->state, texts[LOW].state) != 0) return;
-    char id[24];
-    (void)snprintf(id, sizeof id, "%" PRIu64, holder->id);
-    (void)snprintf(h->advice, sizeof h->advice,
-                   "Free disk space. The log cannot shrink while %s %s holds back truncation.",
-                   holder->id ? "member" : "consumer", holder->id ? id : holder->consumer);
+    if (holder->id)
+        (void)snprintf(
+            h->advice, sizeof h->advice,
+            "Free disk space. The log cannot shrink while member %" PRIu64
+            " holds back truncation. If it is full, delete or shorten logs until the data fit: it then recovers by itself. Or use 'replog member release'.",
+            holder->id);
+    else
+        (void)snprintf(
+            h->advice, sizeof h->advice,
+            "Free disk space. The log cannot shrink while consumer %s holds back truncation.",
+            holder->consumer);
 }
 
 void health_name_group(replog_cluster_health *h, const struct log_group *group) {

@@ -46,8 +46,13 @@ static uint64_t needed_wal_bytes(const struct replica *r, const struct replica_v
     return offer->wal_bytes + s.own_bytes + s.named_bytes + s.carried_bytes;
 }
 
-/* Returns true if the leader's data would fit in place of this member's. */
-static bool would_fit(const struct replica *r, const struct replica_view *v, bool is_stuck) {
+static uint64_t excess(uint64_t needed_bytes, uint64_t has_bytes) {
+    return needed_bytes > has_bytes ? needed_bytes - has_bytes : 0;
+}
+
+/* Returns the space that the leader's data would lack in place of this member's. */
+static uint64_t lacking_bytes(const struct replica *r, const struct replica_view *v,
+                              bool is_stuck) {
     struct usage store = measure(r, r->store_space.dir.text), wal = measure(r, wal_dir(r->wal));
     uint64_t low_bytes = stats_get(&r->stats.disk_reserve_bytes) / 8 * 9;
     uint64_t store_bytes = v->room.offer.store_bytes; /* includes the reserve of the store */
@@ -59,9 +64,9 @@ static bool would_fit(const struct replica *r, const struct replica_view *v, boo
     uint64_t apart_bytes =
         max_u64(store.free_bytes, wal.free_bytes) - min_u64(store.free_bytes, wal.free_bytes);
     if (store.total_bytes == wal.total_bytes && apart_bytes <= low_bytes) /* one file system */
-        return store_bytes + wal_bytes + low_bytes <= has_bytes + wal.used_bytes;
-    return store_bytes + low_bytes <= has_bytes &&
-           wal_bytes + low_bytes <= wal.used_bytes + wal.free_bytes;
+        return excess(store_bytes + wal_bytes + low_bytes, has_bytes + wal.used_bytes);
+    return excess(store_bytes + low_bytes, has_bytes) +
+           excess(wal_bytes + low_bytes, wal.used_bytes + wal.free_bytes);
 }
 
 /* Single writes may succeed on a full disk, so only a new checkpoint counts as progress. */
@@ -77,7 +82,8 @@ static bool stays_stuck(struct room_maker *m, const struct replica_view *v, uint
 static enum room_step choose(const struct replica *r, const struct replica_view *v, bool is_stuck) {
     bool needs_copy = is_stuck || v->is_seeding || v->room.is_overtaken;
     if (!v->room.offer.store_bytes || v->has_diverged || !needs_copy) return ROOM_NONE;
-    bool fits = would_fit(r, v, is_stuck);
+    uint64_t lacks_bytes = lacking_bytes(r, v, is_stuck);
+    bool fits = lacks_bytes == 0;
     if (v->is_seeding && (is_stuck || !fits) && aside_bytes(r)) return ROOM_DROP_ASIDE;
     /* A copy over the old store would leave garbage, and no room to compact it. */
     bool is_in_the_way = v->room.is_overtaken && v->space_low && !v->is_seeding;
@@ -86,6 +92,7 @@ static enum room_step choose(const struct replica *r, const struct replica_view 
         return r->options.core.was_store_discarded && v->is_seeding ? ROOM_DROP_LOG : ROOM_NONE;
     if (is_stuck || v->room.is_overtaken)
         log_problem(r->io->log, LOG_WARN, "data_do_not_fit",
+                    log_u64("lacks_mib", (lacks_bytes >> 20) + 1),
                     log_u64("store_mib", v->room.offer.store_bytes >> 20),
                     log_u64("wal_mib", v->room.offer.wal_bytes >> 20),
                     log_text("action", "delete or truncate logs, or enlarge this disk"));

@@ -116,7 +116,7 @@ static void impaired_members_do_not_count(void **state) {
     expect("member_away", "Member 3 is cut off from the leader: 3 of 5 members, can lose 0");
     begin("vvvvv");
     SET(reports[1].state, "damaged");
-    expect("damaged", "Member 2 has a damaged log: 4 of 5 members, can lose 1");
+    expect("damaged", "Member 2 has a damaged log or store: 4 of 5 members, can lose 1");
     SET(reports[2].figures.disk, "full");
     expect("disk_full", "Member 3 has a full disk: 3 of 5 members, can lose 0");
 }
