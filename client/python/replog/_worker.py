@@ -27,6 +27,7 @@ class BaseJob:
     def __init__(self, worker: "BaseWorker", lease: Lease) -> None:
         self._worker, self._lease = worker, lease  # the worker stays open while its job exists
         self._core, self._slot = worker._core, worker._slot
+        self._has_results = False  # `done` was called with some; a plain one would drop them
         record = lease.job.record
         self.seq: int = record.seq
         self.op: Literal["PUT", "DELETE"] = "DELETE" if record.op == pb.DELETE else "PUT"
@@ -46,6 +47,7 @@ class BaseJob:
 
     async def _done(self, writes: Sequence[Write], log: "Log | aio.Log | None",
                     conditions: Sequence[Condition], timeout: float | None) -> Appended | None:
+        self._has_results |= bool(writes or conditions)
         if log is not None and getattr(log, "_core", None) is not self._core:
             raise TypeError(f"log is {log!r}: pass the client of the worker, or client.log(name)")
         if not (writes or conditions):
@@ -79,10 +81,10 @@ class BaseJob:
         lease = self._lease
         if lease.is_ended and not lease.is_given_back or self._slot.members.owner.is_other():
             return
-        if exception_type is None:
+        if exception_type is None and not self._has_results:
             await self._end("done", None)
         else:
-            with contextlib.suppress(ReplogError):  # it would hide the exception of the block
+            with contextlib.suppress(ReplogError):  # it would hide the first failure
                 await self._end("release", None)
 
 
@@ -144,6 +146,7 @@ class Job(BaseJob):
 
     The client renews the lease in the background. A `with` block calls `done` at its normal end,
     unless it has ended the job itself. After an exception it calls `release`, and raises it again.
+    It also calls `release` if a `done` with results has failed, and the block has caught the error.
 
     Attributes:
         attempt: 1 for the first lease of the job.

@@ -238,6 +238,21 @@ class Both(unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(ReplogError, "UNIMPLEMENTED.*shared consumers.*upgrade"):
             await self.log.work(self.name).poll(T)
 
+    async def test_a_block_releases_a_job_whose_results_have_failed(self) -> None:
+        seqs = self.start(5, attempts=1)
+        unmet = {"log": self.client, "conditions": [Condition(self.name, 1)]}
+        async with self.log.work(self.name) as worker:
+            for options in ({"log": self.client.log("x")}, {"log": self.own}, unmet):
+                async with await worker.poll(T) as job:
+                    with self.assertRaises((ReplogError, TypeError)):
+                        await job.done(put(self.name, ""), **options)
+            for results in ([put(self.name, "")], []):
+                async with await worker.poll(T) as job:
+                    with self.assertRaises(ConditionFailed):
+                        await job.done(put(self.name, ""), **unmet)
+                    await job.done(*results, log=self.client)
+        self.assertEqual(self.states(), dict.fromkeys(seqs[:3], ("PARKED", 1)))
+
     async def test_a_lease_is_renewed_until_it_is_lost(self) -> None:
         seqs = self.start(2, lease_ms=1500)
         async with self.log.work(self.name) as first, self.log.work(self.name) as second:
