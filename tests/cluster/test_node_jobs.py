@@ -59,6 +59,13 @@ def test_a_change_whose_reply_was_lost_succeeds(t: Test) -> None:
     equal(proxy.plan(), 0, "the faults that have not happened")
 
 
+def test_a_repeated_done_takes_no_further_job(t: Test) -> None:
+    proxy = FaultyProxy(t.cluster(1)[1])
+    proxy.plan({"method": "Work", "passes": 2}, *[{"method": "Work", "after": 1, "grpc": 14}] * 2)
+    t.run(*scenario(t, proxy.address, "ahead")).ok()
+    equal(proxy.plan(), 0, "the faults that have not happened")
+
+
 def test_a_renewal_without_the_right_loses_the_lease(t: Test) -> None:
     proxy = FaultyProxy(t.cluster(1)[1])
     proxy.plan({"method": "Work", "passes": 2},

@@ -102,16 +102,20 @@ export class Cluster {
     return (await this.repeat(method, fields)).reply;
   }
 
-  /** Works like `unary`. `isRepeated`: an earlier attempt may have taken effect. */
+  /**
+   * Works like `unary`. `isRepeated`: an earlier attempt may have taken effect. The fields of
+   * `inDoubt` replace the others after such an attempt.
+   */
   async repeat<M extends Method>(
-    method: M, fields: Fields,
+    method: M, fields: Fields, { inDoubt = {} } = {},
   ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
-    const request = encode(method, fields), service = serviceOf(method, fields);
+    const service = serviceOf(method, fields);
     const deadlineMs = performance.now() + this.timeoutMs;
     const writes = !["Get", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = "not-applied";
     for (;;) {
+      const request = encode(method, { ...fields, ...(outcome !== "not-applied" && inDoubt) });
       try {
         const reply = await (await this.start(service, method, deadlineMs)).exchange(request);
         this.lastFailure = undefined;

@@ -48,6 +48,7 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
   readonly #waiters = new Waiters();
   #timer?: NodeJS.Timeout;
   #isRenewed = true; // until the job ends, or its lease is lost
+  #isInDoubt = false; // a failed call may have ended the lease
   #isEnding = false;
 
   /** @internal */
@@ -113,7 +114,7 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
   }
 
   async #send(use: Use): Promise<undefined> {
-    const take = Number(use === "done" && this.#owner.wantsNext());
+    const take = Number(use === "done" && this.#owner.wantsNext() && !this.#isInDoubt);
     const { reply, failure } = await this.#owner.queue.end(use, this.#lease, take);
     if (take) this.#owner.keep(reply);
     if (failure) throw failure;
@@ -133,6 +134,7 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
       return result;
     } catch (error) {
       if (error instanceof LeaseLost) this.#lose(error);
+      this.#isInDoubt ||= error instanceof ReplogError && error.outcome === "unknown";
       throw error;
     } finally {
       this.#isEnding = false;

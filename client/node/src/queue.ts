@@ -43,7 +43,8 @@ export class Queue {
    */
   async end(use: Use, lease: Lease, take = 0) {
     const request = this.#request({ [use]: [lease], take, clusterId: this.#clusterId });
-    const { reply, isRepeated } = await this.cluster.repeat("Work", request);
+    const inDoubt = { take: 0 }; // the job in each lost reply stays leased, and loses an attempt
+    const { reply, isRepeated } = await this.cluster.repeat("Work", request, { inDoubt });
     const [lost] = reply.lost;
     const isLost = lost && !(isRepeated && (lost.finished || use !== "done"));
     return { reply, failure: isLost ? new LeaseLost(lease.seq) : undefined };

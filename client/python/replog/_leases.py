@@ -199,7 +199,8 @@ class Slot:
         deadline, failures, in_doubt = monotonic() + timeout_s, 0, False
         while True:
             request = self._request(lease, use)
-            request.take = int(use == "done" and self._wants_jobs())
+            # The job in each lost reply stays leased, and loses an attempt.
+            request.take = int(use == "done" and self._wants_jobs() and not lease.may_be_done)
             try:
                 reply = await self._call(request, deadline - monotonic())
                 break

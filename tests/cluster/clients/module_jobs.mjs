@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client, ConditionFailed, del, LeaseLost, put } from "replog";
 
 const [endpoints, scenario, ...args] = process.argv.slice(2);
-const fixedEndpoints = ["repeated", "denied"].includes(scenario);
+const fixedEndpoints = ["repeated", "denied", "ahead"].includes(scenario);
 const client = new Client(endpoints, { timeoutMs: 60000, fixedEndpoints });
 const invalid = { status: "INVALID_ARGUMENT" };
 const leaseLost = { name: "LeaseLost", status: "ABORTED", outcome: "not-applied" };
@@ -273,6 +273,13 @@ const scenarios = {
       if (job.key.length) console.log(`${job.key}`);
     }
     console.log("stopped");
+  },
+
+  // The test lets a proxy drop two replies to `done`.
+  async ahead() {
+    await fill(client, 5, { leaseMs: 600000 });
+    await (await next(loopOf(client.work("w")))).done();
+    assert.deepEqual((await states(client)).filter((s) => s !== "PENDING 0"), ["LEASED 1"]);
   },
 
   // The test lets a proxy drop the first reply to each change.

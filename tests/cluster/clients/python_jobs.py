@@ -253,6 +253,14 @@ class Both(unittest.IsolatedAsyncioTestCase):
                     await job.done(*results, log=self.client)
         self.assertEqual(self.states(), dict.fromkeys(seqs[:3], ("PARKED", 1)))
 
+    async def test_a_repeated_done_takes_no_further_job(self) -> None:
+        seqs = self.start(5, PROXY, lease_ms=600_000)
+        async with self.log.work(self.name) as worker:
+            job = await worker.poll(T)
+            self.plan(*[{"method": "Work", "grpc": 14, "after": 1}] * 2)
+            await job.done()
+            self.assertEqual(self.states(), {seqs[1]: ("LEASED", 1)})
+
     async def test_a_lease_is_renewed_until_it_is_lost(self) -> None:
         seqs = self.start(2, lease_ms=1500)
         async with self.log.work(self.name) as first, self.log.work(self.name) as second:
