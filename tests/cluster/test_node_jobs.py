@@ -66,6 +66,15 @@ def test_a_repeated_done_takes_no_further_job(t: Test) -> None:
     equal(proxy.plan(), 0, "the faults that have not happened")
 
 
+def test_a_lasting_refusal_causes_one_warning(t: Test) -> None:
+    proxy = FaultyProxy(t.cluster(1)[1])
+    proxy.plan({"method": "Work", "always": True, "grpc": 8, "outcome": "not-applied"})
+    process = started(scenario(t, proxy.address, "refused"))
+    proxy.plan()
+    process.communicate()
+    equal(process.returncode, 0, "the exit status")
+
+
 def test_a_renewal_without_the_right_loses_the_lease(t: Test) -> None:
     proxy = FaultyProxy(t.cluster(1)[1])
     proxy.plan({"method": "Work", "passes": 2},

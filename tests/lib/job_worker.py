@@ -2,6 +2,7 @@
 
 The result of a job is a record in the log "results", with its key and its value."""
 
+import logging
 import random
 import signal
 import sys
@@ -26,6 +27,7 @@ def work(client, worker):
 
 
 def main(endpoints, log_name, name):
+    logging.getLogger("replog").addFilter(lambda r: "and are repeated" not in r.msg)  # outages
     with replog.Client(endpoints, timeout=180) as client:
         log = client.log(log_name) if log_name else client
         workers = [log.work(name) for _ in range(WORKERS)]

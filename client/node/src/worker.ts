@@ -1,4 +1,5 @@
 import type { Call } from "./call.js";
+import type { Cluster } from "./cluster.js";
 import { expected, isRefusal, ReplogError, validate } from "./errors.js";
 import { Job, type Owner } from "./job.js";
 import type { Queue } from "./queue.js";
@@ -10,7 +11,10 @@ const WAIT_MS = 20000;
 const REPLY_MS = 10000; // a call may last this much longer than its wait
 // The reply to a call of this age may be on its way with a job, which a cancellation would lose.
 const GRACE_MS = 200;
+const WARN_AFTER_MS = 10000; // of failed calls for a job; a failover is shorter
+const WARN_EVERY_MS = 60000; // for all workers of a client
 
+const warnedMs = new WeakMap<Cluster, number>();
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Listens until the returned function is called. Node warns of over ten listeners on a signal. */
@@ -36,6 +40,7 @@ export class Worker implements AsyncIterable<Job> {
   readonly #turns: Turns;
   readonly #signal?: AbortSignal;
   #next?: Job; // leased, and not returned to the loop yet
+  #failingSinceMs?: number; // all calls for a job have failed since then
   #hasLoop = false;
   #isStopping = false;
   #interrupt?: () => void; // ends the present wait
@@ -134,14 +139,27 @@ export class Worker implements AsyncIterable<Job> {
     };
     try {
       this.#keep(await queue.attempt({ take: 1, waitMs: WAIT_MS }, WAIT_MS + REPLY_MS, onStart));
+      this.#failingSinceMs = undefined;
     } catch (caught) {
       const error = expected(caught);
       if (this.#isStopping) return;
       queue.cluster.checkOpen();
       if (isRefusal(error)) throw new ReplogError(error.status, error.message);
+      this.#noteFailure(error);
     } finally {
       this.#interrupt = undefined;
       clearTimeout(timer);
     }
+  }
+
+  #noteFailure({ status, message }: ReplogError): void {
+    const { cluster, consumer, log } = this.#owner.queue, nowMs = performance.now();
+    const failingMs = nowMs - (this.#failingSinceMs ??= nowMs);
+    const quietMs = nowMs - (warnedMs.get(cluster) ?? -Infinity);
+    if (failingMs < WARN_AFTER_MS || quietMs < WARN_EVERY_MS) return;
+    warnedMs.set(cluster, nowMs);
+    const text = `replog: calls for jobs of consumer ${consumer}${log ? ` of log ${log}` : ""} `
+      + `have failed for ${Math.round(failingMs / 1000)} s, and are repeated`;
+    process.emitWarning(`${text}: ${status}: ${message}`, { code: "REPLOG_WORKER_FAILING" });
   }
 }

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import logging
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -23,6 +24,8 @@ MOMENT_S = 0.2  # a younger call is not cancelled, because its job may be on the
 STEP_S = 0.01
 GIVE_BACK_S = 5.0  # limit for ending a lease that the program has left; it passes anyway
 MIN_RENEWAL_S = 0.5  # timeout of one attempt; a shorter one would leave a leader that works
+WARN_AFTER_S = 10.0  # of failed calls for a job; a failover is shorter
+WARN_EVERY_S = 60.0  # for all workers of a client
 
 
 class Lease:
@@ -60,11 +63,12 @@ class Slot:
     """
 
     def __init__(self, members: Members, tasks: Tasks, log: str, consumer: str,
-                 on_close: Callable[["Slot"], object]) -> None:
+                 on_close: Callable[["Slot"], object], warn: Callable[[str], None]) -> None:
         self.members, self.tasks, self.log, self.consumer = members, tasks, log, consumer
         self.is_stopped = False
         self.error: Exception | None = None  # has ended the worker
-        self._on_close = on_close
+        self._on_close, self._warn = on_close, warn
+        self._failing_since = inf  # all calls for a job have failed since then
         self._lease: Lease | None = None
         self._turn = asyncio.Lock()  # for calls that take or end a lease
         self._is_interrupted = False  # the last wait of the program has ended with an exception
@@ -177,9 +181,18 @@ class Slot:
             if self._is_final(error):
                 raise
             self._must_ask &= monotonic() < self._wait_until + MOMENT_S
+            if self._wants_jobs():
+                self._note_failure(error)
             return False
-        self._must_ask = False
+        self._must_ask, self._failing_since = False, inf
         return True
+
+    def _note_failure(self, error: ReplogError) -> None:
+        self._failing_since = min(self._failing_since, monotonic())
+        if (failing_s := monotonic() - self._failing_since) >= WARN_AFTER_S:
+            of_log = f" of log {self.log}" if self.log else ""
+            self._warn(f"replog: calls for jobs of consumer {self.consumer}{of_log} have failed "
+                       f"for {failing_s:.0f} s, and are repeated: {error.status}: {error.text}")
 
     def _accept(self, reply: pb.WorkReply) -> None:
         if reply.jobs:
@@ -288,6 +301,7 @@ class Slots:
     def __init__(self, members: Members) -> None:
         self._members = members
         self._slots: set[Slot] = set()
+        self._warned_at = -inf
         self.tasks = Tasks(members)
 
     def add(self, log: str, consumer: str) -> Slot:
@@ -295,9 +309,14 @@ class Slots:
         if sum(not slot.is_stopped for slot in list(self._slots)) >= MAX_WORKERS:
             raise ReplogError("RESOURCE_EXHAUSTED", f"client has {MAX_WORKERS} workers, which is "
                                                     "the limit: close one, or use another client")
-        slot = Slot(self._members, self.tasks, log, consumer, self._slots.discard)
+        slot = Slot(self._members, self.tasks, log, consumer, self._slots.discard, self._warn)
         self._slots.add(slot)
         return slot
+
+    def _warn(self, text: str) -> None:
+        if monotonic() >= self._warned_at + WARN_EVERY_S:
+            self._warned_at = monotonic()
+            logging.getLogger("replog").warning(text)
 
     async def close(self) -> None:
         """Ends all workers with "CANCELLED", and waits for the end of their leases."""

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client, ConditionFailed, del, LeaseLost, put } from "replog";
 
 const [endpoints, scenario, ...args] = process.argv.slice(2);
-const fixedEndpoints = ["repeated", "denied", "ahead"].includes(scenario);
+const fixedEndpoints = ["repeated", "denied", "ahead", "refused"].includes(scenario);
 const client = new Client(endpoints, { timeoutMs: 60000, fixedEndpoints });
 const invalid = { status: "INVALID_ARGUMENT" };
 const leaseLost = { name: "LeaseLost", status: "ABORTED", outcome: "not-applied" };
@@ -280,6 +280,24 @@ const scenarios = {
     await fill(client, 5, { leaseMs: 600000 });
     await (await next(loopOf(client.work("w")))).done();
     assert.deepEqual((await states(client)).filter((s) => s !== "PENDING 0"), ["LEASED 1"]);
+  },
+
+  // The test lets a proxy refuse all calls for a job, until the warning.
+  async refused() {
+    const warnings = [];
+    process.removeAllListeners("warning").on("warning", (warning) => warnings.push(warning));
+    const seqs = await fill(client, 2);
+    const jobs = Promise.all(seqs.map(() => next(loopOf(client.work("w")))));
+    const now = performance.now.bind(performance);
+    for (let aheadMs = 0; !warnings.length; await sleep(100)) {
+      aheadMs += 2000;
+      performance.now = () => now() + aheadMs;
+    }
+    await sleep(600); // for further refusals
+    console.log("ready");
+    assert.deepEqual(new Set((await jobs).map((job) => job.seq)), new Set(seqs));
+    assert.deepEqual(warnings.map((warning) => warning.code), ["REPLOG_WORKER_FAILING"]);
+    assert.match(warnings[0].message, /consumer w .*RESOURCE_EXHAUSTED.*from the proxy/);
   },
 
   // The test lets a proxy drop the first reply to each change.

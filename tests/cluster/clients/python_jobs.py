@@ -17,6 +17,7 @@ import unittest
 import warnings
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
+from unittest import mock
 
 import replog.aio
 from replog import Client, Condition, ConditionFailed, Consumer, LeaseLost, ReplogError, put
@@ -260,6 +261,18 @@ class Both(unittest.IsolatedAsyncioTestCase):
             self.plan(*[{"method": "Work", "grpc": 14, "after": 1}] * 2)
             await job.done()
             self.assertEqual(self.states(), {seqs[1]: ("LEASED", 1)})
+
+    async def test_a_lasting_refusal_is_logged_once(self) -> None:
+        self.start(2, PROXY, lease_ms=600_000)
+        refusals = [{"method": "Work", "grpc": 8, "outcome": "not-applied"}] * 3
+        self.plan(*refusals)
+        with self.assertNoLogs("replog"):
+            await (await self.log.work(self.name).poll(T)).done(put("", ""))
+        self.plan(*refusals)
+        with mock.patch("replog._leases.WARN_AFTER_S", 0.001), self.assertLogs("replog") as logs:
+            self.assertTrue(await self.log.work(self.name).poll(T))
+        (line,) = logs.output
+        self.assertRegex(line, f"^WARNING.*{self.name}.*RESOURCE_EXHAUSTED.*from the proxy")
 
     async def test_a_lease_is_renewed_until_it_is_lost(self) -> None:
         seqs = self.start(2, lease_ms=1500)
