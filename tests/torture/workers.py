@@ -19,14 +19,18 @@ PATIENCE_S = 180
 LEASE_MS, BATCH, KEYS = 1000, 100, 200
 # log: whether its consumer is ordered. "" is the default log.
 LOGS = {"": False, "ordered": True}
+STEP = 1000  # results between two rounds of faults, which bounds the number of rounds
 PROCESSES = 2  # for each log
+# A test has a minimum for each of these counts. The first two are those of members.
+FAULTS = ("kills", "pauses", "workers killed", "workers paused")
 
 
 class Workers(kill_loop.KillLoop):
-    def __init__(self, t, n_jobs):
+    def __init__(self, t, n_jobs, min_faults):
         super().__init__(t, "sync")
         import replog  # only in the process of this test, because it starts threads
         self.lib, self.n_jobs, self.is_running = replog, n_jobs, True
+        self.min_faults, self.n_produced = min_faults, 0
         self.output = os.path.join(t.dir, "workers.out")
         self.counts.update(dict.fromkeys(
             ("results", "workers killed", "workers stopped", "workers paused", "leases lost"), 0))
@@ -39,13 +43,21 @@ class Workers(kill_loop.KillLoop):
         return [(f"{name}/{i % KEYS}".encode(), f"{name} {i}".encode())
                 for i in range(self.n_jobs // len(LOGS))]
 
+    def fewest_faults(self):
+        return min(self.counts[name] for name in FAULTS)
+
     def produce(self, _):
+        """Keeps pace with the faults, so that a fast machine cannot finish before them."""
         jobs = {name: self.jobs_of(name) for name in LOGS}
         with self.connect() as client:
             for at in range(0, self.n_jobs // len(LOGS), BATCH):
+                due = self.min_faults * (at + BATCH) * len(LOGS) // self.n_jobs
+                while self.is_running and self.fewest_faults() < due:
+                    time.sleep(0.05)
                 for name in LOGS:
                     log = client.log(name) if name else client
                     log.append(*(self.lib.put(*job) for job in jobs[name][at:at + BATCH]))
+                    self.n_produced += BATCH
 
     def start_worker(self, name):
         script = f"{ROOT}/tests/lib/job_worker.py"
@@ -115,11 +127,14 @@ class Workers(kill_loop.KillLoop):
                      for load in (self.produce, self.disturb)]
             try:
                 while (n := self.count_results(client)) < self.n_jobs and not loads[1].done():
-                    if self.t.time_left() > 0:
-                        self.faults(3)
-                    goal = min(n + self.n_jobs // 100, self.n_jobs)
+                    if loads[0].done():
+                        loads[0].result()
+                    self.faults(3)
+                    is_paced = self.fewest_faults() < self.min_faults
+                    goal = min(n + STEP, self.n_produced if is_paced else self.n_jobs)
                     wait(lambda: self.count_results(client) >= goal or loads[1].done(), PATIENCE_S,
                          "the workers go on without help", 0.2)
+                n_faults = self.fewest_faults()
                 time.sleep(2 * LEASE_MS / 1000)  # a job that returns would get another result
             finally:
                 self.is_running = False
@@ -131,9 +146,10 @@ class Workers(kill_loop.KillLoop):
         self.counts["leases lost"] = lines.count("lost")
         equal([line for line in lines if line.replace("lost", "")], [], "errors of workers")
         print(f"{self.events} events: {self.counts}")
+        check(n_faults >= self.min_faults, f"fewer than {self.min_faults} of one of {FAULTS}")
         check_said(self.cluster.nodes)
 
 
-TESTS = {"some_jobs": timed(lambda t: Workers(t, 3000).run(), short_s=8),
-         "many_jobs": timed(lambda t: Workers(t, 100_000).run(), short_s=600, share=12,
+TESTS = {"some_jobs": timed(lambda t: Workers(t, 3000, 1).run(), short_s=8),
+         "many_jobs": timed(lambda t: Workers(t, 100_000, 20).run(), short_s=600, share=12,
                             long_only=True)}
