@@ -187,14 +187,52 @@ static replog_status take_consumer(const struct client_reply *reply, const char 
     return client_finish_reply(reply, method, valid, err);
 }
 
+/* Makes one call of change_once; the first one if prepared_seq is 0. Version 0.4 rejects its
+ * field for a named log, and gets the plain request. It has no shared consumers. */
+static replog_status call_prepared(replog_client *client, const char *log, const char *method,
+                                   struct buffer *request, uint64_t prepared_seq,
+                                   uint32_t timeout_ms, struct client_reply *reply,
+                                   replog_error *err) {
+    uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
+    size_t plain_bytes = request->size_bytes;
+    replog_error why;
+    prepared_encode_request(request, prepared_seq);
+    replog_status status =
+        client_unary_in(client, log, method, request, timeout_ms, false, reply, &why);
+    request->size_bytes = plain_bytes;
+    if (status == REPLOG_INVALID_ARGUMENT && strstr(why.text, "has the unknown field") &&
+        !(prepared_seq && reply->is_in_doubt))
+        return client_unary_in(client, log, method, request, client_left_ms(deadline_ms), false,
+                               reply, err);
+    if (status && err) *err = why;
+    return status;
+}
+
+/* Seeks or deletes in two calls, so that no repetition takes effect again. */
+static replog_status change_once(replog_client *client, const char *log, const char *method,
+                                 struct buffer *request, uint32_t timeout_ms,
+                                 struct client_reply *reply, replog_error *err) {
+    uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
+    replog_status status = call_prepared(client, log, method, request, 0, timeout_ms, reply, err);
+    if (status) return status;
+    uint64_t seq =
+        prepared_decode_reply((struct slice){reply->message->data, reply->message->size_bytes});
+    if (!seq) return REPLOG_OK;
+    blob_unref(reply->message);
+    return call_prepared(client, log, method, request, seq, client_left_ms(deadline_ms), reply,
+                         err);
+}
+
 /* Sends a request for CommitPosition, and frees it. */
 static replog_status move_consumer(replog_client *client, const char *log, struct buffer *request,
-                                   uint32_t timeout_ms, replog_consumer *result,
+                                   bool seek, uint32_t timeout_ms, replog_consumer *result,
                                    replog_error *err) {
     struct client_reply reply;
     replog_consumer_v3 got;
     replog_status status =
-        client_unary_in(client, log, "CommitPosition", request, timeout_ms, false, &reply, err);
+        seek ? change_once(client, log, "CommitPosition", request, timeout_ms, &reply, err)
+             : client_unary_in(client, log, "CommitPosition", request, timeout_ms, false, &reply,
+                               err);
     buffer_free(request);
     if (!status) status = take_consumer(&reply, "CommitPosition", &got, err);
     if (!status && result) *result = got.base;
@@ -229,7 +267,7 @@ replog_status replog_create_consumer_v3(replog_client *client, const replog_cons
 replog_status client_commit_position(replog_client *client, const struct client_position *p) {
     struct buffer request = {0};
     commit_position_encode_request(&request, p->name, p->next_seq, false, p->origin);
-    return move_consumer(client, p->log, &request, 0, NULL, NULL);
+    return move_consumer(client, p->log, &request, false, 0, NULL, NULL);
 }
 
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
@@ -237,16 +275,15 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
                                      replog_error *err) {
     struct buffer request = {0};
     commit_position_encode_request(&request, name, next_seq, seek, (struct position_origin){0});
-    return move_consumer(client, client_log_of(client), &request, timeout_ms, result, err);
+    return move_consumer(client, client_log_of(client), &request, seek, timeout_ms, result, err);
 }
 
 /* Makes a call whose reply has no fields. */
-static replog_status call_for_nothing(replog_client *client, const char *log, const char *method,
+static replog_status call_for_nothing(replog_client *client, const char *method,
                                       struct buffer *request, uint32_t timeout_ms,
                                       replog_error *err) {
     struct client_reply reply;
-    replog_status status =
-        client_unary_in(client, log, method, request, timeout_ms, false, &reply, err);
+    replog_status status = client_unary(client, method, request, timeout_ms, false, &reply, err);
     buffer_free(request);
     if (!status) blob_unref(reply.message);
     return status;
@@ -256,15 +293,19 @@ replog_status replog_move_leader(replog_client *client, uint64_t id, uint32_t ti
                                  replog_error *err) {
     struct buffer request = {0};
     move_leader_encode_request(&request, id);
-    return call_for_nothing(client, "", "Admin/MoveLeader", &request, timeout_ms, err);
+    return call_for_nothing(client, "Admin/MoveLeader", &request, timeout_ms, err);
 }
 
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err) {
     struct buffer request = {0};
+    struct client_reply reply;
     delete_consumer_encode_request(&request, name);
-    return call_for_nothing(client, client_log_of(client), "DeleteConsumer", &request, timeout_ms,
-                            err);
+    replog_status status = change_once(client, client_log_of(client), "DeleteConsumer", &request,
+                                       timeout_ms, &reply, err);
+    buffer_free(&request);
+    if (!status) blob_unref(reply.message);
+    return status;
 }
 
 typedef bool next_item(struct pb_reader *at, void *item);
@@ -369,5 +410,5 @@ replog_status replog_delete_session(replog_client *client, const char *name, uin
     struct buffer request = {0};
     struct slice bytes = {(const uint8_t *)name, strlen(name)};
     close_session_encode_request(&request, &(struct close_session_request){.name = bytes});
-    return call_for_nothing(client, "", "CloseSession", &request, timeout_ms, err);
+    return call_for_nothing(client, "CloseSession", &request, timeout_ms, err);
 }

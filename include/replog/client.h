@@ -436,7 +436,8 @@ replog_status replog_create_consumer(replog_client *client, const replog_consume
                                      replog_error *err);
 /* Moves a consumer: it has processed all records before next_seq. Only moves it forward, unless
  * `seek` is set. Costs a record in the log: call it about once a second. NOT_FOUND: there is no
- * such consumer. Otherwise like replog_create_consumer. */
+ * such consumer. Otherwise like replog_create_consumer. With members from version 0.5 on, a seek
+ * takes effect at most once. *result may already show later moves. */
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
                                      bool seek, uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err);
@@ -485,7 +486,8 @@ replog_status replog_list_consumers_v3(replog_client *client, uint32_t timeout_m
 replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
                                         uint32_t timeout_ms, replog_consumer_v3 *result,
                                         replog_error *err);
-/* Deletes a consumer, so that it no longer holds back truncation. */
+/* Deletes a consumer, so that it no longer holds back truncation. FAILED_PRECONDITION: during this
+ * call, it was created again or had a seek; it stays. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
                                      replog_error *err);
 

@@ -29,6 +29,7 @@ static void changed(struct replica_request *request, const struct replica_reply 
         consumer.base.lost =
             consumer_is_lost(replica_default_bounds(u->s->replica), &reply->consumer);
     if (u->consumer.change != CONSUMER_DELETE) consumer_encode_reply(&out, &consumer);
+    prepared_encode_reply(&out, reply->prepared_seq);
     unary_answer(u, &out);
 }
 
@@ -39,8 +40,15 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
         unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
     if (!u || (record->consumer.is_shared && logs_lack_space(u, "shared consumer"))) return;
     u->consumer = *record;
-    unary_ask(u, &(struct core_event){.type = CORE_EV_CONSUMER,
-                                      .consumer = {&u->consumer, keeps_holds, as_of_seq, u->log}});
+    struct core_event event = {.type = CORE_EV_CONSUMER,
+                               .consumer = {.record = &u->consumer,
+                                            .keeps_holds = keeps_holds,
+                                            .as_of_seq = as_of_seq,
+                                            .log = u->log}};
+    if (record->change == CONSUMER_SEEK || record->change == CONSUMER_DELETE)
+        prepared_decode_request((struct slice){bytes, size_bytes}, &event.consumer.prepares,
+                                &event.consumer.prepared_seq);
+    unary_ask(u, &event);
 }
 
 static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {

@@ -7,6 +7,7 @@
 #include "replog.pb-c.h"
 #include "wire/message.h"
 #include "wire/request.h"
+#include "wire/request.h"
 
 /* ---- Consumer */
 
@@ -168,6 +169,39 @@ bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consu
     *consumer = (replog_consumer_v3){0};
     if (m->consumer) take_consumer(consumer, m->consumer);
     return message_finish(&u) && consumer->base.name[0];
+}
+
+/* ---- Changes in two calls */
+
+_Static_assert((int)PB_COMMIT_POSITION_REQUEST_PREPARE == (int)PB_DELETE_CONSUMER_REQUEST_PREPARE &&
+                   (int)PB_COMMIT_POSITION_REQUEST_PREPARED_SEQ ==
+                       (int)PB_DELETE_CONSUMER_REQUEST_PREPARED_SEQ &&
+                   (int)PB_COMMIT_POSITION_REPLY_PREPARED_SEQ ==
+                       (int)PB_DELETE_CONSUMER_REPLY_PREPARED_SEQ,
+               "seeks and deletions are prepared alike");
+
+static uint64_t find_number(struct slice message, uint32_t field) {
+    struct pb_field f;
+    uint64_t value;
+    return request_find(message, field, &f) && pb_get_u64(&f, &value) ? value : 0;
+}
+
+void prepared_encode_request(struct buffer *out, uint64_t prepared_seq) {
+    pb_put_varint(out, PB_COMMIT_POSITION_REQUEST_PREPARE, prepared_seq == 0);
+    pb_put_varint(out, PB_COMMIT_POSITION_REQUEST_PREPARED_SEQ, prepared_seq);
+}
+
+void prepared_decode_request(struct slice request, bool *prepares, uint64_t *prepared_seq) {
+    *prepares = find_number(request, PB_COMMIT_POSITION_REQUEST_PREPARE) != 0;
+    *prepared_seq = find_number(request, PB_COMMIT_POSITION_REQUEST_PREPARED_SEQ);
+}
+
+void prepared_encode_reply(struct buffer *out, uint64_t prepared_seq) {
+    pb_put_varint(out, PB_COMMIT_POSITION_REPLY_PREPARED_SEQ, prepared_seq);
+}
+
+uint64_t prepared_decode_reply(struct slice reply) {
+    return find_number(reply, PB_COMMIT_POSITION_REPLY_PREPARED_SEQ);
 }
 
 /* ---- Lists. Their elements are unpacked one by one, so the budget does not limit their number. */

@@ -47,6 +47,15 @@ bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
 void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer);
 bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer);
 
+/* ---- The fields for a seek or a deletion in two calls. The encoders add to a message. */
+
+/* Adds prepared_seq, or `prepare` if that is 0. */
+void prepared_encode_request(struct buffer *out, uint64_t prepared_seq);
+void prepared_decode_request(struct slice request, bool *prepares, uint64_t *prepared_seq);
+void prepared_encode_reply(struct buffer *out, uint64_t prepared_seq);
+/* Returns prepared_seq; 0: the change is complete. */
+uint64_t prepared_decode_reply(struct slice reply);
+
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
 void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer);

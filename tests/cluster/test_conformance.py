@@ -373,8 +373,9 @@ def an_answer_of_a_proxy_denies_no_other_change(t, connect):
     client = connect(proxy.address, fixed=1)
 
     def check_not_denied(client, method, fault, *command):
+        preparation = [{"method": method, "passes": 2}] if method == "DeleteConsumer" else []
         # A retry is refused by a member, which proves nothing about the first attempt.
-        proxy.plan({"method": method, "after": 1, **fault},
+        proxy.plan(*preparation, {"method": method, "after": 1, **fault},
                    {"method": method, "grpc": 7, "outcome": "not-applied"})
         if client.status(*command) == "OK":
             # In C, closing a reader has no result, and a session is opened until that succeeds.

@@ -264,6 +264,9 @@ static void run(char *line) {
         printf("ok %" PRIu64, replog_reader_truncated_before_us(reader));
     if (strcmp(name, "create-consumer") == 0) create_consumer(words);
     if (strcmp(name, "consumers") == 0) consumers();
+    if (strcmp(name, "seek") == 0)
+        answer(replog_commit_position(client, words[0], strtoull(words[1], NULL, 10), true, 0, NULL,
+                                      &err));
     if (strcmp(name, "delete-consumer") == 0)
         answer(replog_delete_consumer(client, words[0], 0, &err));
     if (strcmp(name, "truncate") == 0) truncate_log(words);

@@ -114,6 +114,9 @@ const commands = {
     for (const { name, nextSeq, hold, lag } of await log.listConsumers())
       print("consumer", name, nextSeq, Number(hold), lag);
   },
+  async seek(name, seq) {
+    await log.commitPosition(name, { nextSeq: BigInt(seq) }, { seek: true });
+  },
   "delete-consumer": (name) => log.deleteConsumer(name),
   truncate: async (seq) => [(await log.truncate(BigInt(seq))).firstSeq],
   use(name) {

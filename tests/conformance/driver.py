@@ -172,6 +172,9 @@ class Commands:
     def consumers(self):
         write_consumers(self.log.list_consumers())
 
+    def seek(self, name: str, seq: str) -> None:
+        self.log.commit_position(name, int(seq), seek=True)
+
     def delete_consumer(self, name):
         self.log.delete_consumer(name)
 

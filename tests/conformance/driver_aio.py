@@ -86,6 +86,9 @@ class Commands:
     async def consumers(self) -> None:
         driver.write_consumers(await self.log.list_consumers())
 
+    async def seek(self, name: str, seq: str) -> None:
+        await self.log.commit_position(name, int(seq), seek=True)
+
     async def delete_consumer(self, name: str) -> None:
         await self.log.delete_consumer(name)
 

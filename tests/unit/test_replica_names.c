@@ -219,6 +219,41 @@ static void delay_followers(uint64_t ms) {
         if (id != leader) world_disk_delay(w, id, ms);
 }
 
+/* Posts a call of a seek of consumer "a"; the first one if prepared_seq is 0. */
+static uint64_t post_seek(uint64_t next_seq, uint64_t prepared_seq) {
+    static struct consumer_record record = {.change = CONSUMER_SEEK, .consumer.name = "a"};
+    record.consumer.next_seq = next_seq;
+    struct core_event event = {.type = CORE_EV_CONSUMER, .consumer.record = &record};
+    event.consumer.prepares = !prepared_seq;
+    event.consumer.prepared_seq = prepared_seq;
+    return world_post(w, leader, event);
+}
+
+static void a_prepared_seek_takes_effect_once(void **state) {
+    (void)state;
+    uint64_t first = put(), last = put();
+    assert_int_equal(change(CONSUMER_CREATE, "a", last, NULL), REPLOG_OK);
+    uint64_t t = post_seek(first, 0);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
+    assert_int_equal(world_request(w, t)->reply.consumer.next_seq, last);
+    uint64_t prepared_seq = world_request(w, t)->reply.prepared_seq;
+    change_leader();
+    delay_followers(200);
+    t = post_seek(first, prepared_seq);
+    assert_int_equal(world_wait(w, post_seek(first, prepared_seq), 5000), REPLOG_UNAVAILABLE);
+    assert_int_equal(world_wait(w, post_seek(first, 0), 5000), REPLOG_UNAVAILABLE);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
+    assert_int_equal(world_request(w, t)->reply.consumer.next_seq, first);
+    delay_followers(0);
+    assert_int_equal(change(CONSUMER_MOVE, "a", last, NULL), REPLOG_OK);
+    change_leader();
+    t = post_seek(first, prepared_seq);
+    assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
+    assert_int_equal(world_request(w, t)->reply.consumer.next_seq, last);
+    world_isolate(w, leader, true);
+    assert_int_equal(world_wait(w, post_seek(first, 0), 5000), REPLOG_UNAVAILABLE);
+}
+
 /* Posts a change of consumer "a" and a truncation while nothing is committed, and returns the
  * consumer afterwards. */
 static struct consumer change_during_truncation(enum consumer_change what, uint64_t next_seq,
@@ -344,6 +379,7 @@ int main(void) {
         TEST(a_leader_without_its_store_truncates_nothing),
         TEST(a_consumer_over_its_limit_is_given_up),
         TEST(consumers_survive_a_restart_of_all_members),
+        TEST(a_prepared_seek_takes_effect_once),
         TEST(the_leader_does_not_move_a_consumer_that_is_sought),
         TEST(a_consumer_that_moves_in_time_is_not_given_up),
         TEST(a_name_outlives_its_owners_and_leaders),

@@ -107,10 +107,10 @@ export class Cluster {
    * `inDoubt` replace the others after such an attempt.
    */
   async repeat<M extends Method>(
-    method: M, fields: Fields, { inDoubt = {} } = {},
+    method: M, fields: Fields,
+    { inDoubt = {}, deadlineMs = performance.now() + this.timeoutMs } = {},
   ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
     const service = serviceOf(method, fields);
-    const deadlineMs = performance.now() + this.timeoutMs;
     const writes = !["Get", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = "not-applied";

@@ -163,12 +163,14 @@ export class Log {
     validate(nextSeq !== undefined, "position has no nextSeq: pass reader.position");
     validateUint64({ clusterId, nextSeq });
     const request = { name, clusterId, nextSeq, seek };
-    return withoutLag((await this.#call("CommitPosition", request)).consumer);
+    const reply = seek ? this.#changeOnce("CommitPosition", request)
+      : this.#call("CommitPosition", request);
+    return withoutLag((await reply).consumer);
   }
 
   /** Deletes a consumer, so that it no longer holds back truncation. */
   async deleteConsumer(name: string): Promise<void> {
-    await this.#call("DeleteConsumer", { name });
+    await this.#changeOnce("DeleteConsumer", { name });
   }
 
   /** Returns a worker of a shared consumer, for `for await`. Open several for concurrent jobs. */
@@ -211,6 +213,24 @@ export class Log {
 
   #queue(consumer: string): Queue {
     return new Queue(this.#shared.cluster, consumer, this.#name);
+  }
+
+  /** Seeks or deletes in two calls, so that no repetition takes effect again. */
+  async #changeOnce<M extends "CommitPosition" | "DeleteConsumer">(method: M, fields: object) {
+    const { cluster } = this.#shared, deadlineMs = performance.now() + cluster.timeoutMs;
+    const call = async (step: object) =>
+      (await cluster.repeat(method, { ...fields, ...step, log: this.#name }, { deadlineMs })).reply;
+    let preparedSeq = 0n;
+    try {
+      const reply = await call({ prepare: true });
+      preparedSeq = reply.preparedSeq;
+      return preparedSeq ? await call({ preparedSeq }) : reply;
+    } catch (caught) {
+      const error = expected(caught);
+      const isOld = error.message.includes("has the unknown field"); // 0.4, for a named log
+      if (!isOld || (preparedSeq && error.outcome === "unknown")) throw error;
+      return call({});
+    }
   }
 
   #call<M extends Method>(method: M, fields: object): Promise<Replies[M]> {

@@ -32,9 +32,9 @@ export interface Replies {
   Get: Pair;
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
   CreateConsumer: { consumer: ListedConsumer };
-  CommitPosition: { consumer: ListedConsumer };
+  CommitPosition: { consumer: ListedConsumer; preparedSeq: bigint };
   ListConsumers: { consumers: ListedConsumer[] };
-  DeleteConsumer: object;
+  DeleteConsumer: { preparedSeq: bigint };
   Truncate: Truncation;
   CreateLog: { info: LogInfo };
   SetLog: { info: LogInfo };

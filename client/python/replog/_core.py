@@ -7,6 +7,7 @@ import re
 import sys
 import threading
 from collections.abc import Sequence
+from functools import partial
 from math import inf
 from time import monotonic
 from typing import Any, NamedTuple, TypeVar
@@ -31,6 +32,7 @@ AnyScan = TypeVar("AnyScan", bound=BaseScan)
 NO_ID = (1 << 64) - 1
 # Only the texts distinguish these refusals from those for a missing or plain consumer.
 NO_JOB, NOT_PARKED = "is no open or parked job", "is not parked"
+UNKNOWN_FIELD = "has the unknown field"  # version 0.4 refuses `prepare` for a named log
 
 
 class _Lane(NamedTuple):
@@ -142,9 +144,27 @@ class Core:
         at = _position(position)
         request = pb.CommitPositionRequest(name=name, next_seq=at.next_seq,
                                            cluster_id=at.cluster_id, seek=seek, log=log)
-        reply = await self._members.call("CommitPosition", request, pb.CommitPositionReply,
-                                         self._limit_s(timeout), writes=True)
+        call = "CommitPosition", request, pb.CommitPositionReply, self._limit_s(timeout)
+        reply = await (self._change_once(*call) if seek else self._members.call(*call, writes=True))
         return _consumer(reply.consumer)
+
+    async def _change_once(self, method: str,
+                           request: pb.CommitPositionRequest | pb.DeleteConsumerRequest,
+                           kind: type[Any], timeout_s: float) -> Any:
+        """Seeks or deletes in two calls, so that no repetition takes effect again."""
+        deadline = monotonic() + timeout_s
+        call = partial(self._members.call, method, request, kind, writes=True)
+        try:
+            request.prepare = True
+            reply = await call(timeout_s)
+            request.prepare, request.prepared_seq = False, reply.prepared_seq
+            return await call(deadline - monotonic()) if reply.prepared_seq else reply
+        except ReplogError as error:
+            if UNKNOWN_FIELD not in error.text or (request.prepared_seq
+                                                   and error.outcome == "unknown"):
+                raise
+        request.prepare, request.prepared_seq = False, 0
+        return await call(deadline - monotonic())
 
     async def list_consumers(self, log: str, timeout: float | None) -> list[Consumer]:
         reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(log=log),
@@ -152,8 +172,8 @@ class Core:
         return [_consumer(consumer, consumer.lag) for consumer in reply.consumers]
 
     async def delete_consumer(self, log: str, name: str, timeout: float | None) -> None:
-        await self._members.call("DeleteConsumer", pb.DeleteConsumerRequest(name=name, log=log),
-                                 pb.DeleteConsumerReply, self._limit_s(timeout), writes=True)
+        await self._change_once("DeleteConsumer", pb.DeleteConsumerRequest(name=name, log=log),
+                                pb.DeleteConsumerReply, self._limit_s(timeout))
 
     def slot(self, log: str, consumer: str) -> Slot:
         """Returns the slot of a new worker."""

@@ -211,26 +211,32 @@ class ClusterHealth(_message.Message):
     def __init__(self, state: _Optional[str] = ..., level: _Optional[str] = ..., sentence: _Optional[str] = ..., advice: _Optional[str] = ..., available: _Optional[int] = ..., can_lose: _Optional[int] = ...) -> None: ...
 
 class CommitPositionReply(_message.Message):
-    __slots__ = ["consumer"]
+    __slots__ = ["consumer", "prepared_seq"]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    PREPARED_SEQ_FIELD_NUMBER: _ClassVar[int]
     consumer: Consumer
-    def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
+    prepared_seq: int
+    def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ..., prepared_seq: _Optional[int] = ...) -> None: ...
 
 class CommitPositionRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer_as_of_seq", "log", "name", "next_seq", "seek"]
+    __slots__ = ["cluster_id", "consumer_as_of_seq", "log", "name", "next_seq", "prepare", "prepared_seq", "seek"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    PREPARED_SEQ_FIELD_NUMBER: _ClassVar[int]
+    PREPARE_FIELD_NUMBER: _ClassVar[int]
     SEEK_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     consumer_as_of_seq: int
     log: str
     name: str
     next_seq: int
+    prepare: bool
+    prepared_seq: int
     seek: bool
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., prepare: bool = ..., prepared_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ["key", "seq"]
@@ -303,16 +309,22 @@ class CreateLogRequest(_message.Message):
     def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["prepared_seq"]
+    PREPARED_SEQ_FIELD_NUMBER: _ClassVar[int]
+    prepared_seq: int
+    def __init__(self, prepared_seq: _Optional[int] = ...) -> None: ...
 
 class DeleteConsumerRequest(_message.Message):
-    __slots__ = ["log", "name"]
+    __slots__ = ["log", "name", "prepare", "prepared_seq"]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    PREPARED_SEQ_FIELD_NUMBER: _ClassVar[int]
+    PREPARE_FIELD_NUMBER: _ClassVar[int]
     log: str
     name: str
-    def __init__(self, name: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
+    prepare: bool
+    prepared_seq: int
+    def __init__(self, name: _Optional[str] = ..., prepare: bool = ..., prepared_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteLogReply(_message.Message):
     __slots__ = []

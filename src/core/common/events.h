@@ -360,6 +360,8 @@ struct core_event {
             bool keeps_holds;   /* fail if the consumer holds back truncation */
             uint64_t as_of_seq; /* fail if a later record has placed the consumer; 0: no check */
             const char *log;    /* the name of its log; NULL or empty: the default log */
+            bool prepares;      /* SEEK and DELETE: these two are as in CommitPositionRequest */
+            uint64_t prepared_seq;
         } consumer;
         struct {
             const char *name;
@@ -461,7 +463,10 @@ struct replica_reply {
             uint64_t session;               /* the seq of its record */
             uint64_t last_number, last_seq; /* of the name's last append; 0: there is none */
         } open_session;
-        struct consumer consumer; /* after the change; in a named log, given up if it is lost */
+        struct {
+            struct consumer consumer; /* after the change; in a named log, given up if it is lost */
+            uint64_t prepared_seq;    /* not 0: the change was only prepared */
+        };
         struct {
             uint64_t id;
             bool is_new;

@@ -323,6 +323,7 @@ struct consumer_wait {
     bool is_committed; /* `verdict` and `result` are valid */
     enum consumer_verdict verdict;
     struct consumer result;
+    uint64_t prepared_seq;               /* for the reply */
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
 };
 

@@ -58,12 +58,17 @@ static uint64_t first_seq_of(const struct core *c, const char *name) {
     return log ? log->state.first_seq : 0;
 }
 
-static void answer(struct core *c, uint64_t token, const char *log, enum consumer_verdict verdict,
-                   const struct consumer *consumer, struct core_effects *fx) {
-    switch (verdict) {
-    case CONSUMER_DONE:
-        fx_reply(fx, token)->consumer = *consumer;
+static void answer(struct core *c, const struct consumer_wait *w, struct core_effects *fx) {
+    const struct consumer *consumer = &w->result;
+    const char *log = w->log;
+    uint64_t token = w->token;
+    switch (w->verdict) {
+    case CONSUMER_DONE: {
+        struct replica_reply *reply = fx_reply(fx, token);
+        reply->consumer = *consumer;
+        reply->prepared_seq = w->prepared_seq;
         return;
+    }
     case CONSUMER_UNKNOWN:
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no consumer %s", consumer->name);
         return;
@@ -141,6 +146,32 @@ static bool is_placed_since(const struct core *c, const struct scope *s, const c
     return false;
 }
 
+/* Returns true if the consumer was placed after the preparation of this change: by an earlier
+ * attempt, or by a concurrent call. A seek then counts as done, just before that record. */
+static bool is_overtaken(const struct core_event *event, const struct scope *s) {
+    uint64_t seq = event->consumer.prepared_seq;
+    return seq && s->present && s->present->placed_seq > seq;
+}
+
+/* Returns true if a call of a change in two calls can go on. Otherwise fails the request. Both are
+ * decided by the committed state: an uncommitted record may still be truncated. */
+static bool may_change_once(struct core *c, const struct core_event *event, const struct scope *s,
+                            struct core_effects *fx) {
+    const char *name = event->consumer.record->consumer.name;
+    if (s->present ? is_placed_since(c, s, name, UINT64_MAX)
+                   : core_next_consumer_change(c, s->hash, name, &(size_t){0}) != NULL) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "an earlier change of consumer %.60s waits for its commit: retry", name);
+        return false;
+    }
+    if (event->consumer.record->change != CONSUMER_DELETE || !is_overtaken(event, s)) return true;
+    fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+              "consumer %.60s was created again or moved after this deletion began: check it, and "
+              "delete it again if needed",
+              name);
+    return false;
+}
+
 /* Returns true if a shared consumer can be created now. Otherwise fails the request. */
 static bool may_share(struct core *c, const struct core_event *event, const struct scope *s,
                       struct core_effects *fx) {
@@ -202,6 +233,9 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_ABOVE, .number = next_seq}, fx);
         return false;
     }
+    if ((event->consumer.prepares || event->consumer.prepared_seq) &&
+        !may_change_once(c, event, s, fx))
+        return false;
     /* Moves are always possible: they let a full disk be truncated. */
     if (record->change == CONSUMER_CREATE && !is_idle_create(c, s, record) &&
         !admission_has_space(c, event->token, 0, false, fx))
@@ -226,12 +260,16 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
     memcpy(w.log, s.name, strlen(s.name));
     bool is_shared = record.change == CONSUMER_MOVE && s.present && s.present->is_shared;
     bool exists = is_idle_create(c, &s, &record);
-    if (is_shared || exists || is_idle_move(&s, &record)) { /* a later leader may have changed it */
-        w.context = reads_confirm(c, w.deadline_ms);
+    /* Without the consumer, the record changes nothing, and its verdict is the error. */
+    if (event->consumer.prepares && s.present) w.prepared_seq = raft_commit(c->raft);
+    if (is_shared || exists || is_idle_move(&s, &record) || w.prepared_seq ||
+        is_overtaken(event, &s)) {
+        w.context = reads_confirm(c, w.deadline_ms); /* a later leader may have changed it */
         w.verdict = is_shared ? CONSUMER_IS_SHARED : CONSUMER_DONE;
         if (exists && !consumer_is_shared_as(s.present, &record.consumer))
             w.verdict = CONSUMER_DIFFERS;
         w.result = *s.present;
+        w.result.is_given_up |= s.is_lost;
     } else {
         if (record.consumer.next_seq && !s.hash)
             record.consumer.next_seq =
@@ -276,7 +314,7 @@ void consumers_settle(struct core *c, struct core_effects *fx) {
         }
         k->waits[i] = k->waits[--k->n_waits];
         if (w.is_committed)
-            answer(c, w.token, w.log, w.verdict, &w.result, fx);
+            answer(c, &w, fx);
         else
             fx_fail(c, fx, w.token, REPLOG_DEADLINE_EXCEEDED,
                     "the change was not committed in time; it may still take effect%s",
