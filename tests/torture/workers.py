@@ -121,8 +121,10 @@ class Workers(kill_loop.KillLoop):
             for name in ("ordered", "results"):
                 client.create_log(name, no_kv=True)
             for name, is_ordered in LOGS.items():
-                (client.log(name) if name else client).create_consumer(
-                    "w", shared=True, ordered=is_ordered, lease_ms=LEASE_MS, attempts=1000)
+                log = client.log(name) if name else client
+                end = log.append(self.lib.put("", "")).last_seq  # the record of `ready` is no job
+                log.create_consumer("w", next_seq=end + 1, shared=True, ordered=is_ordered,
+                                    lease_ms=LEASE_MS, attempts=1000)
             loads = [pool.submit(load, random.Random(self.rng.random()))
                      for load in (self.produce, self.disturb)]
             try:
