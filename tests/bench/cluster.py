@@ -225,8 +225,9 @@ class Cluster(Members):
             before = now
             time.sleep(3)
 
-    def disk_bytes(self) -> int:
-        out = subprocess.run(["du", "-s", "-B1", self.data(1)], capture_output=True, text=True)
+    def disk_bytes(self, part: str = "") -> int:
+        out = subprocess.run(["du", "-s", "-B1", os.path.join(self.data(1), part)],
+                             capture_output=True, text=True)
         return int(out.stdout.split()[0])
 
     def read_lines(self, endpoints, *args):

@@ -149,10 +149,10 @@ def neighbour(o: argparse.Namespace) -> Figures:
         c.run("checkpoint")
         time.sleep(20 * o.scale)
         yield from beside(c, alone, f"a log of {5 * o.scale:g} GiB")
-        full = c.disk_bytes()
+        full = c.disk_bytes("store")
         size, began = c.run("log", "list", "big")[0]["bytes"], time.monotonic()
         c.run("log", "delete", "big")
-        c.group.wait_for("free space", lambda: full - c.disk_bytes() >= 0.95 * size, 120)
+        c.group.wait_for("free space", lambda: full - c.disk_bytes("store") >= 0.95 * size, 120)
         yield Figure("disk", f"until 95 % of a deleted log of {5 * o.scale:g} GiB are free",
                      time.monotonic() - began, " s")
 
