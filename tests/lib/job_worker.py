@@ -36,7 +36,8 @@ def main(endpoints, log_name, name):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join()
+            while thread.is_alive():  # an endless wait can miss a signal: see SIGNAL_S in _io.py
+                thread.join(0.5)
 
 
 if __name__ == "__main__":

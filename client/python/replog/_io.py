@@ -11,6 +11,7 @@ import queue
 import threading
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
+from time import monotonic
 from typing import Any, Protocol, TypeVar
 
 import grpc  # type: ignore
@@ -22,6 +23,10 @@ T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
 Requests = Callable[[], Coroutine[Any, Any, bytes | None]]  # returns None after the last one
 Metadata = Sequence[tuple[str, str]]
+
+# Python runs signal handlers only while the main thread is awake. A signal does not wake it if
+# another thread receives it, or if it arrives just before a wait.
+SIGNAL_S = 0.5
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -175,7 +180,12 @@ class _Mailbox:
         self._items.put(item)
 
     async def get(self, timeout_s: float) -> Any:
-        return self._items.get(timeout=max(0, timeout_s))
+        deadline = monotonic() + timeout_s
+        is_main = threading.current_thread() is threading.main_thread()
+        while is_main and deadline - monotonic() > SIGNAL_S:
+            with contextlib.suppress(queue.Empty):
+                return self._items.get(timeout=SIGNAL_S)
+        return self._items.get(timeout=max(0, deadline - monotonic()))
 
 
 class _Worker:

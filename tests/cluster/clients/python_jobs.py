@@ -373,6 +373,12 @@ class Threads(Both):
                         pass
             await self.until(lambda: ("LEASED", 1) not in self.states().values())
 
+    async def test_a_signal_that_another_thread_receives_stops_a_waiting_worker(self) -> None:
+        self.start(0)
+        with self.own.work(self.name) as worker, self.alarm(0, lambda *_: worker.stop()):
+            threading.Timer(0.2, signal.raise_signal, [signal.SIGALRM]).start()
+            self.assertEqual(list(worker), [])
+
     async def test_a_forked_child_leaves_the_lease_alone(self) -> None:
         self.start(1)
         with self.own.work(self.name) as worker, next(worker) as job:
