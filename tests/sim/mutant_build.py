@@ -97,7 +97,7 @@ def make_source(source, bugs, edits):
         generated[file] = f'#include "base/mutant.h"\n#line 1\n{text}'
     for top in EDITED:
         for path in (ROOT / top).rglob("*"):
-            if path.is_file():
+            if path.is_file() and path.suffix != ".pyc":
                 generated.setdefault(str(path.relative_to(ROOT)), None)
     for file, text in generated.items():
         write(source / file, text if text is not None else (ROOT / file).read_text())
