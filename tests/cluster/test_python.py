@@ -18,6 +18,7 @@ from npm import CLIENTS
 from python_client import MODULE, PYTHON
 
 JOB_QUEUE = f"{ROOT}/docs/examples/job_queue.py"
+PORTING = "docs/use/porting.md"
 FORKING = ["env", "-u", "GRPC_ENABLE_FORK_SUPPORT", *PYTHON, f"{CLIENTS}/python_fork.py"]
 
 
@@ -32,14 +33,18 @@ def test_generated_files_and_version_are_current(t):
               f"{name} is stale: run client/python/generate.sh")
 
 
-def readme_programs(t):
-    """Writes the programs of the README to files, and returns their paths."""
-    paths = []
-    for i, program in enumerate(blocks_of("client/python/README.md", "python")):
-        paths.append(Path(t.dir, f"readme{i}.py"))
+def programs_of(t, document):
+    """Writes the programs of a document to files, and returns their paths."""
+    paths, name = [], re.sub(r"\W", "_", document)
+    for i, program in enumerate(blocks_of(document, "python")):
+        paths.append(Path(t.dir, f"{name}{i}.py"))
         paths[-1].write_text(program)
-    check(paths, "the README has no programs")
+    check(paths, f"{document} has no programs")
     return paths
+
+
+def readme_programs(t):
+    return programs_of(t, "client/python/README.md")
 
 
 def test_the_programs_of_the_readme_run(t):
@@ -49,9 +54,33 @@ def test_the_programs_of_the_readme_run(t):
               re.findall(r"# prints: (.*)", path.read_text()), f"output of {path.name}")
 
 
+def test_the_ported_producer_and_consumer_group_run(t):
+    c = t.cluster(1)
+    producer, consumer = programs_of(t, PORTING)
+
+    def start(name):
+        output = Path(t.dir, f"{name}.out")
+        with output.open("wb") as out:
+            worker = spawn([*PYTHON, consumer, c.endpoints], stdout=out, stderr=out)
+        wait(lambda: "waiting for sales\n" in output.read_text(), 20, f"the {name} worker waits")
+        return worker
+
+    t.run(*PYTHON, producer, c.endpoints).ok()
+    workers = [start("first"), start("second")]
+    t.run(*PYTHON, producer, c.endpoints).ok()
+    wait(lambda: len(c.read("--log", "receipts")) >= 8, 20, "a receipt for each sale")
+    for worker in workers:
+        worker.terminate()
+        equal(worker.wait(20), 0, "the exit status after SIGTERM")
+    receipts = c.read("--log", "receipts")
+    for key, values in (("ann", ["ORDERED", "PAID"]), ("bob", ["ORDERED", "CANCELLED"])):
+        equal([r["value"] for r in receipts if r["key"] == key], values * 2, f"receipts of {key}")
+
+
 def test_types_are_strict(t):
     t.run(sys.executable, "-m", "mypy", "--strict", "--no-warn-unused-ignores",
-          f"--cache-dir={os.devnull}", f"{MODULE}/replog", JOB_QUEUE, *readme_programs(t)).ok()
+          f"--cache-dir={os.devnull}", f"{MODULE}/replog", JOB_QUEUE, *readme_programs(t),
+          *programs_of(t, PORTING)).ok()
 
 
 def test_threads_futures_and_readers(t):
