@@ -44,7 +44,7 @@ def programs_of(t, document):
 
 
 def readme_programs(t):
-    return programs_of(t, "client/python/README.md")
+    return programs_of(t, "client/python/README.md") + programs_of(t, "README.md")
 
 
 def test_the_programs_of_the_readme_run(t):
