@@ -15,7 +15,8 @@ FLAGS = ("--election-ms", "5000", "--stall-ms", "20000")  # callgrind slows ever
 # Makes memcpy use vector instructions: callgrind would count each byte of a single `rep movsb`.
 TUNABLES = ("GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:"
             "glibc.cpu.x86_rep_stosb_threshold=0x10000000")
-LOADS = {"one append at a time": (1, 1), "64 appends in flight": (64, 1),
+# Timers cause a third of the instructions of single appends, so their count depends on the rate.
+LOADS = {"one append at a time": (1, 1, "--rate", 80), "64 appends in flight": (64, 1),
          "batches of 100": (16, 100)}
 LEAST = 100  # the hash of a record alone takes more
 
@@ -33,8 +34,8 @@ def counted(o: argparse.Namespace, build: str, directory: object) -> Figures:
 
     with cluster_of(o, NODES, *FLAGS, prepare=prepare) as c:
         leader = c.wait_whole()
-        for dump, (row, (inflight, batch)) in enumerate(LOADS.items(), 1):
-            load = ("--inflight", inflight, "--batch", batch, "--warmup", 0)
+        for dump, (row, (inflight, batch, *rate)) in enumerate(LOADS.items(), 1):
+            load = ("--inflight", inflight, "--batch", batch, "--warmup", 0, *rate)
             c.load("", 3 * o.scale, *load)
             before = c.metrics(leader)["commit_seq"]
             control(c, "-i", "on")
