@@ -55,11 +55,13 @@ def checked(out: str) -> Report:
 
 
 class Results:
-    """The first figure for a cell replaces those of earlier runs. Other cells stay."""
+    """The first figure for a cell replaces those of earlier runs. Other cells stay, and so do the
+    figures of other machines, which are not shown."""
 
-    def __init__(self, path: pathlib.Path) -> None:
+    def __init__(self, path: pathlib.Path, machine: str) -> None:
         self.path = path
-        self.tables: dict[str, Table] = json.loads(path.read_text()) if path.exists() else {}
+        self.machines = json.loads(path.read_text()) if path.exists() else {}
+        self.tables: dict[str, Table] = self.machines.setdefault(machine, {})
         self.values: dict[tuple[str, str, str], list[float]] = {}
 
     def add(self, f: Figure) -> None:
@@ -70,5 +72,5 @@ class Results:
         row = self.tables.setdefault(f.table, {}).setdefault(f.row, {})
         row[f.column] = {"unit": f.unit, "values": values}
         new = self.path.with_suffix(".new")
-        new.write_text(json.dumps(self.tables, indent=1))
+        new.write_text(json.dumps(self.machines, indent=1))
         new.replace(self.path)

@@ -12,6 +12,8 @@ import time
 from install import versions
 
 BUSY = 0.2  # the share of the processors above which figures are doubtful
+STOLEN = 0.05  # the same for the share that the host of a virtual machine takes
+IDLE, IOWAIT, STEAL = 3, 4, 7  # columns of /proc/stat
 
 
 def say(line: str) -> None:
@@ -28,17 +30,27 @@ def processor_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def ticks() -> list[int]:
+    return [int(n) for n in pathlib.Path("/proc/stat").read_text().split()[1:9]]
+
+
+def share_since(before: list[int], *columns: int) -> float:
+    passed = [now - then for now, then in zip(ticks(), before)]
+    return sum(passed[i] for i in columns) / max(sum(passed), 1)
+
+
 def settle() -> None:
     """Writes back all dirty data, so that earlier work does not slow down the next measurement."""
-    def ticks() -> list[int]:
-        return [int(n) for n in pathlib.Path("/proc/stat").read_text().split()[1:9]]
-
     os.sync()
     before = ticks()
     time.sleep(0.5)
-    passed = [now - then for now, then in zip(ticks(), before)]
-    if (busy := 1 - (passed[3] + passed[4]) / max(sum(passed), 1)) > BUSY:
+    if (busy := 1 - share_since(before, IDLE, IOWAIT)) > BUSY:
         say(f"warning: other work uses {busy:.0%} of the processors")
+
+
+def warn_of_host(group: str, before: list[int]) -> None:
+    if (stolen := share_since(before, STEAL)) > STOLEN:
+        say(f"warning: during {group}, the host took {stolen:.0%} of the processors: repeat it")
 
 
 def file_system(directory: str) -> str:

@@ -20,7 +20,7 @@ import upkeep
 import wal
 from figures import Results
 from harness import Skip
-from machine import describe, file_system, say
+from machine import describe, file_system, say, ticks, warn_of_host
 from processes import Failed
 from systems import SYSTEMS
 from tables import render, write_pages
@@ -66,10 +66,11 @@ def main() -> int:
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
     o.out.mkdir(parents=True, exist_ok=True)
-    results = Results(o.out / f"results-{o.scale:g}.json")
+    machine = describe(o.dir)
+    results = Results(o.out / f"results-{o.scale:g}.json", machine)
     for name in o.groups * o.rounds:
         with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as data:
-            o.data = os.path.abspath(data)
+            o.data, before = os.path.abspath(data), ticks()
             try:
                 for figure in GROUPS[name](o):
                     say(f"{name}: {figure.row}; {figure.column}: {figure.value:,.2f}{figure.unit}")
@@ -77,7 +78,8 @@ def main() -> int:
             except (Failed, Skip) as error:
                 o.failures.append(f"{name}: {error}")
                 say(f"FAILED {o.failures[-1]}")
-    parts = {"machine": describe(o.dir), **render(results.tables)}
+            warn_of_host(name, before)
+    parts = {"machine": machine, **render(results.tables)}
     print("\n\n".join(parts.values()))
     if o.failures:
         raise Failed("\nFAILED ".join(o.failures))

@@ -7,10 +7,12 @@ from statistics import median
 from figures import AGAINST, MEASURED, Table
 from loads import HEADLINES
 from machine import say
+from processes import Failed
 from systems import SYSTEMS, DefaultLog
 
 NOISE = 0.1  # a smaller difference is none, also if there was only one round
 COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
+PART = re.compile(r"<!-- figures: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
 
 
 def number(value: float) -> str:
@@ -50,13 +52,21 @@ def n_figures(text: str) -> int:
 
 
 def write_pages(paths: list[pathlib.Path], parts: dict[str, str]) -> None:
+    """Keeps the tables for which `parts` lack figures, unless they come from another machine."""
     def replace(found: re.Match[str]) -> str:
         name = found[1]
-        if name not in parts or n_figures(parts[name]) < n_figures(found[0]):
-            say(f"the table {name} stays as it is: the results lack some of its figures")
+        if name in kept:
             return found[0]
         return f"<!-- figures: {name} -->\n\n{parts[name]}\n\n<!-- end -->"
 
-    for path in paths:
-        path.write_text(re.sub(r"<!-- figures: (\w+) -->.*?<!-- end -->", replace, path.read_text(),
-                               flags=re.DOTALL))
+    pages = {path: path.read_text() for path in paths}
+    old = {name: text.strip() for page in pages.values() for name, text in PART.findall(page)}
+    kept = [name for name, text in old.items()
+            if name not in parts or n_figures(parts[name]) < n_figures(text)]
+    if kept and old["machine"] != parts["machine"]:
+        raise Failed("the documents have figures of another machine or version, and the results "
+                     f"lack some of these tables: {', '.join(kept)}. Run all groups")
+    for name in kept:
+        say(f"the table {name} stays as it is: the results lack some of its figures")
+    for path, page in pages.items():
+        path.write_text(PART.sub(replace, page))

@@ -18,7 +18,7 @@ def bench_modules():
 
 def test_impossible_figures_fail(t):
     figures, _ = bench_modules()
-    results = figures.Results(pathlib.Path(t.dir, "results.json"))
+    results = figures.Results(pathlib.Path(t.dir, "results.json"), "machine")
     for value in (0, -1, float("nan"), float("inf")):
         with pytest.raises(figures.Failed, match="cannot be true"):
             results.add(figures.Figure("t", "row", value))
@@ -34,13 +34,30 @@ def test_noise_is_no_difference(t):
           ["none", "none", "+50 %"], "the differences")
 
 
-def test_a_partial_run_loses_no_figure(t):
+def publish(t, file, machine, **rows):
+    """Adds figures to a file of results, and returns the page after --write."""
     figures, tables = bench_modules()
     page = pathlib.Path(t.dir, "page.md")
-    page.write_text("<!-- figures: t -->\n<!-- end -->\n")
-    for file, rows in (("one", {"a": 1, "b": 2}), ("one", {"a": 12345}), ("other", {"a": 7})):
-        results = figures.Results(pathlib.Path(t.dir, file))
-        for row, value in rows.items():
-            results.add(figures.Figure("t", row, value, "/s"))
-        tables.write_pages([page], tables.render(results.tables))
-    check("| a | 12,300/s |\n| b | 2/s |" in page.read_text(), page.read_text())
+    if not page.exists():
+        page.write_text("<!-- figures: machine --><!-- end --> <!-- figures: t --><!-- end -->")
+    results = figures.Results(pathlib.Path(t.dir, file), machine)
+    for row, value in rows.items():
+        results.add(figures.Figure("t", row, value, "/s"))
+    tables.write_pages([page], {"machine": machine, **tables.render(results.tables)})
+    return page.read_text()
+
+
+def test_a_partial_run_loses_no_figure(t):
+    publish(t, "one", "slow", a=1, b=2)
+    publish(t, "one", "slow", a=12345)
+    page = publish(t, "other", "slow", a=7)
+    check("| a | 12,300/s |\n| b | 2/s |" in page, page)
+
+
+def test_figures_of_two_machines_are_not_mixed(t):
+    first = publish(t, "one", "slow", a=1, b=2)
+    with pytest.raises(bench_modules()[0].Failed, match="another machine"):
+        publish(t, "one", "fast", a=7)
+    equal(pathlib.Path(t.dir, "page.md").read_text(), first, "the page")
+    page = publish(t, "one", "fast", b=8)
+    check("fast" in page and "| a | 7/s |\n| b | 8/s |" in page, page)
