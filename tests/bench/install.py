@@ -16,6 +16,7 @@ PEERS = ROOT / "tests/bench/peers"
 MODULE = PEERS / "load/go.mod"
 PACKAGES = {"nats": "github.com/nats-io/nats-server/v2", "etcd": "go.etcd.io/etcd/server/v3",
             "load": "."}
+NATS_TOOL = "github.com/nats-io/natscli/nats@v0.5.0"  # in go.mod, it would change parts of etcd
 LIBRARIES = {"floor": [], "libraft": ["-lraft", "-luv"], "rocksdb": ["-lrocksdb"],
              "sqlite": ["-lsqlite3"]}
 
@@ -80,6 +81,13 @@ def go_program(name: str) -> str:
 
     sources = sorted(MODULE.parent.iterdir()) if name == "load" else [MODULE]
     return str(cached(CACHE, sources, fill, f"bench-{name}") / name)
+
+
+def nats_tool() -> str:
+    def fill(directory: pathlib.Path) -> None:
+        step("env", f"GOBIN={directory}", go(), "install", NATS_TOOL)
+
+    return str(cached(CACHE, [], fill, f"bench-nats-tool-{NATS_TOOL.partition('@')[2]}") / "nats")
 
 
 def c_program(name: str) -> str:

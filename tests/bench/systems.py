@@ -5,8 +5,6 @@ import json
 import math
 import os
 import pathlib
-import re
-import statistics
 import tempfile
 from collections.abc import Callable
 
@@ -89,6 +87,7 @@ class DefaultLog(Replog):
 class Peer(System):
     kind = ""  # for peers/load
     failover: Settings = ("--failover",)
+    tool_warmup_s = 0
 
     def new_members(self, directory: str) -> Members:
         install.go_program("load")
@@ -98,8 +97,22 @@ class Peer(System):
         return [install.go_program("load"), self.kind, "-e", self.members.endpoints,
                 "--log", f"bench{self.n_loads}", *map(str, args)]
 
-    def leader(self) -> int:
-        return json.loads(self.members.group.output("ask", self.command("--leader"), 200))["leader"]
+    def leader(self, *settings: str) -> int:
+        """Creates the log, if it is missing."""
+        command = self.command("--leader", *settings)
+        return json.loads(self.members.group.output("ask", command, 200))["leader"]
+
+    def run(self, seconds: float, *args: object) -> Report:
+        """With OWN_TOOL, the maker's tool appends, and the growth of the log is measured."""
+        if OWN_TOOL not in args:
+            return super().run(seconds, *args)
+        given = dict(zip(args[::2], args[1::2]))
+        shape = (given[f"--{name}"] for name in ("inflight", "batch", "size"))
+        tool = self.members.begin("tool", self.own_tool(f"bench{self.n_loads}-0", *shape, args))
+        report = super().run(seconds, "--watch", "--warmup", self.tool_warmup_s)
+        tool.check()
+        self.members.group.stop(tool.process)
+        return report
 
     def work(self, n: int, n_jobs: int, seconds: int) -> Report:
         return self.run(seconds, "--workers", n, "--jobs", n_jobs, "--size", queues.JOB_BYTES,
@@ -114,7 +127,7 @@ class Peer(System):
 class Kafka(Peer):
     name, title, kind = "kafka", "Kafka, no fsync", "kafka"
     more: tuple[str, ...] = ()
-    warmup_s = 8
+    warmup_s, tool_warmup_s = 8, 10
 
     @staticmethod
     def java(*args: object) -> list[str]:
@@ -152,31 +165,16 @@ class Kafka(Peer):
         return [(), *[("--linger", "1ms")] * (inflight > 1),
                 *[(OWN_TOOL,)] * (n_logs == 1 and batch > 1)]
 
-    def run(self, seconds: float, *args: object) -> Report:
-        if OWN_TOOL not in args:
-            return super().run(seconds, *args)
-        given = dict(zip(args[::2], args[1::2]))
-        return self.run_own_tool(seconds, *(given[f"--{n}"] for n in ("inflight", "batch", "size")))
-
-    def run_own_tool(self, seconds: float, inflight: int, batch: int, size: int) -> Report:
-        """kafka-producer-perf-test has no number of appends in flight, so its buffer limits them.
-        It reports every 5 s. The first two reports are its warm-up."""
-        group, window = self.members.group, inflight * batch * (size + 12)
+    def own_tool(self, log: str, inflight: int, batch: int, size: int, args: tuple) -> list[str]:
+        """kafka-producer-perf-test has no number of appends in flight: its buffer limits them."""
+        window = inflight * batch * (size + 12)
         values = self.configure(0, *(os.urandom(size // 2).hex() for _ in range(1000)))
-        process = group.start("tool", self.java(
-            "org.apache.kafka.tools.ProducerPerformance", "--topic", f"bench{self.n_loads}-0",
+        return self.java(
+            "org.apache.kafka.tools.ProducerPerformance", "--topic", log,
             "--num-records", 10**9, "--throughput", -1, "--payload-file", values,
             "--bootstrap-server", self.members.endpoints, "--command-property", "acks=all",
             "send.buffer.bytes=-1", f"buffer.memory={window}",
-            f"batch.size={min(window // 4, 1_000_000)}"))
-
-        def rates() -> list[str]:
-            text = pathlib.Path(group.directory, "tool.out").read_text()
-            return re.findall(r"([\d.]+) records/sec", text)[2:]
-
-        group.wait_for("Kafka's tool", lambda: 5 * len(rates()) >= seconds, 2 * seconds + 100)
-        group.stop(process)
-        return {"records_per_s": statistics.mean(map(float, rates()))}
+            f"batch.size={min(window // 4, 1_000_000)}")
 
 
 class KafkaFsync(Kafka):
@@ -197,7 +195,18 @@ class JetStream(Peer):
             f'cluster {{ name: c, listen: "{m.second_address(i)}", routes: [{routes}] }}')]
 
     def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
-        return [(), *[("--fast",)] * (batch > 1)]
+        modes = [(), *[("--fast",)] * (batch > 1)]
+        return modes + [(*mode, OWN_TOOL) for mode in modes if n_logs == 1]
+
+    def own_tool(self, log: str, inflight: int, batch: int, size: int, args: tuple) -> list[str]:
+        fast = ("--fast",) * ("--fast" in args)
+        mode = (("fast", "--batch", batch, "--max-outstanding-acks", inflight) if fast
+                else ("async", "--batch", inflight * batch))
+        value = self.configure(0, os.urandom(size).hex()[:size - 1])
+        return [install.nats_tool(), *map(str, (
+            "--no-context", "--server", self.members.address(self.leader(*fast)), "bench", "js",
+            "pub", *mode, log, "--stream", log, "--payload", value, "--msgs", 10**8,
+            "--no-progress"))]
 
 
 class JetStreamFsync(JetStream):

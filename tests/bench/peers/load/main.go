@@ -40,6 +40,7 @@ var (
 	seconds   = flag.Int("seconds", 5, "measured time")
 	warmup    = flag.Int("warmup", 1, "time before that")
 	isRead    = flag.Bool("read", false, "read the first log from its start")
+	isWatch   = flag.Bool("watch", false, "measure how fast another program fills the logs")
 	nWorkers  = flag.Int("workers", 0, "clients that share the records of --jobs")
 	nJobs     = flag.Int("jobs", 0, "records that are appended for the workers")
 	isLeader  = flag.Bool("leader", false, "print the number of the member that leads the first log")
@@ -232,6 +233,14 @@ func read(s system) {
 	result["records_per_s"] = float64(received.Load()) / time.Since(first).Seconds()
 }
 
+func watch(s system) {
+	time.Sleep(time.Duration(*warmup) * time.Second)
+	before, first := s.held(), time.Now()
+	time.Sleep(time.Duration(*seconds) * time.Second)
+	n := s.held()
+	result["count"], result["records_per_s"] = n, float64(n-before)/time.Since(first).Seconds()
+}
+
 func work(s system) {
 	write, workers := s.writer(), make([]func(), *nWorkers)
 	parallel(*nJobs/100, 16, func(int) { check(write(0, values(100))) })
@@ -257,6 +266,8 @@ func main() {
 		result["leader"] = s.leader() + 1
 	case *isRead:
 		read(s)
+	case *isWatch:
+		watch(s)
 	case *nWorkers > 0:
 		work(s)
 	default:
