@@ -102,12 +102,12 @@ def fill(c: Any, log: tuple[str, ...], size_bytes: float, watch: Any = lambda: N
     """Appends random values, and returns their checksum. Calls `watch` every 16 MiB."""
     writer = subprocess.Popen(c.program(*log, "append", "--file", "-", "--batch", "16"),
                               stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
-    checksum = 0
-    for _ in range(max(int(size_bytes) // (16 * MIB), 1)):
-        text = base64.b64encode(os.urandom(12 * MIB))
+    checksum, pool = 0, memoryview(base64.b64encode(os.urandom(13 * MIB)))
+    for step in range(max(int(size_bytes) // (16 * MIB), 1)):
+        text = pool[step:step + 16 * MIB]  # new random bytes would take a tenth of the processors
         checksum = zlib.crc32(text, checksum)
-        writer.stdin.write(b"".join(text[i:i + VALUE_BYTES] + b"\n"
-                                    for i in range(0, len(text), VALUE_BYTES)))
+        writer.stdin.write(b"\n".join([*(text[i:i + VALUE_BYTES]
+                                         for i in range(0, len(text), VALUE_BYTES)), b""]))
         watch()
     writer.stdin.close()
     if writer.wait():
@@ -187,8 +187,11 @@ def curl_mib_per_s(c: Any) -> float:
 def archive_reads(o: argparse.Namespace) -> Figures:
     with archiving(o, (1,), relayed=True) as c:
         enable(c)
+        began = time.monotonic()
         fill(c, log := LOGS["a named log"], max(2 * GIB * o.scale, 2 * LOCAL_MIB * MIB))
         catch_up(c)
+        yield Figure("archive", "the highest rate at which records move to the archive",
+                     status(c)["archived_bytes"] / MIB / (time.monotonic() - began), " MiB/s")
         c.rest()
         for c.s3.delay_s in (0, 0.03):
             row = f"cold reads against curl, with {1000 * c.s3.delay_s:.0f} ms for each request"
