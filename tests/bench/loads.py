@@ -25,8 +25,10 @@ APPENDS = {  # logs, appends in flight, records in an append, bytes in a record,
     "100-logs-batches": (100, 16, 100, 1024, "100 logs, batches of 100"),
     "1000-logs": (1000, 256, 1, 1024, "1,000 logs, 256 appends in flight")}
 REPLAY, PAUSE = "one reader replays a log", "pause after the leader is killed"
-HEADLINES = [*(("appends", APPENDS[name][4]) for name in ("one", "256", "bulk", "100-logs")),
-             ("readers", REPLAY), ("waits", PAUSE)]
+WAIT, MEMORY = "{} of 1,000 appends a second", "memory of a member"
+HEADLINES = [*(("appends", APPENDS[name][4]) for name in ("one", "256", "batches", "100-logs")),
+             ("readers", REPLAY), ("waits", WAIT.format("p99")), ("waits", PAUSE),
+             ("costs", MEMORY)]
 FASTEST_JOBS_PER_S = 20_000  # a backlog must last for a whole run
 
 
@@ -58,8 +60,7 @@ def appends(name: str, s: System) -> Figures:
                      1e6 * seconds / report["count"], " µs")
         yield Figure("costs", "bytes that a member writes for each appended one",
                      written / size / report["count"], least=0.9)
-        yield Figure("costs", "memory of a member", max(map(s.members.memory_bytes, NODES)) / MIB,
-                     " MiB")
+        yield Figure("costs", MEMORY, max(map(s.members.memory_bytes, NODES)) / MIB, " MiB")
 
 
 def clients(s: System) -> Figures:
@@ -71,8 +72,7 @@ def clients(s: System) -> Figures:
 def fixed_rate(s: System) -> Figures:
     report = s.run(20 * s.o.scale, "--rate", 1000, "--warmup", s.warmup_s)
     for percentile in ("p50", "p99"):
-        yield Figure("waits", f"{percentile} of 1,000 appends a second",
-                     report[f"{percentile}_us"] / 1000, " ms")
+        yield Figure("waits", WAIT.format(percentile), report[f"{percentile}_us"] / 1000, " ms")
 
 
 def failover(s: System) -> Figures:

@@ -69,7 +69,7 @@ def latency(o: argparse.Namespace) -> Figures:
                 c.run("log", "create", log, *limit)
             rate = round(c.load(log, 20 * o.scale, "--inflight", 256)["records_per_s"] / 2)
             report = c.load(log, 60 * o.scale, "--rate", rate, "--warmup", math.ceil(5 * o.scale))
-        yield Figure("logs", "p99 at half of the highest rate: a named log against the default log",
+        yield Figure("logs", "p99 at half of its own top rate: a named log against the default log",
                      report["p99_us"] / 1000, " ms", column)
 
 
