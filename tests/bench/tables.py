@@ -10,7 +10,8 @@ from machine import say
 from processes import Failed
 from systems import SYSTEMS, DefaultLog
 
-NOISE = 0.1  # a smaller difference is none, also if there was only one round
+NOISE = 0.1  # a smaller difference is none
+SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
 COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
 PART = re.compile(r"<!-- figures: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
 
@@ -19,9 +20,10 @@ def number(value: float) -> str:
     return f"{float(f'{value:.3g}'):,.0f}" if value >= 10 else f"{value:.2g}"
 
 
-def difference(values: list[float], bases: list[float]) -> str:
+def difference(values: list[float], bases: list[float], unit: str = "") -> str:
     factor = median(values) / median(bases)
-    if abs(factor - 1) < NOISE or (min(values) <= max(bases) and min(bases) <= max(values)):
+    noise = SINGLE_NOISE if unit.endswith("s") and min(len(values), len(bases)) == 1 else NOISE
+    if abs(factor - 1) < noise or (min(values) <= max(bases) and min(bases) <= max(values)):
         return "none"
     return f"{number(factor)} times" if factor >= 2 else f"{100 * (factor - 1):+.0f} %"
 
@@ -35,7 +37,8 @@ def markdown(table: Table) -> str:
         lines.append([row, *(number(median(cells[c]["values"])) + cells[c]["unit"] if c in cells
                              else "" for c in columns)])
         if AGAINST in columns:
-            lines[-1].append(difference(cells[MEASURED]["values"], cells[AGAINST]["values"])
+            lines[-1].append(difference(cells[MEASURED]["values"], cells[AGAINST]["values"],
+                                        cells[AGAINST]["unit"])
                              if {MEASURED, AGAINST} <= set(cells) else "")
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 

@@ -32,6 +32,8 @@ def test_noise_is_no_difference(t):
     _, tables = bench_modules()
     equal([tables.difference(values, [90, 100, 104]) for values in ([108], [95, 150, 160], [150])],
           ["none", "none", "+50 %"], "the differences")
+    equal([tables.difference([120], [100], unit) for unit in (" ms", "/s", " MiB")],
+          ["none", "none", "+20 %"], "those of single rounds")
 
 
 def publish(t, file, machine, **rows):
