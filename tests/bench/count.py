@@ -15,7 +15,7 @@ FLAGS = ("--election-ms", "5000", "--stall-ms", "20000")  # callgrind slows ever
 # Makes memcpy use vector instructions: callgrind would count each byte of a single `rep movsb`.
 TUNABLES = ("GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:"
             "glibc.cpu.x86_rep_stosb_threshold=0x10000000")
-# Timers cause a third of the instructions of single appends, so their count depends on the rate.
+# Timers cause much of the instructions of single appends, so their count depends on the rate.
 LOADS = {"one append at a time": (1, 1, "--rate", 80), "64 appends in flight": (64, 1),
          "batches of 100": (16, 100)}
 LEAST = 100  # the hash of a record alone takes more
