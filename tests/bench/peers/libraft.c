@@ -120,6 +120,9 @@ int main(int argc, char **argv) {
         check(raft_configuration_add(&members, i + 1, address[i], RAFT_VOTER), "configuration");
     }
     check(uv_loop_init(&loop), "loop");
+#ifdef RAFT_VERSION_NUMBER /* the libraft of Debian 12 has neither this macro nor the field */
+    transport.version = 1;
+#endif
     check(raft_uv_tcp_init(&transport, &loop), "transport");
     check(raft_uv_init(&io, &loop, dir, &transport), "engine");
     check(raft_init(&raft, &io, &fsm, id, address[id - 1]), "init");
