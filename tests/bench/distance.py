@@ -3,7 +3,6 @@
 import argparse
 import concurrent.futures
 
-import install
 from cluster import NODES, Members
 from figures import Figure, Figures
 from links import Links, address_of
@@ -32,8 +31,6 @@ def apart(o: argparse.Namespace, kind: type[System]) -> Figures:
 
 
 def links(o: argparse.Namespace) -> Figures:
-    for name in ("load", "etcd"):  # the hosts reach no registry
-        install.go_program(name)
     for kind in (Replog, Etcd):
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
             yield from thread.submit(list, apart(o, kind)).result()

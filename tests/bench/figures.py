@@ -3,9 +3,11 @@
 import json
 import math
 import pathlib
-from collections.abc import Iterator
+import traceback
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
+from machine import say
 from processes import Failed
 
 MEASURED, AGAINST = "measured", "against"
@@ -63,14 +65,33 @@ class Results:
         self.machines = json.loads(path.read_text()) if path.exists() else {}
         self.tables: dict[str, Table] = self.machines.setdefault(machine, {})
         self.values: dict[tuple[str, str, str], list[float]] = {}
+        self.failures: list[str] = []
 
-    def add(self, f: Figure) -> None:
-        if not f.least <= f.value < math.inf:
-            raise Failed(f"{f.row}, {f.column}: {f.value:g}{f.unit} cannot be true")
-        values = self.values.setdefault((f.table, f.row, f.column), [])
-        values.append(f.value)
-        row = self.tables.setdefault(f.table, {}).setdefault(f.row, {})
-        row[f.column] = {"unit": f.unit, "values": values}
+    def add(self, name: str, load: Iterable[Figure]) -> bool:
+        """Runs a load, and returns true if it has passed. Saves its figures only then, because its
+        last check may follow them."""
+        figures = []
+        try:
+            for f in load:
+                say(f"{name}: {f.row}; {f.column}: {f.value:,.2f}{f.unit}")
+                if not f.least <= f.value < math.inf:
+                    raise Failed(f"{f.row}, {f.column}: {f.value:g}{f.unit} cannot be true")
+                figures.append(f)
+        except Exception as error:  # no error of one load may cost the hours of the others
+            if not isinstance(error, Failed):
+                traceback.print_exc()
+            self.failures.append(f"{name}: {error}")
+            say(f"FAILED {self.failures[-1]}")
+            return False
+        self.save(figures)
+        return True
+
+    def save(self, figures: list[Figure]) -> None:
+        for f in figures:
+            values = self.values.setdefault((f.table, f.row, f.column), [])
+            values.append(f.value)
+            row = self.tables.setdefault(f.table, {}).setdefault(f.row, {})
+            row[f.column] = {"unit": f.unit, "values": values}
         new = self.path.with_suffix(".new")
         new.write_text(json.dumps(self.machines, indent=1))
         new.replace(self.path)

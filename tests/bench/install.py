@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 
+import s3_servers
 from npm import CACHE, cached
 from processes import Failed
 
@@ -104,3 +105,18 @@ def kafka_classes() -> str:
              cwd=directory)
 
     return str(cached(CACHE, [PEERS / "pom.xml"], fill, "bench-kafka") / "*")
+
+
+def prepare(groups: list[str]) -> None:
+    """Builds all that these groups need, so that a missing tool ends the run at its start."""
+    needs = {("kafka", "jetstream", "etcd", "links"): lambda: go_program("load"),
+             ("archive",): lambda: s3_servers.program("minio"),
+             ("bare",): lambda: (c_program("floor"), c_program("libraft")),
+             ("wal",): lambda: (c_program("rocksdb"), c_program("sqlite")),
+             ("kafka",): kafka_classes,
+             ("jetstream",): lambda: (go_program("nats"), nats_tool()),
+             ("etcd", "links"): lambda: go_program("etcd"),
+             ("instructions",): last_release}
+    for prefixes, build in needs.items():
+        if any(name.startswith(prefixes) for name in groups):
+            build()

@@ -10,7 +10,7 @@ import time
 
 import install
 from cluster import MIB, NODES, Members
-from figures import Figure, Figures, checked
+from figures import Figure, Figures, Results, checked
 from machine import counter, processor_seconds, say, settle
 from processes import Failed
 from systems import System
@@ -78,8 +78,7 @@ def fixed_rate(s: System) -> Figures:
 def failover(s: System) -> Figures:
     for _ in range(math.ceil(3 * s.o.scale)):
         leader = s.leader()
-        load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, "--seconds", 5,
-                                                  *s.failover))
+        load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, *s.failover))
         time.sleep(3)
         s.members.kill(leader)
         yield Figure("waits", PAUSE, load.finish(200)["max_us"] / 1000, " ms")
@@ -87,10 +86,13 @@ def failover(s: System) -> Figures:
 
 
 def replay(s: System) -> Figures:
-    s.run(10 * s.o.scale, "--inflight", 16, "--batch", 100, "--warmup", 0)
+    n = 100 * s.run(10 * s.o.scale, "--inflight", 16, "--batch", 100, "--warmup", 0)["count"]
     os.sync()
     for _ in range(3):
-        yield Figure("readers", REPLAY, s.run(20, "--read")["records_per_s"], "/s")
+        report = s.run(60, "--read")
+        if report["records_per_s"] * (report["seconds"] + 0.001) < n:  # the time is rounded
+            raise Failed(f"the reader lacks some of {n} records: {report}")
+        yield Figure("readers", REPLAY, report["records_per_s"], "/s")
 
 
 def followers(s: System) -> Figures:
@@ -111,17 +113,15 @@ LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
     for load in (clients, fixed_rate, replay, followers, workers, failover)}
 
 
-def run_all(kind: type[System], o: argparse.Namespace) -> Figures:
-    s = kind(o)
+def run_all(s: System, results: Results) -> None:
+    def run(name: str) -> Figures:
+        s.begin()
+        yield from (figure._replace(column=s.title) for figure in LOADS[name](s))
+
     settle()
     try:
-        for name in (name for name in o.loads if name not in s.lacks):
-            s.begin()
-            try:
-                yield from (figure._replace(column=s.title) for figure in LOADS[name](s))
-            except Failed as error:
-                o.failures.append(f"{s.name} {name}: {error}")
-                say(f"FAILED {o.failures[-1]}")
+        for name in (name for name in s.o.loads if name not in s.lacks):
+            if not results.add(f"{s.name} {name}", run(name)):
                 s.stop()
     finally:
         s.stop()

@@ -1,7 +1,6 @@
 """Measures the figures of docs/performance.md. The exit status is 1 if a load has failed."""
 
 import argparse
-import functools
 import os
 import pathlib
 import resource
@@ -20,12 +19,12 @@ import upkeep
 import wal
 from figures import Results
 from harness import Skip
-from machine import describe, file_system, say, ticks, warn_of_host
+from machine import describe, file_system, ticks, warn_of_host
 from processes import Failed
 from systems import SYSTEMS
 from tables import render, write_pages
 
-GROUPS = {kind.name: functools.partial(loads.run_all, kind) for kind in SYSTEMS} | {
+GROUPS = {kind.name: kind for kind in SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, logs, queues, archive, upkeep, distance, wal, count)
     for group in module.GROUPS}
@@ -53,16 +52,18 @@ def parse() -> argparse.Namespace:
         p.error("--scale and --rounds must be above 0, and --write needs the scale 1")
     if file_system(o.dir) in ("", "tmpfs", "ramfs"):
         p.error(f"--dir {o.dir} must be a directory on a disk: fsync does nothing in memory")
+    if "links" in o.groups and os.geteuid() != 0:
+        p.error("the group links needs root: use sudo, or name the other groups")
     return o
 
 
 def main() -> int:
     o = parse()
-    o.failures = []
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if o.groups and not o.no_install:
         install.step("bash", "deploy/packages.sh", "--bench")
+    install.prepare(o.groups)
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
     o.out.mkdir(parents=True, exist_ok=True)
@@ -71,18 +72,15 @@ def main() -> int:
     for name in o.groups * o.rounds:
         with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as data:
             o.data, before = os.path.abspath(data), ticks()
-            try:
-                for figure in GROUPS[name](o):
-                    say(f"{name}: {figure.row}; {figure.column}: {figure.value:,.2f}{figure.unit}")
-                    results.add(figure)
-            except (Failed, Skip) as error:
-                o.failures.append(f"{name}: {error}")
-                say(f"FAILED {o.failures[-1]}")
+            if GROUPS[name] in SYSTEMS:
+                loads.run_all(GROUPS[name](o), results)
+            else:
+                results.add(name, GROUPS[name](o))
             warn_of_host(name, before)
     parts = {"machine": machine, **render(results.tables)}
     print("\n\n".join(parts.values()))
-    if o.failures:
-        raise Failed("\nFAILED ".join(o.failures))
+    if results.failures:
+        raise Failed("\nFAILED ".join(results.failures))
     if o.write:
         write_pages([install.ROOT / "docs/performance.md", install.ROOT / "README.md"], parts)
     return 0
@@ -91,7 +89,7 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except Failed as failure:
+    except (Failed, Skip) as failure:
         sys.exit(f"FAILED {failure}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -52,7 +52,8 @@ class System:
 class Replog(System):
     name, title = "replog", "replog"
     log = "bench"
-    failover: Settings = ()
+    # `replog bench` ignores answers after its end, so it must outlast the timeout of an append.
+    failover: Settings = ("--seconds", "14")
 
     def new_members(self, directory: str) -> Members:
         return Cluster(directory, self.o.bin)
@@ -86,11 +87,10 @@ class DefaultLog(Replog):
 
 class Peer(System):
     kind = ""  # for peers/load
-    failover: Settings = ("--failover",)
+    failover: Settings = ("--seconds", "5", "--failover")
     tool_warmup_s = 0
 
     def new_members(self, directory: str) -> Members:
-        install.go_program("load")
         return Members(directory, self.server)
 
     def command(self, *args: object) -> list[str]:
@@ -163,7 +163,8 @@ class Kafka(Peer):
 
     def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
         return [(), *[("--linger", "1ms")] * (inflight > 1),
-                *[(OWN_TOOL,)] * (n_logs == 1 and batch > 1)]
+                *[("--linger", "5ms")] * (inflight > 1 and batch == 1),
+                *[(OWN_TOOL,)] * (inflight > 1 and n_logs == 1)]
 
     def own_tool(self, log: str, inflight: int, batch: int, size: int, args: tuple) -> list[str]:
         """kafka-producer-perf-test has no number of appends in flight: its buffer limits them."""

@@ -20,12 +20,26 @@ def test_impossible_figures_fail(t):
     figures, _ = bench_modules()
     results = figures.Results(pathlib.Path(t.dir, "results.json"), "machine")
     for value in (0, -1, float("nan"), float("inf")):
-        with pytest.raises(figures.Failed, match="cannot be true"):
-            results.add(figures.Figure("t", "row", value))
+        check(not results.add("load", [figures.Figure("t", "row", value)]), f"{value} has passed")
+        check("cannot be true" in results.failures.pop(), "the reason")
     for fault in ('"errors": 1', '"readers_incomplete": 1', '"answered": 2, "held": 1'):
         with pytest.raises(figures.Failed):
             figures.checked(f'{{"records_per_s": 1, {fault}}}')
     equal(results.tables, {}, "the results")
+
+
+def test_a_failed_load_saves_nothing_and_stops_no_other(t):
+    def load(row, error):
+        yield figures.Figure("t", row, 1)
+        if error:
+            raise error
+
+    figures, _ = bench_modules()
+    results = figures.Results(path := pathlib.Path(t.dir, "results.json"), "machine")
+    for name, error in (("a", figures.Failed("lost")), ("b", OSError("full")), ("c", None)):
+        results.add(name, load(name, error))
+    equal(results.failures, ["a: lost", "b: full"], "the failures")
+    equal(list(figures.Results(path, "machine").tables["t"]), ["c"], "the saved rows")
 
 
 def test_noise_is_no_difference(t):
@@ -43,8 +57,7 @@ def publish(t, file, machine, **rows):
     if not page.exists():
         page.write_text("<!-- figures: machine --><!-- end --> <!-- figures: t --><!-- end -->")
     results = figures.Results(pathlib.Path(t.dir, file), machine)
-    for row, value in rows.items():
-        results.add(figures.Figure("t", row, value, "/s"))
+    results.add("load", [figures.Figure("t", row, value, "/s") for row, value in rows.items()])
     tables.write_pages([page], {"machine": machine, **tables.render(results.tables)})
     return page.read_text()
 

@@ -230,7 +230,8 @@ func read(s system) {
 	for received.Load() < n && time.Since(first).Seconds() < float64(*seconds) {
 		time.Sleep(5 * time.Millisecond)
 	}
-	result["records_per_s"] = float64(received.Load()) / time.Since(first).Seconds()
+	passed := time.Since(first).Seconds()
+	result["seconds"], result["records_per_s"] = passed, float64(received.Load())/passed
 }
 
 func watch(s system) {
