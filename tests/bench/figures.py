@@ -4,13 +4,14 @@ import json
 import math
 import pathlib
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
-from machine import say
+from machine import STEAL, say, share_since, ticks
 from processes import Failed
 
 MEASURED, AGAINST = "measured", "against"
+ATTEMPTS = 3
 Report = dict[str, Any]  # the JSON of a load generator
 Table = dict[str, dict[str, dict[str, Any]]]  # row: column: its unit and values
 
@@ -27,6 +28,7 @@ class Figure(NamedTuple):
 
 
 Figures = Iterator[Figure]
+Load = Callable[[], Iterable[Figure]]
 
 
 def compared(table: str, row: str, value: float, base: float, unit: str) -> Figures:
@@ -60,23 +62,40 @@ class Results:
     """The first figure for a cell replaces those of earlier runs. Other cells stay, and so do the
     figures of other machines, which are not shown."""
 
-    def __init__(self, path: pathlib.Path, machine: str) -> None:
+    def __init__(self, path: pathlib.Path, machine: str, steal_percent: float = 100) -> None:
         self.path = path
+        self.steal_percent = steal_percent
         self.machines = json.loads(path.read_text()) if path.exists() else {}
         self.tables: dict[str, Table] = self.machines.setdefault(machine, {})
         self.values: dict[tuple[str, str, str], list[float]] = {}
         self.failures: list[str] = []
 
-    def add(self, name: str, load: Iterable[Figure]) -> bool:
-        """Runs a load, and returns true if it has passed. Saves its figures only then, because its
-        last check may follow them."""
-        figures = []
-        try:
-            for f in load:
+    def measure(self, name: str, load: Load) -> list[Figure]:
+        """Repeats a load that the host of a virtual machine has slowed down: its figures would
+        favour the systems that were measured at another time. Some loads keep the host busy
+        themselves, so the quietest attempt counts up to twice the limit."""
+        attempts = {}
+        for _ in range(ATTEMPTS):
+            figures, before = [], ticks()
+            for f in load():
                 say(f"{name}: {f.row}; {f.column}: {f.value:,.2f}{f.unit}")
                 if not f.least <= f.value < math.inf:
                     raise Failed(f"{f.row}, {f.column}: {f.value:g}{f.unit} cannot be true")
                 figures.append(f)
+            if (stolen := 100 * share_since(before, STEAL)) <= self.steal_percent:
+                return figures
+            say(f"warning: during {name}, the host took {stolen:.1f} % of the processors")
+            attempts[stolen] = figures
+        if min(attempts) > 2 * self.steal_percent:
+            raise Failed(f"the host took over {2 * self.steal_percent:g} % of the processors in "
+                         f"{ATTEMPTS} attempts: repeat the load later, or raise --steal")
+        return attempts[min(attempts)]
+
+    def add(self, name: str, load: Load) -> bool:
+        """Runs a load, and returns true if it has passed. Saves its figures only then, because its
+        last check may follow them."""
+        try:
+            figures = self.measure(name, load)
         except Exception as error:  # no error of one load may cost the hours of the others
             if not isinstance(error, Failed):
                 traceback.print_exc()

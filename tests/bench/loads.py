@@ -121,7 +121,7 @@ def run_all(s: System, results: Results) -> None:
     settle()
     try:
         for name in (name for name in s.o.loads if name not in s.lacks):
-            if not results.add(f"{s.name} {name}", run(name)):
+            if not results.add(f"{s.name} {name}", functools.partial(run, name)):
                 s.stop()
     finally:
         s.stop()

@@ -12,7 +12,6 @@ import time
 from install import versions
 
 BUSY = 0.2  # the share of the processors above which figures are doubtful
-STOLEN = 0.05  # the same for the share that the host of a virtual machine takes
 IDLE, IOWAIT, STEAL = 3, 4, 7  # columns of /proc/stat
 
 
@@ -46,11 +45,6 @@ def settle() -> None:
     time.sleep(0.5)
     if (busy := 1 - share_since(before, IDLE, IOWAIT)) > BUSY:
         say(f"warning: other work uses {busy:.0%} of the processors")
-
-
-def warn_of_host(group: str, before: list[int]) -> None:
-    if (stolen := share_since(before, STEAL)) > STOLEN:
-        say(f"warning: during {group}, the host took {stolen:.0%} of the processors: repeat it")
 
 
 def file_system(directory: str) -> str:

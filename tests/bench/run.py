@@ -1,6 +1,7 @@
 """Measures the figures of docs/performance.md. The exit status is 1 if a load has failed."""
 
 import argparse
+import functools
 import os
 import pathlib
 import resource
@@ -17,9 +18,9 @@ import logs
 import queues
 import upkeep
 import wal
-from figures import Results
+from figures import Figures, Results
 from harness import Skip
-from machine import describe, file_system, ticks, warn_of_host
+from machine import describe, file_system
 from processes import Failed
 from systems import SYSTEMS
 from tables import render, write_pages
@@ -38,7 +39,11 @@ def parse() -> argparse.Namespace:
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
     p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
-    p.add_argument("--dir", default="/var/tmp", help="where the data go (default %(default)s)")
+    p.add_argument("--steal", type=float, default=10, metavar="PERCENT",
+                   help="at scale 1, repeats a load if the host of a virtual machine takes more of "
+                   "the processors (default %(default)s)")
+    p.add_argument("--dir", type=os.path.abspath, default="/var/tmp",
+                   help="where the data go (default %(default)s)")
     p.add_argument("--bin", help="the directory bin of a build (default: builds this source)")
     p.add_argument("--out", type=pathlib.Path, default=install.ROOT / "build-bench",
                    help="for the results")
@@ -57,6 +62,16 @@ def parse() -> argparse.Namespace:
     return o
 
 
+def run_group(name: str, o: argparse.Namespace) -> Figures:
+    with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
+        yield from GROUPS[name](o)
+
+
+def run_system(name: str, o: argparse.Namespace, results: Results) -> None:
+    with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
+        loads.run_all(GROUPS[name](o), results)
+
+
 def main() -> int:
     o = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -68,15 +83,13 @@ def main() -> int:
         o.bin = os.path.abspath(o.bin or install.replog())
     o.out.mkdir(parents=True, exist_ok=True)
     machine = describe(o.dir)
-    results = Results(o.out / f"results-{o.scale:g}.json", machine)
+    results = Results(o.out / f"results-{o.scale:g}.json", machine,
+                      o.steal if o.scale == 1 else 100)
     for name in o.groups * o.rounds:
-        with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as data:
-            o.data, before = os.path.abspath(data), ticks()
-            if GROUPS[name] in SYSTEMS:
-                loads.run_all(GROUPS[name](o), results)
-            else:
-                results.add(name, GROUPS[name](o))
-            warn_of_host(name, before)
+        if GROUPS[name] in SYSTEMS:
+            run_system(name, o, results)
+        else:
+            results.add(name, functools.partial(run_group, name, o))
     parts = {"machine": machine, **render(results.tables)}
     print("\n\n".join(parts.values()))
     if results.failures:

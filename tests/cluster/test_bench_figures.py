@@ -1,5 +1,6 @@
 """Tests how tests/bench keeps and shows its figures. Measures nothing."""
 
+import functools
 import pathlib
 import sys
 
@@ -20,7 +21,8 @@ def test_impossible_figures_fail(t):
     figures, _ = bench_modules()
     results = figures.Results(pathlib.Path(t.dir, "results.json"), "machine")
     for value in (0, -1, float("nan"), float("inf")):
-        check(not results.add("load", [figures.Figure("t", "row", value)]), f"{value} has passed")
+        load = functools.partial(list, [figures.Figure("t", "row", value)])
+        check(not results.add("load", load), f"{value} has passed")
         check("cannot be true" in results.failures.pop(), "the reason")
     for fault in ('"errors": 1', '"readers_incomplete": 1', '"answered": 2, "held": 1'):
         with pytest.raises(figures.Failed):
@@ -37,9 +39,20 @@ def test_a_failed_load_saves_nothing_and_stops_no_other(t):
     figures, _ = bench_modules()
     results = figures.Results(path := pathlib.Path(t.dir, "results.json"), "machine")
     for name, error in (("a", figures.Failed("lost")), ("b", OSError("full")), ("c", None)):
-        results.add(name, load(name, error))
+        results.add(name, functools.partial(load, name, error))
     equal(results.failures, ["a: lost", "b: full"], "the failures")
     equal(list(figures.Results(path, "machine").tables["t"]), ["c"], "the saved rows")
+
+
+def test_a_load_on_a_busy_host_is_repeated(t):
+    figures, _ = bench_modules()
+    stolen, rates = iter((0.3, 0.01, 0.09, 0.07, 0.2, 0.2, 0.11, 0.3)), iter(range(10, 90, 10))
+    figures.share_since = lambda *_: next(stolen)
+    results = figures.Results(pathlib.Path(t.dir, "results.json"), "machine", 5)
+    passed = [results.add(n, lambda: [figures.Figure("t", "row", next(rates))]) for n in "abc"]
+    equal(passed, [True, True, False], "which loads pass")
+    equal(results.tables["t"]["row"]["measured"]["values"], [20, 40], "the saved rates")
+    check("--steal" in results.failures[0], "the advice")
 
 
 def test_noise_is_no_difference(t):
@@ -57,7 +70,7 @@ def publish(t, file, machine, **rows):
     if not page.exists():
         page.write_text("<!-- figures: machine --><!-- end --> <!-- figures: t --><!-- end -->")
     results = figures.Results(pathlib.Path(t.dir, file), machine)
-    results.add("load", [figures.Figure("t", row, value, "/s") for row, value in rows.items()])
+    results.add("load", lambda: [figures.Figure("t", row, n, "/s") for row, n in rows.items()])
     tables.write_pages([page], {"machine": machine, **tables.render(results.tables)})
     return page.read_text()
 
