@@ -55,6 +55,8 @@ def parse() -> argparse.Namespace:
         p.error(f"there is no group or load {name}: --help lists them")
     if o.scale <= 0 or o.rounds < 1 or (o.write and o.scale != 1):
         p.error("--scale and --rounds must be above 0, and --write needs the scale 1")
+    if not 0 < o.steal <= 100:
+        p.error("--steal must be above 0, and at most 100")
     if file_system(o.dir) in ("", "tmpfs", "ramfs"):
         p.error(f"--dir {o.dir} must be a directory on a disk: fsync does nothing in memory")
     if "links" in o.groups and os.geteuid() != 0:
