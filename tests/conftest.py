@@ -103,7 +103,10 @@ def pytest_collection_modifyitems(config, items):
     if option.only:
         by_name = {name_of(item.nodeid)[1]: item for item in items}
         if unknown := set(option.only) - set(by_name):
-            raise pytest.UsageError(f"there is no test {', '.join(sorted(unknown))}: see --co")
+            # A UsageError in a worker of xdist would not reach the terminal.
+            text = f"ERROR: there is no test {', '.join(sorted(unknown))}: see --co"
+            config.hook.pytest_collectreport(report=pytest.CollectReport("", "failed", text, []))
+            by_name = {}
         items[:] = [item for name, item in by_name.items() if name in option.only]
     shares = sum(getattr(getattr(item, "torture", None), "SHARE", 0) for item in items)
     workers = getattr(config, "workerinput", {}).get("workercount", 1)

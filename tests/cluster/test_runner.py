@@ -113,6 +113,7 @@ def test_tests_that_do_not_run_are_failures(t):
           "again: tests/run.sh --ci cluster:sample.skips")
     shows(project.run("tests/run.sh unit:one unit:typo", 1), "unit:typo: there is no such test")
     shows(project.run("tests/run.sh cluster:sample.typo", 1), "there is no test sample.typo")
+    shows(project.run("tests/run.sh cluster:sample.skips cluster:typo", 1), "there is no test typo")
     project.run("tests/run.sh typo", 2)
     (project.dir / "tests/lint.sh").write_text("echo ok lint first; exit 3")
     shows(project.run("tests/run.sh lint", 1), "FAILED lint: the suite ends with status 3")
