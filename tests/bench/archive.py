@@ -7,7 +7,6 @@ import json
 import math
 import os
 import re
-import shutil
 import socket
 import subprocess
 import tempfile
@@ -59,18 +58,17 @@ def archiving(o: argparse.Namespace, ids: tuple[int, ...], relayed: bool = False
               is_apart: bool = False) -> Iterator[Any]:
     """Yields a cluster whose archive is not enabled yet. Its `s3` is a Relay or the server."""
     os.environ.update(AWS_ACCESS_KEY_ID=KEY_ID, AWS_SECRET_ACCESS_KEY=SECRET, AWS_REGION=REGION)
-    directory = tempfile.mkdtemp(dir="/dev/shm" if is_apart else o.data)
-    server = S3Server(directory, "minio", priority=19 * is_apart)
-    s3 = Relay(server.port) if relayed else server
-    try:
-        with cluster_of(o, ids, "--archive", f"{s3.endpoint}/{BUCKET}/replog", "--local-bytes",
-                        f"{LOCAL_MIB}M") as c:
-            c.s3 = s3
-            yield c
-    finally:
-        server.process.kill()
-        server.process.wait()
-        shutil.rmtree(directory)
+    with tempfile.TemporaryDirectory(dir="/dev/shm" if is_apart else o.data) as directory:
+        server = S3Server(directory, "minio", priority=19 * is_apart)
+        try:
+            s3 = Relay(server.port) if relayed else server
+            with cluster_of(o, ids, "--archive", f"{s3.endpoint}/{BUCKET}/replog", "--local-bytes",
+                            f"{LOCAL_MIB}M") as c:
+                c.s3 = s3
+                yield c
+        finally:
+            server.process.kill()
+            server.process.wait()
 
 
 def status(c: Any) -> dict[str, Any]:
@@ -188,7 +186,8 @@ def archive_reads(o: argparse.Namespace) -> Figures:
     with archiving(o, (1,), relayed=True) as c:
         enable(c)
         began = time.monotonic()
-        fill(c, log := LOGS["a named log"], max(2 * GIB * o.scale, 2 * LOCAL_MIB * MIB))
+        size_mib = max(16 * round(128 * o.scale), 2 * LOCAL_MIB)
+        fill(c, log := LOGS["a named log"], size_mib * MIB)
         catch_up(c)
         yield Figure("archive", "the highest rate at which records move to the archive",
                      status(c)["archived_bytes"] / MIB / (time.monotonic() - began), " MiB/s")
@@ -196,8 +195,10 @@ def archive_reads(o: argparse.Namespace) -> Figures:
         for c.s3.delay_s in (0, 0.03):
             row = f"cold reads against curl, with {1000 * c.s3.delay_s:.0f} ms for each request"
             for _ in range(ROUNDS):
-                own = c.run(*log, "bench", "--read", "--seconds", 600)[-1]["mib_per_s"]
-                yield from compared("archive", row, own, curl_mib_per_s(c), " MiB/s")
+                own = c.run(*log, "bench", "--read", "--seconds", 600)[-1]
+                if own["mib_per_s"] * own["seconds"] < 0.99 * size_mib:  # both are rounded
+                    raise Failed(f"the reader lacks a part of {size_mib:g} MiB: {own}")
+                yield from compared("archive", row, own["mib_per_s"], curl_mib_per_s(c), " MiB/s")
         time.sleep(7)  # the cache empties
         before = requests(c)
         seq = c.run("log", "list", "old")[0]["first_seq"]

@@ -35,7 +35,7 @@ class Load:
         if self.process.poll() is not None:
             raise Failed(f"{self.name} ended early: {self.cluster.group.said(self.name)}")
 
-    def finish(self, seconds):
+    def finish(self, seconds, may_end_early=False):
         """Waits until the load has ended, and returns its figures."""
         group = self.cluster.group
         try:
@@ -45,13 +45,13 @@ class Load:
             group.stop(self.process)
         group.check()
         with open(os.path.join(group.directory, self.name + ".out")) as f:
-            return checked(f.read())
+            return checked(f.read(), may_end_early)
 
     def stop(self):
         """Interrupts the load, and returns its figures so far."""
         self.check()
         os.killpg(self.process.pid, signal.SIGINT)
-        return self.finish(READY_S)
+        return self.finish(READY_S, may_end_early=True)
 
 
 class Members:

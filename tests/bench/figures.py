@@ -13,7 +13,7 @@ from processes import Failed
 MEASURED, AGAINST = "measured", "against"
 ATTEMPTS = 3
 Report = dict[str, Any]  # the JSON of a load generator
-Table = dict[str, dict[str, dict[str, Any]]]  # row: column: its unit and values
+Table = dict[str, dict[str, dict[str, Any]]]  # row: column: its unit, values and load
 
 
 class Figure(NamedTuple):
@@ -42,7 +42,7 @@ def peaks(table: str, what: str, sizes_bytes: list[int]) -> Figures:
                     max(sizes_bytes[half:]) / 2**20, max(sizes_bytes[:half + 1]) / 2**20, " MiB")
 
 
-def checked(out: str) -> Report:
+def checked(out: str, may_end_early: bool = False) -> Report:
     """Returns the last line of a load generator, unless it shows a fault."""
     try:
         report = dict(json.loads(out.strip().splitlines()[-1]))
@@ -51,11 +51,25 @@ def checked(out: str) -> Report:
     for field in ("errors", "get_errors", "readers_failed", "readers_incomplete"):
         if report.get(field):
             raise Failed(f"the load reports {field}: {report[field]}")
+    if report.get("ended_early") and not may_end_early:
+        raise Failed("the load has ended early")
     if report["records_per_s"] <= 0:
         raise Failed("nothing was answered")
     if report.get("held", 0) < report.get("answered", 0):
         raise Failed(f"{report['answered']} records were acknowledged, {report['held']} are stored")
     return report
+
+
+def replace_files(texts: dict[pathlib.Path, str]) -> None:
+    """Changes no file unless there is room for all."""
+    try:
+        for path, text in texts.items():
+            path.with_suffix(".new").write_text(text)
+        for path in texts:
+            path.with_suffix(".new").replace(path)
+    finally:
+        for path in texts:
+            path.with_suffix(".new").unlink(missing_ok=True)
 
 
 class Results:
@@ -65,8 +79,11 @@ class Results:
     def __init__(self, path: pathlib.Path, machine: str, steal_percent: float = 100) -> None:
         self.path = path
         self.steal_percent = steal_percent
-        self.machines = json.loads(path.read_text()) if path.exists() else {}
-        self.tables: dict[str, Table] = self.machines.setdefault(machine, {})
+        try:
+            self.machines = json.loads(path.read_text()) if path.exists() else {}
+            self.tables: dict[str, Table] = self.machines.setdefault(machine, {})
+        except (ValueError, AttributeError):
+            raise Failed(f"{path} is damaged: delete it, or choose another --out") from None
         self.values: dict[tuple[str, str, str], list[float]] = {}
         self.failures: list[str] = []
 
@@ -101,16 +118,22 @@ class Results:
                 traceback.print_exc()
             self.failures.append(f"{name}: {error}")
             say(f"FAILED {self.failures[-1]}")
+            self.forget(name)
             return False
-        self.save(figures)
+        self.save(name, figures)
         return True
 
-    def save(self, figures: list[Figure]) -> None:
+    def forget(self, name: str) -> None:
+        """Drops the earlier figures of a failed load, so that no later run publishes them."""
+        for table in self.tables.values():
+            for row, cells in table.items():
+                table[row] = {c: cell for c, cell in cells.items() if cell.get("load") != name}
+        self.save(name, [])
+
+    def save(self, name: str, figures: list[Figure]) -> None:
         for f in figures:
             values = self.values.setdefault((f.table, f.row, f.column), [])
             values.append(f.value)
             row = self.tables.setdefault(f.table, {}).setdefault(f.row, {})
-            row[f.column] = {"unit": f.unit, "values": values}
-        new = self.path.with_suffix(".new")
-        new.write_text(json.dumps(self.machines, indent=1))
-        new.replace(self.path)
+            row[f.column] = {"unit": f.unit, "values": values, "load": name}
+        replace_files({self.path: json.dumps(self.machines, indent=1)})

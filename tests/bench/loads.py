@@ -79,7 +79,9 @@ def failover(s: System) -> Figures:
     for _ in range(math.ceil(3 * s.o.scale)):
         leader = s.leader()
         load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, *s.failover))
+        s.wait_for_appends()
         time.sleep(3)
+        s.members.group.check()
         s.members.kill(leader)
         yield Figure("waits", PAUSE, load.finish(200)["max_us"] / 1000, " ms")
         s.members.start_node(leader)
@@ -120,8 +122,10 @@ def run_all(s: System, results: Results) -> None:
 
     settle()
     try:
-        for name in (name for name in s.o.loads if name not in s.lacks):
-            if not results.add(f"{s.name} {name}", functools.partial(run, name)):
+        for name in s.o.loads:
+            if name in s.lacks:
+                say(f"{s.name} has no load {name}")
+            elif not results.add(f"{s.name} {name}", functools.partial(run, name)):
                 s.stop()
     finally:
         s.stop()

@@ -115,7 +115,7 @@ def fill_small(c: Cluster, n: int) -> None:
                    input=lines, text=True, check=True, capture_output=True)
 
 
-def batches(o: argparse.Namespace) -> Figures:
+def large_batches(o: argparse.Namespace) -> Figures:
     n = max(round(3000 * o.scale), 2)
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "files", "--no-kv")
@@ -191,4 +191,4 @@ def large(o: argparse.Namespace) -> Figures:
             yield Figure("logs", f"{what}: memory", c.memory_bytes(1) / MIB, " MiB", column)
 
 
-GROUPS = [latency, readers, idle, large, batches, neighbour, writes, retention]
+GROUPS = [latency, readers, idle, large, large_batches, neighbour, writes, retention]

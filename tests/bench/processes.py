@@ -43,6 +43,11 @@ def group_lives(pgid):
         return False
 
 
+def is_suspended(pid):
+    with open(f"/proc/{pid}/stat") as f:
+        return f.read().rpartition(")")[2].split()[0] == "T"
+
+
 class Group:
     """The processes of one system. Their output goes to DIR/NAME.out and DIR/NAME.err."""
 
@@ -67,9 +72,11 @@ class Group:
         return last_word(base + ".err") or last_word(base + ".out")
 
     def check(self, may_end=False):
-        """Fails if a server has ended. With may_end, only if it has ended with an error."""
+        """Fails if a server is suspended or has ended. may_end allows an end without an error."""
         for name, process in self.processes:
             status = process.poll()
+            if status is None and is_suspended(process.pid):
+                raise Failed(f"a signal has suspended {name}")
             if status is not None and (status or not may_end):
                 raise Failed(f"{name} ended with status {process.returncode}: {self.said(name)}")
 

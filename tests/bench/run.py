@@ -1,7 +1,9 @@
 """Measures the figures of docs/performance.md. The exit status is 1 if a load has failed."""
 
 import argparse
+import fcntl
 import functools
+import math
 import os
 import pathlib
 import resource
@@ -20,7 +22,7 @@ import upkeep
 import wal
 from figures import Figures, Results
 from harness import Skip
-from machine import describe, file_system
+from machine import describe, file_system, say
 from processes import Failed
 from systems import SYSTEMS
 from tables import render, write_pages
@@ -34,8 +36,10 @@ GROUPS = {kind.name: kind for kind in SYSTEMS} | {
 def parse() -> argparse.Namespace:
     p = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
     p.add_argument("groups", nargs="*", metavar="GROUP", default=list(GROUPS),
-                   help=f"of {', '.join(GROUPS)} (default: all); none only shows the last results")
+                   help=f"of {', '.join(GROUPS)} (default: all); "
+                   "the group `none` only shows the saved results")
     p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
+                   metavar="LOAD,...",
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
     p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
@@ -51,10 +55,19 @@ def parse() -> argparse.Namespace:
     p.add_argument("--write", action="store_true", help="puts the tables into the documents")
     o = p.parse_intermixed_args()
     o.groups = [name for name in o.groups if name != "none"]
-    for name in {*o.groups} - {*GROUPS} | {*o.loads} - {*loads.LOADS}:
-        p.error(f"there is no group or load {name}: --help lists them")
-    if o.scale <= 0 or o.rounds < 1 or (o.write and o.scale != 1):
-        p.error("--scale and --rounds must be above 0, and --write needs the scale 1")
+    for name in {*o.groups} - {*GROUPS}:
+        p.error(f"{name} is a load: name loads as in `replog --loads one,256`"
+                if name in loads.LOADS else f"there is no group {name}: --help lists them")
+    for name in {*o.loads} - {*loads.LOADS}:
+        p.error(f"there is no load {name}: --help lists them")
+    if not 0 < o.scale < math.inf or o.rounds < 1:
+        p.error("--scale and --rounds must be numbers above 0")
+    if o.write and (o.scale != 1 or o.bin):
+        p.error("--write publishes the full loads on this source: leave out --scale and --bin")
+    if o.bin and not os.access(os.path.join(o.bin, "replogd"), os.X_OK):
+        p.error(f"--bin {o.bin} has no replogd")
+    if not os.path.isdir(o.dir):
+        p.error(f"--dir {o.dir} is not a directory: create it")
     if not 0 < o.steal <= 100:
         p.error("--steal must be above 0, and at most 100")
     if file_system(o.dir) in ("", "tmpfs", "ramfs"):
@@ -74,16 +87,29 @@ def run_system(name: str, o: argparse.Namespace, results: Results) -> None:
         loads.run_all(GROUPS[name](o), results)
 
 
+def claim(out: pathlib.Path) -> None:
+    """Locks the directory until the process ends: two runs would overwrite each other's results."""
+    out.mkdir(parents=True, exist_ok=True)
+    try:
+        fcntl.flock(os.open(out, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        raise Failed(f"another run uses --out {out}: wait for its end") from None
+
+
 def main() -> int:
     o = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # nohup ignores it
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
+    claim(o.out)
+    for path in pathlib.Path(o.dir).glob("replog-bench.*"):
+        say(f"warning: {path} has data of another run: delete it if that run has ended")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if o.groups and not o.no_install:
         install.step("bash", "deploy/packages.sh", "--bench")
     install.prepare(o.groups)
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
-    o.out.mkdir(parents=True, exist_ok=True)
     machine = describe(o.dir)
     results = Results(o.out / f"results-{o.scale:g}.json", machine,
                       o.steal if o.scale == 1 else 100)
@@ -93,7 +119,9 @@ def main() -> int:
         else:
             results.add(name, functools.partial(run_group, name, o))
     parts = {"machine": machine, **render(results.tables)}
-    print("\n\n".join(parts.values()))
+    print(*(f"## {name}\n\n{text}" for name, text in parts.items() if name != "headlines"),
+          f"These are all figures of this machine in {results.path}, also from earlier runs.",
+          sep="\n\n")
     if results.failures:
         raise Failed("\nFAILED ".join(results.failures))
     if o.write:
@@ -104,7 +132,7 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except (Failed, Skip) as failure:
+    except (Failed, Skip, OSError) as failure:
         sys.exit(f"FAILED {failure}")
     except KeyboardInterrupt:
         sys.exit(130)

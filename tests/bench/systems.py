@@ -44,6 +44,9 @@ class System:
         """Returns the settings of the client that may be the fastest for a load."""
         return [()]
 
+    def wait_for_appends(self) -> None:
+        """Waits for a load generator that has work to do before its first append."""
+
     def run(self, seconds: float, *args: object) -> Report:
         command = self.command("--seconds", math.ceil(seconds), *args)
         return checked(self.members.group.output("load", command, seconds + 400))
@@ -71,6 +74,11 @@ class Replog(System):
         if "--read" not in args and grown < 0.99 * report["records_per_s"] * report["seconds"]:
             raise Failed(f"the log has grown by only {grown} records in this load: {report}")
         return report
+
+    def wait_for_appends(self) -> None:
+        seq = self.members.status()["commit_seq"] + 10  # a few records create the log and session
+        self.members.group.wait_for("appends", lambda: self.members.status()["commit_seq"] > seq,
+                                    60)
 
     def leader(self) -> int:
         return self.members.wait_whole()

@@ -4,7 +4,7 @@ import pathlib
 import re
 from statistics import median
 
-from figures import AGAINST, MEASURED, Table
+from figures import AGAINST, MEASURED, Table, replace_files
 from loads import HEADLINES
 from machine import say
 from processes import Failed
@@ -71,5 +71,7 @@ def write_pages(paths: list[pathlib.Path], parts: dict[str, str]) -> None:
                      f"lack some of these tables: {', '.join(kept)}. Run all groups")
     for name in kept:
         say(f"the table {name} stays as it is: the results lack some of its figures")
-    for path, page in pages.items():
-        path.write_text(PART.sub(replace, page))
+    if (linked := {"headlines", *dict(HEADLINES)}) & {*kept}:
+        say(f"the tables {', '.join(sorted(linked))} share figures, so all of them stay")
+        kept += linked
+    replace_files({path: PART.sub(replace, page) for path, page in pages.items()})

@@ -1,12 +1,15 @@
 """Tests how tests/bench keeps and shows its figures. Measures nothing."""
 
+import fcntl
 import functools
+import os
 import pathlib
+import resource
 import sys
 
 import pytest
 from documents import ROOT
-from harness import check, equal
+from harness import check, equal, needs
 
 
 def bench_modules():
@@ -24,7 +27,8 @@ def test_impossible_figures_fail(t):
         load = functools.partial(list, [figures.Figure("t", "row", value)])
         check(not results.add("load", load), f"{value} has passed")
         check("cannot be true" in results.failures.pop(), "the reason")
-    for fault in ('"errors": 1', '"readers_incomplete": 1', '"answered": 2, "held": 1'):
+    for fault in ('"errors": 1', '"readers_incomplete": 1', '"answered": 2, "held": 1',
+                  '"ended_early": true'):
         with pytest.raises(figures.Failed):
             figures.checked(f'{{"records_per_s": 1, {fault}}}')
     equal(results.tables, {}, "the results")
@@ -42,6 +46,35 @@ def test_a_failed_load_saves_nothing_and_stops_no_other(t):
         results.add(name, functools.partial(load, name, error))
     equal(results.failures, ["a: lost", "b: full"], "the failures")
     equal(list(figures.Results(path, "machine").tables["t"]), ["c"], "the saved rows")
+    figures.Results(path, "machine").add("c", functools.partial(load, "c", figures.Failed("lost")))
+    equal(figures.Results(path, "machine").tables["t"], {"c": {}}, "the rows after a later failure")
+
+
+def test_a_suspended_process_fails_its_load(t):
+    bench_modules()
+    import processes
+    processes.STOP_S = 0.1
+    with pytest.raises(processes.Failed, match="has suspended load"):
+        processes.Group(t.dir).output("load", ["sh", "-c", "kill -STOP $$"], 30)
+
+
+def test_bad_input_is_explained(t):
+    def refuses(why, *args):
+        done = t.run(f"{ROOT}/tests/bench/run.sh", "none", "--out", t.dir, *args, timeout=60)
+        check(done.rc and why in str(done.err) and "Traceback" not in str(done.err), str(done))
+
+    bench_modules()
+    from machine import file_system
+    needs(file_system("/var/tmp") not in ("", "tmpfs", "ramfs"), "/var/tmp is not on a disk")
+    (results := pathlib.Path(t.dir, "results-1.json")).write_text('{"cut')
+    refuses("is damaged")
+    refuses("256 is a load", "--loads", "one", "256")
+    refuses("numbers above 0", "--scale", "nan")
+    refuses("has no replogd", "--bin", t.dir)
+    refuses("is not a directory", "--dir", results)
+    refuses("File exists", "--out", results)
+    fcntl.flock(os.open(t.dir, os.O_RDONLY), fcntl.LOCK_EX)
+    refuses("another run uses")
 
 
 def test_a_load_on_a_busy_host_is_repeated(t):
@@ -89,3 +122,22 @@ def test_figures_of_two_machines_are_not_mixed(t):
     equal(pathlib.Path(t.dir, "page.md").read_text(), first, "the page")
     page = publish(t, "one", "fast", b=8)
     check("fast" in page and "| a | 7/s |\n| b | 8/s |" in page, page)
+
+
+def test_the_headlines_change_only_with_their_tables(t):
+    _, tables = bench_modules()
+    old = {"machine": "m", "headlines": "| a | 1 |", "appends": "| a | 1 | 2 |"}
+    text = "".join(f"<!-- figures: {k} -->\n\n{v}\n\n<!-- end -->" for k, v in old.items())
+    (page := pathlib.Path(t.dir, "page.md")).write_text(text)
+    tables.write_pages([page], old | {"headlines": "| a | 7 |", "appends": "| a | 7 |"})
+    equal(page.read_text(), text, "the page")
+
+
+def test_a_failed_write_changes_no_page(t):
+    figures, _ = bench_modules()
+    small, large = pages = [pathlib.Path(t.dir, f"page{i}.md") for i in (1, 2)]
+    figures.replace_files(dict.fromkeys(pages, "old"))
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20,) * 2)
+    with pytest.raises(OSError):
+        figures.replace_files({small: "new", large: "new" * (1 << 20)})
+    equal([path.read_text() for path in small.parent.glob("page*")], ["old"] * 2, "the files")
