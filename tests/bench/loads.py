@@ -58,7 +58,7 @@ def appends(name: str, s: System) -> Figures:
         seconds, written = (now - then for now, then in zip(usage(s.members), before))
         yield Figure("costs", "processor time of all members for an append",
                      1e6 * seconds / report["count"], " µs")
-        yield Figure("costs", "bytes that a member writes for each appended one",
+        yield Figure("costs", "bytes that a member writes per appended byte",
                      written / size / report["count"], least=0.9)
         yield Figure("costs", MEMORY, max(map(s.members.memory_bytes, NODES)) / MIB, " MiB")
 

@@ -58,7 +58,7 @@ def writes(o: argparse.Namespace) -> Figures:
             c.run("checkpoint")
             c.rest()
             each = (c.written_bytes() - before) / appended
-        yield Figure("disk", f"bytes written for each appended one: 100 logs {what}", each, least=1)
+        yield Figure("disk", f"bytes written per appended byte: 100 logs {what}", each, least=1)
 
 
 def latency(o: argparse.Namespace) -> Figures:
