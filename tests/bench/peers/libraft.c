@@ -1,7 +1,6 @@
 /* libraft ID,PORT1,PORT2,PORT3,DIR ...: one of three nodes (C-Raft with its libuv engine). The
  * elected node generates the load with raft_apply in its own process, so there are no client calls.
- * A batch is one raft_apply with that many entries. The other two nodes run until they are
- * killed. */
+ * A batch is one raft_apply. The other two nodes run until they are killed. */
 #include <raft.h>
 #include <raft/uv.h>
 
@@ -17,16 +16,24 @@ struct request {
 static struct bench b;
 static struct raft raft;
 static uv_timer_t timer;
-static uint64_t applied; /* number of entries that the state machine of this node has applied */
+static uint64_t applied; /* number of records that the state machine of this node has applied */
 static unsigned n_busy;
 static struct raft_buffer *buffers; /* for the entries of one request */
 
-/* ---- A state machine that counts entries */
+static unsigned records_per_entry(void) {
+#ifdef RAFT_VERSION_NUMBER /* in Debian 13, raft_apply takes only one entry */
+    return b.batch;
+#else
+    return 1;
+#endif
+}
+
+/* ---- A state machine that counts records */
 
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *entry, void **result) {
     (void)fsm;
     *result = NULL;
-    if (entry->len == b.size_bytes) applied++;
+    applied += entry->len / b.size_bytes;
     return 0;
 }
 
@@ -57,13 +64,15 @@ static void finish(uv_timer_t *t);
 /* Sends a request. raft_apply takes over the buffers, so each request allocates new ones. */
 static void send_request(struct request *r) {
     r->sent_ns = bench_now_ns();
-    for (unsigned i = 0; i < b.batch; i++) {
-        buffers[i].len = b.size_bytes;
-        buffers[i].base = raft_malloc(b.size_bytes);
+    unsigned n_entries = b.batch / records_per_entry();
+    for (unsigned i = 0; i < n_entries; i++) {
+        buffers[i].len = records_per_entry() * b.size_bytes;
+        buffers[i].base = raft_malloc(buffers[i].len);
         if (!buffers[i].base) bench_die("out of memory");
-        memcpy(buffers[i].base, b.value, b.size_bytes);
+        for (size_t at = 0; at < buffers[i].len; at += b.size_bytes)
+            memcpy((char *)buffers[i].base + at, b.value, b.size_bytes);
     }
-    int status = raft_apply(&raft, &r->apply, buffers, b.batch, on_applied);
+    int status = raft_apply(&raft, &r->apply, buffers, n_entries, on_applied);
     if (status) bench_die("libraft: raft_apply: %s", raft_strerror(status));
 }
 
