@@ -289,8 +289,11 @@ static bool read_seal(struct salvage_reader *r, const struct segment_file *f,
     if (r->disk->read(r->file, r->seal, sizeof r->seal, SEGMENT_SEAL_OFFSET, &got, NULL) ||
         got != sizeof r->seal)
         return false;
-    return f->has_header ? segment_seal_decode(r->seal, &f->header, seal, NULL, NULL)
-                         : segment_seal_peek(r->seal, f->number, seal);
+    /* Before 0.5.0, a wholly trimmed segment got an invalid seal, without term runs. Its end is
+     * right, except in the last segment: an open ignores that seal, and appends follow. */
+    bool is_last = r->next_file == r->n_files && f->number >= r->manifest.last_segment;
+    return f->has_header && is_last ? segment_seal_decode(r->seal, &f->header, seal, NULL, NULL)
+                                    : segment_seal_peek(r->seal, f->number, seal);
 }
 
 /* Finds the end of the segment from the manifest, its seal, or the next segment. */

@@ -82,8 +82,8 @@ bool segment_header_decode(const uint8_t page[WAL_PAGE_BYTES], struct segment_he
 }
 
 /* ---- Seal */
-/* Writes the runs that overlap the segment and returns their number. If they do not fit, writes
- * none and sets *incomplete. */
+/* Writes the runs that overlap the segment and returns their number. If they do not fit, or have
+ * all been trimmed, writes none and sets *incomplete. */
 static uint32_t put_runs(const struct term_runs *runs, uint64_t first_seq, uint64_t last_seq,
                          uint8_t *at, bool *incomplete) {
     size_t from = term_runs_find(runs, first_seq);
@@ -101,6 +101,7 @@ static uint32_t put_runs(const struct term_runs *runs, uint64_t first_seq, uint6
                 begin > first_seq ? (uint32_t)(begin - first_seq) : 0);
         n++;
     }
+    *incomplete = n == 0 && last_seq >= first_seq;
     return n;
 }
 

@@ -28,7 +28,7 @@
  *     0     8  hash: XXH3-64 of bytes 8 .. 28672
  *     8     4  magic "RLF1"
  *    12     2  format version, 1
- *    14     2  flags. 1: the term runs do not fit and are omitted; read the groups instead
+ *    14     2  flags. 1: the term runs do not fit or were trimmed; read the groups instead
  *    16     8  segment number
  *    24     8  hash of the header page. It invalidates the seal that a recycled file had before
  *    32     8  data end: the offset after the last block
@@ -140,8 +140,8 @@ void segment_seal_encode(const struct segment_header *header, const struct segme
 bool segment_seal_decode(const uint8_t slot[SEGMENT_SEAL_BYTES],
                          const struct segment_header *header, struct segment_seal *seal,
                          struct segment_index *index, struct term_run *runs);
-/* Reads the seal of a segment whose header page is damaged. Checks only its own hash and its
- * number. That excludes the old seal of a recycled file, which has a lower number. */
+/* Reads the seal of a segment without its header page. Checks only its own hash and its number.
+ * That excludes the old seal of a recycled file, which has a lower number. */
 bool segment_seal_peek(const uint8_t slot[SEGMENT_SEAL_BYTES], uint64_t number,
                        struct segment_seal *seal);
 

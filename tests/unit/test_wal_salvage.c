@@ -3,8 +3,10 @@
 #include "wal_places.h"
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "wal/offline/salvage.h"
 #include "wal/library/standalone.h"
+#include "wal/repair.h"
 
 /* ---- Helpers */
 
@@ -318,6 +320,72 @@ static void a_truncated_tail_does_not_return_without_headers(void **state) {
     }
 }
 
+/* Checks that the seal of the trimmed segment 1 is valid. With `as_0_4`, then clears its flags. */
+static void check_trimmed_seal(struct world *w, bool as_0_4) {
+    const struct disk *disk = w->options.disk;
+    struct segment_header header;
+    struct segment_seal seal;
+    struct disk_file *file;
+    char path[64];
+    size_t size;
+    segment_file(1, path);
+    uint8_t *data = read_file(w, path, &size), *slot = data + SEGMENT_SEAL_OFFSET;
+    assert_true(segment_header_decode(data, &header));
+    assert_true(segment_seal_decode(slot, &header, &seal, NULL, NULL));
+    if (as_0_4) {
+        struct iovec piece = {slot, SEGMENT_SEAL_BYTES};
+        put_u16(slot + 14, 0);
+        put_u64(slot, hash64(slot + 8, SEGMENT_SEAL_BYTES - 8));
+        world_ok(w, disk->open(disk->ctx, path, DISK_WRITE, &file, &w->err));
+        world_ok(w, disk->write(file, &piece, 1, SEGMENT_SEAL_OFFSET, &w->err));
+        disk->close(file);
+    }
+    free(data);
+}
+
+static void a_truncated_tail_does_not_return_after_a_trim(void **state) {
+    (void)state;
+    for (int as_0_4 = 0; as_0_4 < 2; as_0_4++) {
+        struct world *w = world_new();
+        world_ok(w, world_open(w));
+        append_group(w, 1, 4, 300);
+        world_ok(w, wal_trim_head(w->wal, 2, NULL, &w->err));
+        for (size_t n = 2; n <= 4; n += 2) {
+            world_ok(w, wal_truncate_tail(w->wal, n, &w->err));
+            world_forget(w, n);
+            append_group(w, n, 3, 400);
+        }
+        close_log(w);
+        check_trimmed_seal(w, as_0_4);
+        char path[64];
+        segment_file(2, path);
+        world_ok(w, w->options.disk->unlink(w->options.disk->ctx, path, &w->err));
+        assert_int_equal(salvage(w), 2);
+        world_free(w);
+    }
+}
+
+static void records_after_a_trimmed_seal_are_kept(void **state) {
+    (void)state;
+    for (int as_0_4 = 0; as_0_4 < 2; as_0_4++) {
+        struct world *w = world_new();
+        world_ok(w, world_open(w));
+        append_group(w, 1, 2, 300);
+        world_ok(w, wal_trim_head(w->wal, 2, NULL, &w->err));
+        world_ok(w, wal_seal(w->wal, &w->err));
+        close_log(w);
+        check_trimmed_seal(w, as_0_4);
+        for (int i = 0; i < 2; i++) {
+            world_ok(w, world_open(w));
+            assert_int_equal(wal_tail(w->wal).seq, w->n);
+            append_group(w, 1, 2, 300);
+            close_log(w);
+            assert_int_equal(salvage(w), 0);
+        }
+        world_free(w);
+    }
+}
+
 static void a_missing_end_is_reported(void **state) {
     (void)state;
     struct world *w = make_log();
@@ -621,6 +689,8 @@ int main(void) {
         cmocka_unit_test(a_damaged_manifest_loses_nothing),
         cmocka_unit_test(a_missing_segment_is_lost),
         cmocka_unit_test(a_truncated_tail_does_not_return_without_headers),
+        cmocka_unit_test(a_truncated_tail_does_not_return_after_a_trim),
+        cmocka_unit_test(records_after_a_trimmed_seal_are_kept),
         cmocka_unit_test(a_missing_end_is_reported),
         cmocka_unit_test(random_damage_is_survived),
         cmocka_unit_test(unreadable_pages_count_as_damage),
