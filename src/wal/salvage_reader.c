@@ -57,6 +57,7 @@ struct salvage_reader {
     replog_error unreadable; /* the first error of the disk */
     uint8_t seal[SEGMENT_SEAL_BYTES];
     bool is_complete;   /* all groups up to the limit of the scan belong to the log */
+    bool has_trimmed;   /* the segment may begin below the first seq */
     struct wal_pos end; /* end of the segment's last block; seq UINT64_MAX: unknown */
     struct part *parts;
     size_t n_parts, parts_capacity, next_part;
@@ -201,11 +202,20 @@ static uint64_t durable_seq(const struct salvage_reader *r, size_t index) {
     return seq;
 }
 
+/* Returns true if the part begins below the first seq, or lies before the group that holds it. An
+ * open skips the latter, also if it is a damaged group without blocks. */
+static bool is_trimmed(const struct salvage_reader *r, size_t index) {
+    const struct part *part = &r->parts[index];
+    uint64_t base_seq = r->manifest.base.seq;
+    if (part->has_header) return part->prev.seq < base_seq;
+    /* The next part has a header. */
+    return index + 1 < r->n_parts && part[1].prev.seq <= base_seq && r->has_trimmed;
+}
+
 /* Returns true if the part belongs to the log, and not to a torn write. */
 static bool is_in_log(const struct salvage_reader *r, size_t index, bool is_whole) {
     const struct part *part = &r->parts[index];
-    bool has_trimmed = part->has_header && part->prev.seq < r->manifest.base.seq;
-    if (r->is_complete || has_trimmed) return true;
+    if (r->is_complete || is_trimmed(r, index)) return true;
     bool continues = part->prev.seq == r->pos.seq &&
                      (part->prev.chain == r->pos.chain || part->group.n_blocks == 0);
     return (is_whole && continues) || durable_seq(r, index) > r->pos.seq;
@@ -357,6 +367,7 @@ static replog_status enter_segment(struct salvage_reader *r, replog_error *err) 
     }
     if (r->next_file == r->n_files && !f->has_header && !first) r->end_is_missing = true;
     if (f->has_header) r->pos = f->header.prev;
+    r->has_trimmed = f->header.prev.seq < r->manifest.base.seq;
     raise_to(&r->last_seq, r->pos.seq);
     if (r->end.seq != UINT64_MAX) raise_to(&r->last_seq, r->end.seq);
     return REPLOG_OK;

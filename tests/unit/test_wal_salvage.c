@@ -386,6 +386,29 @@ static void records_after_a_trimmed_seal_are_kept(void **state) {
     }
 }
 
+/* No mark follows the last group, so only the base proves that the damage is no torn write. */
+static void damage_before_the_first_seq_does_not_end_the_log(void **state) {
+    (void)state;
+    enum { N_GROUPS = 4 }; /* of one page each: blocks, a mark, blocks, a mark */
+    for (unsigned hurt = 0; hurt < 1U << N_GROUPS; hurt++) {
+        struct world *w = world_new();
+        world_ok(w, world_open(w));
+        for (int i = 0; i < N_GROUPS / 2; i++) {
+            append_group(w, 1, 2, 300);
+            world_ok(w, wal_write_mark(w->wal, &w->err));
+        }
+        world_ok(w, wal_trim_head(w->wal, w->n, NULL, &w->err));
+        append_group(w, 1, 2, 300);
+        wal_close(w->wal);
+        w->wal = NULL;
+        for (uint64_t i = 0; i < N_GROUPS; i++) {
+            uint64_t at = SEGMENT_DATA_OFFSET + i * WAL_PAGE_BYTES;
+            if (hurt >> i & 1) spoil(w, 1, at, at + GROUP_HEADER_BYTES);
+        }
+        expect_equal(w);
+    }
+}
+
 static void a_missing_end_is_reported(void **state) {
     (void)state;
     struct world *w = make_log();
@@ -691,6 +714,7 @@ int main(void) {
         cmocka_unit_test(a_truncated_tail_does_not_return_without_headers),
         cmocka_unit_test(a_truncated_tail_does_not_return_after_a_trim),
         cmocka_unit_test(records_after_a_trimmed_seal_are_kept),
+        cmocka_unit_test(damage_before_the_first_seq_does_not_end_the_log),
         cmocka_unit_test(a_missing_end_is_reported),
         cmocka_unit_test(random_damage_is_survived),
         cmocka_unit_test(unreadable_pages_count_as_damage),
