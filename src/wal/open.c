@@ -259,17 +259,13 @@ static replog_status add_segment(struct wal *wal, const struct candidate *c, rep
     return REPLOG_OK;
 }
 
-static bool same_pos(const struct wal_pos *a, const struct wal_pos *b) {
-    return a->seq == b->seq && a->term == b->term && a->chain == b->chain;
-}
-
 /* Sets the end of a segment and its term runs from its seal. Returns false if the seal is not valid
  * or contradicts `target`. */
 static bool use_seal(struct opening *o, struct wal_segment *segment, const struct wal_pos *target) {
     struct wal *wal = o->wal;
     struct segment_seal seal;
     if (!segment_seal_decode(o->slot, &segment->header, &seal, NULL, o->slot_runs)) return false;
-    if (target && !same_pos(&seal.last, target)) return false;
+    if (target && !wal_same_pos(&seal.last, target)) return false;
     if (seal.runs_incomplete || seal.data_end > segment->file_bytes) return false;
     if (!term_runs_reserve(&wal->runs, seal.n_runs)) return false;
     for (uint32_t i = 0; i < seal.n_runs; i++)
@@ -367,8 +363,8 @@ static replog_status check_segments(struct opening *o, replog_error *err) {
     if (status) return status;
     wal->tail = wal->n_segments ? wal->segments[wal->n_segments - 1]->last : *base;
     struct wal_pos begin = wal->n_segments ? wal->segments[0]->header.prev : *base;
-    bool wrong_base = (begin.seq == base->seq && !same_pos(&begin, base)) ||
-                      (wal->tail.seq == base->seq && !same_pos(&wal->tail, base));
+    bool wrong_base = (begin.seq == base->seq && !wal_same_pos(&begin, base)) ||
+                      (wal->tail.seq == base->seq && !wal_same_pos(&wal->tail, base));
     if (wal->tail.seq < base->seq || wrong_base)
         return error_set(
             err, REPLOG_DATA_LOSS,

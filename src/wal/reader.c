@@ -19,7 +19,7 @@ struct wal_reader {
     struct scan scan;
     struct wal_pos pos;            /* end of the last block that was returned */
     bool chain_known;              /* false until the first block was read */
-    uint64_t segment_last;         /* last seq of the segment at the last call of
+    struct wal_pos segment_last;   /* end of the segment at the last call of
                                       read_limits_locked */
     uint64_t changes, truncations; /* counters of the log, when last compared */
     bool held;                     /* `block` and `bytes` were read, but not returned yet */
@@ -83,7 +83,7 @@ static void leave_segment(struct wal_reader *reader) {
 
 /* ---- Positioning */
 static void read_limits_locked(struct wal_reader *reader) {
-    reader->segment_last = reader->segment->last.seq;
+    reader->segment_last = reader->segment->last;
     reader->scan.limit = reader->segment->write_end;
 }
 
@@ -188,7 +188,7 @@ static void refresh_limits(struct wal_reader *reader) {
     struct wal *wal = reader->wal;
     mutex_lock(&wal->mutex);
     read_limits_locked(reader);
-    bool ended = reader->pos.seq >= reader->segment_last;
+    bool ended = reader->pos.seq >= reader->segment_last.seq;
     mutex_unlock(&wal->mutex);
     if (ended) leave_segment(reader);
 }
@@ -206,12 +206,19 @@ static bool has_changed(const struct wal_reader *reader) {
     return atomic_load(&reader->wal->changes) != reader->changes;
 }
 
+/* Returns true if the block reaches the end of the segment, but is not the one that ends it. An open
+ * takes that end from the seal, and no later block may exist whose chain shows the difference. */
+static bool is_wrong_end(const struct wal_reader *reader, const struct block_header *h) {
+    struct wal_pos end = {block_last_seq(h), h->term, h->hash};
+    return end.seq >= reader->segment_last.seq && !wal_same_pos(&end, &reader->segment_last);
+}
+
 /* Reads the next block and stores it in the reader. Returns NOT_FOUND at the tail. */
 static replog_status load_next(struct wal_reader *reader, replog_error *err) {
     uint64_t want = reader->pos.seq + 1;
     while (!reader->held) {
         if (reader->pos.seq >= atomic_load(&reader->wal->tail_seq)) return REPLOG_NOT_FOUND;
-        if (reader->segment && reader->pos.seq >= reader->segment_last) refresh_limits(reader);
+        if (reader->segment && reader->pos.seq >= reader->segment_last.seq) refresh_limits(reader);
         struct block_header h = {0};
         const uint8_t *bytes = NULL;
         replog_status status = REPLOG_OK;
@@ -223,6 +230,8 @@ static replog_status load_next(struct wal_reader *reader, replog_error *err) {
         else if (!status && reader->chain_known &&
                  (h.first_seq != want || h.prev_chain != reader->pos.chain))
             status = damage_error(reader, "the block does not continue the chain", err);
+        else if (!status && is_wrong_end(reader, &h))
+            status = damage_error(reader, "the segment must end with another block", err);
         /* The file of a segment is replaced before the log's state shows that. */
         if (status == REPLOG_DATA_LOSS && atomic_load(&reader->wal->is_replacing))
             status = error_set(err, REPLOG_ABORTED, "seq %" PRIu64 " is being repaired", want);

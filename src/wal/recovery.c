@@ -72,8 +72,7 @@ static replog_status read_group(struct rescan *rescan, struct scan *scan, bool *
 static replog_status check_target(const struct rescan *rescan, const struct scan *scan,
                                   replog_error *err) {
     const struct wal_pos *want = rescan->target, *have = &rescan->segment->last;
-    if (have->seq == want->seq && have->term == want->term && have->chain == want->chain)
-        return REPLOG_OK;
+    if (wal_same_pos(have, want)) return REPLOG_OK;
     return error_set(err, REPLOG_DATA_LOSS,
                      "%s: offset %" PRIu64 ", seq %" PRIu64 ": expected the segment to end with "
                      "seq %" PRIu64 ", term %" PRIu64 ", chain %016" PRIx64 ", found seq "

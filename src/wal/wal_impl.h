@@ -101,6 +101,10 @@ struct wal {
     struct write_cache cache; /* not used when buffered */
 };
 
+static inline bool wal_same_pos(const struct wal_pos *a, const struct wal_pos *b) {
+    return a->seq == b->seq && a->term == b->term && a->chain == b->chain;
+}
+
 /* ---- wal.c */
 void wal_file_path(const struct wal *wal, const char *name, struct wal_path *path);
 void wal_segment_path(const struct wal *wal, uint64_t number, struct wal_path *path);
