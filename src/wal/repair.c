@@ -129,15 +129,11 @@ static replog_status write_group(struct wal_repair *r, replog_error *err) {
     return r->wal->disk->write(r->file, pieces, 2, group.offset, err);
 }
 
-static bool is_same(const struct wal_pos *a, const struct wal_pos *b) {
-    return a->seq == b->seq && a->term == b->term && a->chain == b->chain;
-}
-
 static replog_status add_block(struct wal_repair *r, const uint8_t *bytes,
                                const struct block_header *h, replog_error *err) {
     struct wal_pos end = {block_last_seq(h), h->term, h->hash};
     if (h->first_seq != r->pos.seq + 1 || h->prev_chain != r->pos.chain || end.seq > r->to.seq ||
-        (end.seq == r->to.seq && !is_same(&end, &r->to)))
+        (end.seq == r->to.seq && !wal_same_pos(&end, &r->to)))
         return error_set(err, REPLOG_DATA_LOSS,
                          "the block of seq %" PRIu64 " does not lead from seq %" PRIu64
                          " to seq %" PRIu64,
@@ -166,7 +162,7 @@ replog_status wal_repair_add(struct wal_repair *r, struct slice blocks, replog_e
 /* Makes the new file complete and durable. */
 static replog_status finish_file(struct wal_repair *r, replog_error *err) {
     const struct disk *disk = r->wal->disk;
-    if (!is_same(&r->pos, &r->to))
+    if (!wal_same_pos(&r->pos, &r->to))
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "blocks after seq %" PRIu64 " are missing", r->pos.seq);
     replog_status status = write_group(r, err);
@@ -181,7 +177,7 @@ static size_t find_replaced(const struct wal_repair *r) {
     const struct wal *wal = r->wal;
     for (size_t i = 0; i < wal->n_segments; i++) {
         const struct wal_segment *s = wal->segments[i];
-        if (s->header.hash == r->segment.header.hash && is_same(&s->last, &r->to)) return i;
+        if (s->header.hash == r->segment.header.hash && wal_same_pos(&s->last, &r->to)) return i;
     }
     return SIZE_MAX;
 }

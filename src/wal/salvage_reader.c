@@ -39,7 +39,7 @@ struct found_block {
 
 /* Positions that prove the blocks before them: the end of the segment, and two for each of the next
  * groups. */
-enum { NEXT_GROUPS = 3, MAX_KNOWN = 1 + 2 * NEXT_GROUPS };
+enum { NEXT_GROUPS = 3 };
 
 enum { MAX_DIR_BYTES = WAL_PATH_BYTES - 64 };
 
@@ -67,8 +67,8 @@ struct salvage_reader {
     size_t size_bytes;
     struct found_block *blocks;
     size_t n_blocks, blocks_capacity, next_block;
-    struct wal_pos known[MAX_KNOWN];
-    size_t n_known;
+    const struct part *later[NEXT_GROUPS];
+    size_t n_later;
 
     struct wal_pos pos;    /* end of the last block that was found */
     uint64_t returned_seq; /* last seq that was returned, or that of the base */
@@ -94,9 +94,26 @@ static struct wal_pos begin_of(const struct block_header *h) {
 }
 
 /* ---- Finding the blocks of a part */
-/* Returns true if a valid block is at `at`. */
+/* Returns true if the block has the seq of `pos`, but is not the one that ends there. */
+static bool contradicts(const struct block_header *h, const struct wal_pos *pos) {
+    return h->first_seq <= pos->seq && pos->seq <= block_last_seq(h) && h->hash != pos->chain;
+}
+
+/* Returns true if a valid block is at `at` that can belong to this log. */
 static bool block_at(const struct salvage_reader *r, size_t at, struct block_header *h) {
-    return at < r->size_bytes && !block_check(r->bytes + at, r->size_bytes - at, h, NULL);
+    if (at >= r->size_bytes || block_check(r->bytes + at, r->size_bytes - at, h, NULL))
+        return false;
+    for (size_t i = 0; i < r->n_later; i++)
+        if (contradicts(h, &r->later[i]->group.mark)) return false;
+    return !contradicts(h, &r->manifest.base) && !contradicts(h, &r->end);
+}
+
+/* Returns true if `at` follows the header of a group from another place or epoch: the disk has
+ * misdirected or lost a write. Its blocks may be dropped ones, which also continue the chain. */
+static bool is_stray(const struct salvage_reader *r, size_t at) {
+    struct group_header group;
+    if (at == GROUP_HEADER_BYTES && r->parts[r->next_part - 1].has_header) return false;
+    return at < r->size_bytes && group_decode(r->bytes + at - GROUP_HEADER_BYTES, &group);
 }
 
 /* Returns true if a valid block that continues `pos` is at `at`. */
@@ -108,9 +125,10 @@ static bool block_follows(const struct salvage_reader *r, size_t at, const struc
 }
 
 static bool is_known(const struct salvage_reader *r, const struct wal_pos *pos) {
-    for (size_t i = 0; i < r->n_known; i++)
-        if (same_place(&r->known[i], pos)) return true;
-    return false;
+    for (size_t i = 0; i < r->n_later; i++)
+        if (same_place(&r->later[i]->prev, pos) || same_place(&r->later[i]->group.mark, pos))
+            return true;
+    return same_place(&r->end, pos);
 }
 
 /* Returns true if the block at `at` provably belongs to this log: it is the first block of the log,
@@ -121,12 +139,29 @@ static bool is_proved(const struct salvage_reader *r, size_t at) {
     struct block_header h;
     if (!block_at(r, at, &h)) return false;
     struct wal_pos pos = begin_of(&h);
-    if (base->seq && same_place(&pos, base)) return true;
+    if (r->has_trimmed && same_place(&pos, base) && !is_stray(r, at)) return true;
     do {
         at += h.length;
         pos = end_of(&h);
         if (is_known(r, &pos)) return true;
     } while (block_follows(r, at, &pos, &h));
+    return false;
+}
+
+/* Moves *at to the first proved block from there on, and *pos to the end of the block before it. */
+static bool find_proved(const struct salvage_reader *r, size_t *at, struct wal_pos *pos) {
+    struct block_header next;
+    enum { MAGIC_OFFSET = 8, MAGIC_BYTES = 4 };
+    for (size_t from = *at + MAGIC_OFFSET; from < r->size_bytes;) {
+        const uint8_t *magic = memmem(r->bytes + from, r->size_bytes - from, "RLB1", MAGIC_BYTES);
+        if (!magic) return false;
+        from = (size_t)(magic - r->bytes) + 1;
+        if (!is_proved(r, from - 1 - MAGIC_OFFSET)) continue;
+        *at = from - 1 - MAGIC_OFFSET;
+        block_at(r, *at, &next);
+        *pos = begin_of(&next);
+        return true;
+    }
     return false;
 }
 
@@ -143,22 +178,11 @@ static bool skip_damage(const struct salvage_reader *r, size_t *at, struct wal_p
     }
     /* The next group, if this part is not a group. */
     size_t group_blocks = page_align(*at) + GROUP_HEADER_BYTES;
-    if (block_follows(r, group_blocks, pos, &next)) {
+    if (!is_stray(r, group_blocks) && block_follows(r, group_blocks, pos, &next)) {
         *at = group_blocks;
         return true;
     }
-    enum { MAGIC_OFFSET = 8, MAGIC_BYTES = 4 };
-    for (size_t from = *at + 1 + MAGIC_OFFSET; from < r->size_bytes;) {
-        const uint8_t *magic = memmem(r->bytes + from, r->size_bytes - from, "RLB1", MAGIC_BYTES);
-        if (!magic) return false;
-        from = (size_t)(magic - r->bytes) + 1;
-        if (!is_proved(r, from - 1 - MAGIC_OFFSET)) continue;
-        *at = from - 1 - MAGIC_OFFSET;
-        block_at(r, *at, &next);
-        *pos = begin_of(&next);
-        return true;
-    }
-    return false;
+    return find_proved(r, at, pos);
 }
 
 /* Fills the table of blocks. Sets *is_whole if there was no damage. */
@@ -167,7 +191,9 @@ static replog_status find_blocks(struct salvage_reader *r, const struct part *pa
     struct wal_pos pos = part->has_header ? part->prev : r->pos;
     *is_whole = part->has_header;
     r->n_blocks = r->next_block = 0;
-    for (size_t at = GROUP_HEADER_BYTES; at < r->size_bytes;) {
+    size_t at = GROUP_HEADER_BYTES;
+    if (is_stray(r, at) && !find_proved(r, &at, &pos)) return REPLOG_OK;
+    while (at < r->size_bytes) {
         struct block_header h;
         if (!block_follows(r, at, &pos, &h)) {
             *is_whole = false;
@@ -183,15 +209,11 @@ static replog_status find_blocks(struct salvage_reader *r, const struct part *pa
     return REPLOG_OK;
 }
 
-/* Collects the known positions that can prove blocks of the current part. */
-static void collect_known(struct salvage_reader *r) {
-    r->known[0] = r->end;
-    r->n_known = 1;
-    for (size_t i = r->next_part; i < r->n_parts && r->n_known < MAX_KNOWN; i++) {
-        if (!r->parts[i].has_header) continue;
-        r->known[r->n_known++] = r->parts[i].prev;
-        r->known[r->n_known++] = r->parts[i].group.mark;
-    }
+/* Collects the groups whose positions can prove blocks of the current part. */
+static void collect_later(struct salvage_reader *r) {
+    r->n_later = 0;
+    for (size_t i = r->next_part; i < r->n_parts && r->n_later < NEXT_GROUPS; i++)
+        if (r->parts[i].has_header) r->later[r->n_later++] = &r->parts[i];
 }
 
 /* Returns the highest seq that is proved to be durable by the parts from `index` on. */
@@ -230,7 +252,7 @@ static replog_status load_part(struct salvage_reader *r, replog_error *err) {
     replog_status status = scan_bytes(&r->scan, part->offset, part->size_bytes, &r->bytes, err);
     if (status) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
     r->size_bytes = part->size_bytes;
-    collect_known(r);
+    collect_later(r);
     status = find_blocks(r, part, &is_whole, err);
     if (status) return status;
     if (!is_in_log(r, index, is_whole)) {
@@ -314,11 +336,14 @@ static void find_end(struct salvage_reader *r, const struct segment_file *f) {
     uint64_t data_end = f->file_bytes;
     r->end = (struct wal_pos){.seq = UINT64_MAX};
     r->is_complete = next != NULL;
-    if (f->number == truncation->segment) {
+    bool has_seal = read_seal(r, f, &seal);
+    /* A repair moves the end within the file, and tells the manifest only afterwards. */
+    if (f->number == truncation->segment &&
+        !(has_seal && same_place(&seal.last, &truncation->last))) {
         r->end = truncation->last;
         data_end = truncation->end_offset;
         r->is_complete = true;
-    } else if (read_seal(r, f, &seal)) {
+    } else if (has_seal) {
         r->end = seal.last;
         data_end = seal.data_end;
         r->is_complete = true;

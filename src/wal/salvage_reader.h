@@ -6,6 +6,8 @@
  *   - the header of a damaged block before it contains its chain value, or
  *   - the blocks from there on lead to a position that a durable mark, a later group, a seal or the
  *     header of a segment contains.
+ * Only the last proof counts in a group whose header names another place or an earlier epoch. A
+ * block is damaged if the base, the end of its segment or a mark of the next groups names another.
  * Blocks after the first damage of the last segment could also belong to a torn write. Like in
  * recovery.c, they count only if a later durable mark or the file END proves that blocks are
  * missing.

@@ -1,5 +1,4 @@
-/* Tests damage to records below the first seq and at the end of a segment, and trimming next to
- * damaged records. */
+/* Tests damage to records below the first seq, and trimming next to damaged records. */
 #include "wal_places.h"
 
 #include "base/error.h"
@@ -285,49 +284,6 @@ static void trimming_next_to_unreadable_pages_succeeds(void **state) {
     free_log(&t);
 }
 
-/* ---- Damage at the end of a segment */
-
-/* Overwrites block i with another valid one that also continues the chain. */
-static void replace_block(struct world *w, size_t i, const struct place *at) {
-    const struct disk *disk = w->options.disk;
-    struct block_header h = w->blocks[i].h;
-    struct disk_file *file;
-    char path[64];
-    size_t size;
-    segment_file(at->segment, path);
-    uint8_t *data = read_file(w, path, &size);
-    h.timestamp_us++;
-    block_seal(data + at->offset, &h);
-    world_ok(w, disk->open(disk->ctx, path, DISK_WRITE, &file, &w->err));
-    world_ok(w, disk->write(file, &(struct iovec){data, size}, 1, 0, &w->err));
-    disk->close(file);
-    free(data);
-}
-
-static void a_last_block_that_contradicts_the_seal_is_not_returned(void **state) {
-    (void)state;
-    struct damaged_log t = make_trimmed(INNER, 5);
-    struct world *w = t.w;
-    size_t last = t.base;
-    while (t.places->items[last + 1].segment == 1) last++;
-    replace_block(w, last, &t.places->items[last]);
-    world_ok(w, world_open(w));
-    for (size_t from = t.base; from <= last; from++) {
-        struct wal_reader *reader = NULL;
-        struct block_header h;
-        const uint8_t *bytes;
-        size_t next = from;
-        replog_status status =
-            wal_reader_open(w->wal, w->blocks[from].h.first_seq, &reader, &w->err);
-        while (!status && !(status = wal_reader_next(reader, UINT64_MAX, &h, &bytes, &w->err)))
-            assert_int_equal(h.hash, w->blocks[next++].h.hash);
-        assert_int_equal(status, REPLOG_DATA_LOSS);
-        assert_int_equal(next, last);
-        wal_reader_close(reader);
-    }
-    free_log(&t);
-}
-
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(damage_to_one_trimmed_block_is_ignored),
@@ -339,7 +295,6 @@ int main(void) {
         cmocka_unit_test(trimming_after_a_damaged_block_of_a_group_is_exact),
         cmocka_unit_test(trimming_within_damage_keeps_it),
         cmocka_unit_test(trimming_next_to_unreadable_pages_succeeds),
-        cmocka_unit_test(a_last_block_that_contradicts_the_seal_is_not_returned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

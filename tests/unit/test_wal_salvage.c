@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "wal/offline/salvage.h"
 #include "wal/library/standalone.h"
+#include "wal/manifest.h"
 #include "wal/repair.h"
 
 /* ---- Helpers */
@@ -409,6 +410,32 @@ static void damage_before_the_first_seq_does_not_end_the_log(void **state) {
     }
 }
 
+/* A repair writes smaller groups, which need more padding. A crash keeps the old manifest. */
+static void an_interrupted_repair_of_a_truncated_segment_loses_nothing(void **state) {
+    (void)state;
+    struct world *w = world_new();
+    struct wal_repair *repair = NULL;
+    struct manifest old, new;
+    bool renamed;
+    w->options.segment_bytes = 8 << 20;
+    world_ok(w, world_open(w));
+    append_group(w, 1, 5, 1 << 19);
+    append_group(w, 1, 1, 300);
+    world_ok(w, wal_truncate_tail(w->wal, 5, &w->err));
+    world_forget(w, 5);
+    world_ok(w, manifest_load(w->options.disk, "log", &old, &w->err));
+    world_ok(w, wal_repair_begin(w->wal, 1, &repair, &w->err));
+    for (const struct world_block *b = w->blocks; b < w->blocks + w->n; b++)
+        world_ok(w, wal_repair_add(repair, (struct slice){b->blob->data, b->h.length}, &w->err));
+    world_ok(w, wal_repair_install(w->wal, repair, &w->err));
+    wal_repair_free(repair);
+    close_log(w);
+    world_ok(w, manifest_load(w->options.disk, "log", &new, &w->err));
+    assert_true(new.truncation.end_offset > page_align(old.truncation.end_offset));
+    world_ok(w, manifest_store(w->options.disk, "log", &old, &renamed, &w->err));
+    expect_equal(w);
+}
+
 static void a_missing_end_is_reported(void **state) {
     (void)state;
     struct world *w = make_log();
@@ -715,6 +742,7 @@ int main(void) {
         cmocka_unit_test(a_truncated_tail_does_not_return_after_a_trim),
         cmocka_unit_test(records_after_a_trimmed_seal_are_kept),
         cmocka_unit_test(damage_before_the_first_seq_does_not_end_the_log),
+        cmocka_unit_test(an_interrupted_repair_of_a_truncated_segment_loses_nothing),
         cmocka_unit_test(a_missing_end_is_reported),
         cmocka_unit_test(random_damage_is_survived),
         cmocka_unit_test(unreadable_pages_count_as_damage),

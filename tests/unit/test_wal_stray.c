@@ -1,0 +1,129 @@
+/* Tests blocks that are valid and continue the chain, but are not those of the log. A disk that
+ * misdirects or loses a write can show a truncated block or a torn write in this way. */
+#include "wal_places.h"
+
+#include "wal/repair.h"
+#include "wal/salvage_reader.h"
+
+static void overwrite(struct world *w, uint64_t segment, uint64_t offset, struct iovec piece) {
+    const struct disk *disk = w->options.disk;
+    struct disk_file *file;
+    char path[64];
+    segment_file(segment, path);
+    world_ok(w, disk->open(disk->ctx, path, DISK_WRITE, &file, &w->err));
+    world_ok(w, disk->write(file, &piece, 1, offset, &w->err));
+    disk->close(file);
+}
+
+/* Closes the log, and overwrites the block of `seq` with one that has another time. */
+static void replace_block(struct world *w, uint64_t seq) {
+    uint8_t bytes[WAL_PAGE_BYTES];
+    struct block_header h = w->blocks[seq - 1].h;
+    struct places *places = places_find(w);
+    const struct place *at = &places->items[seq - 1];
+    wal_close(w->wal);
+    w->wal = NULL;
+    memcpy(bytes, w->blocks[seq - 1].blob->data, h.length);
+    h.timestamp_us++;
+    block_seal(bytes, &h);
+    overwrite(w, at->segment, at->offset, (struct iovec){bytes, h.length});
+    free(places);
+}
+
+/* A log with the seqs 1 to 4 in one group. */
+static struct world *make_log(void) {
+    struct world *w = world_new();
+    world_ok(w, world_open(w));
+    append_group(w, 1, 4, 300);
+    return w;
+}
+
+/* Checks that salvage finds the model's blocks of `seqs`, one digit each. Frees the world. */
+static void expect_salvaged(struct world *w, const char *seqs) {
+    struct salvage_reader *reader = NULL;
+    struct block_header h;
+    const uint8_t *bytes;
+    world_ok(w, salvage_reader_open(w->options.disk, "log", &reader, &w->err));
+    for (; *seqs; seqs++) {
+        assert_int_equal(salvage_reader_next(reader, &h, &bytes, &w->err), REPLOG_OK);
+        assert_int_equal(h.first_seq, *seqs - '0');
+        assert_int_equal(h.hash, w->blocks[h.first_seq - 1].h.hash);
+    }
+    assert_int_equal(salvage_reader_next(reader, &h, &bytes, &w->err), REPLOG_NOT_FOUND);
+    assert_int_equal(salvage_reader_last_seq(reader), w->n);
+    salvage_reader_close(reader);
+    world_free(w);
+}
+
+static void a_block_that_contradicts_the_seal_is_not_returned(void **state) {
+    (void)state;
+    struct world *w = make_log();
+    world_ok(w, wal_seal(w->wal, &w->err));
+    append_group(w, 1, 2, 300);
+    replace_block(w, 4);
+    world_ok(w, world_open(w));
+    for (size_t from = 1; from <= 4; from++) {
+        struct wal_reader *reader = NULL;
+        struct block_header h;
+        const uint8_t *bytes;
+        size_t seq = from - 1;
+        replog_status status = wal_reader_open(w->wal, from, &reader, &w->err);
+        while (!status && !(status = wal_reader_next(reader, UINT64_MAX, &h, &bytes, &w->err)))
+            assert_int_equal(h.hash, w->blocks[seq++].h.hash);
+        assert_int_equal(status, REPLOG_DATA_LOSS);
+        assert_int_equal(seq, 3);
+        wal_reader_close(reader);
+    }
+    expect_salvaged(w, "12356");
+}
+
+static void a_block_that_contradicts_a_mark_is_not_salvaged(void **state) {
+    (void)state;
+    struct world *w = make_log();
+    append_group(w, 1, 2, 300);
+    replace_block(w, 4);
+    expect_salvaged(w, "12356");
+}
+
+static void a_wrong_block_that_was_trimmed_costs_no_other(void **state) {
+    (void)state;
+    for (uint64_t base = 1; base <= 4; base++) {
+        for (uint64_t seq = 1; seq <= base; seq++) {
+            struct world *w = make_log();
+            world_ok(w, wal_trim_head(w->wal, base, NULL, &w->err));
+            append_group(w, 1, 2, 300);
+            replace_block(w, seq);
+            expect_salvaged(w, &"123456"[base]);
+        }
+    }
+}
+
+/* The page of the truncated seqs 5 and 6 replaces that of the new seqs 5 to 7. */
+static void a_misdirected_page_brings_no_truncated_block_back(void **state) {
+    (void)state;
+    for (int trims = 0; trims < 2; trims++) {
+        struct world *w = make_log();
+        size_t size;
+        append_group(w, 1, 2, 300);
+        uint8_t *old = read_file(w, "log/0000000000000001.seg", &size);
+        world_ok(w, wal_truncate_tail(w->wal, 4, &w->err));
+        world_forget(w, 4);
+        append_group(w, 2, 3, 300);
+        append_group(w, 2, 2, 300);
+        if (trims) world_ok(w, wal_trim_head(w->wal, 4, NULL, &w->err));
+        overwrite(w, 2, SEGMENT_DATA_OFFSET,
+                  (struct iovec){old + SEGMENT_DATA_OFFSET + WAL_PAGE_BYTES, WAL_PAGE_BYTES});
+        free(old);
+        expect_salvaged(w, trims ? "89" : "123489");
+    }
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_block_that_contradicts_the_seal_is_not_returned),
+        cmocka_unit_test(a_block_that_contradicts_a_mark_is_not_salvaged),
+        cmocka_unit_test(a_wrong_block_that_was_trimmed_costs_no_other),
+        cmocka_unit_test(a_misdirected_page_brings_no_truncated_block_back),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
