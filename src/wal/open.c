@@ -11,7 +11,7 @@
  *   5. Rebuild damaged seals.
  *   6. Read the groups that no durable mark covers, write the same bytes again, and sync them.
  *      After a failed fdatasync, the page cache may hold data that the disk does not have. Then
- *      write a new mark if blocks follow the last mark.
+ *      erase the header of a torn group, and write a new mark if blocks follow the last mark.
  *
  * Not every segment file belongs to the log. The last truncation of the tail has dropped those with
  * a higher number than the shortened segment and an older epoch than the truncation. If it has
@@ -188,7 +188,10 @@ static void drop_candidates(struct opening *o) {
     size_t first = SIZE_MAX;
     for (size_t i = 0; i < o->n; i++) {
         struct candidate *c = &o->candidates[i];
-        if (manifest_has_dropped(m, c->number, c->valid ? c->header.epoch : UINT64_MAX))
+        /* The header of another segment says nothing about the age of this file. */
+        bool is_own = c->valid && c->header.number == c->number &&
+                      c->header.incarnation == m->identity.incarnation;
+        if (manifest_has_dropped(m, c->number, is_own ? c->header.epoch : UINT64_MAX))
             c->dropped = true;
         else if (c->valid && c->header.first_seq <= m->base.seq + 1)
             first = i;
@@ -434,6 +437,24 @@ static replog_status rewrite_tail(struct opening *o, replog_error *err) {
     return status ? status : disk->sync(o->last_file, err);
 }
 
+/* Erases the header of a torn group. Later writes could supply the bytes that it lacks, for example
+ * zeros that extend the file, and the next open would return records that this one has dropped. */
+static replog_status erase_torn_group(struct opening *o, replog_error *err) {
+    const struct disk *disk = o->wal->disk;
+    const struct wal_segment *segment = o->last.segment;
+    uint8_t bytes[GROUP_HEADER_BYTES];
+    struct iovec piece = {bytes, sizeof bytes};
+    struct group_header group;
+    size_t got = 0;
+    replog_status status =
+        disk->read(o->last_file, bytes, sizeof bytes, segment->write_end, &got, err);
+    if (status || got < sizeof bytes) return status;
+    if (!group_decode(bytes, &group) || group.segment != segment->header.number) return REPLOG_OK;
+    memset(bytes, 0, sizeof bytes);
+    status = disk->write(o->last_file, &piece, 1, segment->write_end, err);
+    return status ? status : disk->sync(o->last_file, err);
+}
+
 static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     struct wal *wal = o->wal;
     struct wal_segment *segment = o->last.segment; /* NULL: the log is empty */
@@ -441,6 +462,7 @@ static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     replog_status status = REPLOG_OK;
     bool above_mark = o->last.marked.seq < segment->last.seq;
     if (o->last.rewrite_from < segment->write_end) status = rewrite_tail(o, err);
+    if (!status && !segment->sealed) status = erase_torn_group(o, err);
     if (!status && segment->sealed)
         status = wal_write_seal(wal, segment, o->last_file, &wal->index, err);
     if (!status && segment->sealed) status = wal->disk->sync(o->last_file, err);

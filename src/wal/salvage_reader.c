@@ -138,6 +138,8 @@ static bool is_proved(const struct salvage_reader *r, size_t at) {
     const struct wal_pos *base = &r->manifest.base;
     struct block_header h;
     if (!block_at(r, at, &h)) return false;
+    /* A copy of a later group's block would hide the blocks before that group. */
+    if (r->n_later && h.first_seq > r->later[0]->prev.seq) return false;
     struct wal_pos pos = begin_of(&h);
     if (r->has_trimmed && same_place(&pos, base) && !is_stray(r, at)) return true;
     do {
@@ -375,6 +377,7 @@ static replog_status enter_segment(struct salvage_reader *r, replog_error *err) 
     if (r->next_file == r->n_files) return REPLOG_NOT_FOUND;
     const struct segment_file *f = &r->files[r->next_file++];
     struct scan *scan = &r->scan;
+    if (r->pos.seq > r->end.seq) r->pos = r->end; /* the last group had a truncated tail */
     segment_path(r, f->number, &scan->path);
     replog_status status = r->disk->open(r->disk->ctx, scan->path.text, DISK_READ, &r->file, err);
     if (status) return status;

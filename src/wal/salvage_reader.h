@@ -14,6 +14,7 @@
  *
  * A truncated tail stays in its file. The manifest records the last truncation, and the seal and
  * the header of the next segment record each one. If all of these are lost, the tail is returned.
+ * That can also happen if the disk misdirects a dropped group and damages its header, too.
  *
  * Not thread-safe. No process may write to the log during the calls. */
 #ifndef WAL_SALVAGE_READER_H

@@ -5,7 +5,8 @@
  *  - a read returns the model's blocks, byte for byte, up to the tail or to a reported data loss
  *  - an open loses nothing that an undamaged mark, seal, truncation or next segment proves, and
  *    nothing below the first damaged group of the last segment
- *  - a salvaged copy has the model's blocks, byte for byte, and at least those that an open returns
+ *  - a salvaged copy has the model's blocks, byte for byte, and at least those that an open returns;
+ *    it reports each proven block that it lacks
  *  - an opened log accepts appends, and still has them after the next open */
 #include "fuzz.h"
 
@@ -19,11 +20,22 @@ enum { MAX_OPS = 40, MAX_DAMAGES = 6, MAX_GROUPS = 512, MAX_FILES = 64, MAX_BLOC
 
 /* ---- Operations before the damage */
 
+static uint64_t torn[MAX_OPS]; /* of the blocks that crashes have dropped: see content_of */
+static size_t n_torn;
+
+/* Returns a hash of a block's seq and records, which a copy keeps. */
+static uint64_t content_of(const struct block_header *h, const uint8_t *bytes) {
+    return h->first_seq + hash64(bytes + BLOCK_HEADER_BYTES, h->length - BLOCK_HEADER_BYTES);
+}
+
 static void settle(struct world *w, bool crashed) {
     uint64_t tail = wal_tail(w->wal).seq;
     size_t n = 0;
     while (n < w->n_tried && block_last_seq(&w->blocks[n].h) <= tail) n++;
     CHECK(n >= w->n_durable);
+    world_assert_pos(wal_tail(w->wal), world_pos(w, n));
+    for (size_t i = n; i < w->n_tried; i++)
+        torn[n_torn++] = content_of(&w->blocks[i].h, w->blocks[i].blob->data);
     world_forget(w, n);
     w->n = n;
     if (crashed) w->n_durable = n;
@@ -96,6 +108,8 @@ struct image {
     struct group_at groups[MAX_GROUPS];
     size_t n_groups;
     struct manifest manifest;
+    const uint8_t *misdirected[MAX_DAMAGES]; /* sectors, in the data of the files */
+    size_t n_misdirected;
 };
 
 static void note_file(const char *name, void *user) {
@@ -151,8 +165,11 @@ static void find_groups(struct image *im, size_t at, uint64_t last_seq) {
     while (seq <= last_seq && offset + WAL_PAGE_BYTES <= file->size_bytes) {
         struct group_at g = {.file = at, .offset = offset};
         if (!group_decode(file->data + offset, &g.header) || g.header.first_seq != seq + 1 ||
-            g.header.offset != offset || g.header.segment != file->header.number)
-            break;
+            g.header.offset != offset || g.header.segment != file->header.number) {
+            if (seq > im->manifest.base.seq || seq == last_seq) break;
+            offset += WAL_PAGE_BYTES; /* a crash has lost a mark before the first seq */
+            continue;
+        }
         if (seq == last_seq && g.header.n_blocks) break; /* removed by a truncation */
         g.end = offset + GROUP_HEADER_BYTES;
         for (uint32_t i = 0; i < g.header.n_blocks && seq < last_seq; i++) {
@@ -170,6 +187,7 @@ static void find_groups(struct image *im, size_t at, uint64_t last_seq) {
 
 static void understand(struct image *im, const struct world *w) {
     size_t last = SIZE_MAX;
+    CHECK(!manifest_load(w->options.disk, "log", &im->manifest, NULL));
     for (size_t i = 0; i < im->n_files; i++) {
         struct file *file = &im->files[i];
         if (!file->segment) continue;
@@ -178,7 +196,6 @@ static void understand(struct image *im, const struct world *w) {
         last = i;
     }
     if (last != SIZE_MAX) find_groups(im, last, world_pos(w, w->n).seq);
-    CHECK(!manifest_load(w->options.disk, "log", &im->manifest, NULL));
 }
 
 /* ---- Damage */
@@ -269,6 +286,7 @@ static void damage(struct image *im, const struct disk *disk, struct fuzz *f) {
         memcpy(bytes, im->files[other].data + fuzz_u8(f) % (end / n) * n, n);
         if (memcmp(bytes, file->data + offset, n) == 0) return;
         memcpy(file->data + offset, bytes, n);
+        im->misdirected[im->n_misdirected++] = file->data + offset;
         write_file(disk, file->path, offset, bytes, n);
         note_damage(im, at, offset, offset + n);
         break;
@@ -394,6 +412,15 @@ static bool is_lost(const struct wal_salvage *s, uint64_t seq) {
     return false;
 }
 
+/* After lost records, salvage cannot tell a torn write at the end from further damage. */
+static bool is_torn_end(const struct world *w, const struct wal_salvage *s,
+                        const struct block_header *h, const uint8_t *bytes) {
+    if (!s->n_lost || h->first_seq <= world_pos(w, w->n).seq) return false;
+    for (size_t i = 0; i < n_torn; i++)
+        if (torn[i] == content_of(h, bytes)) return true;
+    return false;
+}
+
 /* Compares the copied blocks with the model, and returns the number of their records. */
 static uint64_t check_copy(struct world *w, const struct wal_salvage *s, struct wal *copy) {
     struct wal_reader *reader = NULL;
@@ -403,13 +430,14 @@ static uint64_t check_copy(struct world *w, const struct wal_salvage *s, struct 
     replog_status status = wal_reader_open(copy, s->first_seq, &reader, &w->err);
     while (!status && !(status = wal_reader_next(reader, UINT64_MAX, &h, &bytes, &w->err))) {
         if (is_lost(s, h.first_seq)) continue;
+        n_records += h.n_records;
+        if (is_torn_end(w, s, &h, bytes)) continue;
         const struct world_block *b = &w->blocks[world_index(w, h.first_seq)];
         expect(h.first_seq <= world_pos(w, w->n).seq && h.first_seq == b->h.first_seq &&
                    h.length == b->h.length &&
                    memcmp(bytes + BLOCK_HEADER_BYTES, b->blob->data + BLOCK_HEADER_BYTES,
                           h.length - BLOCK_HEADER_BYTES) == 0,
                "a copied block that was not written", w, status);
-        n_records += h.n_records;
     }
     expect(status == REPLOG_NOT_FOUND, "the copy is damaged", w, status);
     wal_reader_close(reader);
@@ -443,6 +471,17 @@ static bool hides_truncation(const struct image *im) {
     return false;
 }
 
+/* Returns true if a misdirected group has also lost its header (salvage_reader.h). */
+static bool hides_stray_group(const struct image *im) {
+    struct group_header group;
+    struct block_header h;
+    for (size_t i = 0; i < im->n_misdirected; i++)
+        if (!group_decode(im->misdirected[i], &group) &&
+            !block_peek(im->misdirected[i] + GROUP_HEADER_BYTES, BLOCK_HEADER_BYTES, &h, NULL))
+            return true;
+    return false;
+}
+
 /* Without the manifest, blocks that were truncated may appear again. */
 static void check_salvage(const struct image *im, struct world *w) {
     struct wal_salvage s = {.disk = w->options.disk,
@@ -454,13 +493,14 @@ static void check_salvage(const struct image *im, struct world *w) {
     struct wal *copy = NULL;
     for (size_t i = 0; i < im->n_files; i++)
         if (strcmp(im->files[i].path, "log/MANIFEST") == 0 && im->files[i].hurt) return;
-    if (hides_truncation(im)) return;
+    if (hides_truncation(im) || hides_stray_group(im)) return;
     replog_status status = wal_salvage(&s, &w->err);
     expect(!status, "salvage fails", w, status);
     world_ok(w, wal_open(&options, &copy, &w->err));
     uint64_t n_records = check_copy(w, &s, copy);
     wal_close(copy);
     expect(n_records == s.n_records, "another number of records", w, status);
+    expect(s.last_seq >= proven(im, w) || s.end_is_missing, "salvage hides a loss", w, status);
     check_lost(w, &s);
     wal_salvage_free(&s);
 }
@@ -518,7 +558,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     struct world *w = world_new();
     uint64_t term = 1;
-    n_truncated = 0;
+    n_truncated = n_torn = 0;
     world_ok(w, world_open(w));
     uint8_t n_ops = fuzz_u8(&f) % MAX_OPS, n_damages = 1 + fuzz_u8(&f) % MAX_DAMAGES;
     for (uint8_t i = 0; i < n_ops && f.left; i++) live_once(w, &f, &term);

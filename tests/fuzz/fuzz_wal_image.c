@@ -60,6 +60,8 @@ static uint64_t fix_blocks(uint8_t *data, size_t at, size_t end, uint64_t chain)
     return chain;
 }
 
+static uint64_t highest_epoch; /* of the valid groups of the image */
+
 static void fix_segment(uint8_t *data, size_t size_bytes, uint8_t flags) {
     if (size_bytes < SEGMENT_DATA_OFFSET) return;
     if (flags & FIX_HEADERS) fix(data, 0, WAL_PAGE_BYTES);
@@ -74,10 +76,14 @@ static void fix_segment(uint8_t *data, size_t size_bytes, uint8_t flags) {
         if (end > size_bytes) end = size_bytes;
         if (flags & FIX_BLOCKS) chain = fix_blocks(data, at + GROUP_HEADER_BYTES, end, chain);
         if (flags & FIX_GROUPS) fix(data, at, GROUP_HEADER_BYTES);
+        struct group_header group;
+        if (group_decode(data + at, &group) && group.epoch > highest_epoch)
+            highest_epoch = group.epoch;
     }
 }
 
 static void fix_all(struct image *im, uint8_t flags) {
+    highest_epoch = 0;
     for (size_t i = 0; i < N_FILES; i++) {
         uint8_t *data = im->data[i];
         size_t n = im->size_bytes[i];
@@ -232,7 +238,9 @@ static void use(const struct wal_options *options, struct wal *wal, uint8_t flag
     same(tail, wal_tail(wal));
     if (whole) CHECK(is_log(wal));
     replog_error err;
-    if (whole && n_ends && flags & 64) {
+    /* A truncation makes a sealed segment the last one. Only then does an open read its groups, and
+     * rightly refuses one that is newer than the manifest. */
+    if (whole && n_ends && flags & 64 && highest_epoch <= wal->manifest.epoch) {
         same(wal_tail(wal), tail);
         replog_status status = wal_truncate_tail(wal, ends[0], &err);
         /* The truncation reads the segment from its beginning, which may be damaged below the
@@ -264,6 +272,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct wal_options options = {.disk = disk_mem_table(mem),
                                   .dir = "log",
                                   .member_id = member,
+                                  .is_moved = true, /* each image is a copy */
                                   .segment_bytes = 64 << 10,
                                   .read_only = true};
     struct wal *wal = NULL;

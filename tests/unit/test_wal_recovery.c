@@ -297,6 +297,30 @@ static void test_torn_padding(void **state) {
     world_free(w);
 }
 
+/* The file ends within the only page of a group, which an open drops. Zeros complete it later. */
+static void test_dropped_group_stays_dropped(void **state) {
+    (void)state;
+    struct world *w = world_new();
+    const struct disk *disk = w->options.disk;
+    struct disk_file *file;
+    bool more;
+    world_ok(w, world_open(w));
+    world_fill(w, 1, 1, 100);
+    world_ok(w, wal_write_mark(w->wal, &w->err));
+    world_ok(w, world_append(w, 1, 1, 100));
+    wal_close(w->wal);
+    world_ok(w, disk->open(disk->ctx, first_file, DISK_WRITE, &file, &w->err));
+    world_ok(w, disk->resize(file, SEGMENT_DATA_OFFSET + 2 * 4096 + 1000, &w->err));
+    disk->close(file);
+    world_ok(w, world_open(w));
+    world_forget(w, 1);
+    world_check(w);
+    world_ok(w, wal_prepare_active(w->wal, &more, &w->err));
+    world_reopen(w);
+    world_check(w);
+    world_free(w);
+}
+
 /* The group after a torn one would also fit after the group that replaces it. It belongs to an
  * earlier epoch, and must not return. */
 static void test_stale_group(void **state) {
@@ -552,6 +576,7 @@ int main(void) {
         cmocka_unit_test(test_random_lives),
         cmocka_unit_test(test_torn_tail),
         cmocka_unit_test(test_torn_padding),
+        cmocka_unit_test(test_dropped_group_stays_dropped),
         cmocka_unit_test(test_stale_group),
         cmocka_unit_test(test_rot),
         cmocka_unit_test(test_rot_under_a_mark),

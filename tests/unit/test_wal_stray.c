@@ -1,5 +1,5 @@
-/* Tests blocks that are valid and continue the chain, but are not those of the log. A disk that
- * misdirects or loses a write can show a truncated block or a torn write in this way. */
+/* Tests blocks and headers that are valid, but do not belong at their place. They remain if a disk
+ * misdirects or loses a write. */
 #include "wal_places.h"
 
 #include "wal/repair.h"
@@ -118,12 +118,53 @@ static void a_misdirected_page_brings_no_truncated_block_back(void **state) {
     }
 }
 
+static void a_copy_of_a_later_page_hides_no_block(void **state) {
+    (void)state;
+    struct world *w = make_log();
+    size_t size;
+    for (int i = 0; i < 3; i++) append_group(w, 1, 1, 300);
+    uint8_t *data = read_file(w, "log/0000000000000001.seg", &size);
+    overwrite(w, 1, SEGMENT_DATA_OFFSET,
+              (struct iovec){&data[SEGMENT_DATA_OFFSET + 2 * WAL_PAGE_BYTES], WAL_PAGE_BYTES});
+    free(data);
+    expect_salvaged(w, "567");
+}
+
+/* Its epoch is below that of the truncation, like that of a segment which an open must delete. */
+static void a_misdirected_header_drops_no_segment(void **state) {
+    (void)state;
+    for (int of_other_log = 0; of_other_log < 2; of_other_log++) {
+        struct world *w = make_log();
+        struct segment_header header;
+        size_t size;
+        world_ok(w, wal_truncate_tail(w->wal, 3, &w->err));
+        world_forget(w, 3);
+        append_group(w, 2, 2, 300);
+        wal_close(w->wal);
+        uint8_t *page = read_file(w, "log/0000000000000001.seg", &size);
+        assert_true(segment_header_decode(page, &header));
+        if (of_other_log) {
+            header.number = 2;
+            header.incarnation++;
+        }
+        segment_header_encode(&header, page);
+        overwrite(w, 2, 0, (struct iovec){page, WAL_PAGE_BYTES});
+        free(page);
+        assert_int_equal(world_open(w),
+                         of_other_log ? REPLOG_FAILED_PRECONDITION : REPLOG_DATA_LOSS);
+        assert_non_null(strstr(w->err.text, "0000000000000002.seg"));
+        expect_salvaged(w, "12345");
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_block_that_contradicts_the_seal_is_not_returned),
         cmocka_unit_test(a_block_that_contradicts_a_mark_is_not_salvaged),
         cmocka_unit_test(a_wrong_block_that_was_trimmed_costs_no_other),
         cmocka_unit_test(a_misdirected_page_brings_no_truncated_block_back),
+        cmocka_unit_test(a_copy_of_a_later_page_hides_no_block),
+        cmocka_unit_test(a_misdirected_header_drops_no_segment),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
