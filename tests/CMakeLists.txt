@@ -36,6 +36,17 @@ foreach(source ${unit_tests})
   set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 300)
 endforeach()
 
+# Made for speed. Under sanitizers, libFuzzer runs the same target.
+if(NOT REPLOG_SANITIZE)
+  add_executable(sweep_wal_damage fuzz/sweep_wal_damage.c fuzz/fuzz_wal_damage.c)
+  target_link_libraries(sweep_wal_damage PRIVATE replog_wal test_support replog_options
+                                                 PkgConfig::CMOCKA)
+  target_include_directories(sweep_wal_damage PRIVATE unit)
+  set_target_properties(sweep_wal_damage PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  add_test(NAME sweep_wal_damage COMMAND sweep_wal_damage 1 20000)
+  set_tests_properties(sweep_wal_damage PROPERTIES LABELS unit TIMEOUT 300)
+endif()
+
 # Tests src/rpc with a standard gRPC client.
 find_program(SYSTEM_PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(TARGET replog_rpc AND SYSTEM_PYTHON3)
