@@ -258,16 +258,18 @@ replog_status scan_next(struct scan *scan, struct block_header *header, const ui
 }
 
 /* ---- Search */
+bool scan_owns(const struct scan *scan, const struct group_header *group, uint64_t offset) {
+    return group->segment == scan->segment && group->offset == offset &&
+           group->incarnation == scan->incarnation && group->epoch >= scan->epoch;
+}
+
 replog_status scan_find_header(struct scan *scan, uint64_t *offset, struct group_header *group,
                                replog_error *err) {
     for (;; *offset += WAL_PAGE_BYTES) {
         const uint8_t *bytes;
         replog_status status = scan_bytes(scan, *offset, WAL_PAGE_BYTES, &bytes, err);
         if (status) return status;
-        if (group_decode(bytes, group) && group->segment == scan->segment &&
-            group->offset == *offset && group->incarnation == scan->incarnation &&
-            group->epoch >= scan->epoch)
-            return REPLOG_OK;
+        if (group_decode(bytes, group) && scan_owns(scan, group, *offset)) return REPLOG_OK;
     }
 }
 

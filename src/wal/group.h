@@ -119,6 +119,8 @@ replog_status scan_block(struct scan *scan, struct block_header *header, const u
 replog_status scan_next(struct scan *scan, struct block_header *header, const uint8_t **bytes,
                         replog_error *err);
 
+/* Returns true if the group belongs at `offset` of this segment, and is of no earlier epoch. */
+bool scan_owns(const struct scan *scan, const struct group_header *group, uint64_t offset);
 /* Searches for a valid group header, page by page from *offset on. Stores its place in *offset and
  * its content in *group. Does not move the scan. Returns NOT_FOUND, without an error text, at the
  * limit. */

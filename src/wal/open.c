@@ -11,7 +11,7 @@
  *   5. Rebuild damaged seals.
  *   6. Read the groups that no durable mark covers, write the same bytes again, and sync them.
  *      After a failed fdatasync, the page cache may hold data that the disk does not have. Then
- *      erase the header of a torn group, and write a new mark if blocks follow the last mark.
+ *      write a new mark if blocks follow the last mark, or else erase the header of a torn group.
  *
  * Not every segment file belongs to the log. The last truncation of the tail has dropped those with
  * a higher number than the shortened segment and an older epoch than the truncation. If it has
@@ -188,7 +188,7 @@ static void drop_candidates(struct opening *o) {
     size_t first = SIZE_MAX;
     for (size_t i = 0; i < o->n; i++) {
         struct candidate *c = &o->candidates[i];
-        /* The header of another segment says nothing about the age of this file. */
+        /* The header of another segment does not show the age of this file. */
         bool is_own = c->valid && c->header.number == c->number &&
                       c->header.incarnation == m->identity.incarnation;
         if (manifest_has_dropped(m, c->number, is_own ? c->header.epoch : UINT64_MAX))
@@ -439,20 +439,22 @@ static replog_status rewrite_tail(struct opening *o, replog_error *err) {
 
 /* Erases the header of a torn group. Later writes could supply the bytes that it lacks, for example
  * zeros that extend the file, and the next open would return records that this one has dropped. */
-static replog_status erase_torn_group(struct opening *o, replog_error *err) {
-    const struct disk *disk = o->wal->disk;
-    const struct wal_segment *segment = o->last.segment;
+static replog_status erase_torn_group(struct wal *wal, replog_error *err) {
+    const struct disk *disk = wal->disk;
+    const struct wal_segment *segment = wal->active;
     uint8_t bytes[GROUP_HEADER_BYTES];
     struct iovec piece = {bytes, sizeof bytes};
     struct group_header group;
     size_t got = 0;
     replog_status status =
-        disk->read(o->last_file, bytes, sizeof bytes, segment->write_end, &got, err);
+        disk->read(segment->file, bytes, sizeof bytes, segment->write_end, &got, err);
     if (status || got < sizeof bytes) return status;
     if (!group_decode(bytes, &group) || group.segment != segment->header.number) return REPLOG_OK;
     memset(bytes, 0, sizeof bytes);
-    status = disk->write(o->last_file, &piece, 1, segment->write_end, err);
-    return status ? status : disk->sync(o->last_file, err);
+    status = disk->write(segment->file, &piece, 1, segment->write_end, err);
+    if (status == REPLOG_RESOURCE_EXHAUSTED)
+        return REPLOG_OK; /* a full log must open, to be trimmed */
+    return status ? status : disk->sync(segment->file, err);
 }
 
 static replog_status finish_last_segment(struct opening *o, replog_error *err) {
@@ -462,7 +464,6 @@ static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     replog_status status = REPLOG_OK;
     bool above_mark = o->last.marked.seq < segment->last.seq;
     if (o->last.rewrite_from < segment->write_end) status = rewrite_tail(o, err);
-    if (!status && !segment->sealed) status = erase_torn_group(o, err);
     if (!status && segment->sealed)
         status = wal_write_seal(wal, segment, o->last_file, &wal->index, err);
     if (!status && segment->sealed) status = wal->disk->sync(o->last_file, err);
@@ -473,12 +474,13 @@ static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     segment->file = o->last_file;
     segment->users = 1;
     o->last_file = NULL;
-    if (!above_mark) return REPLOG_OK;
+    if (!above_mark) return erase_torn_group(wal, err);
+    /* A torn group may hold the only mark for the last blocks. One write replaces it. */
     wal->marked = o->last.marked;
     replog_error why;
     status = wal_write_mark(wal, &why);
     if (status == REPLOG_RESOURCE_EXHAUSTED)
-        return REPLOG_OK; /* the disk is full; the mark can be written later */
+        return erase_torn_group(wal, err); /* the disk is full; the mark can be written later */
     return status ? error_set(err, status, "%s", why.text) : wal_sync(wal, err);
 }
 

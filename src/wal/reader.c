@@ -206,7 +206,7 @@ static bool has_changed(const struct wal_reader *reader) {
     return atomic_load(&reader->wal->changes) != reader->changes;
 }
 
-/* Returns true if the block reaches the end of the segment, but is not the one that ends it. An open
+/* Returns true if the block reaches the end of the segment, but is not its last block. An open
  * takes that end from the seal, and no later block may exist whose chain shows the difference. */
 static bool is_wrong_end(const struct wal_reader *reader, const struct block_header *h) {
     struct wal_pos end = {block_last_seq(h), h->term, h->hash};

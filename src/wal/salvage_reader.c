@@ -112,8 +112,12 @@ static bool block_at(const struct salvage_reader *r, size_t at, struct block_hea
  * misdirected or lost a write. Its blocks may be dropped ones, which also continue the chain. */
 static bool is_stray(const struct salvage_reader *r, size_t at) {
     struct group_header group;
-    if (at == GROUP_HEADER_BYTES && r->parts[r->next_part - 1].has_header) return false;
-    return at < r->size_bytes && group_decode(r->bytes + at - GROUP_HEADER_BYTES, &group);
+    const struct part *part = &r->parts[r->next_part - 1];
+    size_t header = at - GROUP_HEADER_BYTES;
+    if (at >= r->size_bytes || (!header && part->has_header)) return false;
+    /* A group in its right place is no part of its own if the file ends within its first page. */
+    return group_decode(r->bytes + header, &group) &&
+           !scan_owns(&r->scan, &group, part->offset + header);
 }
 
 /* Returns true if a valid block that continues `pos` is at `at`. */
@@ -339,7 +343,7 @@ static void find_end(struct salvage_reader *r, const struct segment_file *f) {
     r->end = (struct wal_pos){.seq = UINT64_MAX};
     r->is_complete = next != NULL;
     bool has_seal = read_seal(r, f, &seal);
-    /* A repair moves the end within the file, and tells the manifest only afterwards. */
+    /* A repair moves the end within the file, and updates the manifest only afterwards. */
     if (f->number == truncation->segment &&
         !(has_seal && same_place(&seal.last, &truncation->last))) {
         r->end = truncation->last;

@@ -5,8 +5,8 @@
  *  - a read returns the model's blocks, byte for byte, up to the tail or to a reported data loss
  *  - an open loses nothing that an undamaged mark, seal, truncation or next segment proves, and
  *    nothing below the first damaged group of the last segment
- *  - a salvaged copy has the model's blocks, byte for byte, and at least those that an open returns;
- *    it reports each proven block that it lacks
+ *  - a salvaged copy has the model's blocks, byte for byte, and at least those that an open
+ *    returns; it reports each proven block that it lacks
  *  - an opened log accepts appends, and still has them after the next open */
 #include "fuzz.h"
 
@@ -20,12 +20,23 @@ enum { MAX_OPS = 40, MAX_DAMAGES = 6, MAX_GROUPS = 512, MAX_FILES = 64, MAX_BLOC
 
 /* ---- Operations before the damage */
 
-static uint64_t torn[MAX_OPS]; /* of the blocks that crashes have dropped: see content_of */
-static size_t n_torn;
+static struct {
+    uint64_t content;
+    bool is_torn; /* false: truncated */
+} dropped[MAX_OPS];
+static size_t n_dropped;
 
 /* Returns a hash of a block's seq and records, which a copy keeps. */
 static uint64_t content_of(const struct block_header *h, const uint8_t *bytes) {
     return h->first_seq + hash64(bytes + BLOCK_HEADER_BYTES, h->length - BLOCK_HEADER_BYTES);
+}
+
+static void drop(struct world *w, size_t from, bool is_torn) {
+    for (size_t i = from; i < w->n_tried; i++) {
+        dropped[n_dropped].content = content_of(&w->blocks[i].h, w->blocks[i].blob->data);
+        dropped[n_dropped++].is_torn = is_torn;
+    }
+    world_forget(w, from);
 }
 
 static void settle(struct world *w, bool crashed) {
@@ -34,9 +45,7 @@ static void settle(struct world *w, bool crashed) {
     while (n < w->n_tried && block_last_seq(&w->blocks[n].h) <= tail) n++;
     CHECK(n >= w->n_durable);
     world_assert_pos(wal_tail(w->wal), world_pos(w, n));
-    for (size_t i = n; i < w->n_tried; i++)
-        torn[n_torn++] = content_of(&w->blocks[i].h, w->blocks[i].blob->data);
-    world_forget(w, n);
+    drop(w, n, true);
     w->n = n;
     if (crashed) w->n_durable = n;
 }
@@ -69,7 +78,7 @@ static void live_once(struct world *w, struct fuzz *f, uint64_t *term) {
         to = w->n - arg / 8 % (w->n - from + 1);
         world_ok(w, wal_truncate_tail(w->wal, world_pos(w, to).seq, &w->err));
         truncated[n_truncated++] = w->wal->manifest.truncation.segment;
-        world_forget(w, to);
+        drop(w, to, false);
         w->n_durable = to;
         break;
     case 3:
@@ -412,12 +421,26 @@ static bool is_lost(const struct wal_salvage *s, uint64_t seq) {
     return false;
 }
 
-/* After lost records, salvage cannot tell a torn write at the end from further damage. */
-static bool is_torn_end(const struct world *w, const struct wal_salvage *s,
-                        const struct block_header *h, const uint8_t *bytes) {
-    if (!s->n_lost || h->first_seq <= world_pos(w, w->n).seq) return false;
-    for (size_t i = 0; i < n_torn; i++)
-        if (torn[i] == content_of(h, bytes)) return true;
+/* Returns true if a misdirected group has also lost its header (salvage_reader.h). */
+static bool hides_stray_group(const struct image *im) {
+    struct group_header group;
+    struct block_header h;
+    for (size_t i = 0; i < im->n_misdirected; i++)
+        if (!group_decode(im->misdirected[i], &group) &&
+            !block_peek(im->misdirected[i] + GROUP_HEADER_BYTES, BLOCK_HEADER_BYTES, &h, NULL))
+            return true;
+    return false;
+}
+
+/* Returns true if the block was dropped, but salvage cannot know that. After lost records, a torn
+ * write at the end looks like further damage. */
+static bool may_return(const struct world *w, const struct wal_salvage *s,
+                       const struct block_header *h, const uint8_t *bytes) {
+    bool is_at_end = s->n_lost && h->first_seq > world_pos(w, w->n).seq;
+    for (size_t i = 0; i < n_dropped; i++)
+        if (dropped[i].content == content_of(h, bytes) &&
+            ((dropped[i].is_torn && is_at_end) || hides_stray_group(told)))
+            return true;
     return false;
 }
 
@@ -431,7 +454,7 @@ static uint64_t check_copy(struct world *w, const struct wal_salvage *s, struct 
     while (!status && !(status = wal_reader_next(reader, UINT64_MAX, &h, &bytes, &w->err))) {
         if (is_lost(s, h.first_seq)) continue;
         n_records += h.n_records;
-        if (is_torn_end(w, s, &h, bytes)) continue;
+        if (may_return(w, s, &h, bytes)) continue;
         const struct world_block *b = &w->blocks[world_index(w, h.first_seq)];
         expect(h.first_seq <= world_pos(w, w->n).seq && h.first_seq == b->h.first_seq &&
                    h.length == b->h.length &&
@@ -471,17 +494,6 @@ static bool hides_truncation(const struct image *im) {
     return false;
 }
 
-/* Returns true if a misdirected group has also lost its header (salvage_reader.h). */
-static bool hides_stray_group(const struct image *im) {
-    struct group_header group;
-    struct block_header h;
-    for (size_t i = 0; i < im->n_misdirected; i++)
-        if (!group_decode(im->misdirected[i], &group) &&
-            !block_peek(im->misdirected[i] + GROUP_HEADER_BYTES, BLOCK_HEADER_BYTES, &h, NULL))
-            return true;
-    return false;
-}
-
 /* Without the manifest, blocks that were truncated may appear again. */
 static void check_salvage(const struct image *im, struct world *w) {
     struct wal_salvage s = {.disk = w->options.disk,
@@ -493,7 +505,7 @@ static void check_salvage(const struct image *im, struct world *w) {
     struct wal *copy = NULL;
     for (size_t i = 0; i < im->n_files; i++)
         if (strcmp(im->files[i].path, "log/MANIFEST") == 0 && im->files[i].hurt) return;
-    if (hides_truncation(im) || hides_stray_group(im)) return;
+    if (hides_truncation(im)) return;
     replog_status status = wal_salvage(&s, &w->err);
     expect(!status, "salvage fails", w, status);
     world_ok(w, wal_open(&options, &copy, &w->err));
@@ -558,7 +570,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     struct world *w = world_new();
     uint64_t term = 1;
-    n_truncated = n_torn = 0;
+    n_truncated = n_dropped = 0;
     world_ok(w, world_open(w));
     uint8_t n_ops = fuzz_u8(&f) % MAX_OPS, n_damages = 1 + fuzz_u8(&f) % MAX_DAMAGES;
     for (uint8_t i = 0; i < n_ops && f.left; i++) live_once(w, &f, &term);

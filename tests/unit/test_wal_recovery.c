@@ -321,6 +321,27 @@ static void test_dropped_group_stays_dropped(void **state) {
     world_free(w);
 }
 
+/* A torn group has the only mark for seq 1. A power cut during an open must not lose that proof. */
+static void test_torn_group_with_the_only_mark(void **state) {
+    (void)state;
+    bool has_opened = false;
+    for (uint64_t call = 1; !has_opened; call++) {
+        struct world *w = world_new();
+        world_ok(w, world_open(w));
+        world_fill(w, 1, 1, 300);
+        world_fill(w, 1, 1, 300);
+        wal_close(w->wal);
+        damage(w, 1, SEGMENT_DATA_OFFSET + 4096 + 200);
+        disk_mem_cut_at(w->mem, disk_mem_calls(w->mem) + call);
+        has_opened = !world_open(w);
+        wal_close(w->wal);
+        disk_mem_crash(w->mem, DISK_LOSE_ALL, 1);
+        damage(w, 1, SEGMENT_DATA_OFFSET + 200);
+        assert_int_equal(world_open(w), REPLOG_DATA_LOSS);
+        world_free(w);
+    }
+}
+
 /* The group after a torn one would also fit after the group that replaces it. It belongs to an
  * earlier epoch, and must not return. */
 static void test_stale_group(void **state) {
@@ -576,6 +597,7 @@ int main(void) {
         cmocka_unit_test(test_random_lives),
         cmocka_unit_test(test_torn_tail),
         cmocka_unit_test(test_torn_padding),
+        cmocka_unit_test(test_torn_group_with_the_only_mark),
         cmocka_unit_test(test_dropped_group_stays_dropped),
         cmocka_unit_test(test_stale_group),
         cmocka_unit_test(test_rot),

@@ -130,6 +130,19 @@ static void a_copy_of_a_later_page_hides_no_block(void **state) {
     expect_salvaged(w, "567");
 }
 
+static void a_group_in_half_a_page_is_not_stray(void **state) {
+    (void)state;
+    struct world *w = make_log();
+    const struct disk *disk = w->options.disk;
+    struct disk_file *file;
+    append_group(w, 1, 2, 300);
+    world_ok(w, wal_seal(w->wal, &w->err));
+    world_ok(w, disk->open(disk->ctx, "log/0000000000000001.seg", DISK_WRITE, &file, &w->err));
+    world_ok(w, disk->resize(file, SEGMENT_DATA_OFFSET + WAL_PAGE_BYTES / 2, &w->err));
+    disk->close(file);
+    expect_salvaged(w, "1234");
+}
+
 /* Its epoch is below that of the truncation, like that of a segment which an open must delete. */
 static void a_misdirected_header_drops_no_segment(void **state) {
     (void)state;
@@ -164,6 +177,7 @@ int main(void) {
         cmocka_unit_test(a_wrong_block_that_was_trimmed_costs_no_other),
         cmocka_unit_test(a_misdirected_page_brings_no_truncated_block_back),
         cmocka_unit_test(a_copy_of_a_later_page_hides_no_block),
+        cmocka_unit_test(a_group_in_half_a_page_is_not_stray),
         cmocka_unit_test(a_misdirected_header_drops_no_segment),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
