@@ -35,6 +35,7 @@ foreach(source ${unit_tests})
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 300)
 endforeach()
+target_link_options(test_wal_stray PRIVATE -Wl,--wrap=block_check) # counts the calls
 
 # Made for speed. Under sanitizers, libFuzzer runs the same target.
 if(NOT REPLOG_SANITIZE)

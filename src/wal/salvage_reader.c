@@ -37,8 +37,16 @@ struct found_block {
     struct block_header header;
 };
 
-/* Positions that prove the blocks before them: the end of the segment, and two for each of the next
- * groups. */
+/* The state of the search for blocks in the current part. */
+struct search {
+    size_t at;
+    struct wal_pos pos; /* end of the block before `at` */
+    uint64_t stray_end; /* blocks before this offset may be stray, so the chain is no proof */
+    size_t proved_end;  /* blocks from `at` up to this offset belong to the log */
+};
+
+/* Positions that prove the blocks before them: the base, the end of the segment, and two for each
+ * of the next groups. */
 enum { NEXT_GROUPS = 3 };
 
 enum { MAX_DIR_BYTES = WAL_PATH_BYTES - 64 };
@@ -108,16 +116,17 @@ static bool block_at(const struct salvage_reader *r, size_t at, struct block_hea
     return !contradicts(h, &r->manifest.base) && !contradicts(h, &r->end);
 }
 
-/* Returns true if `at` follows the header of a group from another place or epoch: the disk has
- * misdirected or lost a write. Its blocks may be dropped ones, which also continue the chain. */
-static bool is_stray(const struct salvage_reader *r, size_t at) {
+/* Returns the end of a group from another place or epoch whose header precedes `at`, or else 0. The
+ * disk has misdirected or lost a write. Such blocks may be dropped ones that continue the chain. */
+static uint64_t stray_end(const struct salvage_reader *r, size_t at) {
     struct group_header group;
     const struct part *part = &r->parts[r->next_part - 1];
     size_t header = at - GROUP_HEADER_BYTES;
-    if (at >= r->size_bytes || (!header && part->has_header)) return false;
+    if (at >= r->size_bytes || (!header && part->has_header)) return 0;
     /* A group in its right place is no part of its own if the file ends within its first page. */
-    return group_decode(r->bytes + header, &group) &&
-           !scan_owns(&r->scan, &group, part->offset + header);
+    bool is_stray = group_decode(r->bytes + header, &group) &&
+                    !scan_owns(&r->scan, &group, part->offset + header);
+    return is_stray ? at + (uint64_t)group.length : 0;
 }
 
 /* Returns true if a valid block that continues `pos` is at `at`. */
@@ -132,85 +141,106 @@ static bool is_known(const struct salvage_reader *r, const struct wal_pos *pos) 
     for (size_t i = 0; i < r->n_later; i++)
         if (same_place(&r->later[i]->prev, pos) || same_place(&r->later[i]->group.mark, pos))
             return true;
-    return same_place(&r->end, pos);
+    return same_place(&r->end, pos) || same_place(&r->manifest.base, pos);
 }
 
-/* Returns true if the block at `at` provably belongs to this log: it is the first block of the log,
- * or the blocks from there on lead to a known position. Valid blocks of another log, which may
- * occur in the value of a record, lead to none. */
-static bool is_proved(const struct salvage_reader *r, size_t at) {
-    const struct wal_pos *base = &r->manifest.base;
-    struct block_header h;
-    if (!block_at(r, at, &h)) return false;
-    /* A copy of a later group's block would hide the blocks before that group. */
-    if (r->n_later && h.first_seq > r->later[0]->prev.seq) return false;
-    struct wal_pos pos = begin_of(&h);
-    if (r->has_trimmed && same_place(&pos, base) && !is_stray(r, at)) return true;
+/* Returns true if the block at s->at is the first block of the log. A truncated block can begin
+ * at the same position, so a stray one counts only within the group that holds the base. */
+static bool is_first(const struct salvage_reader *r, const struct search *s,
+                     const struct block_header *h) {
+    const struct part *part = &r->parts[r->next_part - 1];
+    struct wal_pos begin = begin_of(h);
+    if (!same_place(&begin, &r->manifest.base)) return false;
+    return part->has_header ? part->prev.seq < begin.seq : r->has_trimmed && s->at >= s->stray_end;
+}
+
+/* Follows the chain from the block `h` at s->at, and returns the offset at which it ends. Moves
+ * s->proved_end past the blocks that provably belong to this log: all from its first block on, or
+ * those that lead to a known position. Blocks of another log, in a record's value, lead to none. */
+static size_t prove_chain(const struct salvage_reader *r, struct search *s, struct block_header h) {
+    bool from_base = is_first(r, s, &h);
+    size_t at = s->at;
+    struct wal_pos pos;
     do {
         at += h.length;
         pos = end_of(&h);
-        if (is_known(r, &pos)) return true;
+        if (from_base || is_known(r, &pos)) s->proved_end = at;
     } while (block_follows(r, at, &pos, &h));
-    return false;
+    return at;
 }
 
-/* Moves *at to the first proved block from there on, and *pos to the end of the block before it. */
-static bool find_proved(const struct salvage_reader *r, size_t *at, struct wal_pos *pos) {
-    struct block_header next;
+/* Moves the search to the first proved block from there on. */
+static bool find_proved(const struct salvage_reader *r, struct search *s) {
     enum { MAGIC_OFFSET = 8, MAGIC_BYTES = 4 };
-    for (size_t from = *at + MAGIC_OFFSET; from < r->size_bytes;) {
+    while (s->at + MAGIC_OFFSET < r->size_bytes) {
+        struct block_header h;
+        size_t from = s->at + MAGIC_OFFSET;
         const uint8_t *magic = memmem(r->bytes + from, r->size_bytes - from, "RLB1", MAGIC_BYTES);
         if (!magic) return false;
-        from = (size_t)(magic - r->bytes) + 1;
-        if (!is_proved(r, from - 1 - MAGIC_OFFSET)) continue;
-        *at = from - 1 - MAGIC_OFFSET;
-        block_at(r, *at, &next);
-        *pos = begin_of(&next);
-        return true;
+        s->at = (size_t)(magic - r->bytes) - MAGIC_OFFSET;
+        raise_to(&s->stray_end, stray_end(r, s->at));
+        /* A copy of an earlier block could lead into a truncated tail. A copy of a later group's
+         * block would hide the blocks before that group. */
+        if (!block_at(r, s->at, &h) || h.first_seq <= s->pos.seq ||
+            (r->n_later && h.first_seq > r->later[0]->prev.seq)) {
+            s->at++;
+            continue;
+        }
+        size_t chain_end = prove_chain(r, s, h);
+        if (s->at < s->proved_end) {
+            s->pos = begin_of(&h);
+            return true;
+        }
+        s->at = chain_end;
     }
     return false;
 }
 
-/* Moves *at to the next block after damage, and *pos to the end of the block before that. */
-static bool skip_damage(const struct salvage_reader *r, size_t *at, struct wal_pos *pos) {
+/* Moves the search to the next block after damage. */
+static bool skip_damage(const struct salvage_reader *r, struct search *s) {
     struct block_header h, next;
-    if (!block_peek(r->bytes + *at, r->size_bytes - *at, &h, NULL)) {
+    const uint8_t *bytes = r->bytes + s->at;
+    size_t left = r->size_bytes - s->at;
+    /* Only a damaged block in its right place proves the next one. A valid one is stray. */
+    if (block_check(bytes, left, &h, NULL) && !block_peek(bytes, left, &h, NULL) &&
+        h.first_seq == s->pos.seq + 1) {
         struct wal_pos end = end_of(&h);
-        if (block_follows(r, *at + h.length, &end, &next)) {
-            *at += h.length;
-            *pos = end;
+        if (block_follows(r, s->at + h.length, &end, &next)) {
+            s->at += h.length;
+            s->pos = end;
             return true;
         }
     }
     /* The next group, if this part is not a group. */
-    size_t group_blocks = page_align(*at) + GROUP_HEADER_BYTES;
-    if (!is_stray(r, group_blocks) && block_follows(r, group_blocks, pos, &next)) {
-        *at = group_blocks;
+    size_t group_blocks = page_align(s->at) + GROUP_HEADER_BYTES;
+    if (!stray_end(r, group_blocks) && block_follows(r, group_blocks, &s->pos, &next)) {
+        s->at = group_blocks;
         return true;
     }
-    return find_proved(r, at, pos);
+    return find_proved(r, s);
 }
 
 /* Fills the table of blocks. Sets *is_whole if there was no damage. */
 static replog_status find_blocks(struct salvage_reader *r, const struct part *part, bool *is_whole,
                                  replog_error *err) {
-    struct wal_pos pos = part->has_header ? part->prev : r->pos;
+    struct search s = {.at = GROUP_HEADER_BYTES,
+                       .pos = part->has_header ? part->prev : r->pos,
+                       .stray_end = stray_end(r, GROUP_HEADER_BYTES)};
     *is_whole = part->has_header;
     r->n_blocks = r->next_block = 0;
-    size_t at = GROUP_HEADER_BYTES;
-    if (is_stray(r, at) && !find_proved(r, &at, &pos)) return REPLOG_OK;
-    while (at < r->size_bytes) {
+    while (s.at < r->size_bytes) {
         struct block_header h;
-        if (!block_follows(r, at, &pos, &h)) {
+        bool needs_proof = s.at < s.stray_end && s.at >= s.proved_end;
+        if (needs_proof || !block_follows(r, s.at, &s.pos, &h)) {
             *is_whole = false;
-            if (!skip_damage(r, &at, &pos)) return REPLOG_OK;
+            if (!(needs_proof ? find_proved(r, &s) : skip_damage(r, &s))) return REPLOG_OK;
             continue;
         }
         if (!ARRAY_GROW(r->blocks, r->n_blocks, r->blocks_capacity))
             return error_no_memory(err, "the blocks of a group");
-        r->blocks[r->n_blocks++] = (struct found_block){at, h};
-        pos = end_of(&h);
-        at += h.length;
+        r->blocks[r->n_blocks++] = (struct found_block){s.at, h};
+        s.pos = end_of(&h);
+        s.at += h.length;
     }
     return REPLOG_OK;
 }
@@ -573,7 +603,7 @@ replog_status salvage_reader_open_segment(const struct disk *disk, const char *d
     r->scan.incarnation = header->incarnation;
     r->manifest.base = segment->base;
     r->returned_seq = segment->base.seq;
-    /* Sets the end of the segment. The reader takes it from the last truncation in the manifest. */
+    /* Sets the end of the segment, in the form of the manifest's last truncation. */
     r->manifest.truncation = (struct manifest_truncation){
         .segment = header->number, .end_offset = segment->end_offset, .last = segment->last};
     *reader = r;

@@ -5,6 +5,16 @@
 #include "wal/repair.h"
 #include "wal/salvage_reader.h"
 
+/* The linker sends each call of block_check here. */
+static size_t n_checks;
+replog_status __real_block_check(const uint8_t *, size_t, struct block_header *, replog_error *);
+replog_status __wrap_block_check(const uint8_t *, size_t, struct block_header *, replog_error *);
+replog_status __wrap_block_check(const uint8_t *bytes, size_t size_bytes, struct block_header *h,
+                                 replog_error *err) {
+    n_checks++;
+    return __real_block_check(bytes, size_bytes, h, err);
+}
+
 static void overwrite(struct world *w, uint64_t segment, uint64_t offset, struct iovec piece) {
     const struct disk *disk = w->options.disk;
     struct disk_file *file;
@@ -118,16 +128,80 @@ static void a_misdirected_page_brings_no_truncated_block_back(void **state) {
     }
 }
 
+/* Appends n blocks as one group, without a sync. */
+static void append_unsynced(struct world *w, uint64_t term, size_t n, size_t value_bytes) {
+    struct slice *pieces = calloc(n, sizeof *pieces);
+    assert_non_null(pieces);
+    for (size_t i = 0; i < n; i++) pieces[i] = world_make(w, term, 1, value_bytes);
+    world_ok(w, wal_append(w->wal, pieces, n, NULL, &w->err));
+    w->n = w->n_tried;
+    free(pieces);
+}
+
+/* The page has the seqs 1 to 4, which a mark or the base proves, and the truncated 5 and 6. It
+ * replaces that of the new seqs 5 to 7. */
+static void a_proved_stray_block_does_not_prove_the_next(void **state) {
+    (void)state;
+    enum { WHOLE_PAGE, NO_GROUP_HEADER, ONLY_COPY, TRIMMED, N_CASES };
+    for (int kind = 0; kind < N_CASES; kind++) {
+        struct world *w = world_new();
+        size_t size, skipped = kind == NO_GROUP_HEADER ? GROUP_HEADER_BYTES : 0;
+        world_ok(w, world_open(w));
+        append_group(w, 1, 6, 300);
+        uint8_t *old = read_file(w, "log/0000000000000001.seg", &size);
+        world_ok(w, wal_truncate_tail(w->wal, 4, &w->err));
+        world_forget(w, 4);
+        append_unsynced(w, 2, 3, 300);
+        append_group(w, 2, 2, 300);
+        world_ok(w, wal_write_mark(w->wal, &w->err));
+        if (kind == TRIMMED) world_ok(w, wal_trim_head(w->wal, 4, NULL, &w->err));
+        if (kind == ONLY_COPY) spoil(w, 1, SEGMENT_DATA_OFFSET, SEGMENT_DATA_OFFSET + 4096);
+        if (kind == TRIMMED || kind == ONLY_COPY) spoil(w, 2, 0, 64); /* hides its first seq */
+        overwrite(w, 2, SEGMENT_DATA_OFFSET,
+                  (struct iovec){old + SEGMENT_DATA_OFFSET + skipped, WAL_PAGE_BYTES});
+        free(old);
+        expect_salvaged(w, kind == TRIMMED ? "89" : "123489");
+    }
+}
+
+/* A trim next to damage searches in the same way, and appends wait for it. */
+static void a_long_chain_without_proof_is_followed_once(void **state) {
+    (void)state;
+    enum { N_BLOCKS = 300, N_BYTES = 10 * WAL_PAGE_BYTES };
+    struct world *w = world_new();
+    size_t size;
+    w->options.segment_bytes = 1 << 20;
+    world_ok(w, world_open(w));
+    append_group(w, 1, 4, 300);
+    append_unsynced(w, 1, N_BLOCKS, 16);
+    world_ok(w, world_sync(w));
+    uint8_t *old = read_file(w, "log/0000000000000001.seg", &size);
+    world_ok(w, wal_truncate_tail(w->wal, 4, &w->err));
+    world_forget(w, 4);
+    world_ok(w, world_append(w, 2, 1, N_BYTES));
+    world_ok(w, world_sync(w));
+    world_ok(w, wal_seal(w->wal, &w->err));
+    overwrite(w, 2, SEGMENT_DATA_OFFSET,
+              (struct iovec){old + SEGMENT_DATA_OFFSET + WAL_PAGE_BYTES, N_BYTES});
+    free(old);
+    n_checks = 0;
+    expect_salvaged(w, "1234");
+    assert_in_range(n_checks, N_BLOCKS, 2 * N_BLOCKS);
+}
+
 static void a_copy_of_a_later_page_hides_no_block(void **state) {
     (void)state;
-    struct world *w = make_log();
-    size_t size;
-    for (int i = 0; i < 3; i++) append_group(w, 1, 1, 300);
-    uint8_t *data = read_file(w, "log/0000000000000001.seg", &size);
-    overwrite(w, 1, SEGMENT_DATA_OFFSET,
-              (struct iovec){&data[SEGMENT_DATA_OFFSET + 2 * WAL_PAGE_BYTES], WAL_PAGE_BYTES});
-    free(data);
-    expect_salvaged(w, "567");
+    for (int has_header = 0; has_header < 2; has_header++) {
+        struct world *w = make_log();
+        size_t size;
+        for (size_t n = 1; n <= 3; n++) append_group(w, 1, n == 2 ? 2 : 1, 300);
+        uint8_t *data = read_file(w, "log/0000000000000001.seg", &size);
+        uint8_t *page = &data[SEGMENT_DATA_OFFSET + 2 * WAL_PAGE_BYTES];
+        if (!has_header) memset(page, 0, GROUP_HEADER_BYTES);
+        overwrite(w, 1, SEGMENT_DATA_OFFSET, (struct iovec){page, WAL_PAGE_BYTES});
+        free(data);
+        expect_salvaged(w, "5678");
+    }
 }
 
 static void a_group_in_half_a_page_is_not_stray(void **state) {
@@ -176,6 +250,8 @@ int main(void) {
         cmocka_unit_test(a_block_that_contradicts_a_mark_is_not_salvaged),
         cmocka_unit_test(a_wrong_block_that_was_trimmed_costs_no_other),
         cmocka_unit_test(a_misdirected_page_brings_no_truncated_block_back),
+        cmocka_unit_test(a_proved_stray_block_does_not_prove_the_next),
+        cmocka_unit_test(a_long_chain_without_proof_is_followed_once),
         cmocka_unit_test(a_copy_of_a_later_page_hides_no_block),
         cmocka_unit_test(a_group_in_half_a_page_is_not_stray),
         cmocka_unit_test(a_misdirected_header_drops_no_segment),
