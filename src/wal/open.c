@@ -11,7 +11,7 @@
  *   5. Rebuild damaged seals.
  *   6. Read the groups that no durable mark covers, write the same bytes again, and sync them.
  *      After a failed fdatasync, the page cache may hold data that the disk does not have. Then
- *      write a new mark if blocks follow the last mark, or else erase the header of a torn group.
+ *      write a new mark if blocks follow the last mark, and erase the headers of torn groups.
  *
  * Not every segment file belongs to the log. The last truncation of the tail has dropped those with
  * a higher number than the shortened segment and an older epoch than the truncation. If it has
@@ -437,24 +437,38 @@ static replog_status rewrite_tail(struct opening *o, replog_error *err) {
     return status ? status : disk->sync(o->last_file, err);
 }
 
-/* Erases the header of a torn group. Later writes could supply the bytes that it lacks, for example
- * zeros that extend the file, and the next open would return records that this one has dropped. */
-static replog_status erase_torn_group(struct wal *wal, replog_error *err) {
+/* Erases the headers of the torn groups up to `torn_end`. Later writes could supply the bytes that
+ * one lacks, for example zeros that extend the file, and the next open would return records that
+ * this one has dropped. So would salvage, if damage hides the groups of the new epoch. */
+static replog_status erase_torn_groups(struct wal *wal, uint64_t torn_end, replog_error *err) {
     const struct disk *disk = wal->disk;
     const struct wal_segment *segment = wal->active;
-    uint8_t bytes[GROUP_HEADER_BYTES];
-    struct iovec piece = {bytes, sizeof bytes};
-    struct group_header group;
-    size_t got = 0;
-    replog_status status =
-        disk->read(segment->file, bytes, sizeof bytes, segment->write_end, &got, err);
-    if (status || got < sizeof bytes) return status;
-    if (!group_decode(bytes, &group) || group.segment != segment->header.number) return REPLOG_OK;
-    memset(bytes, 0, sizeof bytes);
-    status = disk->write(segment->file, &piece, 1, segment->write_end, err);
-    if (status == REPLOG_RESOURCE_EXHAUSTED)
-        return REPLOG_OK; /* a full log must open, to be trimmed */
-    return status ? status : disk->sync(segment->file, err);
+    bool any = false;
+    for (uint64_t at = segment->write_end; at <= torn_end; at += WAL_PAGE_BYTES) {
+        uint8_t bytes[GROUP_HEADER_BYTES];
+        struct iovec piece = {bytes, sizeof bytes};
+        struct group_header group;
+        size_t got = 0;
+        replog_status status = disk->read(segment->file, bytes, sizeof bytes, at, &got, err);
+        if (status) return status;
+        if (got < sizeof bytes) break;
+        if (!group_decode(bytes, &group) || group.segment != segment->header.number) continue;
+        memset(bytes, 0, sizeof bytes);
+        status = disk->write(segment->file, &piece, 1, at, err);
+        if (status == REPLOG_RESOURCE_EXHAUSTED) break; /* a full log must open, to be trimmed */
+        if (status) return status;
+        any = true;
+    }
+    return any ? disk->sync(segment->file, err) : REPLOG_OK;
+}
+
+/* Writes a durable mark for the last blocks. On a full disk, it can be written later. */
+static replog_status mark_tail(struct opening *o, replog_error *err) {
+    replog_error why;
+    o->wal->marked = o->last.marked;
+    replog_status status = wal_write_mark(o->wal, &why);
+    if (status == REPLOG_RESOURCE_EXHAUSTED) return REPLOG_OK;
+    return status ? error_set(err, status, "%s", why.text) : wal_sync(o->wal, err);
 }
 
 static replog_status finish_last_segment(struct opening *o, replog_error *err) {
@@ -474,14 +488,10 @@ static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     segment->file = o->last_file;
     segment->users = 1;
     o->last_file = NULL;
-    if (!above_mark) return erase_torn_group(wal, err);
-    /* A torn group may hold the only mark for the last blocks. One write replaces it. */
-    wal->marked = o->last.marked;
-    replog_error why;
-    status = wal_write_mark(wal, &why);
-    if (status == REPLOG_RESOURCE_EXHAUSTED)
-        return erase_torn_group(wal, err); /* the disk is full; the mark can be written later */
-    return status ? error_set(err, status, "%s", why.text) : wal_sync(wal, err);
+    uint64_t torn_end = segment->write_end + o->last.torn_bytes;
+    /* A torn group may hold the only mark for the last blocks, so the new mark comes first. */
+    if (above_mark) status = mark_tail(o, err);
+    return status ? status : erase_torn_groups(wal, torn_end, err);
 }
 
 static replog_status rebuild_seals(struct opening *o, replog_error *err) {

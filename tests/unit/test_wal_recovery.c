@@ -343,18 +343,30 @@ static void test_torn_group_with_the_only_mark(void **state) {
 }
 
 /* The group after a torn one would also fit after the group that replaces it. It belongs to an
- * earlier epoch, and must not return. */
+ * earlier epoch, and must not return, even if the open could not erase its header. */
 static void test_stale_group(void **state) {
     (void)state;
+    enum { STALE = SEGMENT_DATA_OFFSET + 3 * 4096 };
     struct world *w = world_new();
+    const struct disk *disk = w->options.disk;
+    struct disk_file *file;
+    struct group_header group;
+    uint8_t header[GROUP_HEADER_BYTES], erased[GROUP_HEADER_BYTES];
+    size_t got;
     world_ok(w, world_open(w));
     world_fill(w, 1, 1, 100);
     world_ok(w, wal_write_mark(w->wal, &w->err));
     world_ok(w, world_append(w, 1, 1, 100));
     world_ok(w, world_append(w, 1, 1, 100));
     damage(w, 1, SEGMENT_DATA_OFFSET + 2 * 4096 + 150);
+    world_ok(w, disk->open(disk->ctx, first_file, DISK_WRITE, &file, &w->err));
+    world_ok(w, disk->read(file, header, sizeof header, STALE, &got, &w->err));
     world_reopen(w);
     assert_int_equal(wal_tail(w->wal).seq, 1);
+    world_ok(w, disk->read(file, erased, sizeof erased, STALE, &got, &w->err));
+    assert_true(group_decode(header, &group) && !group_decode(erased, &group));
+    world_ok(w, disk->write(file, &(struct iovec){header, sizeof header}, 1, STALE, &w->err));
+    disk->close(file);
     struct slice same = {w->blocks[1].blob->data, w->blocks[1].blob->size_bytes};
     world_ok(w, wal_append(w->wal, &same, 1, NULL, &w->err));
     world_forget(w, 2);
