@@ -16,14 +16,15 @@
 #include "wal/offline/salvage.h"
 #include "wal/wal_impl.h"
 
-enum { MAX_OPS = 40, MAX_DAMAGES = 6, MAX_GROUPS = 512, MAX_FILES = 64, MAX_BLOCKS = 200 };
+enum { MAX_OPS = 40, MAX_DAMAGES = 6, MAX_GROUPS = 512, MAX_FILES = 64 };
+enum { MAX_GROUP_BLOCKS = 1 + UINT8_MAX / MAX_OPS };
 
 /* ---- Operations before the damage */
 
 static struct {
     uint64_t content;
     bool is_torn; /* false: truncated */
-} dropped[MAX_OPS];
+} dropped[MAX_OPS * MAX_GROUP_BLOCKS];
 static size_t n_dropped;
 
 /* Returns a hash of a block's seq and records, which a copy keeps. */
@@ -62,7 +63,17 @@ static void reopen(struct world *w, struct fuzz *f) {
 static uint64_t truncated[MAX_OPS]; /* numbers of the segments whose tail was truncated */
 static size_t n_truncated;
 
-static void live_once(struct world *w, struct fuzz *f, uint64_t *term) {
+/* Appends a group of up to max_blocks, so that trims and truncations also end within a group. */
+static void append(struct world *w, uint64_t term, uint8_t arg, uint8_t size, size_t max_blocks) {
+    struct slice pieces[MAX_GROUP_BLOCKS];
+    size_t n = 1 + size % max_blocks;
+    for (size_t i = 0; i < n; i++)
+        pieces[i] = world_make(w, term, 1 + arg / 32 % 3, (size_t)size * (arg & 128 ? 90 : 7) / n);
+    world_ok(w, wal_append(w->wal, pieces, n, NULL, &w->err));
+    w->n = w->n_tried;
+}
+
+static void live_once(struct world *w, struct fuzz *f, uint64_t *term, size_t max_blocks) {
     size_t from = world_index(w, wal_first_seq(w->wal)), to;
     uint8_t arg = fuzz_u8(f);
     switch (arg % 8) {
@@ -89,9 +100,7 @@ static void live_once(struct world *w, struct fuzz *f, uint64_t *term) {
         break;
     default:
         *term += arg / 8 % 4 == 3;
-        if (w->n_tried < MAX_BLOCKS)
-            world_ok(w, world_append(w, *term, 1 + arg / 32 % 3,
-                                     (size_t)fuzz_u8(f) * (arg & 128 ? 90 : 7)));
+        append(w, *term, arg, fuzz_u8(f), max_blocks);
     }
 }
 
@@ -572,8 +581,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint64_t term = 1;
     n_truncated = n_dropped = 0;
     world_ok(w, world_open(w));
-    uint8_t n_ops = fuzz_u8(&f) % MAX_OPS, n_damages = 1 + fuzz_u8(&f) % MAX_DAMAGES;
-    for (uint8_t i = 0; i < n_ops && f.left; i++) live_once(w, &f, &term);
+    uint8_t shape = fuzz_u8(&f), n_damages = 1 + fuzz_u8(&f) % MAX_DAMAGES;
+    for (int i = 0; i < shape % MAX_OPS && f.left; i++)
+        live_once(w, &f, &term, 1 + shape / MAX_OPS);
     world_check(w);
     wal_close(w->wal);
     w->wal = NULL;

@@ -3,12 +3,13 @@
  * usage: sweep_wal_damage FIRST_SEED COUNT [FILE]
  * FILE gets each input before it runs, so that a failing one remains for the corpus. */
 #include <inttypes.h>
+#include <malloc.h>
 
 #include "fuzz.h"
 
 #include "base/clock.h"
 
-enum { INPUT_BYTES = 200, MAX_DAMAGES = 6 };
+enum { INPUT_BYTES = 200, MAX_OPS = 40, MAX_DAMAGES = 6 };
 enum { OP_REOPEN = 3, OP_APPEND = 5, ZEROED = 4, MISDIRECTED = 5 }; /* see live_once and damage */
 
 /* Prefers short histories, small records and misdirected writes to the first files. */
@@ -16,8 +17,10 @@ static void generate(uint64_t rng, uint8_t input[INPUT_BYTES]) {
     for (size_t i = 0; i < INPUT_BYTES; i++) input[i] = (uint8_t)rng_next(&rng);
     uint64_t choices = rng_next(&rng);
     uint8_t *at = input + 2;
-    input[0] = (uint8_t)rng_between(&rng, 2, choices & 1 ? 13 : 39);
-    for (int i = 0; i < input[0]; i++) {
+    uint64_t n_ops = rng_between(&rng, 2, choices & 1 ? 13 : MAX_OPS - 1);
+    uint64_t more_blocks = choices & 8 ? input[0] % (UINT8_MAX / MAX_OPS) : 0; /* in a group */
+    input[0] = (uint8_t)(n_ops + MAX_OPS * more_blocks);
+    for (uint64_t i = 0; i < n_ops; i++) {
         int op = at[0] % 8;
         if (op >= OP_APPEND && choices & 2) {
             at[0] %= 128;
@@ -51,6 +54,8 @@ int main(int argc, char **argv) {
         return 2;
     }
     CHECK(!LLVMFuzzerInitialize(&argc, &argv));
+    /* Keeps freed memory: page faults would take half of the time. */
+    CHECK(mallopt(M_MMAP_THRESHOLD, 16 << 20) && mallopt(M_TRIM_THRESHOLD, 256 << 20));
     for (uint64_t i = 0; i < count; i++) {
         uint8_t input[INPUT_BYTES];
         generate(first + i, input);
