@@ -12,7 +12,7 @@
  *    16     4  total length of the blocks in bytes
  *    20     4  number of blocks
  *    24     8  segment number
- *    32     8  offset of this group in the file
+ *    32     8  offset of this group in the file; 0 if an open has dropped the group
  *    40     8  epoch
  *    48     8  incarnation of the directory
  *    56     8  durable mark: seq of the last block known to be durable when the group was

@@ -11,7 +11,7 @@
  *   5. Rebuild damaged seals.
  *   6. Read the groups that no durable mark covers, write the same bytes again, and sync them.
  *      After a failed fdatasync, the page cache may hold data that the disk does not have. Then
- *      write a new mark if blocks follow the last mark, and erase the headers of torn groups.
+ *      write a new mark if blocks follow the last mark, and void the headers of torn groups.
  *
  * Not every segment file belongs to the log. The last truncation of the tail has dropped those with
  * a higher number than the shortened segment and an older epoch than the truncation. If it has
@@ -437,10 +437,11 @@ static replog_status rewrite_tail(struct opening *o, replog_error *err) {
     return status ? status : disk->sync(o->last_file, err);
 }
 
-/* Erases the headers of the torn groups up to `torn_end`. Later writes could supply the bytes that
+/* Voids the headers of the torn groups up to `torn_end`. Later writes could supply the bytes that
  * one lacks, for example zeros that extend the file, and the next open would return records that
- * this one has dropped. So would salvage, if damage hides the groups of the new epoch. */
-static replog_status erase_torn_groups(struct wal *wal, uint64_t torn_end, replog_error *err) {
+ * this one has dropped. So would salvage, if damage hides the newer groups. A void header
+ * names offset 0. It stays valid, so that salvage distrusts the blocks after it. */
+static replog_status void_torn_groups(struct wal *wal, uint64_t torn_end, replog_error *err) {
     const struct disk *disk = wal->disk;
     const struct wal_segment *segment = wal->active;
     bool any = false;
@@ -452,8 +453,10 @@ static replog_status erase_torn_groups(struct wal *wal, uint64_t torn_end, replo
         replog_status status = disk->read(segment->file, bytes, sizeof bytes, at, &got, err);
         if (status) return status;
         if (got < sizeof bytes) break;
-        if (!group_decode(bytes, &group) || group.segment != segment->header.number) continue;
-        memset(bytes, 0, sizeof bytes);
+        if (!group_decode(bytes, &group)) continue;
+        if (group.segment != segment->header.number || group.offset != at) continue;
+        group.offset = 0;
+        group_encode(&group, bytes);
         status = disk->write(segment->file, &piece, 1, at, err);
         if (status == REPLOG_RESOURCE_EXHAUSTED) break; /* a full log must open, to be trimmed */
         if (status) return status;
@@ -491,7 +494,7 @@ static replog_status finish_last_segment(struct opening *o, replog_error *err) {
     uint64_t torn_end = segment->write_end + o->last.torn_bytes;
     /* A torn group may hold the only mark for the last blocks, so the new mark comes first. */
     if (above_mark) status = mark_tail(o, err);
-    return status ? status : erase_torn_groups(wal, torn_end, err);
+    return status ? status : void_torn_groups(wal, torn_end, err);
 }
 
 static replog_status rebuild_seals(struct opening *o, replog_error *err) {

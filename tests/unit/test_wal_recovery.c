@@ -343,7 +343,7 @@ static void test_torn_group_with_the_only_mark(void **state) {
 }
 
 /* The group after a torn one would also fit after the group that replaces it. It belongs to an
- * earlier epoch, and must not return, even if the open could not erase its header. */
+ * earlier epoch, and must not return, even if the open could not void its header. */
 static void test_stale_group(void **state) {
     (void)state;
     enum { STALE = SEGMENT_DATA_OFFSET + 3 * 4096 };
@@ -351,7 +351,7 @@ static void test_stale_group(void **state) {
     const struct disk *disk = w->options.disk;
     struct disk_file *file;
     struct group_header group;
-    uint8_t header[GROUP_HEADER_BYTES], erased[GROUP_HEADER_BYTES];
+    uint8_t header[GROUP_HEADER_BYTES], voided[GROUP_HEADER_BYTES];
     size_t got;
     world_ok(w, world_open(w));
     world_fill(w, 1, 1, 100);
@@ -363,8 +363,9 @@ static void test_stale_group(void **state) {
     world_ok(w, disk->read(file, header, sizeof header, STALE, &got, &w->err));
     world_reopen(w);
     assert_int_equal(wal_tail(w->wal).seq, 1);
-    world_ok(w, disk->read(file, erased, sizeof erased, STALE, &got, &w->err));
-    assert_true(group_decode(header, &group) && !group_decode(erased, &group));
+    world_ok(w, disk->read(file, voided, sizeof voided, STALE, &got, &w->err));
+    assert_true(group_decode(header, &group) && group.offset == STALE);
+    assert_true(group_decode(voided, &group) && group.offset == 0);
     world_ok(w, disk->write(file, &(struct iovec){header, sizeof header}, 1, STALE, &w->err));
     disk->close(file);
     struct slice same = {w->blocks[1].blob->data, w->blocks[1].blob->size_bytes};

@@ -164,6 +164,25 @@ static void a_proved_stray_block_does_not_prove_the_next(void **state) {
     }
 }
 
+/* An open drops the seqs 5 to 7. The disk then loses the next write to their page. */
+static void a_lost_write_brings_no_dropped_block_back(void **state) {
+    (void)state;
+    enum { PAGE = SEGMENT_DATA_OFFSET + 2 * WAL_PAGE_BYTES };
+    struct world *w = make_log();
+    size_t size;
+    world_ok(w, wal_write_mark(w->wal, &w->err));
+    append_unsynced(w, 1, 3, 300);
+    spoil(w, 1, PAGE + 1200, PAGE + 1201); /* seq 7 */
+    world_reopen(w);
+    world_forget(w, 4);
+    uint8_t *old = read_file(w, "log/0000000000000001.seg", &size);
+    append_group(w, 2, 3, 300);
+    append_group(w, 2, 2, 300);
+    overwrite(w, 1, PAGE, (struct iovec){old + PAGE, WAL_PAGE_BYTES});
+    free(old);
+    expect_salvaged(w, "123489");
+}
+
 /* A trim next to damage searches in the same way, and appends wait for it. */
 static void a_long_chain_without_proof_is_followed_once(void **state) {
     (void)state;
@@ -251,6 +270,7 @@ int main(void) {
         cmocka_unit_test(a_wrong_block_that_was_trimmed_costs_no_other),
         cmocka_unit_test(a_misdirected_page_brings_no_truncated_block_back),
         cmocka_unit_test(a_proved_stray_block_does_not_prove_the_next),
+        cmocka_unit_test(a_lost_write_brings_no_dropped_block_back),
         cmocka_unit_test(a_long_chain_without_proof_is_followed_once),
         cmocka_unit_test(a_copy_of_a_later_page_hides_no_block),
         cmocka_unit_test(a_group_in_half_a_page_is_not_stray),
