@@ -44,7 +44,7 @@ enum {
 };
 
 _Noreturn void server_exit(int status) {
-    stderr_writer_flush();
+    log_flush();
     _exit(status);
 }
 
@@ -53,7 +53,7 @@ _Noreturn void server_exit(int status) {
 /* Replaces the process by a new one with the same arguments. */
 static void start_again(struct server *s, const char *text) {
     log_event(&s->log, LOG_WARN, "starting_again", log_text("reason", text));
-    stderr_writer_flush();
+    log_flush();
     /* Otherwise the new process could not open the sockets and the locks of this one. */
     (void)close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
     (void)execv("/proc/self/exe", s->argv);

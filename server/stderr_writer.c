@@ -79,6 +79,13 @@ static void *writer_main(void *unused) {
     return NULL;
 }
 
+static void flush(void) {
+    uint64_t until_ms = clock_mono_ms() + FLUSH_MS;
+    mutex_lock(&out.lock);
+    while (out.end > 0 && cond_wait_until(&out.written, &out.lock, until_ms)) continue;
+    mutex_unlock(&out.lock);
+}
+
 void stderr_writer_start(void) {
     struct thread thread;
     mutex_init(&out.lock);
@@ -86,12 +93,5 @@ void stderr_writer_start(void) {
     cond_init(&out.written);
     if (thread_start(&thread, "stderr", writer_main, NULL, NULL) != REPLOG_OK) return;
     thread_detach(thread);
-    log_set_output(put_line);
-}
-
-void stderr_writer_flush(void) {
-    uint64_t until_ms = clock_mono_ms() + FLUSH_MS;
-    mutex_lock(&out.lock);
-    while (out.end > 0 && cond_wait_until(&out.written, &out.lock, until_ms)) continue;
-    mutex_unlock(&out.lock);
+    log_set_output(put_line, flush);
 }

@@ -4,9 +4,7 @@
 #define SERVER_STDERR_WRITER_H
 
 /* Takes over the output of base/logger.h. Called once, before other threads log. If the thread
- * cannot be started, lines are written directly as before. */
+ * cannot be started, lines are written directly as before. log_flush waits for up to a second. */
 void stderr_writer_start(void);
-/* Waits for up to a second until all lines are written. Call it before the process ends. */
-void stderr_writer_flush(void);
 
 #endif

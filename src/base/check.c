@@ -16,5 +16,6 @@ void check_no_memory(const char *file, int line) {
     const char *slash = strrchr(file, '/');
     log_event(NULL, LOG_ERROR, "out_of_memory", log_text("file", slash ? slash + 1 : file),
               log_u64("line", (uint64_t)line));
+    log_flush();
     _exit(1);
 }

@@ -25,6 +25,7 @@ static _Atomic int least_level = LOG_INFO, override_level, line_format = LOG_PLA
 static _Atomic uint64_t override_until_ms; /* 0: there never was an override */
 static void (*hook)(enum log_level level, const char *text);
 static void (*output)(const char *line, size_t size_bytes);
+static void (*flush_output)(void);
 
 bool log_parse_level(const char *name, enum log_level *level) {
     for (enum log_level each = LOG_DEBUG; each <= LOG_ERROR; each++) {
@@ -52,8 +53,13 @@ void log_set_hook(void (*fn)(enum log_level level, const char *text)) {
     hook = fn;
 }
 
-void log_set_output(void (*fn)(const char *line, size_t size_bytes)) {
+void log_set_output(void (*fn)(const char *line, size_t size_bytes), void (*flush)(void)) {
     output = fn;
+    flush_output = flush;
+}
+
+void log_flush(void) {
+    if (flush_output) flush_output();
 }
 
 void logger_set_term(struct logger *log, uint64_t term) {

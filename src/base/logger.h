@@ -159,8 +159,10 @@ void log_set_format(enum log_format format);
  * term and newline. NULL restores stderr. For the simulator and tests. No other thread may log
  * during the call. */
 void log_set_hook(void (*fn)(enum log_level level, const char *text));
-/* Passes each whole line, with its newline, to fn instead of writing it to stderr. No other thread
- * may log during the call. */
-void log_set_output(void (*fn)(const char *line, size_t size_bytes));
+/* Passes each whole line, with its newline, to fn instead of writing it to stderr. `flush` waits
+ * for the lines that fn has queued. No other thread may log during the call. */
+void log_set_output(void (*fn)(const char *line, size_t size_bytes), void (*flush)(void));
+/* Waits until the output has written its lines, or gives up. Call it before the process ends. */
+void log_flush(void);
 
 #endif

@@ -6,10 +6,12 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
+#include "base/check.h"
 #include "base/logger.h"
 
 /* Returns what `write_log` wrote to stderr. */
@@ -277,6 +279,32 @@ static void recent_events_are_not_displaced_by_clients_or_by_one_event(void **st
     log_set_level(LOG_INFO);
 }
 
+static char queued[1024];
+
+static void queue_line(const char *line, size_t size_bytes) {
+    memcpy(queued, line, size_bytes);
+}
+
+static void write_queued(void) {
+    fputs(queued, stderr);
+}
+
+static void end_without_memory(void) {
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        log_set_output(queue_line, write_queued);
+        check_no_memory("src/inbox.c", 7);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFEXITED(status) && WEXITSTATUS(status) == 1);
+}
+
+static void a_lack_of_memory_is_written_before_the_process_ends(void **state) {
+    (void)state;
+    assert_non_null(strstr(capture(end_without_memory), "out_of_memory file=inbox.c line=7\n"));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_line_has_time_level_member_event_and_fields),
@@ -290,6 +318,7 @@ int main(void) {
         cmocka_unit_test(many_clients_write_few_lines),
         cmocka_unit_test(json_is_valid_whatever_the_texts_contain),
         cmocka_unit_test(recent_events_are_not_displaced_by_clients_or_by_one_event),
+        cmocka_unit_test(a_lack_of_memory_is_written_before_the_process_ends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
