@@ -149,6 +149,9 @@ static void a_proved_stray_block_does_not_prove_the_next(void **state) {
         world_ok(w, world_open(w));
         append_group(w, 1, 6, 300);
         uint8_t *old = read_file(w, "log/0000000000000001.seg", &size);
+        uint8_t page[WAL_PAGE_BYTES] = {0};
+        memcpy(page, old + SEGMENT_DATA_OFFSET + skipped, sizeof page - skipped);
+        free(old);
         world_ok(w, wal_truncate_tail(w->wal, 4, &w->err));
         world_forget(w, 4);
         append_unsynced(w, 2, 3, 300);
@@ -157,9 +160,7 @@ static void a_proved_stray_block_does_not_prove_the_next(void **state) {
         if (kind == TRIMMED) world_ok(w, wal_trim_head(w->wal, 4, NULL, &w->err));
         if (kind == ONLY_COPY) spoil(w, 1, SEGMENT_DATA_OFFSET, SEGMENT_DATA_OFFSET + 4096);
         if (kind == TRIMMED || kind == ONLY_COPY) spoil(w, 2, 0, 64); /* hides its first seq */
-        overwrite(w, 2, SEGMENT_DATA_OFFSET,
-                  (struct iovec){old + SEGMENT_DATA_OFFSET + skipped, WAL_PAGE_BYTES});
-        free(old);
+        overwrite(w, 2, SEGMENT_DATA_OFFSET, (struct iovec){page, sizeof page});
         expect_salvaged(w, kind == TRIMMED ? "89" : "123489");
     }
 }
