@@ -61,19 +61,46 @@ static bool is_table(const char *name) {
     return suffix && strcmp(suffix, ".sst") == 0;
 }
 
-/* Returns the disk space of the tables that are still being written. */
-static uint64_t unfinished_bytes(const struct store_rocksdb *r) {
+/* Returns the size of the tables that RocksDB does not read: those that are still being written,
+ * and those that it has yet to delete. Their disk space is rounded up, and so is rarely 0. */
+static uint64_t unused_bytes(const struct store_rocksdb *r, bool as_disk_space) {
     uint64_t bytes = 0;
     DIR *dir = opendir(r->dir);
     if (!dir) return 0;
     for (const struct dirent *entry; (entry = readdir(dir));) {
         struct stat st;
         if (is_table(entry->d_name) && !fstatat(dirfd(dir), entry->d_name, &st, 0))
-            bytes += (uint64_t)st.st_blocks * 512;
+            bytes += as_disk_space ? (uint64_t)st.st_blocks * 512 : (uint64_t)st.st_size;
     }
     (void)closedir(dir);
-    uint64_t finished = rocks_property(r, "rocksdb.total-sst-files-size");
-    return bytes > finished ? bytes - finished : 0;
+    uint64_t used = rocks_property(r, "rocksdb.total-sst-files-size");
+    return bytes > used ? bytes - used : 0;
+}
+
+/* The function if it has that type, else NULL. RocksDB 9 has dropped its argument `force`. */
+#define ENABLE_AS(type)                                                                            \
+    _Generic(&rocksdb_enable_file_deletions, type : rocksdb_enable_file_deletions, default : NULL)
+
+static void enable_deletions(rocksdb_t *db, char **text) {
+    typedef void (*before_9)(rocksdb_t *, unsigned char, char **);
+    typedef void (*since_9)(rocksdb_t *, char **);
+    before_9 with_force = ENABLE_AS(before_9);
+    since_9 without_force = ENABLE_AS(since_9);
+    if (with_force) with_force(db, 0, text);
+    if (without_force) without_force(db, text);
+}
+
+/* If a get or an estimate is the last user of replaced tables, RocksDB keeps them until its next
+ * flush or compaction, which an idle store never has. It also looks for them when deletions are
+ * enabled. The two calls are counted, so a ban that RocksDB has set after an error stays. */
+static replog_status delete_unused(struct store_rocksdb *r, replog_error *err) {
+    if (rocks_property(r, "rocksdb.num-running-flushes") > 0 ||
+        rocks_property(r, "rocksdb.num-running-compactions") > 0 || unused_bytes(r, false) == 0)
+        return REPLOG_OK;
+    char *text = NULL;
+    rocksdb_disable_file_deletions(r->db, &text);
+    if (!text) enable_deletions(r->db, &text);
+    return text ? rocks_fail(r, err, text, "delete unused tables") : REPLOG_OK;
 }
 
 /* A compaction that meets the deletion of garbage does not write it again. */
@@ -85,7 +112,7 @@ static uint64_t room_without(const struct store_rocksdb *r, uint64_t garbage_byt
     uint64_t live = l.total_bytes - min_u64(garbage_bytes, l.total_bytes);
     uint64_t merged = buffered + min_u64(max_u64(upper, lower), live);
     uint64_t room = buffered + merged + merged / 8; /* RocksDB allocates a tenth ahead */
-    uint64_t taken = unfinished_bytes(r);
+    uint64_t taken = unused_bytes(r, true);
     return room > taken ? room - taken : 0;
 }
 
@@ -125,10 +152,12 @@ static replog_status merge_from(struct store_rocksdb *r, const struct levels *l,
 replog_status rocks_reclaim(struct store *s, bool is_short, uint64_t free_bytes,
                             replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
+    replog_status status = delete_unused(r, err);
+    if (status != REPLOG_OK) return status;
     if (is_short && free_bytes < rocks_room_bytes(s))
         return reclaim_without_room(r, free_bytes, err);
     struct levels l = measure(r);
-    replog_status status = rocks_sink_garbage(r, l.total_bytes, true, err);
+    status = rocks_sink_garbage(r, l.total_bytes, true, err);
     if (status || !is_short || r->sinking.n) return status ? status : merge_from(r, &l, false, err);
     uint64_t deletions = 0, upper_bytes = 0;
     for (int level = 0; level < l.last || level == 0; level++) {

@@ -626,6 +626,33 @@ static void a_large_range_is_freed_without_room_after_a_restart(void **state) {
     }
 }
 
+/* A get that outlasts a compaction leaves its input behind. The test makes such a file itself. */
+static void an_idle_store_deletes_the_tables_that_it_no_longer_uses(void **state) {
+    struct fixture *f = *state;
+    char dir[TMP_PATH_BYTES], unused[2 * TMP_PATH_BYTES];
+    uint64_t seq;
+    write_one(f, STORE_PUT, "a", "1", 1);
+    flush(f, 1);
+    uint64_t used_bytes = directory_bytes(f);
+    data_dir(f, dir);
+    snprintf(unused, sizeof unused, "%s/000002.sst", dir);
+    const uint64_t free_bytes[] = {UINT64_MAX, 0};
+    for (int is_short = 0; is_short < 2; is_short++) {
+        FILE *file = fopen(unused, "wbx");
+        assert_non_null(file);
+        assert_true(fputs("deleted records", file) >= 0);
+        assert_int_equal(fclose(file), 0);
+        for (int i = 0; i < 3000 && directory_bytes(f) > used_bytes; i++) {
+            assert_int_equal(f->store->ops->reclaim(f->store, is_short, free_bytes[is_short], NULL),
+                             REPLOG_OK);
+            nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        }
+        assert_int_equal(directory_bytes(f), used_bytes);
+    }
+    crash(f);
+    assert_int_equal(f->store->ops->get(f->store, text("a"), NULL, &seq, NULL), REPLOG_OK);
+}
+
 #define ON_ROCKS(test)                                                                             \
     { "rocksdb: " #test, test, rocks_setup, teardown, NULL }
 #define ON_MEM(test)                                                                               \
@@ -656,6 +683,7 @@ int main(void) {
         ON_BOTH(an_empty_store),
         ON_ROCKS(a_deleted_range_frees_the_disk_of_an_idle_store),
         ON_ROCKS(a_large_range_is_freed_without_room_after_a_restart),
+        ON_ROCKS(an_idle_store_deletes_the_tables_that_it_no_longer_uses),
         ON_ROCKS(a_store_may_be_closed_while_it_frees_a_range),
         ON_BOTH(keys_are_put_and_deleted),
         ON_BOTH(get_appends_to_the_buffer),
