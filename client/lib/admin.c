@@ -200,8 +200,7 @@ static replog_status call_prepared(replog_client *client, const char *log, const
     replog_status status =
         client_unary_in(client, log, method, request, timeout_ms, false, reply, &why);
     request->size_bytes = plain_bytes;
-    if (status && replog_error_cause(&why) == REPLOG_CAUSE_UNKNOWN_FIELD &&
-        !(prepared_seq && reply->is_in_doubt))
+    if (status && replog_error_cause(&why) == REPLOG_CAUSE_UNKNOWN_FIELD)
         return client_unary_in(client, log, method, request, client_left_ms(deadline_ms), false,
                                reply, err);
     if (status && err) *err = why;

@@ -31,6 +31,8 @@ interface Repetition {
   inDoubt?: object;
   deadlineMs?: number;
   kind?: Kind;
+  /** The outcome of earlier attempts at the same change. */
+  earlier?: Outcome;
 }
 
 /** Chooses the member for each call, and follows the leader. */
@@ -151,12 +153,12 @@ export class Cluster {
 
   async #repeat<M extends Method>(
     method: M, fields: Fields,
-    { inDoubt, deadlineMs = performance.now() + this.timeoutMs, kind }: Repetition,
+    { inDoubt, deadlineMs = performance.now() + this.timeoutMs, kind, earlier }: Repetition,
   ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
     const service = serviceOf(method, fields);
     const writes = !["Get", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
     const backoff = new Backoff();
-    let outcome: Outcome = "not-applied";
+    let outcome: Outcome = earlier ?? "not-applied";
     for (;;) {
       const request = encode(method, { ...fields, ...(outcome !== "not-applied" && inDoubt) });
       try {

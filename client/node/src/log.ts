@@ -1,7 +1,9 @@
 import type { Appender } from "./appender.js";
 import { encodeBatch } from "./batch.js";
 import type { Cluster } from "./cluster.js";
-import { expected, positive, ReplogError, validate, validateRange } from "./errors.js";
+import {
+  expected, type Outcome, positive, ReplogError, validate, validateRange,
+} from "./errors.js";
 import { checked } from "./options.js";
 import { validatePosition } from "./position.js";
 import { Queue } from "./queue.js";
@@ -218,8 +220,10 @@ export class Log {
   /** Seeks or deletes in two calls, so that no repetition takes effect again. */
   async #changeOnce<M extends "CommitPosition" | "DeleteConsumer">(method: M, fields: object) {
     const { cluster } = this.#shared, deadlineMs = performance.now() + cluster.timeoutMs;
-    const call = async (step: object) =>
-      (await cluster.repeat(method, { ...fields, ...step, log: this.#name }, { deadlineMs })).reply;
+    const call = async (step: object, earlier?: Outcome) => {
+      const request = { ...fields, ...step, log: this.#name };
+      return (await cluster.repeat(method, request, { deadlineMs, earlier })).reply;
+    };
     let preparedSeq = 0n;
     try {
       const reply = await call({ prepare: true });
@@ -227,9 +231,9 @@ export class Log {
       return preparedSeq ? await call({ preparedSeq }) : reply;
     } catch (caught) {
       const error = expected(caught);
-      const isOld = error.code === "unknown-field"; // 0.4, for a named log
-      if (!isOld || (preparedSeq && error.outcome === "unknown")) throw error;
-      return call({});
+      // Version 0.4 refuses both fields for a named log. It has no shared consumers.
+      if (error.code !== "unknown-field") throw error;
+      return call({}, preparedSeq ? error.outcome : undefined);
     }
   }
 

@@ -169,12 +169,12 @@ class Core:
             request.prepare, request.prepared_seq = False, reply.prepared_seq
             return await call(deadline - monotonic()) if reply.prepared_seq else reply
         except ReplogError as error:
-            # Version 0.4 refuses `prepare` for a named log.
-            if error.cause != "unknown-field" or (request.prepared_seq
-                                                  and error.outcome == "unknown"):
+            # Version 0.4 refuses both fields for a named log. It has no shared consumers.
+            if error.cause != "unknown-field":
                 raise
+            outcome = error.outcome if request.prepared_seq else "not-applied"
         request.prepare, request.prepared_seq = False, 0
-        return await call(deadline - monotonic())
+        return await call(deadline - monotonic(), outcome=outcome)
 
     async def list_consumers(self, log: str, timeout: float | None) -> list[Consumer]:
         reply = await self._members.call("ListConsumers", pb.ListConsumersRequest(log=log),

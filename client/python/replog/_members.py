@@ -382,10 +382,13 @@ class Members:
                                 avoid, is_named=_needs_logs(request), in_task=in_task)
 
     async def call(self, method: str, request: Message, kind: type[Reply], timeout_s: float,
-                   writes: bool = False, in_task: bool = False) -> Reply:
-        """Repeats a call until a member processes it, or the time is over."""
+                   writes: bool = False, in_task: bool = False,
+                   outcome: Outcome = "not-applied") -> Reply:
+        """Repeats a call until a member processes it, or the time is over.
+
+        `outcome` is that of earlier attempts at the same change.
+        """
         deadline, failures = monotonic() + timeout_s, 0
-        outcome: Outcome = "not-applied"
         while True:
             try:
                 call = await self.ask(method, request, deadline - monotonic(), in_task=in_task)
