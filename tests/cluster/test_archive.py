@@ -7,8 +7,8 @@ import re
 import shutil
 import time
 
-from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
-                      options, place, restore, restored, status)
+from archives import (archiving, await_backup, await_moves, await_status, check_is_sound,
+                      first_in_use, load, options, place, restore, restored, status)
 from damage import flip
 from harness import Appender, check, equal, sound, wait
 from http_port import fetch, metric
@@ -180,7 +180,7 @@ def test_an_unreadable_job_holds_back_no_other(t):
 def test_a_damaged_or_missing_object_is_an_error_and_no_gap(t):
     c = archiving(t, place(t))
     logs = load(t, c)
-    wanted, first = content(logs), objects(t, "logs")[0]
+    wanted, first = content(logs), first_in_use({p: p.read_bytes() for p in objects(t, "logs")})
     saved = first.read_bytes()
     for word, spoil in (("damaged", lambda: flip(first, 5000)), ("missing", first.unlink)):
         spoil()
@@ -303,12 +303,16 @@ def test_a_restored_cluster_copies_old_records_and_changes_no_other_folder(t):
 def test_a_check_covers_the_dropped_records_that_a_restore_needs(t):
     c = archiving(t, place(t), keep_ms=3600000)
     load(t, c)
+    needed_bytes = status(c)["archived_bytes"]  # an interrupted move leaves further objects
     c.cli("log", "delete", "old").ok()
     check_is_sound(c)
-    for path in (lost := objects(t, "logs")):
+    lost = {path: path.stat().st_size for path in objects(t, "logs")}
+    for path in lost:
         path.unlink()
     report = c.cli("archive", "check").fails().json[0]
-    equal(report["faults"], len(lost), "the faults")
+    named = [size for path, size in lost.items() if path.name in str(report["findings"])]
+    equal(report["faults"], len(named), "the faults")
+    check(sum(named) >= needed_bytes, f"{needed_bytes} bytes are missing, not only {named}")
     check("an earlier moment" in report["findings"][-1], str(report))
 
 

@@ -11,8 +11,8 @@ import time
 
 import pytest
 
-from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
-                      place, restore, restored, write_credentials)
+from archives import (archiving, await_backup, await_moves, await_status, check_is_sound,
+                      first_in_use, load, place, restore, restored, write_credentials)
 from certificates import Certificates
 from harness import check, equal, sound, wait
 from http_port import fetch
@@ -186,7 +186,7 @@ def test_an_unreadable_object_is_a_fault_and_the_check_goes_on(t):
     mock = MockS3()
     c = archiving(t, place(t, mock.location), keep_ms=3000)
     load(t, c)
-    key = mock.keys("/logs/")[0]
+    key = first_in_use({key: mock.objects[key] for key in mock.keys("/logs/")})
     mock.fault = lambda r: error(403, "InvalidObjectState") if r.place.endswith(key) else None
     report = c.cli("archive", "check").fails().json[0]
     check(report["faults"] == 1 and "InvalidObjectState" in report["findings"][0], str(report))

@@ -71,6 +71,15 @@ def load(t, c, records=2000):
     return logs
 
 
+def first_in_use(contents):
+    """Returns the name of the first object that a log uses, from the bytes of all by their names.
+
+    A move that a CARRY record overtakes leaves garbage. Its repetition has the same first block.
+    """
+    head = contents[min(contents)][:64]
+    return max(name for name, content in contents.items() if content.startswith(head))
+
+
 def restore(t, where, name, *arguments):
     """Runs `replog restore`, and returns the result and the member, which is not started yet."""
     node = t.node(1, name)
