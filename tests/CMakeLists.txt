@@ -4,9 +4,27 @@ add_subdirectory(support)
 # replace those in the libraries, because they are linked first.
 set(next_level_sources src/record/levels.c src/state/apply.c src/core/cluster/upgrade.c)
 
+add_library(unit_options INTERFACE)
+target_link_libraries(unit_options INTERFACE test_support replog_options PkgConfig::CMOCKA)
+target_include_directories(unit_options INTERFACE unit ${CMAKE_SOURCE_DIR})
+target_compile_definitions(unit_options INTERFACE
+                           TEST_DATA_DIR="${CMAKE_CURRENT_SOURCE_DIR}/unit/data")
+
+# The helpers of a module's unit tests: the files tests/unit/MODULE_*.c that have no main.
+set(replica_world sim_world) # these tests run whole clusters in the simulator
+foreach(module raft replica rpc)
+  file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}_*.c)
+  list(FILTER helpers EXCLUDE REGEX "_main\\.c$")
+  add_library(${module}_helpers OBJECT ${helpers})
+  target_link_libraries(${module}_helpers PRIVATE ${${module}_world} replog_${module} unit_options)
+endforeach()
+# rpc_certs.c makes certificates as the command line does.
+target_sources(rpc_helpers PRIVATE ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate.c
+                                   ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate_dir.c)
+
 # Unit tests: tests/unit/test_MODULE_WHAT.c becomes the program test_MODULE_WHAT. It is linked with
-# that module and its imports, and with the helpers tests/unit/MODULE_*.c that have no main. Label:
-# unit. The folders of other kinds of tests add their own.
+# that module, its imports and its helpers. Label: unit. The folders of other kinds of tests add
+# their own.
 file(GLOB unit_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c)
 foreach(source ${unit_tests})
   get_filename_component(name ${source} NAME_WE)
@@ -14,23 +32,11 @@ foreach(source ${unit_tests})
   if(NOT TARGET replog_${module})
     continue()
   endif()
-  file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}_*.c)
-  list(FILTER helpers EXCLUDE REGEX "_main\\.c$")
-  if(module STREQUAL rpc) # rpc_certs.c makes certificates as the command line does
-    list(APPEND helpers ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate.c
-                        ${CMAKE_SOURCE_DIR}/client/cli/tls/certificate_dir.c)
+  add_executable(${name} ${source})
+  if(TARGET ${module}_helpers AND NOT name STREQUAL test_replica_threads) # needs real threads
+    target_link_libraries(${name} PRIVATE ${module}_helpers ${${module}_world})
   endif()
-  set(world "")
-  if(name STREQUAL test_replica_threads) # needs real threads
-    set(helpers "")
-  elseif(module STREQUAL replica) # runs whole clusters in the simulator
-    set(world sim_world)
-  endif()
-  add_executable(${name} ${source} ${helpers})
-  target_link_libraries(${name} PRIVATE ${world} replog_${module} test_support replog_options
-                                        PkgConfig::CMOCKA)
-  target_include_directories(${name} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit ${CMAKE_SOURCE_DIR})
-  target_compile_definitions(${name} PRIVATE TEST_DATA_DIR="${CMAKE_CURRENT_SOURCE_DIR}/unit/data")
+  target_link_libraries(${name} PRIVATE replog_${module} unit_options)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 300)

@@ -20,20 +20,20 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_shape.c sim_ailing.c sim_priority.c
                sim_client.c sim_client_work.c sim_backup.c sim_scan.c sim_intruder.c
                ${CMAKE_SOURCE_DIR}/client/cli/files/backup_stream.c
-               sim_oracle.c sim_oracle_content.c sim_oracle_read.c sim_oracle_names.c
-               sim_oracle_logs.c sim_oracle_logs_read.c sim_names.c
-               sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c
-               sim_oracle_jobs.c sim_oracle_jobs_read.c sim_jobs.c sim_jobs_work.c
-               sim_jobs_library.c sim_restore.c sim_oracle_archive.c sim_archive.c
+               sim_names.c sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c
+               sim_jobs.c sim_jobs_work.c sim_jobs_library.c sim_restore.c sim_archive.c
                sim_archive_requests.c)
-target_link_libraries(replog-sim PRIVATE sim_world replog_client replog_options)
+target_link_libraries(replog-sim PRIVATE sim_oracle sim_world replog_client replog_options)
+
+file(GLOB oracle_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim_oracle*.c)
+add_library(sim_oracle OBJECT ${oracle_sources})
+target_link_libraries(sim_oracle PUBLIC replog_replica test_support PRIVATE replog_options)
+target_include_directories(sim_oracle PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
 
 # Tests of the oracle alone.
-file(GLOB oracle_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim_oracle*.c)
 foreach(test test_sim_oracle test_sim_oracle_read)
-  add_executable(${test} ${test}.c ${oracle_sources})
-  target_link_libraries(${test} PRIVATE replog_replica test_support replog_options PkgConfig::CMOCKA)
-  target_include_directories(${test} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
+  add_executable(${test} ${test}.c)
+  target_link_libraries(${test} PRIVATE sim_oracle replog_options PkgConfig::CMOCKA)
   # Variables that setjmp may clobber are not changed after it; gcc cannot see that.
   target_compile_options(${test} PRIVATE $<$<C_COMPILER_ID:GNU>:-Wno-clobbered>)
   set_target_properties(${test} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
