@@ -6,14 +6,18 @@ import pathlib
 import re
 import sys
 
+import pytest
+
 from builds import built_commit
 from documents import ROOT
 from harness import check, equal, wait
 
 # The commit of each release, and its highest feature level. Level 2 came with backups, consumers,
-# named sessions, the shared library and the modules for Python and Node; level 4 with named logs.
+# named sessions, the shared library and the modules for Python and Node; level 4 with named logs;
+# levels 5 to 7 with runs, shared consumers and the archive.
 RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
     r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
+NEWEST = list(RELEASES)[-1]
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 LIBRARIES = {"replog": "-lnng -lnghttp2 -lprotobuf-c -lssl -lcrypto -lxxhash -lpthread",
              "replog-wal": "-lxxhash -lpthread"}
@@ -74,12 +78,15 @@ def release(t, name):
 
 
 def for_releases(min_level=1, max_level=sys.maxsize):
-    """Defines a test for each release. The function receives the Test and the Version."""
+    """Defines a test for each release. The function receives the Test and the Version.
+    All but the newest release are left to --long, because each needs a build."""
     def define(function):
         for name, (_, level) in RELEASES.items():
             def test(t, name=name):
                 function(t, release(t, name))
             test.__module__ = function.__module__
+            if name != NEWEST:
+                test = pytest.mark.long(test)
             if min_level <= level <= max_level:
                 function.__globals__[f"test_{function.__name__}_{name}"] = test
         return function
