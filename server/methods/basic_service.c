@@ -134,13 +134,7 @@ static void truncate_done(struct replica_request *request, const struct replica_
         result.held_by[result.n_held_by].id = h->id;
         result.held_by[result.n_held_by].checkpoint_seq = h->checkpoint_seq;
     }
-    const struct named_log *log = log_table_find(reply->truncate.logs, slice_of_text(u->log));
-    if (reply->truncate.consumers)
-        add_consumers(&result, reply->truncate.consumers, result.requested);
-    if (log)
-        add_consumers(&result, log->consumers,
-                      result.requested < log->state.end.data_seq ? result.requested
-                                                                 : log->state.end.data_seq);
+    add_consumers(&result, reply->truncate.consumers, reply->truncate.wanted_seq);
     truncate_encode_reply(&out, &result);
     unary_answer(u, &out);
 }

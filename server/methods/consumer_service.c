@@ -137,21 +137,20 @@ static void answer_list(struct task *task) {
 static void consumers_listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
-    const struct named_log *log = log_table_find(reply->read_index.logs, slice_of_text(u->log));
+    const struct named_log *log = log_table_find_any(reply->read_index.logs, slice_of_text(u->log));
     const struct consumer *consumer;
     char text[240];
-    if (u->log[0] && !log) {
+    if (!log) {
         (void)snprintf(text, sizeof text, HISTORY_NO_LOG, (int)strlen(u->log), u->log);
         unary_refuse(u, REPLOG_NOT_FOUND, text);
         return;
     }
     struct listing l = {.bounds = replica_default_bounds(u->s->replica),
                         .last_data_seq = reply->read_index.last_data_seq};
-    const struct consumer_table *table = log ? log->consumers : reply->read_index.consumers;
-    bool needs_store = log;
-    if (log) l.log = log->state;
+    bool needs_store = log->state.id;
+    if (log->state.id) l.log = log->state;
     buffer_append(&u->items, &l, sizeof l);
-    for (size_t i = 0; (consumer = consumer_table_at(table, i)); i++) {
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
         buffer_append(&u->items, consumer, sizeof *consumer);
         needs_store |= consumer->is_shared;
     }

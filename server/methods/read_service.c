@@ -581,15 +581,12 @@ static void index_done(struct replica_request *request, const struct replica_rep
     r->indexed = true;
     r->index_status = reply->status;
     if (reply->status == REPLOG_OK) {
-        const struct named_log *log = log_table_find(reply->read_index.logs, r->live.out.ask.log);
         bool is_named = read_source_is_named(&r->source);
         /* The position of a consumer is that of commit_seq, and may lie above the index. */
         r->position_seq = reply->read_index.commit_seq;
         r->index_seq = r->consumer[0] && !is_named ? r->position_seq : reply->read_index.seq;
         const struct consumer *consumer =
-            is_named && !log ? NULL
-                             : consumer_table_find(
-                                   log ? log->consumers : reply->read_index.consumers, r->consumer);
+            log_table_find_consumer(reply->read_index.logs, r->live.out.ask.log, r->consumer);
         if (consumer) r->position = *consumer;
     } else {
         r->index_leader = reply->error.leader;

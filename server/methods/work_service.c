@@ -141,8 +141,8 @@ static void listed(struct replica_request *request, const struct replica_reply *
     if (unary_is_refused(u, reply)) return;
     const struct consumer *consumer;
     replog_error err;
-    if (log_table_find_shared(reply->read_index.logs, reply->read_index.consumers, u->log,
-                              list_of(u)->consumer, &consumer, &err) != REPLOG_OK) {
+    if (log_table_find_shared(reply->read_index.logs, u->log, list_of(u)->consumer, &consumer,
+                              &err) != REPLOG_OK) {
         unary_refuse(u, err.status, err.text);
         return;
     }

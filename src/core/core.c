@@ -147,7 +147,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     room_tick(c);
     admission_tick(c, fx);
     conditions_tick(c, fx);
-    consumers_tick(c, fx);
+    consumers_settle(c, fx);
     logs_tick(c, fx);
     work_tick(c, fx);
     reads_tick(c, fx);
@@ -433,7 +433,7 @@ unsigned core_waiting(const struct core *c, struct replica_waiting out[REPLICA_M
 }
 
 unsigned core_holding(const struct core *c, struct replica_holding out[REPLICA_MAX_HOLDING]) {
-    const struct consumer_table *table = c->log.consumers;
+    const struct consumer_table *table = core_default_consumers(c);
     unsigned n = 0;
     for (size_t i = 0; i < consumer_table_count(table) && n < REPLICA_MAX_HOLDING; i++) {
         const struct consumer *consumer = consumer_table_at(table, i);
@@ -447,10 +447,11 @@ unsigned core_holding(const struct core *c, struct replica_holding out[REPLICA_M
 void core_consumer_lags(const struct core *c, struct replica_lags *out) {
     uint64_t data_seq = core_committed_data_seq(c);
     out->n = 0;
-    out->n_consumers =
-        c->raft && !c->seeding.is_needed ? (unsigned)consumer_table_count(c->log.consumers) : 0;
+    out->n_consumers = c->raft && !c->seeding.is_needed
+                           ? (unsigned)consumer_table_count(core_default_consumers(c))
+                           : 0;
     for (unsigned i = 0; i < out->n_consumers; i++) {
-        const struct consumer *consumer = consumer_table_at(c->log.consumers, i);
+        const struct consumer *consumer = consumer_table_at(core_default_consumers(c), i);
         uint64_t lag = consumer_lag(consumer, data_seq);
         unsigned at = out->n;
         while (at > 0 && out->items[at - 1].lag < lag) at--;
@@ -474,8 +475,8 @@ void core_client_addresses(const struct core *c,
 
 static unsigned count_holding(const struct core *c, uint64_t upto) {
     unsigned n = 0;
-    for (size_t i = 0; i < consumer_table_count(c->log.consumers); i++)
-        n += consumer_holds_below(consumer_table_at(c->log.consumers, i), upto);
+    for (size_t i = 0; i < consumer_table_count(core_default_consumers(c)); i++)
+        n += consumer_holds_below(consumer_table_at(core_default_consumers(c), i), upto);
     return n;
 }
 
@@ -534,10 +535,6 @@ void core_archive_view(const struct core *c, struct archive_view *out) {
     archiving_view(c, out);
 }
 
-const struct consumer_table *core_consumers(const struct core *c) {
-    return c->log.consumers;
-}
-
 void core_view(const struct core *c, struct replica_view *out) {
     const struct bootstrap *b = &c->bootstrap;
     const struct local_log *l = &c->log;
@@ -574,7 +571,7 @@ void core_view(const struct core *c, struct replica_view *out) {
                                 &out->n_held_by);
     else if (checkpoint_logs_wanted_seq(c))
         view_absent_holders((struct core *)c, out);
-    if (consumer_table_limit(l->consumers) < out->drop_upto)
+    if (consumer_table_limit(core_default_consumers(c)) < out->drop_upto)
         out->n_holding = count_holding(c, out->drop_upto);
     out->pending_bytes = l->pending_bytes;
     out->tail_bytes = l->tail.size_bytes;

@@ -108,10 +108,8 @@ struct replica_view {
     bool has_diverged;   /* a leader lacks records that this member keeps */
 };
 void core_view(const struct core *core, struct replica_view *out);
-/* Returns the named logs as of the commit seq, valid until the next event. */
+/* Returns the logs as of the commit seq, valid until the next event. */
 const struct log_table *core_logs(const struct core *c);
-/* Returns the consumers of the default log likewise. */
-const struct consumer_table *core_consumers(const struct core *c);
 /* Takes time in proportion to the number of logs, on a leader with an archive. */
 void core_archive_view(const struct core *c, struct archive_view *out);
 /* Returns the ages of the records, valid until the next event. */

@@ -124,28 +124,26 @@ static void count_some(struct task *task) {
 /* ---- Listing, within a turn */
 
 /* Adds the shared consumers of a log. Returns false if out of memory. */
-static bool list(struct job_meter *m, const struct consumer_table *table,
-                 const struct log_state *log) {
+static bool list(struct job_meter *m, const struct named_log *log) {
     const struct consumer *consumer;
-    for (size_t i = 0; (consumer = consumer_table_at(table, i)); i++) {
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
         if (!consumer->is_shared) continue;
         if (!ARRAY_GROW(m->shared, m->n_shared, m->capacity)) return false;
-        m->shared[m->n_shared++] = (struct shared){*consumer, *log};
+        m->shared[m->n_shared++] = (struct shared){*consumer, log->state};
     }
     return true;
 }
 
-void job_meter_update(struct job_meter *m, const struct consumer_table *of_default,
-                      const struct log_table *table, const struct replica_view *view,
-                      uint64_t now_ms) {
+void job_meter_update(struct job_meter *m, const struct log_table *table,
+                      const struct replica_view *view, uint64_t now_ms) {
     const struct named_log *log;
-    if (view->config.level < LEVEL_WORK || !of_default || !table || view->is_seeding) return;
+    if (view->config.level < LEVEL_WORK || !table || view->is_seeding) return;
     if (atomic_load(&m->is_counting) || now_ms < m->next_ms) return;
     if (view->commit_seq == m->commit_seq && view->applied_seq == m->applied_seq) return;
     m->n_shared = m->n_counted = m->worked_ms = 0;
-    if (!list(m, of_default, &(struct log_state){0})) return;
+    if (!list(m, log_table_default(table))) return;
     for (size_t i = 0; (log = log_table_at(table, i)); i++)
-        if (!list(m, log->consumers, &log->state)) return;
+        if (!list(m, log)) return;
     m->commit_seq = view->commit_seq;
     m->applied_seq = view->applied_seq;
     m->fresh = (struct job_figures){.n_consumers = m->n_shared};

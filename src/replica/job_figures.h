@@ -36,9 +36,8 @@ struct job_meter *job_meter_new(struct replica *r);
 void job_meter_free(struct job_meter *m);
 /* Begins to renew the figures, unless they cannot have changed. After a slow count it pauses, which
  * limits its share of a worker's time. Called within a turn. */
-void job_meter_update(struct job_meter *m, const struct consumer_table *of_default,
-                      const struct log_table *table, const struct replica_view *view,
-                      uint64_t now_ms);
+void job_meter_update(struct job_meter *m, const struct log_table *table,
+                      const struct replica_view *view, uint64_t now_ms);
 /* Copies the last figures, with the ages as of now. Thread-safe. */
 void job_meter_read(struct job_meter *m, struct job_figures *out);
 

@@ -75,8 +75,7 @@ static void idle(void *user) {
     mutex_unlock(&r->view_lock);
     cold_cache_sweep(r->cold);
     log_meter_update(r->meter, core_logs(r->core), &r->view, clock_mono_ms());
-    job_meter_update(r->job_meter, core_consumers(r->core), core_logs(r->core), &r->view,
-                     clock_mono_ms());
+    job_meter_update(r->job_meter, core_logs(r->core), &r->view, clock_mono_ms());
     if (wal_damaged_seq(r->wal)) atomic_store(&r->damaged, true);
     if (replica_is_damaged(r) || !scrub_worker_is_clean(r->scrub)) scrub_worker_wake(r->scrub);
     r->owner.idle(r->owner.user);

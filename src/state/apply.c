@@ -36,7 +36,6 @@ struct applier {
     struct wal *wal;
     struct store *store;
     struct session_table *sessions;
-    struct consumer_table *consumers;
     size_t max_sessions;
     struct checkpoint_record checkpoint;
     struct apply_config config;
@@ -72,6 +71,11 @@ static replog_status no_memory(replog_error *err) {
 
 /* ---- Meta entries */
 
+/* Returns the consumers of the default log, which the store keeps as meta entries. */
+static struct consumer_table *default_consumers(const struct applier *a) {
+    return log_table_default(a->logs.table)->consumers;
+}
+
 struct load {
     struct applier *a;
     replog_status status;
@@ -106,7 +110,8 @@ static void load_entry(struct slice key, struct slice value, void *user) {
                memcmp(key.data, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES) == 0) {
         struct slice name = {key.data + CONSUMER_PREFIX_BYTES,
                              key.size_bytes - CONSUMER_PREFIX_BYTES};
-        load->status = consumer_table_load_stored(load->a->consumers, name, value, load->err);
+        load->status =
+            consumer_table_load_stored(default_consumers(load->a), name, value, load->err);
     }
 }
 
@@ -122,27 +127,18 @@ void apply_find_config(struct store *store, struct apply_config *config) {
         config->config.n_members = 0;
 }
 
-static replog_status load_logs(struct applier *a, replog_error *err) {
-    struct log_table *table = log_table_new();
-    replog_status status = table ? REPLOG_OK : no_memory(err);
-    if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, table, err);
-    log_table_free(status == REPLOG_OK ? a->logs.table : table);
-    if (status == REPLOG_OK) a->logs.table = table;
-    return status;
-}
-
 /* Loads sessions, consumers, checkpoint and logs from the store. */
 static replog_status load_meta(struct applier *a, replog_error *err) {
     struct session_table *before = a->sessions;
-    struct consumer_table *consumers = a->consumers;
+    struct log_table *logs = a->logs.table;
     struct checkpoint_record checkpoint = a->checkpoint;
     struct apply_config config = a->config;
     struct load load = {.a = a, .status = REPLOG_OK, .err = err};
     a->sessions = session_table_new(a->max_sessions);
-    a->consumers = consumer_table_new();
+    a->logs.table = log_table_new();
     a->checkpoint = (struct checkpoint_record){0};
     a->config = (struct apply_config){0};
-    replog_status status = a->sessions && a->consumers ? REPLOG_OK : no_memory(err);
+    replog_status status = a->sessions && a->logs.table ? REPLOG_OK : no_memory(err);
     /* A store that is still being filled has applied_seq 0, and its entries mean nothing yet. */
     if (status == REPLOG_OK && a->applied > 0)
         status = a->store->ops->meta_each(a->store, load_entry, &load, err);
@@ -151,19 +147,19 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
     if (status == REPLOG_OK && a->config.config.level >= LEVEL_WORK)
         status = job_store_get_count(a->store, &a->n_stored_records, err);
     a->n_records = a->n_stored_records;
-    if (status == REPLOG_OK) status = load_logs(a, err);
+    if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {
         session_table_free(a->sessions);
-        consumer_table_free(a->consumers);
+        log_table_free(a->logs.table);
         a->sessions = before;
-        a->consumers = consumers;
+        a->logs.table = logs;
         a->checkpoint = checkpoint;
         a->config = config;
     } else {
         session_table_free(before);
-        consumer_table_free(consumers);
-        consumer_table_checkpoint(a->consumers, &a->checkpoint);
+        log_table_free(logs);
+        consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
     }
     return status;
 }
@@ -208,16 +204,11 @@ static void push_consumer(struct applier *a, const struct consumer *c, bool is_d
         buffer_append(store_batch_value(&a->batch), value, consumer_encode_stored(c, value));
 }
 
-static const struct consumer *find_consumer(const struct applier *a, struct slice log,
-                                            const char *name) {
-    return log_table_find_consumer(a->logs.table, a->consumers, log, name);
-}
-
 static enum consumer_verdict change_consumer(struct applier *a, struct slice log,
                                              const struct consumer_record *record,
                                              struct consumer *result) {
     if (log.size_bytes) return apply_logs_consumer(&a->logs, log, record, result);
-    enum consumer_verdict verdict = consumer_table_apply(a->consumers, record, result);
+    enum consumer_verdict verdict = consumer_table_apply(default_consumers(a), record, result);
     if (verdict == CONSUMER_DONE) push_consumer(a, result, record->change == CONSUMER_DELETE);
     return verdict;
 }
@@ -229,7 +220,8 @@ static replog_status apply_consumer_record(struct applier *a, struct slice log, 
     replog_status status = consumer_record_decode(value, &record, err);
     if (status != REPLOG_OK) return status;
     record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS || log.size_bytes ? seq : 0;
-    const struct consumer *present = find_consumer(a, log, record.consumer.name);
+    const struct consumer *present =
+        log_table_find_consumer(a->logs.table, log, record.consumer.name);
     const struct consumer before = present ? *present : (struct consumer){0};
     enum consumer_verdict verdict = change_consumer(a, log, &record, &result);
     if (verdict != CONSUMER_DONE) return verdict == CONSUMER_NO_MEMORY ? no_memory(err) : REPLOG_OK;
@@ -252,13 +244,13 @@ static replog_status apply_work_record(struct applier *a, struct slice log, stru
 static void end_job(struct applier *a, struct block_job job) {
     char name[REPLOG_MAX_NAME_BYTES + 1] = "";
     memcpy(name, job.consumer.data, job.consumer.size_bytes);
-    job_store_end_job(&a->batch, find_consumer(a, job.log, name), job.seq);
+    job_store_end_job(&a->batch, log_table_find_consumer(a->logs.table, job.log, name), job.seq);
 }
 
 static replog_status apply_checkpoint_record(struct applier *a, struct slice value,
                                              replog_error *err) {
     replog_status status = checkpoint_decode(value, &a->checkpoint, err);
-    if (status == REPLOG_OK) consumer_table_checkpoint(a->consumers, &a->checkpoint);
+    if (status == REPLOG_OK) consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
     return status;
 }
 
@@ -591,11 +583,10 @@ struct apply_state *apply_copy_state(const struct applier *a) {
     if (!state) return NULL;
     state->seq = a->applied;
     state->sessions = session_table_copy(a->sessions);
-    state->consumers = consumer_table_copy(a->consumers);
     state->logs = log_table_copy(a->logs.table);
     state->checkpoint = a->checkpoint;
     state->config = a->config;
-    if (state->sessions && state->consumers && state->logs) return state;
+    if (state->sessions && state->logs) return state;
     apply_state_free(state);
     return NULL;
 }
@@ -603,7 +594,6 @@ struct apply_state *apply_copy_state(const struct applier *a) {
 void apply_state_free(struct apply_state *state) {
     if (!state) return;
     session_table_free(state->sessions);
-    consumer_table_free(state->consumers);
     log_table_free(state->logs);
     free(state);
 }
@@ -613,7 +603,6 @@ void apply_close(struct applier *a) {
     while (a->n_given > 0) drop_given(a);
     close_reader(a);
     session_table_free(a->sessions);
-    consumer_table_free(a->consumers);
     free(a->touched);
     log_table_free(a->logs.table);
     free(a->logs.touched);
@@ -640,10 +629,6 @@ uint64_t apply_read_bytes(const struct applier *a) {
 
 const struct session_table *apply_sessions(const struct applier *a) {
     return a->sessions;
-}
-
-const struct consumer_table *apply_consumers(const struct applier *a) {
-    return a->consumers;
 }
 
 const struct log_table *apply_logs(const struct applier *a) {

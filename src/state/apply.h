@@ -6,7 +6,6 @@
 #define STATE_APPLY_H
 
 #include "wire/peer.h"
-#include "state/consumer_table.h"
 #include "state/log_table.h"
 #include "state/session.h"
 #include "state/window.h"
@@ -70,7 +69,6 @@ uint64_t apply_cost(const struct applier *a);
 uint64_t apply_read_bytes(const struct applier *a);
 /* Return the state at the applied seq, for the core when it is opened. */
 const struct session_table *apply_sessions(const struct applier *a);
-const struct consumer_table *apply_consumers(const struct applier *a);
 const struct log_table *apply_logs(const struct applier *a);
 struct checkpoint_record apply_checkpoint(const struct applier *a);
 /* The last CONFIG that was applied, and its seq. n_members is 0 if there was none, or if a version
@@ -90,7 +88,6 @@ replog_status apply_reload(struct applier *a, replog_error *err);
 struct apply_state {
     uint64_t seq;
     struct session_table *sessions;
-    struct consumer_table *consumers;
     struct log_table *logs;
     struct checkpoint_record checkpoint;
     struct apply_config config;

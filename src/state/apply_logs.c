@@ -126,8 +126,7 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     struct log_record r;
     replog_status status = log_record_decode(value, &r, err);
     if (status != REPLOG_OK) return status;
-    struct named_log *log =
-        name.size_bytes ? log_table_find(a->table, name) : log_table_default(a->table);
+    struct named_log *log = log_table_find_any(a->table, name);
     const struct log_state before = log ? log->state : (struct log_state){0};
     if (r.change == LOG_DELETE && name.size_bytes && log && r.id == before.id)
         delete_log(a, log, name);
@@ -153,8 +152,7 @@ static replog_status change_archive(struct log_applier *a, struct slice name, ui
     struct log_mark mark;
     replog_status status = archive_record_decode(value, &r, err);
     if (status != REPLOG_OK) return status;
-    struct named_log *log =
-        name.size_bytes ? log_table_find(a->table, name) : log_table_default(a->table);
+    struct named_log *log = log_table_find_any(a->table, name);
     const struct log_state before = log ? log->state : (struct log_state){0};
     enum log_verdict verdict = log_table_apply_archive(a->table, name, seq, &r, &mark);
     archived_put_state(a->batch, log_table_archive(a->table));

@@ -140,7 +140,7 @@ static replog_status load_entry(struct log_table *table, const struct store_op *
     struct log_state state;
     if (end) {
         struct slice consumer = {end + 1, name.size_bytes - (size_t)(end + 1 - name.data)};
-        if (!*last || !(*last)->consumers ||
+        if (!*last || !(*last)->state.name[0] ||
             strcmp((*last)->state.name, (const char *)name.data) != 0)
             return malformed(err);
         return consumer_table_load_stored((*last)->consumers, consumer, entry->value, err);

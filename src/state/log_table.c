@@ -1,6 +1,7 @@
 /* Two sorted arrays point to the logs: one by name, and one by the hash of the name. */
 #include "state/log_table.h"
 
+#include <stddef.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -13,17 +14,27 @@ struct slot {
 };
 
 struct log_table {
+    struct named_log default_log;
     struct slot *by_name, *by_hash;
     size_t n, names_capacity, hashes_capacity;
-    size_t n_consumers; /* of all logs */
-    struct named_log carried;
+    size_t n_consumers; /* of all named logs */
     struct archive_state archive;
 };
 
-struct log_table *log_table_new(void) {
-    struct log_table *t = calloc(1, sizeof *t);
-    if (t) t->carried.state.first_seq = 1;
+_Static_assert(offsetof(struct log_table, default_log) == 0, "for log_table_default");
+
+/* Takes over the consumers of the default log, which are NULL if out of memory. */
+static struct log_table *new_table(struct consumer_table *consumers) {
+    struct log_table *t = consumers ? calloc(1, sizeof *t) : NULL;
+    if (t)
+        t->default_log = (struct named_log){.state.first_seq = 1, .consumers = consumers};
+    else
+        consumer_table_free(consumers);
     return t;
+}
+
+struct log_table *log_table_new(void) {
+    return new_table(consumer_table_new());
 }
 
 static void free_log(struct named_log *log) {
@@ -34,6 +45,7 @@ static void free_log(struct named_log *log) {
 void log_table_free(struct log_table *t) {
     if (!t) return;
     for (size_t i = 0; i < t->n; i++) free_log(t->by_name[i].log);
+    consumer_table_free(t->default_log.consumers);
     free(t->by_name);
     free(t->by_hash);
     free(t);
@@ -110,8 +122,8 @@ struct named_log *log_table_find(const struct log_table *t, struct slice name) {
     return log && slice_compare(slice_of_text(log->state.name), name) == 0 ? log : NULL;
 }
 
-struct named_log *log_table_default(const struct log_table *t) {
-    return (struct named_log *)&t->carried;
+struct named_log *log_table_find_any(const struct log_table *t, struct slice name) {
+    return name.size_bytes ? log_table_find(t, name) : log_table_default(t);
 }
 
 struct named_log *log_table_find_id(const struct log_table *t, uint64_t id) {
@@ -159,26 +171,22 @@ struct log_group log_table_largest_group(const struct log_table *t) {
     return group;
 }
 
-const struct consumer *log_table_find_consumer(const struct log_table *t,
-                                               const struct consumer_table *of_default,
-                                               struct slice log, const char *name) {
-    if (log.size_bytes == 0) return consumer_table_find(of_default, name);
-    const struct named_log *found = log_table_find(t, log);
+const struct consumer *log_table_find_consumer(const struct log_table *t, struct slice log,
+                                               const char *name) {
+    const struct named_log *found = log_table_find_any(t, log);
     return found ? consumer_table_find(found->consumers, name) : NULL;
 }
 
-replog_status log_table_find_shared(const struct log_table *t,
-                                    const struct consumer_table *of_default, const char *log,
-                                    const char *name, const struct consumer **consumer,
-                                    replog_error *err) {
-    *consumer = log_table_find_consumer(t, of_default, slice_of_text(log), name);
+replog_status log_table_find_shared(const struct log_table *t, const char *log, const char *name,
+                                    const struct consumer **consumer, replog_error *err) {
+    *consumer = log_table_find_consumer(t, slice_of_text(log), name);
     if (*consumer && (*consumer)->is_shared) return REPLOG_OK;
     if (*consumer)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "consumer %s is not shared, and has no jobs: create another one with "
                          "--shared",
                          name);
-    if (log[0] && !log_table_find(t, slice_of_text(log)))
+    if (!log_table_find_any(t, slice_of_text(log)))
         return error_set(err, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
     return error_set(err, REPLOG_NOT_FOUND,
                      "there is no consumer %s in %s%s: check the log, or create it with 'replog "
@@ -216,8 +224,8 @@ static struct named_log *insert(struct log_table *t, const struct log_state *sta
 
 struct named_log *log_table_load(struct log_table *t, const struct log_state *state) {
     if (state->name[0]) return insert(t, state, consumer_table_new(), t->n, t->n);
-    t->carried.state = *state;
-    return &t->carried;
+    t->default_log.state = *state;
+    return &t->default_log;
 }
 
 static int compare_hashes(const void *a, const void *b) {
@@ -233,9 +241,9 @@ void log_table_loaded(struct log_table *t) {
 }
 
 struct log_table *log_table_copy(const struct log_table *t) {
-    struct log_table *copy = log_table_new();
+    struct log_table *copy = new_table(consumer_table_copy(t->default_log.consumers));
     if (!copy) return NULL;
-    copy->carried.state = t->carried.state;
+    copy->default_log.state = t->default_log.state;
     copy->archive = t->archive;
     for (size_t i = 0; i < t->n; i++) {
         const struct named_log *log = t->by_name[i].log;
@@ -285,7 +293,7 @@ void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
 }
 
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *r) {
-    struct log_state *s = &t->carried.state;
+    struct log_state *s = &t->default_log.state;
     if (r->after_seq < s->last_seq) return false;
     if (r->after_seq > s->last_seq) {
         s->end.data_seq = r->data_seq;
@@ -298,14 +306,15 @@ bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_recor
     return true;
 }
 
-/* A consumer may have been created since the leader has decided. */
+/* A consumer may have been created since the leader has decided. The TRIM of the default log
+ * follows a CHECKPOINT, which has respected the consumers. */
 static enum log_verdict trim(struct named_log *log, const struct log_record *r) {
     struct log_state *s = &log->state;
-    bool is_held = log->consumers && consumer_table_limit(log->consumers) < r->mark.data_seq;
+    bool is_held = s->id && consumer_table_limit(log->consumers) < r->mark.data_seq;
     if (is_held || r->seq <= s->first_seq || r->seq > s->last_seq + 1) return LOG_UNCHANGED;
     s->first_seq = r->seq;
     s->dropped = r->mark;
-    if (log->consumers) bound_consumers(log);
+    if (s->id) bound_consumers(log);
     return LOG_DONE;
 }
 
@@ -322,7 +331,7 @@ bool log_state_has_settings(const struct log_state *s, const struct log_record *
 enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
                                  const struct log_record *r) {
     bool is_default = name.size_bytes == 0 && r->change == LOG_TRIM;
-    struct named_log *log = is_default ? &t->carried : log_table_find(t, name);
+    struct named_log *log = is_default ? &t->default_log : log_table_find(t, name);
     if (!log) return r->change == LOG_CREATE ? create(t, name, seq, r) : LOG_UNKNOWN;
     struct log_state *s = &log->state;
     if ((r->change == LOG_DELETE || r->change == LOG_TRIM) && r->id != s->id) return LOG_UNKNOWN;
@@ -349,6 +358,7 @@ enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named
                                                struct consumer *result) {
     *result = record->consumer;
     if (!log) return CONSUMER_NO_LOG;
+    if (!log->state.id) return consumer_table_apply(log->consumers, record, result);
     struct consumer_record placed = *record;
     placed.consumer.next_seq = log_state_position(&log->state, record->consumer.next_seq);
     if (record->change == CONSUMER_CREATE && t->n_consumers >= REPLOG_MAX_LOG_CONSUMERS &&
@@ -365,7 +375,7 @@ enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named
 static bool has_archived_blocks(const struct log_table *t) {
     for (size_t i = 0; i < t->n; i++)
         if (log_state_archived_bytes(&t->by_name[i].log->state)) return true;
-    return log_state_archived_bytes(&t->carried.state) > 0;
+    return log_state_archived_bytes(&t->default_log.state) > 0;
 }
 
 static enum log_verdict enable(struct log_table *t, const struct archive_record *r) {
@@ -419,7 +429,7 @@ enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name,
     if (r->change == ARCHIVE_CHECKED) a->checked_seq = seq;
     if (r->change == ARCHIVE_CHECKED) a->n_faults = r->checked.n_faults;
     if (r->change != ARCHIVE_ADD) return LOG_DONE;
-    struct named_log *log = name.size_bytes ? log_table_find(t, name) : &t->carried;
+    struct named_log *log = name.size_bytes ? log_table_find(t, name) : &t->default_log;
     if (r->n > 0 && (!a->planned_id || r->add.object.id != a->planned_id)) return LOG_UNCHANGED;
     a->planned_id = 0;
     return log && log->state.id == r->add.log_id && add_object(t, &log->state, seq, r, before)

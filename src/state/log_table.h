@@ -1,9 +1,10 @@
-/* log_table.h: the named logs of a cluster, with their consumers. Only blocks with BLOCK_LOG change
- * the table, so it is the same on every member after the same record. The records themselves are in
+/* log_table.h: the logs of a cluster, with their consumers. Only committed records change the
+ * table, so it is the same on every member after the same record. The records of named logs are in
  * the store (history.h).
  *
- * The table also describes the part of the default log that CARRY records have moved into the
- * store, as a log with the id 0 and an empty name. It has no consumers here.
+ * The default log has the id 0 and an empty name. Its state describes only the part that CARRY
+ * records have moved into the store. CHECKPOINT records bound its consumers, and TRIM records those
+ * of a named log.
  *
  * The oldest blocks of each log may be in the archive instead (archived.h).
  *
@@ -139,9 +140,15 @@ void log_table_free(struct log_table *t);
 
 /* Returns a hash that identifies a name among the logs of a table; 0 for an empty name. */
 uint64_t log_name_hash(struct slice name);
+/* Both find named logs only. */
 struct named_log *log_table_find(const struct log_table *t, struct slice name);
 struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash);
-struct named_log *log_table_default(const struct log_table *t);
+/* Inline: appends pass here. The table begins with the default log. */
+static inline struct named_log *log_table_default(const struct log_table *t) {
+    return (struct named_log *)(const void *)t;
+}
+/* Searches all logs. An empty name means the default log. */
+struct named_log *log_table_find_any(const struct log_table *t, struct slice name);
 /* Searches all logs. The id 0 means the default log. */
 struct named_log *log_table_find_id(const struct log_table *t, uint64_t id);
 struct archive_state *log_table_archive(const struct log_table *t);
@@ -160,16 +167,13 @@ struct log_group {
  * keeps most of its logs. Reads all names. */
 struct log_group log_table_largest_group(const struct log_table *t);
 
-/* Finds a consumer of a log. An empty name means the default log, which has `of_default`. */
-const struct consumer *log_table_find_consumer(const struct log_table *t,
-                                               const struct consumer_table *of_default,
-                                               struct slice log, const char *name);
+/* Finds a consumer of a log. An empty name means the default log. */
+const struct consumer *log_table_find_consumer(const struct log_table *t, struct slice log,
+                                               const char *name);
 /* Does the same for a shared one. NOT_FOUND: the log or the consumer does not exist.
  * FAILED_PRECONDITION: it is not shared. */
-replog_status log_table_find_shared(const struct log_table *t,
-                                    const struct consumer_table *of_default, const char *log,
-                                    const char *name, const struct consumer **consumer,
-                                    replog_error *err);
+replog_status log_table_find_shared(const struct log_table *t, const char *log, const char *name,
+                                    const struct consumer **consumer, replog_error *err);
 
 /* ---- Changes */
 

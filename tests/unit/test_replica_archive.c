@@ -416,7 +416,8 @@ static void finish_job(void) {
 static uint64_t count_waiting(void) {
     replog_job_counts counts;
     replog_error err;
-    const struct consumer *consumer = consumer_table_find(core_consumers(member->node), "w");
+    const struct consumer *consumer =
+        log_table_find_consumer(core_logs(member->node), (struct slice){0}, "w");
     struct sim_scope scope = sim_member_enter(member);
     assert_int_equal(replica_count_jobs(member->replica, NULL, consumer, &counts, &err), REPLOG_OK);
     sim_member_leave(scope);

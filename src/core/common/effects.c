@@ -124,7 +124,8 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;
         msg->safe_seq = safe_seq < limit ? safe_seq : limit;
         /* Without its store, the leader does not know all consumers. */
-        msg->drop_upto = c->seeding.is_needed ? 0 : consumer_table_dropped_seq(c->log.consumers);
+        msg->drop_upto =
+            c->seeding.is_needed ? 0 : consumer_table_dropped_seq(core_default_consumers(c));
         msg->flush_seq = c->checkpoints.flush_target;
     }
     times_send(c, p, msg);

@@ -478,11 +478,9 @@ struct replica_reply {
             uint64_t seq;
             uint64_t commit_seq;    /* of this member: `seq` or later */
             uint64_t last_data_seq; /* the last PUT or DELETE, but at most commit_seq */
-            /* The consumers at commit_seq, and the sessions at the end of the log, valid during the
-             * callback. */
-            const struct consumer_table *consumers;
+            /* The sessions at the end of the log, valid during the callback. */
             const struct session_table *sessions;
-            const struct log_table *logs; /* like `consumers` */
+            const struct log_table *logs; /* at commit_seq, valid during the callback */
             const struct ages *ages;      /* likewise */
             uint64_t now_ms;              /* for log_describe */
         } read_index;
@@ -506,8 +504,8 @@ struct replica_reply {
             uint64_t requested, first_seq;
             struct replica_holder held_by[RAFT_MAX_MEMBERS];
             unsigned n_held_by;
-            const struct consumer_table *consumers; /* as in read_index; NULL for a named log */
-            const struct log_table *logs;           /* likewise */
+            const struct consumer_table *consumers; /* of the log, valid during the callback */
+            uint64_t wanted_seq; /* the last seq of the log that the request would drop */
         } truncate;
     };
 };

@@ -126,7 +126,7 @@ const struct log_state *core_carried(const struct core *c) {
 
 uint64_t core_uncarried_seq(const struct core *c) {
     return max_u64(max_u64(core_carried(c)->last_seq, c->log.base.seq),
-                   consumer_table_dropped_seq(c->log.consumers));
+                   consumer_table_dropped_seq(core_default_consumers(c)));
 }
 
 struct log_bounds core_default_bounds(const struct core *c) {

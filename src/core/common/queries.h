@@ -39,6 +39,10 @@ uint64_t checkpoint_limit(const struct core *c);
 uint64_t checkpoint_logs_limit(const struct core *c);
 /* Returns true if named logs can be created: LEVEL_LOGS is in force. */
 bool core_has_logs(const struct core *c);
+/* Returns the consumers of the default log, as of the commit seq. */
+static inline struct consumer_table *core_default_consumers(const struct core *c) {
+    return log_table_default(c->catalog.table)->consumers;
+}
 /* Returns the state of the default log's carried part, as of the commit seq. */
 const struct log_state *core_carried(const struct core *c);
 /* Returns true if this leader's store has none of a log's blocks that may go up to `seq`. */

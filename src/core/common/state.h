@@ -242,8 +242,7 @@ struct local_log {
     uint64_t pending_bytes;         /* size of the uncommitted blocks */
     struct session_table *sessions; /* the sessions as of the end of the log */
     struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
-    struct consumer_table *consumers; /* the consumers as of the last committed record */
-    uint64_t last_data_seq; /* of the default log's last PUT or DELETE; 0: there is none */
+    uint64_t last_data_seq;         /* of the default log's last PUT or DELETE; 0: there is none */
     uint64_t unread_seq;  /* the search for it has failed from this seq backwards; 0: it has not */
     uint64_t searched_ms; /* the time of that search */
     struct pending_record *records;
@@ -341,12 +340,6 @@ struct conditions {
     uint64_t last_ticket;
     uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
     struct delayed *buckets[CONDITIONS_BUCKETS]; /* the newest delayed append of each session */
-};
-
-/* ---- consumers.c */
-
-struct consumers {
-    uint64_t looked_ms;
 };
 
 /* ---- job_queues.c */
@@ -543,6 +536,7 @@ struct default_log {
     uint64_t wanted_seq;         /* the records up to here exceed the present retention */
     uint64_t settled_ms;         /* the last time at which nothing was left that could go */
     uint64_t reported_seq;       /* the drops up to here have passed drops_report */
+    uint64_t holders_ms;         /* the time of the last drops_settle_holders */
 };
 
 /* ---- keeper.c */
@@ -671,7 +665,6 @@ struct core {
     struct catalog catalog;
     struct admission admission;
     struct conditions conditions;
-    struct consumers consumers;
     struct job_queues jobs;
     struct work work;
     struct read_indexes reads;

@@ -71,10 +71,10 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
 
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
                                               struct consumer *result) {
-    struct named_log *log = log_table_find(c->catalog.table, slice_of_text(r->consumer_log));
+    struct named_log *log = log_table_find_any(c->catalog.table, slice_of_text(r->consumer_log));
     enum consumer_verdict verdict =
         log_table_apply_consumer(c->catalog.table, log, r->consumer, result);
-    if (log) result->is_given_up = log_has_lost(&log->state, result);
+    if (log && log->state.id) result->is_given_up = log_has_lost(&log->state, result);
     return verdict;
 }
 

@@ -1,4 +1,5 @@
-/* catalog.h: the named logs as of the commit seq. local_log.c passes on what concerns them. */
+/* catalog.h: the logs and their consumers as of the commit seq. local_log.c supplies the
+ * records. */
 #ifndef CORE_LOG_CATALOG_H
 #define CORE_LOG_CATALOG_H
 
@@ -15,7 +16,7 @@ void catalog_truncate(struct core *c, uint64_t keep_seq);
 void catalog_commit_blocks(struct core *c, uint64_t seq);
 /* Commits a LOG, CARRY or ARCHIVE record. The blocks before it must be committed. */
 enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r);
-/* Commits a CONSUMER record of a named log. Marks the result as given up if it is lost. */
+/* Commits a CONSUMER record. In a named log, marks the result as given up if it is lost. */
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
                                               struct consumer *result);
 /* Takes the samples for the rates. */

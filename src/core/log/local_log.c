@@ -181,10 +181,8 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
     struct local_log *l = &c->log;
     l->base = wal_base(c->wal);
     l->sessions = session_table_copy(apply_sessions(applier));
-    l->consumers = consumer_table_copy(apply_consumers(applier));
     catalog_load(c, log_table_copy(apply_logs(applier)));
-    if (!l->sessions || !l->consumers || !c->catalog.table)
-        return error_no_memory(err, "the session table");
+    if (!l->sessions || !c->catalog.table) return error_no_memory(err, "the session table");
     session_commit(l->sessions, apply_seq(applier));
     l->committed = l->logged = apply_checkpoint(applier);
     const struct apply_config *config = apply_config(applier);
@@ -222,11 +220,8 @@ static bool load_tail(struct core *c, uint64_t from_seq) {
 replog_status local_log_reload(struct core *c, struct apply_state *state, replog_error *err) {
     struct local_log *l = &c->log;
     session_table_free(l->sessions);
-    consumer_table_free(l->consumers);
     l->sessions = state->sessions;
-    l->consumers = state->consumers;
     state->sessions = NULL;
-    state->consumers = NULL;
     catalog_load(c, state->logs);
     state->logs = NULL;
     l->last_data_seq = ask_carried(c, l->last_data_seq);
@@ -262,7 +257,6 @@ void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq) {
 void local_log_free(struct core *c) {
     tail_free(&c->log.tail);
     session_table_free(c->log.sessions);
-    consumer_table_free(c->log.consumers);
     drop_records(&c->log, 0);
     free(c->log.records);
     catalog_free(c);
@@ -471,14 +465,12 @@ static void commit_record(struct core *c, const struct pending_record *r,
     catalog_commit_blocks(c, r->seq);
     if (r->op == REPLOG_OP_CHECKPOINT) {
         l->committed = r->checkpoint;
-        consumer_table_checkpoint(l->consumers, &r->checkpoint);
+        consumer_table_checkpoint(core_default_consumers(c), &r->checkpoint);
     }
     if (r->consumer) {
         struct consumer result;
         r->consumer->consumer.placed_seq = r->seq;
-        enum consumer_verdict verdict =
-            r->log_hash ? catalog_commit_consumer(c, r, &result)
-                        : consumer_table_apply(l->consumers, r->consumer, &result);
+        enum consumer_verdict verdict = catalog_commit_consumer(c, r, &result);
         CHECK_MEMORY(verdict != CONSUMER_NO_MEMORY);
         if (listeners) listeners->consumer(c, r->seq, verdict, &result);
     }

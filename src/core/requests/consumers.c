@@ -1,12 +1,8 @@
 /* Changes of the consumers. The leader appends a CONSUMER record for each, and every member applies
  * it to its table when it is committed (consumer_table.h). The answer is the state after that.
  *
- * The leader also writes records of its own, for consumers that hold back a requested truncation of
- * the default log (keeper.c does that for named logs):
- *
- * - One that has nothing left to read but control records is moved over them. Its own requests for
- *   that change nothing: each move writes a control record, and there would be no end.
- * - One that holds back more than its limit is given up. */
+ * A request that would move a consumer only over control records changes nothing: each move writes
+ * a control record, and there would be no end. */
 #include "core/requests/consumers.h"
 
 #include <inttypes.h>
@@ -22,11 +18,6 @@
 #include "core/requests/admission.h"
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
-#include "core/retention/checkpoint.h"
-#include "core/retention/drops.h"
-#include "core/retention/keeper.h"
-
-enum { LOOK_EVERY_MS = 50 };
 
 /* The log of a request. */
 struct scope {
@@ -43,16 +34,14 @@ static struct scope scope_of(struct core *c, const struct core_event *event) {
     struct scope s = {.name = name, .hash = log_name_hash(slice_of_text(name))};
     struct named_log *log = name[0] ? catalog_find(c, slice_of_text(name)) : NULL;
     if (log || !name[0])
-        s.present = consumer_table_find(log ? log->consumers : c->log.consumers, consumer);
+        s.present = consumer_table_find(log ? log->consumers : core_default_consumers(c), consumer);
     s.last_data_seq = log ? catalog_last_data_seq(c, log) : c->log.last_data_seq;
     s.is_lost = log && s.present && log_has_lost(&log->state, s.present);
     return s;
 }
 
-/* ---- Requests */
-
 static uint64_t first_seq_of(const struct core *c, const char *name) {
-    if (!name[0]) return consumer_table_dropped_seq(c->log.consumers) + 1;
+    if (!name[0]) return consumer_table_dropped_seq(core_default_consumers(c)) + 1;
     const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(name));
     return log ? log->state.first_seq : 0;
 }
@@ -302,38 +291,4 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
 
 void consumers_settle(struct core *c, struct core_effects *fx) {
     waits_advance(c, WAIT_CONSUMER, settle, fx);
-}
-
-/* ---- Consumers that hold back a truncation */
-
-static void settle_holder(struct core *c, const struct consumer *consumer, uint64_t upto,
-                          struct core_effects *fx) {
-    struct consumer_record move = {.change = CONSUMER_MOVE, .consumer = *consumer};
-    move.consumer.next_seq = upto + 1;
-    bool holds_data = consumer_table_limit(c->log.consumers) < c->log.last_data_seq;
-    if (consumer->next_seq <= c->log.last_data_seq)
-        (void)drops_give_up(c, "", consumer, keeper_held_bytes(c, consumer, upto), fx);
-    else if (!holds_data) /* otherwise the move would free nothing */
-        (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
-}
-
-/* Returns true if a change of the consumer is in the log, and not in the table yet. The leader must
- * not decide from a state that is about to change. */
-static bool is_changing(const struct core *c, const char *name) {
-    return core_next_consumer_change(c, 0, name, &(size_t){0}) != NULL;
-}
-
-void consumers_tick(struct core *c, struct core_effects *fx) {
-    struct consumers *k = &c->consumers;
-    const struct consumer_table *table = c->log.consumers;
-    consumers_settle(c, fx);
-    if (!core_may_propose(c) || c->now_ms - k->looked_ms < LOOK_EVERY_MS) return;
-    k->looked_ms = c->now_ms;
-    uint64_t upto = checkpoint_wanted_seq(c);
-    if (consumer_table_limit(table) >= upto) return;
-    for (size_t i = 0; i < consumer_table_count(table); i++) {
-        const struct consumer *consumer = consumer_table_at(table, i);
-        if (consumer_holds_below(consumer, upto) && !is_changing(c, consumer->name))
-            settle_holder(c, consumer, upto, fx);
-    }
 }

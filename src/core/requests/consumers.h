@@ -12,6 +12,5 @@ void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict ver
 void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx);
 /* Answers the requests whose records are committed. */
 void consumers_settle(struct core *c, struct core_effects *fx);
-void consumers_tick(struct core *c, struct core_effects *fx);
 
 #endif

@@ -53,7 +53,7 @@ static void begin(struct core *c) {
     if (c->jobs.has_begun || !core_can_serve(c)) return;
     c->jobs.has_begun = true;
     if (!upgrade_has_level(c, LEVEL_WORK)) return;
-    add_shared(c, "", c->log.consumers);
+    add_shared(c, "", core_default_consumers(c));
     for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++)
         add_shared(c, log->state.name, log->consumers);
 }
@@ -70,13 +70,12 @@ struct job_queue *job_queues_find(struct core *c, struct slice log, struct slice
     return NULL;
 }
 
-/* Returns the consumer of a queue as of the commit seq, or NULL. Sets *log to its log. */
+/* Returns the consumer of a queue as of the commit seq, or NULL. Sets *log to its named log. */
 static const struct consumer *find_consumer(const struct core *c, const struct job_queue *q,
                                             const struct named_log **log) {
-    *log = q->log_name[0] ? log_table_find(c->catalog.table, slice_of_text(q->log_name)) : NULL;
-    if (q->log_name[0] && !*log) return NULL;
-    const struct consumer *found =
-        consumer_table_find(*log ? (*log)->consumers : c->log.consumers, q->name);
+    struct slice name = slice_of_text(q->log_name);
+    *log = log_table_find(c->catalog.table, name);
+    const struct consumer *found = log_table_find_consumer(c->catalog.table, name, q->name);
     return found && found->is_shared ? found : NULL;
 }
 

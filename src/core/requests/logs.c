@@ -24,10 +24,6 @@
 #include "core/retention/checkpoint.h"
 #include "core/retention/keeper.h"
 
-enum {
-    TRUNCATE_MS = 5000 /* a TRUNCATE waits at most this long for records to be dropped */
-};
-
 /* ---- Requests */
 
 /* Returns the name of a consumer that holds the log, or will when its record is committed; NULL:
@@ -176,17 +172,6 @@ static void refuse(struct core *c, const struct wait *w, struct core_effects *fx
         fx_refuse(c, fx, w->token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(w->name), w->name);
 }
 
-/* Returns true if all has gone that consumers, absent members and scans permit. */
-static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
-    uint64_t limits[] = {log->state.last_seq, consumer_table_limit(log->consumers),
-                         checkpoint_logs_unneeded_seq(c)};
-    if (upto > limits[0]) upto = limits[0];
-    if (checkpoint_lowest(c, true) < upto) return false;
-    for (size_t i = 1; i < sizeof limits / sizeof limits[0]; i++)
-        if (upto > limits[i]) upto = limits[i];
-    return core_is_cut(c, log, upto);
-}
-
 /* Returns true if it has answered a TRUNCATE that is committed. */
 static bool answer_truncate(struct core *c, struct wait *w, struct core_effects *fx) {
     const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(w->name));
@@ -195,21 +180,9 @@ static bool answer_truncate(struct core *c, struct wait *w, struct core_effects 
         refuse(c, w, fx);
         return true;
     }
-    bool is_overdue = c->now_ms - w->started_ms >= TRUNCATE_MS || c->now_ms >= w->deadline_ms;
-    if (!is_overdue && !is_truncated(c, log, w->log.record.seq)) {
-        keeper_hurry(c);
-        return false;
-    }
-    struct replica_reply *reply = fx_reply(fx, w->token);
-    uint64_t upto =
-        w->log.record.seq < log->state.end.data_seq ? w->log.record.seq : log->state.end.data_seq;
-    reply->truncate.requested = w->log.record.seq;
-    reply->truncate.first_seq = log->state.first_seq;
-    reply->truncate.consumers = NULL;
-    reply->truncate.logs = c->catalog.table;
-    checkpoint_fill_holders(c, upto >= log->state.first_seq ? upto : 0, HOLD_LOGS,
-                            reply->truncate.held_by, &reply->truncate.n_held_by);
-    return true;
+    if (checkpoint_answer_truncate(c, w, log, w->log.record.seq, fx)) return true;
+    keeper_hurry(c);
+    return false;
 }
 
 /* Returns true if it has answered the request. */

@@ -239,7 +239,6 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         reply->read_index.seq = r->position;
         reply->read_index.commit_seq = raft_commit(c->raft);
         reply->read_index.last_data_seq = core_committed_data_seq(c);
-        reply->read_index.consumers = c->log.consumers;
         reply->read_index.sessions = c->log.sessions;
         reply->read_index.logs = c->catalog.table;
         reply->read_index.ages = &c->times.ages;

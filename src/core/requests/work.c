@@ -145,8 +145,7 @@ static void set_missing(const struct core *c, struct work_wait *w) {
     const struct work_request *r = w->request;
     const struct consumer *consumer;
     replog_error err;
-    if (log_table_find_shared(c->catalog.table, c->log.consumers, r->log, r->consumer, &consumer,
-                              &err) != REPLOG_OK)
+    if (log_table_find_shared(c->catalog.table, r->log, r->consumer, &consumer, &err) != REPLOG_OK)
         SET_ERROR(w, err.status, "%.*s", (int)sizeof w->text - 1, err.text);
 }
 

@@ -212,7 +212,7 @@ static void maybe_write_record(struct core *c, struct core_effects *fx) {
 }
 
 static void maybe_trim(struct core *c, struct core_effects *fx) {
-    uint64_t own = consumer_table_dropped_seq(c->log.consumers);
+    uint64_t own = consumer_table_dropped_seq(core_default_consumers(c));
     uint64_t announced =
         min_u64(c->checkpoints.from_leader.safe_seq, c->checkpoints.from_leader.drop_upto);
     uint64_t upto = min_u64(max_u64(own, announced), c->checkpoints.durable_seq);
@@ -243,14 +243,34 @@ static void maybe_flush(struct core *c, struct core_effects *fx) {
 
 /* ---- Client calls */
 
-static void answer_truncate(struct core *c, struct wait *w, struct core_effects *fx) {
+/* Returns true if all records up to `upto` have gone, except for those that are held. */
+static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
+    if (log->state.id) upto = min_u64(upto, log->state.last_seq);
+    if (online_checkpoint(c) < upto) return false;
+    uint64_t possible = min_u64(upto, consumer_table_limit(log->consumers));
+    if (log->state.id)
+        return core_is_cut(c, log, min_u64(possible, checkpoint_logs_unneeded_seq(c)));
+    if (core_archive_hold_seq(c) - 1 < upto) return false; /* the upload follows at once */
+    possible = min_u64(possible, checkpoint_unneeded_seq(c));
+    return c->log.committed.safe_seq >= possible && c->checkpoints.trim_done >= possible &&
+           (!core_has_logs(c) || core_is_cut(c, log, possible));
+}
+
+bool checkpoint_answer_truncate(struct core *c, const struct wait *w, const struct named_log *log,
+                                uint64_t upto, struct core_effects *fx) {
+    const struct log_state *s = &log->state;
+    bool is_overdue = c->now_ms - w->started_ms >= ADMIN_WAIT_MS || c->now_ms >= w->deadline_ms;
+    if (!is_overdue && !is_truncated(c, log, upto)) return false;
     struct replica_reply *reply = fx_reply(fx, w->token);
-    reply->truncate.requested = w->checkpoint.target_seq;
-    reply->truncate.first_seq = core_default_bounds(c).first_seq;
-    reply->truncate.logs = c->catalog.table;
-    reply->truncate.consumers = c->log.consumers;
-    checkpoint_fill_holders(c, w->checkpoint.target_seq, HOLD_WAL, reply->truncate.held_by,
+    uint64_t wanted_seq = s->id ? min_u64(upto, s->end.data_seq) : upto;
+    reply->truncate.requested = upto;
+    reply->truncate.first_seq = s->id ? s->first_seq : core_default_bounds(c).first_seq;
+    reply->truncate.consumers = log->consumers;
+    reply->truncate.wanted_seq = wanted_seq;
+    checkpoint_fill_holders(c, s->id && wanted_seq < s->first_seq ? 0 : wanted_seq,
+                            s->id ? HOLD_LOGS : HOLD_WAL, reply->truncate.held_by,
                             &reply->truncate.n_held_by);
+    return true;
 }
 
 /* Returns true if the call was completed. The same applies to advance_truncate. */
@@ -268,21 +288,9 @@ static bool advance_checkpoint(struct core *c, struct wait *w, struct core_effec
 }
 
 static bool advance_truncate(struct core *c, struct wait *w, struct core_effects *fx) {
-    const struct checkpoint_record *m = &c->log.committed;
-    bool remembered = m->drop_upto >= w->checkpoint.target_seq;
-    if (!remembered) return false;
-    /* done if the log is trimmed, or trimmed as far as absent members permit */
-    uint64_t possible =
-        min_u64(min_u64(safe_seq(c), checkpoint_limit(c)), w->checkpoint.target_seq);
-    possible = min_u64(possible, consumer_table_limit(c->log.consumers));
-    bool flushed = online_checkpoint(c) >= w->checkpoint.target_seq;
-    bool dropped = m->safe_seq >= possible && c->checkpoints.trim_done >= possible;
-    if (core_has_logs(c)) dropped &= core_is_cut(c, log_table_default(c->catalog.table), possible);
-    dropped &=
-        core_archive_hold_seq(c) - 1 >= w->checkpoint.target_seq; /* the upload follows at once */
-    if (!(flushed && dropped) && c->now_ms - w->started_ms < ADMIN_WAIT_MS) return false;
-    answer_truncate(c, w, fx);
-    return true;
+    uint64_t upto = w->checkpoint.target_seq;
+    return c->log.committed.drop_upto >= upto &&
+           checkpoint_answer_truncate(c, w, log_table_default(c->catalog.table), upto, fx);
 }
 
 static bool advance_wait(struct core *c, struct wait *w, struct core_effects *fx) {

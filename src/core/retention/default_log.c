@@ -10,6 +10,7 @@
 
 enum {
     MEASURE_MS = 1000,
+    HOLDERS_MS = 50,
     PART_MS = 1000, /* the leader waits so long for all that should go, before it drops a part */
     AGE_STEPS = 10
 };
@@ -71,19 +72,25 @@ void default_log_tick(struct core *c, struct core_effects *fx) {
         *k = (struct default_log){0};
         return;
     }
-    uint64_t dropped_seq = consumer_table_dropped_seq(c->log.consumers);
+    uint64_t dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
     if (k->term != raft_term(c->raft))
         *k = (struct default_log){.term = raft_term(c->raft), .reported_seq = dropped_seq};
     if (dropped_seq > k->reported_seq) report(c, dropped_seq, RETENTION_BY_REQUEST);
     if (c->now_ms >= k->due_ms) measure(c);
     /* Requests are left out, because CHECKPOINT records keep them. */
     struct retention_verdict v = retention_decide(
-        settings_of(c), (struct retention_facts){.size = k->size,
-                                                 .age = k->age,
-                                                 .hold_seq = consumer_table_limit(c->log.consumers),
-                                                 .limit_seq = checkpoint_unneeded_seq(c)});
+        settings_of(c),
+        (struct retention_facts){.size = k->size,
+                                 .age = k->age,
+                                 .hold_seq = consumer_table_limit(core_default_consumers(c)),
+                                 .limit_seq = checkpoint_unneeded_seq(c)});
     k->wanted_seq = v.wanted_seq;
     checkpoint_want_flush(c, v.wanted_seq);
+    if (core_may_propose(c) && c->now_ms - k->holders_ms >= HOLDERS_MS) {
+        k->holders_ms = c->now_ms;
+        (void)drops_settle_holders(c, log_table_default(c->catalog.table), checkpoint_wanted_seq(c),
+                                   fx);
+    }
     if (v.drop_seq <= c->log.logged.drop_upto) {
         k->settled_ms = c->now_ms;
     } else if ((v.drop_seq == v.wanted_seq || c->now_ms - k->settled_ms >= PART_MS) &&

@@ -27,13 +27,21 @@ void drops_report(struct core *c, struct named_log *log, uint64_t upto,
               log_u64("retain_ms", settings.retain_ms));
 }
 
-bool drops_give_up(struct core *c, const char *log, const struct consumer *consumer,
-                   uint64_t held_bytes, struct core_effects *fx) {
-    if (!consumer->hold_limit_bytes || held_bytes <= consumer->hold_limit_bytes) return false;
-    /* The leader must not decide from a state that is about to change. */
-    if (core_next_consumer_change(c, log_name_hash(slice_of_text(log)), consumer->name,
-                                  &(size_t){0}))
-        return true;
+/* Estimates the size that a consumer holds back from a truncation up to `upto`. keeper.c has
+ * measured the part in the store. */
+static uint64_t held_bytes_of(const struct core *c, const struct named_log *log,
+                              const struct consumer *consumer, uint64_t upto) {
+    if (log->state.id) return log->trimming.held_bytes;
+    uint64_t after_seq = consumer->next_seq - 1;
+    if (!core_has_logs(c))
+        return local_log_bytes_above(c, after_seq) - local_log_bytes_above(c, upto);
+    uint64_t stored_bytes = after_seq == c->keeper.held_seq ? c->keeper.held_bytes : 0;
+    return stored_bytes +
+           wal_shares(c->wal, max_u64(after_seq, log->state.last_seq), upto).own_bytes;
+}
+
+static void give_up(struct core *c, const char *log, const struct consumer *consumer,
+                    uint64_t held_bytes, struct core_effects *fx) {
     const struct log_field fields[] = {log_text("log", log),
                                        log_text("consumer", consumer->name),
                                        log_u64("next_seq", consumer->next_seq),
@@ -43,5 +51,32 @@ bool drops_give_up(struct core *c, const char *log, const struct consumer *consu
     /* If out of memory, the caller comes again. */
     (void)local_log_append_consumer(c, log, &(struct consumer_record){CONSUMER_GIVE_UP, *consumer},
                                     fx);
-    return true;
+}
+
+static void pass_control_records(struct core *c, const struct consumer *consumer, uint64_t upto,
+                                 struct core_effects *fx) {
+    struct consumer_record move = {.change = CONSUMER_MOVE, .consumer = *consumer};
+    move.consumer.next_seq = upto + 1;
+    /* The move frees nothing while another consumer holds data. */
+    if (consumer_table_limit(core_default_consumers(c)) >= c->log.last_data_seq)
+        (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
+}
+
+bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
+                          struct core_effects *fx) {
+    uint64_t hash = log_name_hash(slice_of_text(log->state.name));
+    const struct consumer *consumer;
+    bool any_exceeds = false;
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++) {
+        if (!consumer_holds_below(consumer, upto)) continue;
+        bool holds_data = log->state.id || consumer->next_seq <= c->log.last_data_seq;
+        uint64_t held_bytes = holds_data ? held_bytes_of(c, log, consumer, upto) : 0;
+        bool exceeds = consumer->hold_limit_bytes && held_bytes > consumer->hold_limit_bytes;
+        any_exceeds |= exceeds;
+        /* The leader must not decide from a state that is about to change. */
+        if (core_next_consumer_change(c, hash, consumer->name, &(size_t){0})) continue;
+        if (exceeds) give_up(c, log->state.name, consumer, held_bytes, fx);
+        if (!holds_data) pass_control_records(c, consumer, upto, fx);
+    }
+    return any_exceeds;
 }

@@ -9,9 +9,10 @@
  * and settings. */
 void drops_report(struct core *c, struct named_log *log, uint64_t upto,
                   enum retention_reason reason, struct retention_settings settings);
-/* Gives up a consumer if held_bytes exceed its limit, and returns true in that case. An empty name
- * means the default log. */
-bool drops_give_up(struct core *c, const char *log, const struct consumer *consumer,
-                   uint64_t held_bytes, struct core_effects *fx);
+/* Gives up each consumer that holds records up to `upto`, and more bytes than its limit. Returns
+ * true if one exceeds its limit. Moves a consumer of the default log that holds only control
+ * records past `upto`. */
+bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
+                          struct core_effects *fx);
 
 #endif

@@ -38,7 +38,8 @@ static void ask_default(struct core *c, const struct log_state *s, struct log_cu
         .log = *s,
         .facts = {.requested_seq = min_u64(checkpoint_wanted_seq(c), s->last_seq),
                   .size.limit = keep_bytes,
-                  .hold_seq = min_u64(consumer_table_limit(c->log.consumers), s->last_seq)},
+                  .hold_seq =
+                      min_u64(consumer_table_limit(core_default_consumers(c)), s->last_seq)},
         .upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0};
 }
 
@@ -102,7 +103,7 @@ static uint64_t survey(struct core *c) {
 
 static void choose_requested(struct core *c, uint64_t unneeded_seq) {
     struct named_log *log = log_table_default(c->catalog.table);
-    uint64_t dropped_seq = consumer_table_dropped_seq(c->log.consumers);
+    uint64_t dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
     consider(c, log, min_u64(dropped_seq, holds_limit(c, HOLD_WAL)), ANY_LOG);
     for (size_t i = 0;
          c->keeper.n_cuts < KEEPER_MAX_CUTS / 4 && (log = log_table_at(c->catalog.table, i)); i++)
@@ -170,18 +171,6 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
 
 /* ---- Answers */
 
-/* Gives up the slowest consumers of a named log if they hold back more than their limit. Returns
- * true if one does. */
-static bool give_up(struct core *c, const struct named_log *log, const struct log_cut *cut,
-                    struct core_effects *fx) {
-    const struct consumer *consumer;
-    bool any = false;
-    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
-        if (consumer_holds_below(consumer, cut->facts.hold_seq + 1))
-            any |= drops_give_up(c, log->state.name, consumer, cut->held_bytes, fx);
-    return any;
-}
-
 /* Returns the log of a cut, or NULL if its settings have changed since the question, or will. */
 static struct named_log *find_unchanged(struct core *c, const struct log_state *asked) {
     if (asked->id == 0) return log_table_default(c->catalog.table);
@@ -203,7 +192,8 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
     if (trim.id) {
         notes->wanted_seq = cut->verdict.wanted_seq;
         notes->held_bytes = cut->held_bytes;
-        is_settled = !give_up(c, log, cut, fx);
+        /* The cut has measured only the slowest consumers. */
+        is_settled = !drops_settle_holders(c, log, cut->facts.hold_seq + 1, fx);
     } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
         trim.seq = min_u64(trim.seq, cut->facts.limit_seq + 1);
         k->carried_size = cut->facts.size;
@@ -230,14 +220,4 @@ void keeper_cuts_found(struct core *c, struct core_effects *fx) {
     for (unsigned i = 0; i < k->n_cuts && core_may_propose(c) && k->term == raft_term(c->raft); i++)
         take_cut(c, &k->cuts[i], k->questions[i], fx);
     k->n_cuts = 0;
-}
-
-uint64_t keeper_held_bytes(const struct core *c, const struct consumer *consumer, uint64_t upto) {
-    const struct keeper *k = &c->keeper;
-    uint64_t after_seq = consumer->next_seq - 1;
-    if (!core_has_logs(c))
-        return local_log_bytes_above(c, after_seq) - local_log_bytes_above(c, upto);
-    uint64_t stored_bytes = after_seq == k->held_seq ? k->held_bytes : 0;
-    return stored_bytes +
-           wal_shares(c->wal, max_u64(after_seq, core_carried(c)->last_seq), upto).own_bytes;
 }

@@ -8,8 +8,5 @@ void keeper_tick(struct core *c, struct core_effects *fx);
 void keeper_cuts_found(struct core *c, struct core_effects *fx);
 /* Lets requested truncations go on at the next tick, because a client waits. */
 void keeper_hurry(struct core *c);
-/* Estimates the size of the default log that a consumer holds back from a truncation up to
- * `upto`. */
-uint64_t keeper_held_bytes(const struct core *c, const struct consumer *consumer, uint64_t upto);
 
 #endif

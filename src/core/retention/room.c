@@ -49,7 +49,8 @@ static uint64_t estimate_store(const struct core *c, uint64_t default_seq) {
 }
 
 static struct peer_room estimate(const struct core *c) {
-    uint64_t seq = min_u64(checkpoint_wanted_seq(c), consumer_table_limit(c->log.consumers));
+    uint64_t seq =
+        min_u64(checkpoint_wanted_seq(c), consumer_table_limit(core_default_consumers(c)));
     struct wal_shares s = wal_shares(c->wal, max_u64(seq, core_uncarried_seq(c)), UINT64_MAX);
     uint64_t wal_bytes = s.own_bytes + min_u64(s.own_bytes, s.named_bytes + s.carried_bytes) +
                          KEPT_SEGMENTS * wal_segment_bytes(c->wal);
