@@ -5,28 +5,37 @@
 
 #include "base/check.h"
 #include "base/error.h"
+#include "record/block.h"
+
+enum {
+    FIRST_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL,
+    LOGS_FLAGS = FIRST_FLAGS | BLOCK_LOG,
+    WORK_FLAGS = LOGS_FLAGS | BLOCK_JOB
+};
 
 static const struct level levels[] = {
-    {"0.3.0", REPLOG_OP_SESSION, SESSION_MAX, REPLOG_MAX_INFLIGHT, false,
-     false}, /* LEVEL_MEMBERS */
-    {"0.3.0", REPLOG_OP_REJECTED, SESSION_MAX, REPLOG_MAX_INFLIGHT, false, false}, /* LEVEL_NAMES */
-    {"0.4.0", REPLOG_OP_REJECTED, SESSION_MAX_LARGE, 32, true, false}, /* LEVEL_PROOFS */
-    {"0.4.0", REPLOG_OP_CARRY, SESSION_MAX_LARGE, 32, true, true},     /* LEVEL_LOGS */
-    {"0.5.0", REPLOG_OP_CARRY, SESSION_MAX_LARGE, 32, true, true},     /* LEVEL_RUNS */
-    {"0.5.0", REPLOG_OP_WORK, SESSION_MAX_LARGE, 32, true, true},      /* LEVEL_WORK */
-    {"0.5.0", REPLOG_OP_ARCHIVE, SESSION_MAX_LARGE, 32, true, true},   /* LEVEL_ARCHIVE */
+    [LEVEL_MEMBERS] = {"0.3.0", REPLOG_OP_SESSION, FIRST_FLAGS, SESSION_MAX, REPLOG_MAX_INFLIGHT,
+                       false, false},
+    [LEVEL_NAMES] = {"0.3.0", REPLOG_OP_REJECTED, FIRST_FLAGS, SESSION_MAX, REPLOG_MAX_INFLIGHT,
+                     false, false},
+    [LEVEL_PROOFS] = {"0.4.0", REPLOG_OP_REJECTED, FIRST_FLAGS, SESSION_MAX_LARGE, 32, true, false},
+    [LEVEL_LOGS] = {"0.4.0", REPLOG_OP_CARRY, LOGS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_RUNS] = {"0.5.0", REPLOG_OP_CARRY, LOGS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_WORK] = {"0.5.0", REPLOG_OP_WORK, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_ARCHIVE] = {"0.5.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
 #ifdef REPLOG_TEST_LEVEL
-    {"99.0.0", (replog_op)LEVEL_TEST_OP, 8, REPLOG_MAX_INFLIGHT, false, false},
+    [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, WORK_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
+                    false},
 #endif
 };
 
 uint32_t level_newest(void) {
-    return sizeof levels / sizeof levels[0];
+    return sizeof levels / sizeof levels[0] - 1;
 }
 
 const struct level *level_info(uint32_t level) {
     CHECK(level <= level_newest());
-    return &levels[level ? level - 1 : 0];
+    return &levels[level ? level : LEVEL_MEMBERS];
 }
 
 uint32_t level_automatic(uint32_t level) {
@@ -35,8 +44,12 @@ uint32_t level_automatic(uint32_t level) {
     return level;
 }
 
+bool level_has_same_blocks(const struct level *a, const struct level *b) {
+    return a->last_op == b->last_op && a->block_flags == b->block_flags;
+}
+
 uint32_t level_to_copy(uint32_t level) {
-    while (level > 1 && level_info(level - 1)->last_op == level_info(level)->last_op) level--;
+    while (level > 1 && level_has_same_blocks(level_info(level - 1), level_info(level))) level--;
     return level;
 }
 

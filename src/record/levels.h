@@ -10,7 +10,8 @@
  *
  * To add a feature that earlier versions cannot read:
  *   1. Add a row to the table in levels.c, unless the last one is not released yet.
- *   2. Ask upgrade_has_level() before you write such a record or send such a message.
+ *   2. Ask upgrade_has_level() before you write such a record or send such a message. A client's
+ *      request passes upgrade_gate() instead.
  *   3. Let rules and limits that shape the store follow the CONFIG before the record (apply.c).
  *      Members would disagree if they followed the program's version.
  *
@@ -46,6 +47,7 @@ enum { SESSION_MAX = 1024, SESSION_MAX_LARGE = 32768 }; /* `max_sessions` below 
 struct level {
     const char *since;         /* the first version of replog that supports it */
     replog_op last_op;         /* the highest record type that it permits */
+    uint16_t block_flags;      /* all flags of blocks that it permits (block.h) */
     size_t max_sessions;       /* sessions without a name that the store keeps */
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */
@@ -60,8 +62,10 @@ uint32_t level_automatic(uint32_t level);
  * level_newest(). */
 const struct level *level_info(uint32_t level);
 
+/* Returns true if two levels permit the same record types and block flags. */
+bool level_has_same_blocks(const struct level *a, const struct level *b);
 /* Returns the lowest level whose programs can check and copy the blocks of `level`: the first one
- * with the same record types. */
+ * with the same blocks. */
 uint32_t level_to_copy(uint32_t level);
 
 /* The form in files: the level (4), and the first version of replog that supports it, padded with

@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "record/block.h"
+#include "record/levels.h"
 
 static struct slice text(const char *s) {
     return (struct slice){(const uint8_t *)s, strlen(s)};
@@ -310,6 +311,33 @@ static void oversize_records_from_outside_are_refused(void **state) {
     blob_unref(blob);
 }
 
+static void the_newest_level_lists_exactly_the_known_flags(void **state) {
+    (void)state;
+    struct block_header h, seen;
+    struct blob *blob = sample_batch(&h);
+    for (unsigned bit = 0; bit < 16; bit++) {
+        h.flags = (uint16_t)(1u << bit);
+        block_seal(blob->data, &h);
+        bool is_known = block_peek(blob->data, blob->size_bytes, &seen, NULL) == REPLOG_OK;
+        assert_int_equal(is_known, (level_info(level_newest())->block_flags & h.flags) != 0);
+    }
+    blob_unref(blob);
+}
+
+static void older_programs_copy_only_blocks_that_they_know(void **state) {
+    (void)state;
+    static const struct {
+        uint32_t to_copy, flags;
+    } released[] = {{1, 7}, {2, 7}, {2, 7}, {4, 15}, {4, 15}, {6, 31}, {7, 31}};
+    for (uint32_t i = 0; i < sizeof released / sizeof released[0]; i++) {
+        assert_int_equal(level_to_copy(i + 1), released[i].to_copy);
+        assert_int_equal(level_info(i + 1)->block_flags, released[i].flags);
+    }
+    struct level next = *level_info(level_newest());
+    next.block_flags |= 0x8000;
+    assert_false(level_has_same_blocks(level_info(level_newest()), &next));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_batch_goes_round),
@@ -321,6 +349,8 @@ int main(void) {
         cmocka_unit_test(markers_set_their_flag),
         cmocka_unit_test(limits_of_a_record),
         cmocka_unit_test(limits_of_a_batch),
+        cmocka_unit_test(the_newest_level_lists_exactly_the_known_flags),
+        cmocka_unit_test(older_programs_copy_only_blocks_that_they_know),
         cmocka_unit_test(oversize_records_from_outside_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
