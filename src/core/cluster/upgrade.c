@@ -27,7 +27,10 @@
 #include "core/log/local_log.h"
 #include "record/levels.h"
 
-enum { DEMAND_MS = 1000 };
+enum {
+    DEMAND_MS = 1000,
+    ABSENT_MS = 3000 /* a request waits this long for a member that may be starting */
+};
 
 static uint32_t level_of(const struct config *config) {
     return config->level ? config->level : 1;
@@ -137,13 +140,15 @@ static bool is_supported(struct core *c, const struct config *config, uint32_t l
     return level <= c->options.max_level;
 }
 
-void upgrade_demand(struct core *c, uint32_t level) {
+/* Has the cluster raised to a level that is on demand, if that is possible within DEMAND_MS. */
+static void demand(struct core *c, uint32_t level) {
     if (c->now_ms >= c->upgrade.demanded_ms || level > c->upgrade.demanded)
         c->upgrade.demanded = level;
     c->upgrade.demanded_ms = c->now_ms + DEMAND_MS;
 }
 
-uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent) {
+/* Returns the number of a member that is absent, or does not support the level; 0: none. */
+static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
     const struct config *config = &c->members.current.config;
     *is_absent = false;
     if (c->options.max_level < level) return c->options.self;
@@ -155,6 +160,37 @@ uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent) {
         if (*is_absent || p->link.hello.level < level) return m->id;
     }
     return 0;
+}
+
+enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
+                               const struct wait *w, struct core_effects *fx) {
+    if (upgrade_has_level(c, level)) return GATE_OPEN;
+    if (!level_info(level)->is_on_demand) {
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
+                  "not every member supports %s yet: install this version on all members, without "
+                  "the setting feature_level, then retry",
+                  feature);
+        return GATE_REFUSED;
+    }
+    bool is_absent;
+    uint64_t id = find_lacking(c, level, &is_absent);
+    if (!id) {
+        demand(c, level);
+        if (w) return GATE_WAIT;
+        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the members prepare for %s: retry", feature);
+    } else if (is_absent) {
+        if (w && c->now_ms < min_u64(w->started_ms + ABSENT_MS, w->deadline_ms)) return GATE_WAIT;
+        fx_refuse(c, fx, token, w ? REPLOG_FAILED_PRECONDITION : REPLOG_UNAVAILABLE,
+                  "%s needs all members, and member %" PRIu64
+                  " is absent: start or remove it, then retry",
+                  feature, id);
+    } else {
+        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                  "%s needs all members, and member %" PRIu64 " does not support %s: install this "
+                  "version there, without the setting feature_level, then retry",
+                  feature, id, level == LEVEL_LOGS ? "named logs" : "it");
+    }
+    return GATE_REFUSED;
 }
 
 bool upgrade_raise(struct core *c, struct config *next) {

@@ -23,12 +23,18 @@ void upgrade_save_common(struct core *c, const struct config *members, struct co
 uint32_t upgrade_first_level(const struct core *c, const struct config *members);
 /* Returns a connected member whose version knows no changes of the members, or NULL. */
 const struct core_peer *upgrade_find_old(struct core *c);
-/* Has the cluster raised to a level that is on demand, if that is possible within a second. */
-void upgrade_demand(struct core *c, uint32_t level);
-/* Returns the number of a member that is absent, or does not support the level; 0: there is
- * none. */
-uint64_t upgrade_find_lacking(struct core *c, uint32_t level, bool *is_absent);
-enum { UPGRADE_LACKING_MS = 3000 }; /* a request waits so long for a member that may be starting */
+
+enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
+/* Decides about a request that needs a level, and has the level raised if it is on demand.
+ * GATE_REFUSED: it has failed the request. `feature` names the need in that error: "conditions", or
+ * "the first named log" for a level on demand.
+ *
+ * A request with a wait `w` gets GATE_WAIT while the members prepare, and for some seconds while
+ * one is absent: ask again at the next tick. If `w` is NULL, the request fails with UNAVAILABLE in
+ * these cases, and its client retries. */
+enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
+                               const struct wait *w, struct core_effects *fx);
+
 /* Raises the level in `next` by one if all members are ready for it. Otherwise returns false, and
  * prepares them if possible. Also returns true if the CONFIG has to be written again. */
 bool upgrade_raise(struct core *c, struct config *next);

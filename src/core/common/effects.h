@@ -9,11 +9,6 @@
     "this member belongs to no cluster yet: create one with 'replog init', or take the member in " \
     "with 'replog member add'"
 
-/* Text of errors while a member does not support a feature. The argument names the feature. */
-#define CORE_OLD_MEMBERS                                                                           \
-    "not every member supports %s yet: install this version on all members, without the "          \
-    "setting feature_level, then retry"
-
 /* Appends an effect. The caller sets all fields of its type. */
 struct core_effect *fx_add(struct core_effects *fx, enum core_effect_type type);
 /* Adds a FATAL effect and stops the core: later steps have no effect. */

@@ -573,11 +573,9 @@ void admission_open_session(struct core *c, const struct core_event *event,
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return;
     }
-    if (record.name.size_bytes > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
-                  "sessions with a name");
+    if (record.name.size_bytes > 0 &&
+        upgrade_gate(c, LEVEL_NAMES, "sessions with a name", event->token, NULL, fx) != GATE_OPEN)
         return;
-    }
     if (record.name.size_bytes > 0 && lacks_name_space(c, event, fx)) return;
     if (record.name.size_bytes == 0 && lacks_session_space(c, event, fx)) return;
     change_session(c, event, &record, fx);
@@ -588,12 +586,9 @@ void admission_close_session(struct core *c, const struct core_event *event,
     struct session_info present;
     uint64_t session = event->close_session.session;
     if (!admission_leads(c, event->token, fx)) return;
-    if (!upgrade_has_level(c, LEVEL_NAMES)) {
-        /* clients close the highest id to find out whether they may send conditions */
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS,
-                  session == UINT64_MAX ? "conditions" : "closing a session");
-        return;
-    }
+    /* clients close the highest id to find out whether they may send conditions */
+    const char *feature = session == UINT64_MAX ? "conditions" : "closing a session";
+    if (upgrade_gate(c, LEVEL_NAMES, feature, event->token, NULL, fx) != GATE_OPEN) return;
     bool is_there = session ? session_find(c->log.sessions, session, &present)
                             : session_find_name(c->log.sessions, event->owner,
                                                 event->close_session.name, &present);

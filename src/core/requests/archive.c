@@ -3,8 +3,6 @@
  * members hold its blocks durably. The records work on a full disk, because they free it. */
 #include "core/requests/archive.h"
 
-#include <inttypes.h>
-
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
@@ -33,21 +31,6 @@ void archive_request(struct core *c, const struct core_event *event, struct core
 void archive_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
     struct wait *w = waits_commit(c, WAIT_ARCHIVE, seq);
     if (w) w->archive.verdict = verdict;
-}
-
-/* Returns true if the request has ended, because the level cannot be raised. */
-static bool gives_up_level(struct core *c, const struct wait *w, struct core_effects *fx) {
-    bool is_absent;
-    uint64_t id = upgrade_find_lacking(c, LEVEL_ARCHIVE, &is_absent);
-    if (!id) upgrade_demand(c, LEVEL_ARCHIVE);
-    if (id && is_absent && c->now_ms - w->started_ms < UPGRADE_LACKING_MS) return false;
-    if (id)
-        fx_refuse(c, fx, w->token, REPLOG_FAILED_PRECONDITION,
-                  "the archive needs all members, and member %" PRIu64 " %s, then retry", id,
-                  is_absent ? "is absent: start or remove it"
-                            : "does not support it: install this version there, without the "
-                              "setting feature_level");
-    return id != 0;
 }
 
 static bool awaits_members(struct core *c, const struct archive_record *r) {
@@ -89,9 +72,9 @@ static bool advance(struct core *c, struct wait *w, struct core_effects *fx) {
         return true;
     }
     if (w->seq || !core_may_propose(c) || c->consensus.in_step) return false;
-    if (!upgrade_has_level(c, LEVEL_ARCHIVE)) return gives_up_level(c, w, fx);
-    if (!awaits_members(c, w->archive.record)) append(c, w, fx);
-    return false;
+    enum upgrade_gate gate = upgrade_gate(c, LEVEL_ARCHIVE, "the archive", w->token, w, fx);
+    if (gate == GATE_OPEN && !awaits_members(c, w->archive.record)) append(c, w, fx);
+    return gate == GATE_REFUSED;
 }
 
 void archive_advance(struct core *c, struct core_effects *fx) {

@@ -267,10 +267,9 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
     const struct core_append *a = &event->append;
     bool is_behind = k->first && *newest_of(k, a->session);
     if ((a->n_conditions == 0 && !is_behind) || is_repeated(c, a)) return false;
-    if (a->n_conditions > 0 && !upgrade_has_level(c, LEVEL_NAMES)) {
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "conditions");
+    if (a->n_conditions > 0 &&
+        upgrade_gate(c, LEVEL_NAMES, "conditions", event->token, NULL, fx) != GATE_OPEN)
         return true;
-    }
     if (needs_last_data(a) && !local_log_knows_last_data(c)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
                   "the leader cannot read its log to check a condition without a key: retry after "

@@ -164,28 +164,15 @@ static bool may_change_once(struct core *c, const struct core_event *event, cons
 static bool may_share(struct core *c, const struct core_event *event, const struct scope *s,
                       struct core_effects *fx) {
     const char *name = event->consumer.record->consumer.name;
-    bool is_absent;
-    if (upgrade_has_level(c, LEVEL_WORK)) {
-        if (job_queues_find(c, slice_of_text(s->name), slice_of_text(name)) ||
-            c->jobs.n < REPLOG_MAX_SHARED_CONSUMERS)
-            return true;
-        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
-                  "there are %u shared consumers, which is the limit: delete some",
-                  REPLOG_MAX_SHARED_CONSUMERS);
+    if (upgrade_gate(c, LEVEL_WORK, "the first shared consumer", event->token, NULL, fx) !=
+        GATE_OPEN)
         return false;
-    }
-    uint64_t id = upgrade_find_lacking(c, LEVEL_WORK, &is_absent);
-    if (!id) {
-        upgrade_demand(c, LEVEL_WORK);
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
-                  "the members prepare for the first shared consumer: retry");
-        return false;
-    }
-    fx_refuse(c, fx, event->token, is_absent ? REPLOG_UNAVAILABLE : REPLOG_FAILED_PRECONDITION,
-              "the first shared consumer needs all members, and member %" PRIu64 " %s", id,
-              is_absent ? "is absent: start or remove it, then retry"
-                        : "does not support it: install this version there, without the setting "
-                          "feature_level, then retry");
+    if (job_queues_find(c, slice_of_text(s->name), slice_of_text(name)) ||
+        c->jobs.n < REPLOG_MAX_SHARED_CONSUMERS)
+        return true;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "there are %u shared consumers, which is the limit: delete some",
+              REPLOG_MAX_SHARED_CONSUMERS);
     return false;
 }
 
@@ -198,10 +185,8 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return false;
     }
-    if (!upgrade_has_level(c, LEVEL_NAMES)) {
-        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, CORE_OLD_MEMBERS, "consumers");
+    if (upgrade_gate(c, LEVEL_NAMES, "consumers", event->token, NULL, fx) != GATE_OPEN)
         return false;
-    }
     if (event->consumer.keeps_holds && has_hold(c, s, record->consumer.name)) {
         fx_refuse(
             c, fx, event->token, REPLOG_PERMISSION_DENIED,

@@ -129,23 +129,6 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
     waits_add(c, WAIT_LOG, &w);
 }
 
-/* Returns true if a CREATE has ended, because the level cannot be raised. */
-static bool gives_up_level(struct core *c, const struct wait *w, struct core_effects *fx) {
-    bool is_absent;
-    uint64_t id = upgrade_find_lacking(c, LEVEL_LOGS, &is_absent);
-    if (!id) upgrade_demand(c, LEVEL_LOGS);
-    if (!id ||
-        (is_absent && c->now_ms - w->started_ms < UPGRADE_LACKING_MS && c->now_ms < w->deadline_ms))
-        return false;
-    fx_refuse(
-        c, fx, w->token, REPLOG_FAILED_PRECONDITION,
-        "the first named log needs all members, and member %" PRIu64 " %s", id,
-        is_absent
-            ? "is absent: start or remove it, then retry"
-            : "does not support named logs: install this version there, without the setting feature_level, then retry");
-    return true;
-}
-
 /* ---- Answers */
 
 void logs_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
@@ -221,7 +204,8 @@ void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
 
 static bool await_level(struct core *c, struct wait *w, struct core_effects *fx) {
     if (w->seq || w->context) return false;
-    return core_has_logs(c) ? !append(c, w, fx) : gives_up_level(c, w, fx);
+    enum upgrade_gate gate = upgrade_gate(c, LEVEL_LOGS, "the first named log", w->token, w, fx);
+    return gate == GATE_OPEN ? !append(c, w, fx) : gate == GATE_REFUSED;
 }
 
 void logs_tick(struct core *c, struct core_effects *fx) {
