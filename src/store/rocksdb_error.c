@@ -11,12 +11,12 @@ enum { PIECE_BYTES = 256 << 10, FORMATS = 32 };
 /* Returns true if a file is intact, but of a format that this library does not know. RocksDB calls
  * that "Corruption", too. */
 static bool is_unknown_format(const char *text) {
-    static const char label[] = "unsupported format_version: ";
     /* These are reported about bytes whose checksum is right. */
     static const char *const checked[] = {"unknown tag", "custom field not supported",
                                           "Unsupported compression method", "not supported"};
-    const char *version = strstr(text, label);
-    if (version) return strtoul(version + strlen(label), NULL, 10) < FORMATS; /* no checksum */
+    const char *version = strstr(text, "unsupported format_version"); /* then ": " or " " */
+    if (version) /* the number has no checksum */
+        return strtoul(version + strcspn(version, "0123456789"), NULL, 10) < FORMATS;
     for (size_t i = 0; i < sizeof checked / sizeof checked[0]; i++)
         if (strstr(text, checked[i])) return true;
     return false;

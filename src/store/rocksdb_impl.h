@@ -90,8 +90,8 @@ replog_status rocks_iterator_seek(struct rocks_iterator *it, struct slice key, r
 /* Moves to the last key, and reverses the direction. */
 replog_status rocks_iterator_seek_last(struct rocks_iterator *it, replog_error *err);
 replog_status rocks_iterator_next(struct rocks_iterator *it, replog_error *err);
-/* Returns options for an iterator that reports all errors, but may return deleted ranges. They
- * borrow `end`; empty: there is none. */
+/* Returns options for an iterator that reads each block of entries, also in deleted ranges, and
+ * reports all errors. They borrow `end`; empty: there is none. */
 rocksdb_readoptions_t *rocks_witness_options(struct slice end);
 
 /* ---- rocksdb_files.c */

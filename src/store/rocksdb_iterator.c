@@ -25,9 +25,8 @@ static rocksdb_readoptions_t *options_upto(struct slice end) {
 
 rocksdb_readoptions_t *rocks_witness_options(struct slice end) {
     rocksdb_readoptions_t *options = options_upto(end);
-#if ROCKSDB_HIDES_ERRORS
+    /* Otherwise each version seeks past deleted ranges, whose blocks a compaction still reads. */
     rocksdb_readoptions_set_ignore_range_deletions(options, 1);
-#endif
     return options;
 }
 

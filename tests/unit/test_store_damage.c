@@ -91,8 +91,9 @@ static replog_status check_scan(struct store *store, const struct store_range *r
     return status;
 }
 
-/* Returns true if the store opens, and a scan fails. The scrub must then fail, too. */
-static bool has_failing_scan(void) {
+/* Returns true if the store opens, and a scan fails. The scrub and the check before a purge must
+ * then fail, too. They also have to find a damaged block that has only deleted entries. */
+static bool has_failing_scan(bool has_damaged_block) {
     struct store *store = open_store();
     struct buffer position = {0};
     uint64_t bytes;
@@ -102,7 +103,8 @@ static bool has_failing_scan(void) {
     (void)check_scan(store, &(struct store_range){.is_of_logs = true, .is_reversed = true});
     replog_status status = REPLOG_OK;
     while (status == REPLOG_OK) status = store->ops->check(store, &position, &bytes, NULL);
-    if (has_failed) assert_int_equal(status, REPLOG_DATA_LOSS);
+    if (has_failed || has_damaged_block) assert_int_equal(status, REPLOG_DATA_LOSS);
+    assert_int_equal(rocks_purge_check(rocks_of(store)), status == REPLOG_NOT_FOUND);
     buffer_free(&position);
     store_close(store);
     return has_failed;
@@ -127,11 +129,12 @@ static void no_damaged_or_missing_table_makes_a_scan_wrong(void **state) {
     tmp_dir_path(aside, dir, "aside");
     assert_int_equal(glob(pattern, 0, NULL, &files), 0);
     assert_int_equal(files.gl_pathc, FILES + 2);
-    assert_false(has_failing_scan());
+    assert_false(has_failing_scan(false));
     for (char **path = files.gl_pathv; *path; path++) {
         for (unsigned place = 0; place < PLACES; place++) {
             flip(*path, place);
-            n_failed += has_failing_scan();
+            /* Blocks of entries fill the tables of the last level, except for their ends. */
+            n_failed += has_failing_scan(path < files.gl_pathv + FILES && place < PLACES - 1);
             flip(*path, place);
         }
         assert_int_equal(rename(*path, aside), 0);
@@ -178,11 +181,30 @@ static void a_table_that_vanishes_from_an_open_store_is_damage(void **state) {
     globfree(&files);
 }
 
+/* The first text is that of RocksDB 7 to 10, the other two are those of version 11. */
+static void a_newer_format_is_no_damage_in_any_version(void **state) {
+    (void)state;
+    static const struct {
+        const char *text;
+        replog_status status;
+    } errors[] = {
+        {"Corruption: Corrupt or unsupported format_version: 9", REPLOG_FAILED_PRECONDITION},
+        {"Corruption: Corrupt or unsupported format_version 9 for", REPLOG_FAILED_PRECONDITION},
+        {"Corruption: Corrupt or unsupported format_version 21765 for", REPLOG_DATA_LOSS},
+    };
+    struct store *store = open_store();
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+        assert_int_equal(rocks_fail(rocks_of(store), NULL, strdup(errors[i].text), "open"),
+                         errors[i].status);
+    store_close(store);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
         cmocka_unit_test(a_lack_of_descriptors_is_an_error_and_no_damage),
         cmocka_unit_test(a_table_that_vanishes_from_an_open_store_is_damage),
+        cmocka_unit_test(a_newer_format_is_no_damage_in_any_version),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
