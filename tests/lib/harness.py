@@ -8,6 +8,7 @@ its nodes, so nothing outlives a test.
 import contextlib
 import ctypes
 import glob
+import importlib.metadata
 import json
 import os
 import random
@@ -26,6 +27,9 @@ SLOW = float(os.environ.get("REPLOG_TEST_SLOW", "1"))  # sanitizers need more ti
 PATIENCE = 4
 # Otherwise grpcio makes the fork in `spawn` wait for the calls of all other threads.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+# In Debian 13 it also waits for a poller that never ends; see client/python/replog/_fork.py.
+if any(d.version.startswith("1.51.") for d in importlib.metadata.distributions(name="grpcio")):
+    os.environ.setdefault("GRPC_EXPERIMENTS", "-posix_event_engine_enable_polling")
 
 
 class Failure(Exception):

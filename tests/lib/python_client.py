@@ -6,9 +6,10 @@ import sys
 from documents import ROOT
 
 MODULE = f"{ROOT}/client/python"
-PYTHON = ["env", f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sys.executable)]
+ENV = ["env", "-u", "GRPC_EXPERIMENTS"]  # harness.py sets it for its own grpcio
+PYTHON = [*ENV, f"PYTHONPATH={MODULE}", os.environ.get("REPLOG_TEST_PYTHON", sys.executable)]
 if venv := os.environ.get("REPLOG_TEST_VENV"):  # it has the module installed
-    PYTHON = ["env", "-u", "PYTHONPATH", f"{venv}/bin/python"]
+    PYTHON = [*ENV, "-u", "PYTHONPATH", f"{venv}/bin/python"]
 
 
 def driver(t):

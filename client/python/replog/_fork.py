@@ -15,6 +15,8 @@ import weakref
 from pathlib import Path
 from typing import TypeVar
 
+import grpc  # type: ignore
+
 from ._errors import Outcome, ReplogError
 
 T = TypeVar("T")
@@ -22,6 +24,11 @@ T = TypeVar("T")
 # By default, grpcio 1.51 makes each fork wait for its threads, which may never end. It reads this
 # variable when the first channel opens.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+# That version also waits for its pool of threads, whatever the variable is. In builds with
+# assertions, such as that of Debian 13, an unused poller occupies one of those threads for ever.
+if grpc.__version__.startswith("1.51."):
+    os.environ["GRPC_EXPERIMENTS"] = (os.environ.get("GRPC_EXPERIMENTS", "")
+                                      + ",-posix_event_engine_enable_polling").lstrip(",")
 
 GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo")
 

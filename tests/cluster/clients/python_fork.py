@@ -6,6 +6,7 @@ import multiprocessing
 import os
 import re
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -130,6 +131,30 @@ def pool():
         with multiprocessing.get_context("spawn").Pool(1) as workers:
             workers.apply_async(append, ["spawned"]).get(60)
         assert client.get("spawned") and not client.get("forked")
+
+
+def every_way():
+    """Each way to start a process returns while a client is connected."""
+    signal.alarm(30)
+    with Client(ENDPOINTS, timeout=600) as client:
+        client.append(put("k", ""))
+        subprocess.run(["true"], check=True)
+        subprocess.run(["true"], check=True, preexec_fn=os.getpid)
+        child = multiprocessing.get_context("fork").Process()
+        child.start()
+        child.join()
+        if is_child():
+            refused("spawn", append, "child")
+            os._exit(0)
+        assert child.exitcode == 0 and client.get("k")
+
+
+def unknown_grpc():
+    """The client finds neither the threads nor the descriptors of gRPC."""
+    with mock.patch.multiple("replog._fork", GRPC_THREADS=(), _find_epolls=list):
+        every_way()
+    with mock.patch("os.listdir", side_effect=FileNotFoundError):  # there is no /proc
+        every_way()
 
 
 def other_library():
