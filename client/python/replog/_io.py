@@ -324,7 +324,7 @@ class Threads:
 def stream_in_task(channel: Any, path: str, request: bytes, timeout_s: float | None,
                    metadata: Metadata) -> Rpc:
     """Starts a call on a synchronous channel, for whose replies a task of `_tasks.py` waits."""
-    return _TaskStream(channel.unary_stream(path)(request, timeout_s, metadata))
+    return _TaskStream(_streams.start(channel, path, request, timeout_s, metadata))
 
 
 def _each(requests: Requests) -> Any:

@@ -18,6 +18,7 @@ from ._io import Latch, Mailbox, Metadata, Monitor, Requests, Rpc, RpcFailed, Wo
 # After a failed write, newer versions of grpc.aio report this until the member's status arrives.
 WRITE_FAILED = "Internal error from Core"
 STATUS_WAIT_S = 0.05
+POLLER = "PollerCompletionQueue._handle_events"  # with another name, the loop logs its errors
 ENDING = "replog-end"
 ENDING_S = 5.0  # for the generators of the program, which may use the client while the loop ends
 
@@ -34,7 +35,7 @@ class _PollerFilter:
 
     def __call__(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
-        if "PollerCompletionQueue._handle_events" in context.get("message", "") and (
+        if POLLER in context.get("message", "") and (
                 isinstance(error, BlockingIOError) or str(error) == "Event loop is closed"):
             return
         if self._next:

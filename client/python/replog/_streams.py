@@ -2,18 +2,31 @@
 
 The public way needs a thread for each stream, which gRPC wakes ten times a second. Thousands of
 readers would use up the processor. This is the only use of private names of grpcio. Without them,
-it takes the public way.
+it takes the public way, and reports that once.
 """
 
 import _thread
 import asyncio
 import contextlib
+import functools
+import sys
 from collections.abc import Callable
 from typing import Any
 
 import grpc  # type: ignore
 
 Report = Callable[[bytes | None], None]
+
+
+def start(channel: Any, path: str, request: bytes, *options: object) -> Any:
+    """Starts a call for `next_reply`."""
+    method = channel.unary_stream(path)
+    kind = type(method)
+    if (kind.__module__, kind.__name__) == ("grpc._channel", "_UnaryStreamMultiCallable"):
+        return method(request, *options)
+    # OpenTelemetry would return a generator, and GRPC_SINGLE_THREADED_UNARY_STREAM a call without
+    # callbacks. Neither affects a stream of requests, which costs a thread until they are sent.
+    return channel.stream_stream(path)(iter([request]), *options)
 
 
 async def next_reply(call: Any) -> bytes | None:
@@ -33,7 +46,15 @@ async def next_reply(call: Any) -> bytes | None:
         _request(call, report)
     except (AttributeError, TypeError):
         _thread.start_new_thread(_wait, (call, report))
+        _warn_once()
     return await result
+
+
+@functools.cache
+def _warn_once() -> None:
+    print(f"replog: each reader needs a thread with grpcio {grpc.__version__} or its interceptors: "
+          "for thousands of readers, upgrade replog or remove the interceptors",
+          file=sys.stderr, flush=True)
 
 
 def _request(call: Any, report: Report) -> None:
