@@ -31,6 +31,10 @@ def test_connections_come_and_go_with_long_calls(t: Test, max_calls: str) -> Non
     equal(scenario(t, c.endpoints, "connections", max_calls), "", "the messages")
 
 
+def test_a_hidden_max_calls_counts_as_the_lowest(t: Test) -> None:
+    equal(scenario(t, t.cluster(1).endpoints, "opaque", 16), "", "the messages")
+
+
 def test_each_end_stores_a_commit_or_reports_it(t: Test) -> None:
     c = t.cluster(1)
     for way in ("return", "close", "await"):

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
+import { createRequire } from "node:module";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, formatPosition, parsePosition, put } from "replog";
@@ -99,6 +100,17 @@ const scenarios = {
     controller.abort();
     await Promise.all(workers);
     await until(() => files() === before);
+  },
+
+  // The channels of grpc-js show only their public methods. The argument is the lowest max_calls.
+  async opaque() {
+    const { prototype } = createRequire(createRequire(import.meta.url).resolve("replog"))(
+      "@grpc/grpc-js").Client;
+    const { getChannel } = prototype;
+    prototype.getChannel = function () {
+      return new Proxy(getChannel.call(this), { get: (real, name) => real[name]?.bind?.(real) });
+    };
+    await scenarios.connections();
   },
 
   async limit() {
