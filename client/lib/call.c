@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/probe.h"
+#include "rpc/call_cause.h"
 #include "rpc/tls.h"
 #include "wire/request.h"
 
@@ -58,19 +59,13 @@ static void on_writable(struct rpc_call *rpc) {
     mutex_unlock(&call->client->mu);
 }
 
-struct cause client_cause_of_end(const struct rpc_call *rpc, replog_status status,
-                                 const char *text) {
-    const char *trailer = status ? rpc_call_metadata(rpc, CAUSE_TRAILER) : NULL;
-    return trailer ? cause_parse(trailer) : cause_of_text(status, text); /* up to version 0.4 */
-}
-
 static void keep_end_locked(struct client_call *call, const struct rpc_call *rpc,
                             replog_status status, const char *text) {
     const char *leader = rpc_call_metadata(rpc, "replog-leader");
     const char *outcome = rpc_call_metadata(rpc, "replog-outcome");
     const char *actual_seq = rpc_call_metadata(rpc, "replog-actual-seq");
     call->closed = true;
-    call->cause = client_cause_of_end(rpc, status, text);
+    call->cause = rpc_call_cause(rpc, status, text);
     call->status =
         client_call_status_locked(call->client, call->endpoint, rpc, status, call->cause.code);
     call->is_foreign = client_is_foreign(call->cause.code);

@@ -441,9 +441,6 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
                                       enum client_call_kind kind, int endpoint, const char *method,
                                       uint32_t timeout_ms, const struct buffer *request);
 void client_call_release_locked(struct client_call *call);
-/* Returns the cause with which a call has ended. Only for its callback `closed`. */
-struct cause client_cause_of_end(const struct rpc_call *rpc, replog_status status,
-                                 const char *text);
 /* Returns true if the repetition of a call that has ended with this status can succeed. */
 bool client_may_repeat(replog_status status);
 /* Returns the time at which a function that makes several calls must end. Accepts a handle. */

@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "client/lib/features.h"
+#include "rpc/call_cause.h"
 #include "rpc/tls.h"
 #include "wire/request.h"
 
@@ -86,7 +87,7 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     replog_client *c = call->client;
     mutex_lock(&c->mu);
     bool has_others = !call->receiver || call->receiver->only < 0;
-    replog_cause cause = client_cause_of_end(rpc, status, text).code;
+    replog_cause cause = rpc_call_cause(rpc, status, text).code;
     if (has_others) status = client_call_status_locked(c, call->endpoint, rpc, status, cause);
     if (!call->closed) call->cause = cause;
     if (!call->closed) end_call_locked(call, status, text);

@@ -67,9 +67,9 @@ static void fail_like(struct client_append *a, const struct client_call *call,
 }
 
 static void reject(struct client_append *a, uint32_t condition, uint64_t actual_seq) {
-    char text[APPEND_REJECTION_BYTES];
-    replog_status status = append_describe_rejection(condition, actual_seq, text);
-    refuse(a, status, cause_of_text(status, text).code, text);
+    replog_error err;
+    replog_status status = append_describe_rejection(condition, actual_seq, &err);
+    refuse(a, status, replog_error_cause(&err), err.text);
     a->actual_seq = actual_seq;
 }
 

@@ -4,6 +4,8 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/error.h"
+#include "rpc/call_cause.h"
 #include "server/call/forward.h"
 #include "wire/append.h"
 
@@ -49,24 +51,33 @@ void server_fail(struct rpc_call *call, const struct failure *why, bool writes) 
                                         [REPLOG_OUTCOME_NOT_APPLIED] = "not-applied",
                                         [REPLOG_OUTCOME_APPLIED] = "applied"};
     struct rpc_trailer trailers[RPC_MAX_TRAILERS];
+    char cause[CAUSE_BYTES];
     size_t n = 0;
     if (why->leader) trailers[n++] = (struct rpc_trailer){"replog-leader", why->leader};
     if (why->actual_seq) trailers[n++] = (struct rpc_trailer){"replog-actual-seq", why->actual_seq};
     if (writes) trailers[n++] = (struct rpc_trailer){"replog-outcome", names[why->outcome]};
     if (writes && why->outcome != REPLOG_OUTCOME_NOT_APPLIED)
         trailers[n++] = (struct rpc_trailer){"grpc-retry-pushback-ms", "-1"};
+    n = rpc_add_cause(trailers, n, why->status, why->cause, cause);
     rpc_finish_with(call, why->status, why->text, trailers, n);
 }
 
-void server_refuse(struct server *s, struct rpc_call *call, replog_status status, const char *text,
+void server_refuse(struct server *s, struct rpc_call *call, const replog_error *err,
                    uint64_t leader) {
-    server_refuse_write(s, call, status, text, leader, REPLOG_OUTCOME_UNKNOWN);
+    struct failure why = failure_of_error(err);
+    why.outcome = REPLOG_OUTCOME_UNKNOWN;
+    server_refuse_with(s, call, why, leader);
 }
 
 void server_refuse_write(struct server *s, struct rpc_call *call, replog_status status,
                          const char *text, uint64_t leader, replog_outcome outcome) {
+    const struct failure why = {.status = status, .text = text, .outcome = outcome};
+    server_refuse_with(s, call, why, leader);
+}
+
+void server_refuse_with(struct server *s, struct rpc_call *call, struct failure why,
+                        uint64_t leader) {
     char leader_text[SERVER_LEADER_BYTES];
-    struct failure why = {.status = status, .text = text, .outcome = outcome};
     if (forward_again(s, call, &why)) return;
     if (server_leader_text(s, leader, leader_text)) why.leader = leader_text;
     server_fail(call, &why, forward_needs_leader(call));
@@ -81,24 +92,22 @@ void server_refuse_request(struct rpc_call *call, const char *text) {
 bool server_refuses_cluster(struct rpc_call *call, uint64_t cluster_id, const char *what) {
     struct server *s = rpc_call_user(call);
     uint64_t own_id = cluster_id ? wal_identity(replica_log(s->replica)).cluster_id : 0;
-    char text[160];
+    replog_error err;
     /* A member with a new disk has no cluster yet. Its core sends the caller elsewhere. */
     if (own_id == 0 || cluster_id == own_id) return false;
-    (void)snprintf(text, sizeof text,
-                   "the %s is one in cluster %016" PRIx64 ", and this is cluster %016" PRIx64, what,
-                   cluster_id, own_id);
-    server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    (void)error_caused(&err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_FOREIGN_POSITION,
+                       "the %s is one in cluster %016" PRIx64 ", and this is cluster %016" PRIx64,
+                       what, cluster_id, own_id);
+    server_refuse_with(s, call, failure_of_error(&err), 0);
     return true;
 }
 
 void server_refuse_condition(struct rpc_call *call, const struct rejected_record *rejected) {
-    char text[APPEND_REJECTION_BYTES], seq[24];
+    replog_error err;
+    char seq[24];
     (void)snprintf(seq, sizeof seq, "%" PRIu64, rejected->actual_seq);
-    replog_status status =
-        append_describe_rejection(rejected->condition, rejected->actual_seq, text);
-    const struct failure why = {.status = status,
-                                .text = text,
-                                .outcome = REPLOG_OUTCOME_NOT_APPLIED,
-                                .actual_seq = rejected->condition < REJECTED_NO_LOG ? seq : NULL};
+    (void)append_describe_rejection(rejected->condition, rejected->actual_seq, &err);
+    struct failure why = failure_of_error(&err);
+    if (rejected->condition < REJECTED_NO_LOG) why.actual_seq = seq;
     server_fail(call, &why, true);
 }

@@ -22,7 +22,22 @@ struct failure {
     const char *text;
     replog_outcome outcome;
     const char *leader, *actual_seq;
+    struct cause cause;
 };
+/* Returns the failure of a call that has changed nothing. It points into *err. */
+static inline struct failure failure_of_error(const replog_error *err) {
+    return (struct failure){.status = err->status,
+                            .text = err->text,
+                            .outcome = REPLOG_OUTCOME_NOT_APPLIED,
+                            .cause = cause_of_error(err)};
+}
+/* Returns the failure that the replica has reported. It points into *reply. */
+static inline struct failure failure_of_reply(const struct replica_reply *reply) {
+    return (struct failure){.status = reply->status,
+                            .text = reply->error.text,
+                            .outcome = reply->error.outcome,
+                            .cause = reply->error.cause};
+}
 /* Ends a call with an error. If it writes, adds the outcome. Unless nothing was changed, the
  * trailers also prevent gRPC libraries from repeating the call on their own. */
 void server_fail(struct rpc_call *call, const struct failure *why, bool writes);
@@ -34,10 +49,13 @@ bool server_leader_text(struct server *s, uint64_t leader, char text[SERVER_LEAD
 /* Handles a request that failed on this member. Ends the call, with `leader` (0: unknown) in the
  * trailers. But if the call needs the leader, and the leader can still process it, forwards it
  * instead (forward.h). So pass the outcome that the replica has reported. */
+void server_refuse_with(struct server *s, struct rpc_call *call, struct failure why,
+                        uint64_t leader);
+/* Does the same for an error without a cause. */
 void server_refuse_write(struct server *s, struct rpc_call *call, replog_status status,
                          const char *text, uint64_t leader, replog_outcome outcome);
 /* Does the same for a call that only reads, or whose outcome is unknown. */
-void server_refuse(struct server *s, struct rpc_call *call, replog_status status, const char *text,
+void server_refuse(struct server *s, struct rpc_call *call, const replog_error *err,
                    uint64_t leader);
 /* Ends a call whose request is invalid. */
 void server_refuse_request(struct rpc_call *call, const char *text);

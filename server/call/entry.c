@@ -31,8 +31,7 @@ void forwards_free(struct server *s) {
 
 /* ---- The first callback of a call */
 
-/* Returns false, after ending the call, if it is meant for another cluster. The client libraries
- * recognise the texts. */
+/* Returns false, after ending the call, if it is meant for another cluster. */
 static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
     const char *wanted = rpc_call_metadata(call, "replog-cluster");
     if (!wanted) {
@@ -41,32 +40,30 @@ static bool is_for_this_cluster(const struct entry *e, struct rpc_call *call) {
         return true;
     }
     uint64_t own = wal_identity(replica_log(e->s->replica)).cluster_id;
-    char *end, text[160];
+    char *end;
+    replog_error err;
     uint64_t id = strtoull(wanted, &end, 16);
     bool is_id = strspn(wanted, "0123456789abcdefABCDEF") == strlen(wanted) && *wanted;
     if (is_id && id == own && own != 0) return true;
     if (!is_id)
-        (void)snprintf(text, sizeof text, "replog-cluster is not a cluster id in hexadecimal");
+        (void)error_set(&err, REPLOG_INVALID_ARGUMENT,
+                        "replog-cluster is not a cluster id in hexadecimal");
     else if (own == 0)
-        (void)snprintf(text, sizeof text,
-                       "the call is for cluster %016" PRIx64 ", and this member belongs to none",
-                       id);
+        (void)error_caused(
+            &err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_CLUSTER,
+            "the call is for cluster %016" PRIx64 ", and this member belongs to none", id);
     else
-        (void)snprintf(text, sizeof text,
-                       "the call is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64,
-                       id, own);
-    const struct failure why = {.status =
-                                    is_id ? REPLOG_FAILED_PRECONDITION : REPLOG_INVALID_ARGUMENT,
-                                .text = text,
-                                .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        (void)error_caused(
+            &err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_OTHER_CLUSTER,
+            "the call is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64, id, own);
+    const struct failure why = failure_of_error(&err);
     server_fail(call, &why, e->needs_leader);
     return false;
 }
 
 /* Ends a call whose first request is refused (scope.h). */
 static void refuse(struct rpc_call *call, const replog_error *err) {
-    const struct failure why = {
-        .status = err->status, .text = err->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    const struct failure why = failure_of_error(err);
     server_fail(call, &why, true);
 }
 
@@ -136,8 +133,9 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     }
     struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
-        const struct failure why = {REPLOG_RESOURCE_EXHAUSTED, "out of memory",
-                                    REPLOG_OUTCOME_NOT_APPLIED, NULL, NULL};
+        const struct failure why = {.status = REPLOG_RESOURCE_EXHAUSTED,
+                                    .text = "out of memory",
+                                    .outcome = REPLOG_OUTCOME_NOT_APPLIED};
         server_fail(call, &why, e->needs_leader);
         return;
     }

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "record/levels.h"
+#include "rpc/call_cause.h"
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
@@ -96,6 +97,7 @@ static const char *leader_text(const struct passage *p, char text[SERVER_LEADER_
 static void correct(const struct passage *p, struct failure *why) {
     if (why->status == REPLOG_ABORTED) return; /* a rejection is in the log, and final */
     if (!p->may_be_logged || why->outcome == REPLOG_OUTCOME_APPLIED) return;
+    if (why->status != REPLOG_UNAVAILABLE) why->cause = CAUSE(NONE); /* it is as misleading */
     if (why->status != REPLOG_DEADLINE_EXCEEDED) why->status = REPLOG_UNAVAILABLE;
     why->outcome = REPLOG_OUTCOME_UNKNOWN;
 }
@@ -123,6 +125,7 @@ static void give_up_locked(struct passage *p) {
                    p->text[0] ? p->text : "none is known");
     forward_fail_locked(p, &(struct failure){.status = REPLOG_UNAVAILABLE,
                                              .text = text,
+                                             .cause.code = p->cause,
                                              .outcome = REPLOG_OUTCOME_NOT_APPLIED});
 }
 
@@ -135,21 +138,26 @@ static bool is_repeatable(const struct passage *p) {
     return method->is_repeatable && method->is_repeatable(p->message, p->size_bytes);
 }
 
+/* Keeps a refusal, in case no leader accepts the call. */
+static void keep_refusal(struct passage *p, const struct failure *why) {
+    (void)snprintf(p->text, sizeof p->text, "%.*s", (int)sizeof p->text - 1, why->text);
+    p->cause = why->cause.code;
+}
+
 /* Returns true, and lets the call wait, if a failed attempt is followed by another one. */
-static bool wait_again_locked(struct passage *p, replog_status status, replog_outcome outcome,
-                              const char *text) {
+static bool wait_again_locked(struct passage *p, const struct failure *why) {
     const struct forwards *f = p->entry->s->forwards;
     uint64_t now_ms = clock_mono_ms();
     bool is_stopping = replica_is_draining(p->entry->s->replica) && f->target.kind != TARGET_OTHER;
-    if (status != REPLOG_UNAVAILABLE || outcome == REPLOG_OUTCOME_APPLIED || p->is_closed ||
-        f->target.kind == TARGET_NEVER || is_stopping || now_ms >= p->give_up_ms ||
+    if (why->status != REPLOG_UNAVAILABLE || why->outcome == REPLOG_OUTCOME_APPLIED ||
+        p->is_closed || f->target.kind == TARGET_NEVER || is_stopping || now_ms >= p->give_up_ms ||
         (!p->at && f->n_passages >= FORWARD_MAX_CALLS))
         return false;
-    if (outcome == REPLOG_OUTCOME_UNKNOWN) {
+    if (why->outcome == REPLOG_OUTCOME_UNKNOWN) {
         if (!is_repeatable(p)) return false;
         p->may_be_logged = true;
     }
-    (void)snprintf(p->text, sizeof p->text, "%s", text);
+    keep_refusal(p, why);
     p->retry_ms = now_ms + RETRY_MS;
     p->phase = PHASE_WAITS;
     if (!p->at) add_locked(p);
@@ -215,14 +223,14 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
                        status == REPLOG_CANCELLED ? "it is not the leader any more" : text);
     const struct failure why = {.status = is_lost ? REPLOG_UNAVAILABLE : status,
                                 .text = is_lost ? lost : text,
+                                .cause = rpc_call_cause(out, status, text),
                                 .outcome = outcome_of(p, out),
                                 .leader = rpc_call_metadata(out, "replog-leader"),
                                 .actual_seq = rpc_call_metadata(out, "replog-actual-seq")};
     bool has_replied =
         p->is_relayed || (p->entry->is_read && !p->detour.follows && p->relay.n_replied > 0);
     if (!p->give_up_ms) p->give_up_ms = give_up_ms(p->call, clock_mono_ms());
-    if (has_replied || !wait_again_locked(p, why.status, why.outcome, why.text))
-        forward_fail_locked(p, &why);
+    if (has_replied || !wait_again_locked(p, &why)) forward_fail_locked(p, &why);
 }
 
 static void on_answer(struct rpc_call *out, replog_status status, const char *text) {
@@ -243,6 +251,7 @@ static bool may_send_locked(struct passage *p, uint64_t now_ms) {
     struct failure why;
     p->level = p->entry->s->forwards->target.level;
     if (!forward_is_misread_locked(p, (struct slice){p->message, p->size_bytes}, &why)) return true;
+    p->cause = why.cause.code;
     if (why.status == REPLOG_UNAVAILABLE)
         p->retry_ms = now_ms + RETRY_MS;
     else
@@ -378,14 +387,15 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     return goes;
 }
 
-/* Forwards a read that this member has failed. Keeps the cause, in case no leader is found. */
-static bool forward_failed(struct passage *p, bool is_held, const char *text) {
-    (void)snprintf(p->text, sizeof p->text, "%s", text);
+/* Forwards a read that this member has failed. */
+static bool forward_failed(struct passage *p, bool is_held, const struct failure *why) {
+    keep_refusal(p, why);
     return forward_read(p, is_held, 0);
 }
 
-bool forward_instead(struct rpc_call *call, const char *cause) {
-    return forward_failed(rpc_call_attached(call), true, cause);
+bool forward_instead(struct rpc_call *call, const replog_error *why) {
+    const struct failure failure = failure_of_error(why);
+    return forward_failed(rpc_call_attached(call), true, &failure);
 }
 
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
@@ -394,7 +404,7 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
     struct forwards *f = s->forwards;
     if (p->entry->is_read)
         return why->status == REPLOG_UNAVAILABLE && !lasts(p) &&
-               atomic_load(&p->need) != NEED_COPY && forward_failed(p, false, why->text);
+               atomic_load(&p->need) != NEED_COPY && forward_failed(p, false, why);
     if (p->entry->is_stream) { /* it is not sent again, but an earlier leader may have had it */
         mutex_lock(&f->lock);
         correct(p, why);
@@ -407,7 +417,7 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
     mutex_lock(&f->lock);
     if (is_stopping) f->target = latest;
     if (!p->give_up_ms) p->give_up_ms = give_up_ms(call, clock_mono_ms());
-    bool again = wait_again_locked(p, why->status, why->outcome, why->text);
+    bool again = wait_again_locked(p, why);
     if (!again) correct(p, why);
     mutex_unlock(&f->lock);
     return again;

@@ -28,7 +28,7 @@ struct rpc_method forward_register(struct server *s, const struct method *method
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why);
 /* Lets the leader serve a stream with METHOD_READS that has sent nothing yet. Returns false if that
  * is not possible. After true, the handlers must not use the call. They still get its `closed`. */
-bool forward_instead(struct rpc_call *call, const char *cause);
+bool forward_instead(struct rpc_call *call, const replog_error *why);
 /* Returns true if only the leader can process the call. Such calls write, and their failures have
  * an outcome. */
 bool forward_needs_leader(const struct rpc_call *call);

@@ -32,8 +32,10 @@ static bool is_for_another_cluster(struct passage *p, struct slice request, stru
                    "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64
                    ": open a new session. Unacknowledged appends may be in the other cluster's log",
                    id, own);
-    *why = (struct failure){
-        .status = REPLOG_FAILED_PRECONDITION, .text = p->text, .outcome = REPLOG_OUTCOME_UNKNOWN};
+    *why = (struct failure){.status = REPLOG_FAILED_PRECONDITION,
+                            .cause = CAUSE(FOREIGN_POSITION),
+                            .text = p->text,
+                            .outcome = REPLOG_OUTCOME_UNKNOWN};
     return true;
 }
 
@@ -58,8 +60,10 @@ bool forward_is_misread_locked(struct passage *p, struct slice request, struct f
         (void)snprintf(
             p->text, sizeof p->text,
             "there is no log with a name in this cluster: create one with 'replog log create'");
-        *why = (struct failure){
-            .status = REPLOG_NOT_FOUND, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        *why = (struct failure){.status = REPLOG_NOT_FOUND,
+                                .cause = CAUSE(NO_LOG),
+                                .text = p->text,
+                                .outcome = REPLOG_OUTCOME_NOT_APPLIED};
         return true;
     }
     if (p->entry->is_read && p->level < forward_level_of_read(p)) {
@@ -74,7 +78,9 @@ bool forward_is_misread_locked(struct passage *p, struct slice request, struct f
     if (!feature) return false;
     (void)snprintf(p->text, sizeof p->text, "not every member supports %s yet: " FORWARD_UPGRADE,
                    feature);
-    *why = (struct failure){
-        .status = REPLOG_UNAVAILABLE, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    *why = (struct failure){.status = REPLOG_UNAVAILABLE,
+                            .text = p->text,
+                            .cause = CAUSE(OLD_MEMBERS),
+                            .outcome = REPLOG_OUTCOME_NOT_APPLIED};
     return true;
 }

@@ -92,7 +92,8 @@ struct passage {
     struct relay relay;
     struct detour detour;
     struct access_ticket ticket; /* only with METHOD_OF_LOGS or METHOD_OF_SESSIONS */
-    char text[400];              /* of the last refusal */
+    replog_cause cause;          /* of the last refusal */
+    char text[400];              /* likewise */
     /* Of the first request; never changes. An append has it only if it is forwarded. */
     char log[REPLOG_MAX_NAME_BYTES + 1];
     size_t size_bytes;

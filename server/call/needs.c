@@ -18,7 +18,9 @@ static bool refuses(struct server *s, struct passage *p, enum need need, enum ai
     if (ailment == AILMENT_NONE) return false;
     char text[TEXT_BYTES], leader[SERVER_LEADER_BYTES];
     fitness_explain(ailment, text, sizeof text);
+    bool has_left = ailment == AILMENT_REMOVED || ailment == AILMENT_SUPERSEDED;
     const struct failure why = {.status = REPLOG_UNAVAILABLE,
+                                .cause = has_left ? CAUSE(MEMBER_REMOVED) : CAUSE(NONE),
                                 .text = text,
                                 .outcome = outcome,
                                 .leader = leader_hint(s, need, leader)};

@@ -54,8 +54,10 @@ void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
         /* the stream has ended, or will */
     } else if (status != REPLOG_OK) {
         (void)snprintf(p->text, sizeof p->text, "%.*s", (int)sizeof p->text - 1, err.text);
-        p->relay.ending = (struct failure){
-            .status = status, .text = p->text, .outcome = REPLOG_OUTCOME_NOT_APPLIED};
+        p->relay.ending = (struct failure){.status = status,
+                                           .text = p->text,
+                                           .cause = cause_of_error(&err),
+                                           .outcome = REPLOG_OUTCOME_NOT_APPLIED};
         end_if_answered_locked(p);
     } else if (forward_is_misread_locked(p, request, &p->relay.ending)) {
         end_if_answered_locked(p);

@@ -57,7 +57,7 @@ void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
 void unary_ask(struct unary *u, const struct core_event *question) {
     replog_error err;
     replog_status status = server_ask(u->s, &u->request, question, u->call, &err);
-    if (status != REPLOG_OK) unary_refuse(u, status, err.text);
+    if (status != REPLOG_OK) unary_fail(u, &err);
 }
 
 bool unary_requires(struct unary *u, enum need need) {
@@ -71,6 +71,11 @@ void unary_answer(struct unary *u, struct buffer *out) {
     unary_free(u);
 }
 
+void unary_fail(struct unary *u, const replog_error *err) {
+    server_refuse_with(u->s, u->call, failure_of_error(err), 0);
+    unary_free(u);
+}
+
 void unary_refuse(struct unary *u, replog_status status, const char *text) {
     server_refuse_write(u->s, u->call, status, text, 0, REPLOG_OUTCOME_NOT_APPLIED);
     unary_free(u);
@@ -78,8 +83,7 @@ void unary_refuse(struct unary *u, replog_status status, const char *text) {
 
 bool unary_is_refused(struct unary *u, const struct replica_reply *reply) {
     if (reply->status == REPLOG_OK) return false;
-    server_refuse_write(u->s, u->call, reply->status, reply->error.text, reply->error.leader,
-                        reply->error.outcome);
+    server_refuse_with(u->s, u->call, failure_of_reply(reply), reply->error.leader);
     unary_free(u);
     return true;
 }

@@ -35,6 +35,8 @@ static inline struct unary *unary_of_task(struct task *task) {
 /* Sends the reply, ends the call and frees `u`. */
 void unary_answer(struct unary *u, struct buffer *out);
 /* Ends the call with an error, and frees `u`. */
+void unary_fail(struct unary *u, const replog_error *err);
+/* Does the same for an error without a cause. */
 void unary_refuse(struct unary *u, replog_status status, const char *text);
 /* Returns true if the replica rejected the request. In that case, ends the call and frees `u`. */
 bool unary_is_refused(struct unary *u, const struct replica_reply *reply);

@@ -62,10 +62,16 @@ struct append {
     struct core_condition *conditions;
     bool done;
     replog_status status;
-    char *text;
+    struct kept_error *error; /* NULL: none, or out of memory */
     uint64_t leader;
     replog_outcome outcome;
     struct append_reply reply;
+};
+
+/* The error of an append in a stream, until the appends before it are answered. */
+struct kept_error {
+    struct cause cause;
+    char text[];
 };
 
 /* An append that waits for the stores. */
@@ -135,7 +141,7 @@ static void append_free(struct append *a) {
     if (a->call) rpc_call_unref(a->call);
     free(a->conditions);
     blob_unref(a->block);
-    free(a->text);
+    free(a->error);
     free(a);
 }
 
@@ -148,12 +154,20 @@ static replog_status send_reply(struct rpc_call *call, const struct append *a, s
     return REPLOG_CANCELLED;
 }
 
+static void keep_error(struct append *a, struct cause cause, const char *text) {
+    size_t size_bytes = strlen(text) + 1;
+    a->error = malloc(sizeof *a->error + size_bytes);
+    if (!a->error) return;
+    a->error->cause = cause;
+    memcpy(a->error->text, text, size_bytes);
+}
+
 static void keep_outcome(struct append *a, const struct replica_reply *r) {
     a->status = r->status;
     if (r->status != REPLOG_OK) {
         a->leader = r->error.leader;
         a->outcome = r->error.outcome;
-        a->text = strdup(r->error.text);
+        keep_error(a, r->error.cause, r->error.text);
         return;
     }
     replog_append_result *result = &a->reply.result;
@@ -241,8 +255,7 @@ static void unary_done(struct replica_request *request, const struct replica_rep
         buffer_free(&bytes);
         rpc_finish(a->call, REPLOG_OK, NULL);
     } else {
-        server_refuse_write(a->s, a->call, r->status, r->error.text, r->error.leader,
-                            r->error.outcome);
+        server_refuse_with(a->s, a->call, failure_of_reply(r), r->error.leader);
     }
     append_free(a);
 }
@@ -357,7 +370,7 @@ static void append_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         st = error_no_memory(&err, "a block");
     }
     if (st == REPLOG_OK) return; /* `a` may be freed already */
-    server_refuse_write(s, call, st, err.text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    server_refuse_with(s, call, failure_of_error(&err), 0);
     if (a) append_free(a);
 }
 
@@ -386,8 +399,11 @@ static void answer(struct append_stream *st, const struct append *a) {
     if (st->over) return;
     if (a->status != REPLOG_OK) {
         st->over = true;
-        server_refuse_write(st->s, st->call, a->status, a->text ? a->text : "out of memory",
-                            a->leader, a->outcome);
+        const struct failure why = {.status = a->status,
+                                    .text = a->error ? a->error->text : "out of memory",
+                                    .outcome = a->outcome,
+                                    .cause = a->error ? a->error->cause : CAUSE(NONE)};
+        server_refuse_with(st->s, st->call, why, a->leader);
     } else if (send_reply(st->call, a, &st->reply) == REPLOG_RESOURCE_EXHAUSTED) {
         set_pause(st, PAUSE_REPLIES);
     }
@@ -417,7 +433,7 @@ static bool raise_share(struct append_stream *st) {
 }
 
 static void put_spare(struct append_stream *st, struct append *a) {
-    if (a->text || a->conditions || a->bytes > SPARE_BLOCK_BYTES ||
+    if (a->error || a->conditions || a->bytes > SPARE_BLOCK_BYTES ||
         (st->n_spare == st->spare_share && !raise_share(st))) {
         append_free(a);
         return;
@@ -467,10 +483,10 @@ static void stream_done(struct replica_request *request, const struct replica_re
 /* Fails a request that the replica has not received. The error is sent after the replies to all
  * earlier requests. */
 static void stream_fail(struct append_stream *st, struct append *a, replog_status status,
-                        const char *text) {
+                        struct cause cause, const char *text) {
     mutex_lock(&st->lock);
     a->status = status;
-    a->text = strdup(text);
+    keep_error(a, cause, text);
     a->outcome = REPLOG_OUTCOME_NOT_APPLIED;
     a->done = true;
     st->refused = true;
@@ -547,7 +563,7 @@ static void stream_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     struct gate *gate = NULL;
     replog_status status = ask(a, bytes, size_bytes, call, &gate, &err);
     if (status != REPLOG_OK) {
-        stream_fail(st, a, status, err.text);
+        stream_fail(st, a, status, cause_of_error(&err), err.text);
         return;
     }
     if (gate) gate_hold(st, gate);
@@ -603,7 +619,7 @@ static void unpark_unary(struct parked *p, replog_status status, replog_error *e
     struct gate *gate;
     if (status == REPLOG_OK) status = submit(p->a, &p->ev, p->call, &gate, err);
     if (status == REPLOG_OK) return;
-    server_refuse_write(p->a->s, p->call, status, err->text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+    server_refuse_with(p->a->s, p->call, failure_of_error(err), 0);
     append_free(p->a);
 }
 
@@ -619,7 +635,7 @@ static void unpark_of_stream(struct parked *p, replog_status status, replog_erro
     if (status == REPLOG_OK)
         gate_hold(st, gate);
     else
-        stream_fail(st, p->a, status, err->text);
+        stream_fail(st, p->a, status, cause_of_error(err), err->text);
     mutex_lock(&st->lock);
     clear_pause(st, PAUSE_PACE);
     mutex_unlock(&st->lock);
@@ -693,7 +709,7 @@ void appends_free(struct server *s) {
         next = list->next;
         free(list);
         if (a->stream)
-            stream_fail(a->stream, a, REPLOG_UNAVAILABLE, "this member has stopped");
+            stream_fail(a->stream, a, REPLOG_UNAVAILABLE, CAUSE(NONE), "this member has stopped");
         else
             append_free(a);
     }
@@ -707,7 +723,9 @@ void appends_drain(struct server *s) {
     mutex_lock(&all->lock);
     for (struct append_stream *st = LIST_FIRST(&all->streams); st; st = LIST_NEXT(st, of_all)) {
         struct append *a = stream_enqueue(st);
-        if (a) stream_fail(st, a, REPLOG_UNAVAILABLE, "this member is stopping; try another one");
+        if (a)
+            stream_fail(st, a, REPLOG_UNAVAILABLE, CAUSE(NONE),
+                        "this member is stopping; try another one");
     }
     mutex_unlock(&all->lock);
 }

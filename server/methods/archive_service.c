@@ -67,7 +67,7 @@ static void finish(struct task *task) {
     }
     if (e->error.status && e->is_new) (void)archive_remove(e->s->io.archive, &e->marker, NULL);
     if (e->error.status)
-        server_refuse(e->s, e->call, e->error.status, e->error.text, 0);
+        server_refuse(e->s, e->call, &e->error, 0);
     else
         answer_status(e->s, e->call);
     rpc_call_unref(e->call);
@@ -86,7 +86,7 @@ static void appended(struct replica_request *request, const struct replica_reply
     if (reply->status == REPLOG_OK)
         e->seq = reply->archive.seq;
     else
-        error_set(&e->error, reply->status, "%s", reply->error.text);
+        replica_reply_copy_error(reply, &e->error);
     finish_later(e);
 }
 

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "replica/backup_source.h"
 #include "replica/peer/transfer.h"
+#include "rpc/call_cause.h"
 #include "server/call/calls.h"
 #include "server/call/needs.h"
 #include "server/methods/services.h"
@@ -61,7 +62,7 @@ static void held(struct replica_request *request, const struct replica_reply *re
     if (reply->status == REPLOG_OK)
         b->base = reply->hold.base;
     else
-        error_set(&b->err, reply->status, "%s", reply->error.text);
+        replica_reply_copy_error(reply, &b->err);
     atomic_store(&b->is_held, true);
     unref(b);
 }
@@ -72,10 +73,10 @@ static void found_end(struct replica_request *request, const struct replica_repl
     if (reply->status == REPLOG_OK)
         b->end_seq = reply->read_index.seq;
     else
-        error_set(&b->end_err, REPLOG_UNAVAILABLE,
-                  "this member does not know whether it has all acknowledged records (%.200s). "
-                  "--stale accepts what it has",
-                  reply->error.text);
+        error_caused(&b->end_err, REPLOG_UNAVAILABLE, reply->error.cause.code,
+                     "this member does not know whether it has all acknowledged records (%.200s). "
+                     "--stale accepts what it has",
+                     reply->error.text);
     atomic_store(&b->knows_end, true);
     unref(b);
 }
@@ -197,10 +198,10 @@ static void backup_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     if (!needs_admit(s, call, is_behind ? NEED_STORE : NEED_COPY)) return;
     uint64_t own_id = wal_identity(replica_log(s->replica)).cluster_id;
     if (request.cluster_id && request.cluster_id != own_id) {
-        error_set(&err, REPLOG_FAILED_PRECONDITION,
-                  "the backup is of cluster %016" PRIx64 ", and this is cluster %016" PRIx64,
-                  request.cluster_id, own_id);
-        rpc_finish(call, err.status, err.text);
+        error_caused(&err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_FOREIGN_POSITION,
+                     "the backup is of cluster %016" PRIx64 ", and this is cluster %016" PRIx64,
+                     request.cluster_id, own_id);
+        rpc_finish_caused(call, err.status, cause_of_error(&err), err.text);
         return;
     }
     struct backup *b = calloc(1, sizeof *b);

@@ -51,7 +51,7 @@ static void get_run(struct task *task) {
     replog_status st =
         replica_get(u->s->replica, slice_of_text(u->log), u->key, &value, &seq, &err);
     if (st != REPLOG_OK) {
-        unary_refuse(u, st, err.text);
+        unary_fail(u, &err);
     } else {
         get_encode_reply(&out, &(struct get_reply){u->key, {value.data, value.size_bytes}, seq});
         if (value.failed) out.failed = true;

@@ -126,7 +126,7 @@ static void answer_list(struct task *task) {
         replog_consumer_v3 one;
         if (describe(u->s, l, &l->consumers[i], &one, &err) != REPLOG_OK) {
             buffer_free(&out);
-            unary_refuse(u, err.status, err.text);
+            unary_fail(u, &err);
             return;
         }
         list_consumers_encode(&out, &one);
@@ -139,10 +139,11 @@ static void consumers_listed(struct replica_request *request, const struct repli
     if (unary_is_refused(u, reply)) return;
     const struct named_log *log = log_table_find_any(reply->read_index.logs, slice_of_text(u->log));
     const struct consumer *consumer;
-    char text[240];
+    replog_error err;
     if (!log) {
-        (void)snprintf(text, sizeof text, HISTORY_NO_LOG, (int)strlen(u->log), u->log);
-        unary_refuse(u, REPLOG_NOT_FOUND, text);
+        (void)error_caused(&err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
+                           (int)strlen(u->log), u->log);
+        unary_fail(u, &err);
         return;
     }
     struct listing l = {.bounds = replica_default_bounds(u->s->replica),

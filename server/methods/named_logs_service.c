@@ -106,7 +106,7 @@ static void try_cut(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct trial *t = (struct trial *)(void *)u->items.data;
     if (replica_find_cut(u->s->replica, &t->cut) != REPLOG_OK) {
-        unary_refuse(u, t->cut.error.status, t->cut.error.text);
+        unary_fail(u, &t->cut.error);
         return;
     }
     struct log_mark from = t->cut.log.dropped, to = t->cut.wanted.before;
@@ -125,9 +125,9 @@ static void previewed(struct replica_request *request, const struct replica_repl
     const struct named_log *found = log_table_find(reply->read_index.logs, slice_of_text(u->log));
     struct trial t = {0};
     if (!found) {
-        (void)error_set(&t.cut.error, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(u->log),
-                        u->log);
-        unary_refuse(u, REPLOG_NOT_FOUND, t.cut.error.text);
+        (void)error_caused(&t.cut.error, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
+                           (int)strlen(u->log), u->log);
+        unary_fail(u, &t.cut.error);
         return;
     }
     struct named_log log = *found;
@@ -198,7 +198,7 @@ static void measure_all(struct task *task) {
     for (size_t i = 0; i < n && i < limit; i++) {
         if (measure(u->s->replica, &logs[i], &err) != REPLOG_OK) {
             buffer_free(&out);
-            unary_refuse(u, err.status, err.text);
+            unary_fail(u, &err);
             return;
         }
         list_logs_encode(&out, &logs[i].info);

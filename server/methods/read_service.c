@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "rpc/call_cause.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/needs.h"
@@ -39,13 +40,13 @@ struct read {
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
     char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
 
-    struct mutex lock; /* guards the fields up to `index_text` */
+    struct mutex lock; /* guards the fields up to `index_error` */
     enum run_state state;
     unsigned refs; /* one for the call, and one while a read index is requested */
     bool closed, indexed;
-    replog_status index_status; /* not OK: the request for a read index failed */
+    /* not OK: the request for a read index failed */
     uint64_t index_seq, index_leader;
-    char index_text[240];
+    replog_error index_error;
     struct consumer position; /* of the consumer; name empty: there is none */
     uint64_t position_seq;    /* the commit seq as of which it was found */
 
@@ -214,18 +215,20 @@ static void leave(struct read *r) {
 
 /* ---- One run */
 
-static enum run_result finish(struct read *r, replog_status status, const char *text) {
+static enum run_result finish(struct read *r, replog_status status, struct cause cause,
+                              const char *text) {
     r->over = true;
     read_source_close(&r->source);
-    server_refuse(r->s, r->live.out.call, status, text, 0);
+    const struct failure why = {.status = status, .text = text, .cause = cause};
+    server_refuse_with(r->s, r->live.out.call, why, 0);
     return RUN_PARK; /* parked until the call ends */
 }
 
-static enum run_result out_of_range(struct read *r, const char *what, uint64_t asked,
-                                    const char *bound, uint64_t seq) {
+static enum run_result out_of_range(struct read *r, struct cause cause, const char *what,
+                                    uint64_t asked, const char *bound, uint64_t seq) {
     char text[200];
     (void)snprintf(text, sizeof text, "%s %" PRIu64 " lies %s %" PRIu64, what, asked, bound, seq);
-    return finish(r, REPLOG_OUT_OF_RANGE, text);
+    return finish(r, REPLOG_OUT_OF_RANGE, cause, text);
 }
 
 /* Sets the seq at which the read begins. */
@@ -261,12 +264,12 @@ static bool check_consumer(struct read *r) {
     if (!r->consumer[0]) return true;
     if (!r->position.name[0]) {
         (void)snprintf(text, sizeof text, "there is no consumer %s: create it first", r->consumer);
-        (void)finish(r, REPLOG_NOT_FOUND, text);
+        (void)finish(r, REPLOG_NOT_FOUND, CAUSE(NO_CONSUMER), text);
         return false;
     }
     if (r->position.is_shared) {
         (void)snprintf(text, sizeof text, CONSUMER_HAS_NO_POSITION, r->consumer);
-        (void)finish(r, REPLOG_FAILED_PRECONDITION, text);
+        (void)finish(r, REPLOG_FAILED_PRECONDITION, CAUSE(NONE), text);
         return false;
     }
     if (!consumer_is_lost(r->source.bounds, &r->position)) return true;
@@ -275,7 +278,7 @@ static bool check_consumer(struct read *r) {
                    ", and records from there on were given up or dropped. Get the state from "
                    "somewhere else, then move the consumer with seek",
                    r->consumer, r->position.next_seq);
-    (void)finish(r, REPLOG_OUT_OF_RANGE, text);
+    (void)finish(r, REPLOG_OUT_OF_RANGE, CAUSE(TRUNCATED), text);
     return false;
 }
 
@@ -283,8 +286,9 @@ static enum run_result below_log(struct read *r, const char *what) {
     const struct log_state *log = &r->source.log;
     uint64_t seq = r->live.out.next_seq;
     if (seq > 1 && seq <= log->id)
-        return out_of_range(r, what, seq, "before the creation of this log at seq", log->id);
-    return out_of_range(r, what, seq, "below the first seq of the log,",
+        return out_of_range(r, CAUSE(NONE), what, seq, "before the creation of this log at seq",
+                            log->id);
+    return out_of_range(r, CAUSE(TRUNCATED), what, seq, "below the first seq of the log,",
                         r->source.bounds.first_seq);
 }
 
@@ -304,7 +308,7 @@ static bool find_place(struct read *r, uint64_t *index) {
     if (is_overtaken) *index = max_u64(*index, own_index(r));
     if (status == REPLOG_OK) status = find_begin(r, *index, &err);
     if (status != REPLOG_OK) {
-        (void)finish(r, status, err.text);
+        (void)finish(r, status, cause_of_error(&err), err.text);
         return false;
     }
     if (r->source.log.id) scope_bind(o->call, r->source.log.id);
@@ -328,12 +332,14 @@ static bool start(struct read *r) {
     /* Only a position that the client has chosen can be wrong. */
     bool is_chosen = o->ask.from_seq > 1 || !r->source.log.id;
     if (is_chosen && o->next_seq > index + 1 && !(o->ask.follow && o->ask.local)) {
-        (void)out_of_range(r, "from_seq", o->next_seq, "above what is committed, up to", index);
+        (void)out_of_range(r, CAUSE(NONE), "from_seq", o->next_seq,
+                           "above what is committed, up to", index);
         return false;
     }
     if (o->ask.follow) return true;
     if (o->ask.to_seq > index) {
-        (void)out_of_range(r, "to_seq", o->ask.to_seq, "above what is committed, up to", index);
+        (void)out_of_range(r, CAUSE(NONE), "to_seq", o->ask.to_seq,
+                           "above what is committed, up to", index);
         return false;
     }
     if (!o->ask.to_seq) o->to_seq = index;
@@ -452,7 +458,8 @@ static enum run_result failed(struct read *r, replog_status st, replog_error *er
         if (!o->ask.to_seq) o->to_seq = max_u64(o->to_seq, own_index(r));
     }
     if (st == REPLOG_OK || st == REPLOG_ABORTED) return RUN_AGAIN;
-    return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq") : finish(r, st, err->text);
+    return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq")
+                                     : finish(r, st, cause_of_error(err), err->text);
 }
 
 /* Returns what a read needs while this member has records for it. */
@@ -482,7 +489,7 @@ static enum run_result caught_up(struct read *r) {
     if (!may_stay) return give_up(r);
     replog_status st = live_join(r->s->reads->live, &r->live, &r->source.log);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
-    if (st != REPLOG_OK) return finish(r, st, "out of memory");
+    if (st != REPLOG_OK) return finish(r, st, CAUSE(NONE), "out of memory");
     r->has_joined = true;
     drop_buffers(r);
     return RUN_PARK;
@@ -512,7 +519,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
         bool is_due = r->chunk.size_bytes > 0 || (at_end && o->sent_seq != o->next_seq);
         if (is_due && !send_chunk(r, share_bytes)) return RUN_PARK;
-        if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, NULL);
+        if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, CAUSE(NONE), NULL);
         if (is_end) return caught_up(r);
         if (st != REPLOG_OK) return failed(r, st, &err);
         if (run.is_pending) return RUN_PARK;
@@ -526,12 +533,14 @@ static enum run_result run_once(struct read *r, bool indexed) {
     if (r->over || !rpc_call_is_open(o->call)) return RUN_PARK;
     if (replica_is_draining(s->replica)) {
         if (o->sent_seq != o->next_seq) (void)send_chunk(r, READ_CHUNK_BYTES);
-        return finish(r, REPLOG_UNAVAILABLE, "this member is stopping; continue at another one");
+        return finish(r, REPLOG_UNAVAILABLE, CAUSE(NONE),
+                      "this member is stopping; continue at another one");
     }
     if (!indexed) return RUN_PARK;
-    if (r->index_status != REPLOG_OK) {
-        if (r->index_status != REPLOG_UNAVAILABLE || !forward_instead(o->call, r->index_text))
-            server_refuse(s, o->call, r->index_status, r->index_text, r->index_leader);
+    if (r->index_error.status != REPLOG_OK) {
+        if (r->index_error.status != REPLOG_UNAVAILABLE ||
+            !forward_instead(o->call, &r->index_error))
+            server_refuse(s, o->call, &r->index_error, r->index_leader);
         return give_up(r);
     }
     if (read_outlet_is_full(&r->live.out)) {
@@ -579,7 +588,6 @@ static void index_done(struct replica_request *request, const struct replica_rep
     free(q);
     mutex_lock(&r->lock);
     r->indexed = true;
-    r->index_status = reply->status;
     if (reply->status == REPLOG_OK) {
         bool is_named = read_source_is_named(&r->source);
         /* The position of a consumer is that of commit_seq, and may lie above the index. */
@@ -590,7 +598,7 @@ static void index_done(struct replica_request *request, const struct replica_rep
         if (consumer) r->position = *consumer;
     } else {
         r->index_leader = reply->error.leader;
-        (void)snprintf(r->index_text, sizeof r->index_text, "%s", reply->error.text);
+        replica_reply_copy_error(reply, &r->index_error);
     }
     if (!r->closed) wake_locked(r);
     mutex_unlock(&r->lock);
@@ -613,7 +621,7 @@ static void ask_index(struct read *r) {
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);
-    server_refuse(r->s, r->live.out.call, st, err.text, 0);
+    server_refuse(r->s, r->live.out.call, &err, 0);
     read_release(r);
 }
 
@@ -670,14 +678,16 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
 /* Rejects a read for which read_new had no room. */
 static void refuse_read(struct server *s, struct rpc_call *call) {
     unsigned max = atomic_load(&s->reads->max);
+    struct cause cause = {0};
     char text[120] = "no memory for another reader and its key prefix; try another member";
     stats_add(&s->stats.requests_refused, 1);
     if (stats_get(&s->stats.reads_open) >= max) {
         (void)snprintf(text, sizeof text,
                        "too many readers: limit %u (max_readers); try another member", max);
+        cause = (struct cause){REPLOG_CAUSE_TOO_MANY_READERS, max};
         log_limit(&s->log, "max_readers", max, rpc_call_peer(call));
     }
-    rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, text);
+    rpc_finish_caused(call, REPLOG_RESOURCE_EXHAUSTED, cause, text);
 }
 
 static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -696,7 +706,7 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
                        "from_seq is a position in cluster %016" PRIx64
                        ", and this is cluster %016" PRIx64,
                        ask.cluster_id, cluster_id);
-        rpc_finish(call, REPLOG_FAILED_PRECONDITION, text);
+        rpc_finish_caused(call, REPLOG_FAILED_PRECONDITION, CAUSE(FOREIGN_POSITION), text);
         return;
     }
     bool asks = needs_index(s, &ask);

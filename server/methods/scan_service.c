@@ -121,14 +121,20 @@ void scans_idle(struct server *s) {
 /* ---- The position in the log */
 
 /* Lets the transfer go on, or fail. Releases the reference of a question. */
-static void settle(struct scan *scan, replog_status status, const char *text) {
+static void settle(struct scan *scan, const replog_error *err) {
     struct scans *all = scan->s->scans;
     mutex_lock(&all->lock);
     scan->is_ready = true;
-    if (status != REPLOG_OK) error_set(&scan->err, status, "%s", text);
+    if (err->status != REPLOG_OK) scan->err = *err;
     if (scan->call) transfer_writable(scan->call);
     mutex_unlock(&all->lock);
     unref(scan);
+}
+
+static void settle_reply(struct scan *scan, const struct replica_reply *reply) {
+    replog_error err;
+    replica_reply_copy_error(reply, &err);
+    settle(scan, &err);
 }
 
 static void ask(struct scan *scan, struct question *question, const struct core_event *event,
@@ -136,19 +142,19 @@ static void ask(struct scan *scan, struct question *question, const struct core_
     replog_error err;
     *question = (struct question){.request.done = done, .scan = scan};
     replog_status status = replica_ask(scan->s->replica, &question->request, event, 0, &err);
-    if (status != REPLOG_OK) settle(scan, status, err.text);
+    if (status != REPLOG_OK) settle(scan, &err);
 }
 
 static void indexed(struct replica_request *request, const struct replica_reply *reply) {
     struct scan *scan = ((struct question *)(void *)request)->scan;
-    settle(scan, reply->status, replica_reply_error(reply));
+    settle_reply(scan, reply);
 }
 
 /* Continues after the hold: the store must have everything that was acknowledged before. */
 static void held(struct replica_request *request, const struct replica_reply *reply) {
     struct scan *scan = ((struct question *)(void *)request)->scan;
     if (reply->status != REPLOG_OK || scan->is_stale)
-        settle(scan, reply->status, replica_reply_error(reply));
+        settle_reply(scan, reply);
     else
         ask(scan, &scan->index,
             &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true},
@@ -209,7 +215,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     mutex_unlock(&scan->s->scans->lock);
     replog_status status = err->status;
     if (!is_ready || scan->is_forwarded) return TRANSFER_PARKS;
-    if (status == REPLOG_UNAVAILABLE && !scan->is_stale && forward_instead(call, err->text)) {
+    if (status == REPLOG_UNAVAILABLE && !scan->is_stale && forward_instead(call, err)) {
         scan->is_forwarded = true;
         leave(scan);
         return TRANSFER_PARKS;
@@ -227,7 +233,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     atomic_store(&scan->sent_ms, clock_mono_ms());
     if (status == REPLOG_OK) return TRANSFER_MORE;
     free_snapshot(scan);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err);
     return status == REPLOG_NOT_FOUND ? TRANSFER_LAST : TRANSFER_FAILED;
 }
 

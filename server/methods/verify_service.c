@@ -135,7 +135,7 @@ static void marked(struct replica_request *request, const struct replica_reply *
     if (reply->status == REPLOG_OK)
         v->seq = reply->checkpoint.seq;
     else
-        error_set(&v->err, reply->status, "%s", reply->error.text);
+        replica_reply_copy_error(reply, &v->err);
     atomic_store(&v->is_ready, true);
     unref(v);
 }
@@ -243,8 +243,10 @@ static void close_verify(void *user, bool is_whole) {
 
 /* Without an outcome, a member that has forwarded the call would take the error for a lost call. */
 static void fail_verify(struct rpc_call *call, const replog_error *err) {
-    const struct failure why = {
-        .status = err->status, .text = err->text, .outcome = REPLOG_OUTCOME_UNKNOWN};
+    const struct failure why = {.status = err->status,
+                                .text = err->text,
+                                .cause = cause_of_error(err),
+                                .outcome = REPLOG_OUTCOME_UNKNOWN};
     server_fail(call, &why, true);
 }
 

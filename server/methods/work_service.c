@@ -47,7 +47,7 @@ static struct unary *begin(struct rpc_call *call, struct slice message, const ch
     replog_error err;
     if (access_check_worker(s, call, request_log(message.data, message.size_bytes), consumer,
                             &err) != REPLOG_OK) {
-        server_refuse_write(s, call, err.status, err.text, 0, REPLOG_OUTCOME_NOT_APPLIED);
+        server_refuse_with(s, call, failure_of_error(&err), 0);
         return NULL;
     }
     struct slice room = {NULL, sizeof(struct work_request) + n_leases * sizeof(struct work_lease)};
@@ -133,7 +133,7 @@ static void read_jobs(struct task *task) {
     if (status == REPLOG_OK)
         unary_answer(u, &out);
     else
-        unary_refuse(u, status, err.text);
+        unary_fail(u, &err);
 }
 
 static void listed(struct replica_request *request, const struct replica_reply *reply) {
@@ -143,7 +143,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
     replog_error err;
     if (log_table_find_shared(reply->read_index.logs, u->log, list_of(u)->consumer, &consumer,
                               &err) != REPLOG_OK) {
-        unary_refuse(u, err.status, err.text);
+        unary_fail(u, &err);
         return;
     }
     buffer_append(&u->items, consumer, sizeof *consumer);

@@ -230,7 +230,7 @@ static replog_status check_logs(struct backup_reader *r, const struct store_op *
     replog_status status = entry ? continuity_add(&r->continuity, r->sum.n_entries, entry, &why)
                                  : continuity_end(&r->continuity, &why);
     if (status == REPLOG_OK) return status;
-    if (!history_is_gap(why.text)) return error_set(err, status, "%s", why.text);
+    if (replog_error_cause(&why) != CAUSE_STORE_GAP) return error_copy(err, &why);
     if (!r->gap) return error_set(err, status, "%s: " BACKUP_GAP_ADVICE, why.text);
     if (r->gap->status == REPLOG_OK) *r->gap = why;
     return REPLOG_OK;

@@ -1,28 +1,40 @@
-/* cause.h: the codes of the trailer replog-cause. proto/replog.proto explains each one.
+/* cause.h: the causes of errors. proto/replog.proto explains the public ones.
  *
- * Clients up to version 0.4 search the texts of errors, so these phrases can never change. The
- * cause is therefore derived from them, here alone: by a member for its trailer, also if it relays
- * the error of an older leader, and by the C library for an older member. */
+ * The code that detects an error sets its cause, and code that rewords the error passes the cause
+ * on. Decisions follow the status and the cause, never the text. */
 #ifndef BASE_CAUSE_H
 #define BASE_CAUSE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "replog/status.h"
 
-#define CAUSE_TRAILER "replog-cause"
+/* Causes that only members send to each other. The leader lacks records of the refused member: */
+#define CAUSE_LEADER_LACKS ((replog_cause)100)
+/* `replog recover` has replaced the cluster of the refused member by that with the id `number`: */
+#define CAUSE_CLUSTER_REPLACED ((replog_cause)101)
+
+/* Causes of DATA_LOSS that stay in the process. The store's files are intact, but lack entries: */
+#define CAUSE_STORE_GAP ((replog_cause)110)
+/* One run is damaged, and the rest of the store still works: */
+#define CAUSE_RUN_DAMAGED ((replog_cause)111)
 
 struct cause {
     replog_cause code;
-    uint64_t number; /* a limit, or the expected sequence; 0: none */
+    uint64_t number; /* a limit, the expected sequence, or a cluster id; 0: none */
 };
 
-/* Returns the cause of an error of a member, from its text (may be NULL). */
-struct cause cause_of_text(replog_status status, const char *text);
+/* A public cause without a number, such as CAUSE(NO_LOG). */
+#define CAUSE(name) ((struct cause){REPLOG_CAUSE_##name, 0})
+
+static inline struct cause cause_of_error(const replog_error *err) {
+    return (struct cause){replog_error_cause(err), 0};
+}
 
 enum { CAUSE_BYTES = 48 };
-/* Writes the value of the trailer. */
-void cause_format(struct cause cause, char value[CAUSE_BYTES]);
+/* Writes the value of the trailer replog-cause. Returns false if the cause has no such value. */
+bool cause_format(struct cause cause, char value[CAUSE_BYTES]);
 /* Reads the value of the trailer. The code of a later version is REPLOG_CAUSE_NONE. */
 struct cause cause_parse(const char *value);
 

@@ -14,6 +14,12 @@ replog_status error_set(replog_error *err, replog_status status, const char *for
 replog_status error_caused(replog_error *err, replog_status status, replog_cause cause,
                            const char *format, ...) __attribute__((format(printf, 4, 5)));
 
+/* Copies an error with its cause to *err, unless err is NULL, and returns its status. */
+static inline replog_status error_copy(replog_error *err, const replog_error *from) {
+    if (err) *err = *from;
+    return from->status;
+}
+
 /* Like error_set, but appends ": " and the message of errnum to the text, and derives the status
  * from errnum: RESOURCE_EXHAUSTED for ENOSPC and EDQUOT, NOT_FOUND for ENOENT, PERMISSION_DENIED
  * for EACCES and EPERM, else UNAVAILABLE. */

@@ -167,13 +167,13 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
 static void on_peer_up(struct core *c, uint64_t peer, struct core_effects *fx) {
     struct core_peer *p = core_find_peer(c, peer);
     if (!p) return;
-    if (p->link.up) peers_down(c, p, NULL, fx);
+    if (p->link.up) peers_down(c, p, CAUSE(NONE), NULL, fx);
     peers_up(c, p, fx);
 }
 
-static void on_peer_down(struct core *c, uint64_t peer, const char *text, struct core_effects *fx) {
-    struct core_peer *p = core_find_peer(c, peer);
-    if (p) peers_down(c, p, text, fx);
+static void on_peer_down(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct core_peer *p = core_find_peer(c, event->peer_down.peer);
+    if (p) peers_down(c, p, event->peer_down.cause, event->peer_down.reason, fx);
 }
 
 static void on_persisted(struct core *c, uint64_t seq, uint64_t epoch, struct core_effects *fx) {
@@ -218,7 +218,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         on_peer_up(c, event->peer_up.peer, fx);
         break;
     case CORE_EV_PEER_DOWN:
-        on_peer_down(c, event->peer_down.peer, event->peer_down.reason, fx);
+        on_peer_down(c, event, fx);
         break;
     case CORE_EV_PEER_ARRIVING:
         inbound_arriving(c, event, fx);

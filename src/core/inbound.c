@@ -126,7 +126,8 @@ static void refuse(struct core *c, const struct core_peer *p, const struct viola
     log_problem(c->options.log, LOG_ERROR, "peer_message_rejected",
                 log_object(log_u64("peer", p->id)), log_text("error", violation->text));
     if (violation->is_conflict) copies_diverge(c, p->id, text);
-    peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
+    peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION,
+                 (struct cause){violation->cause, 0}, text, fx);
 }
 
 /* Passes a message to the raft core. Returns false if it violates the protocol. If out of memory,

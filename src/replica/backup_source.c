@@ -50,7 +50,7 @@ static replog_status open_store(struct backup_source *s, replog_error *err) {
     if (!s->store)
         return error_set(err, REPLOG_UNAVAILABLE, "the store of this member is not ready");
     replog_status status = s->store->ops->scan_open(s->store, NULL, &s->scan, &seq, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err);
     if (status != REPLOG_OK || seq < s->pos.seq) {
         close_scan(s);
         return status;
@@ -71,7 +71,7 @@ static replog_status add_entries(struct backup_source *s, replog_error *err) {
         if (s->bytes.failed) return error_no_memory(err, "a backup");
     }
     backup_end_entries(&s->bytes, start);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err);
     if (status != REPLOG_NOT_FOUND) return status;
     backup_put_store(&s->bytes, s->pos, s->sum);
     close_scan(s);

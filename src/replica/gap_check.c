@@ -43,7 +43,7 @@ static void advance(struct gap_check *c) {
     c->due_ms = clock_mono_ms() + SLICE_WAIT_MS;
     if (status == REPLOG_OK) return;
     c->gap = c->continuity.gap;
-    c->is_damaged_run = status == REPLOG_DATA_LOSS && runs_is_damage(err.text);
+    c->is_damaged_run = status == REPLOG_DATA_LOSS && replog_error_cause(&err) == CAUSE_RUN_DAMAGED;
     if (status == REPLOG_NOT_FOUND) {
         c->found = WHOLENESS_PROVEN;
         c->proven_ms = clock_mono_ms();
@@ -53,14 +53,14 @@ static void advance(struct gap_check *c) {
     } else if (c->is_damaged_run) {
         c->found = WHOLENESS_GAP;
         c->due_ms += RETRY_MS + REST_TIMES * (c->due_ms - c->began_ms);
-    } else if (status == REPLOG_DATA_LOSS && history_is_gap(err.text)) {
+    } else if (status == REPLOG_DATA_LOSS && replog_error_cause(&err) == CAUSE_STORE_GAP) {
         c->found = WHOLENESS_GAP;
     } else {
         c->due_ms += RETRY_MS;
         log_problem(r->io->log, LOG_WARN, "scrub_failed", log_text("error", err.text));
     }
     gap_check_cancel(c);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err.text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &err);
 }
 
 /* Returns true if this member could become the source for one that gives up its store. */

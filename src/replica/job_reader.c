@@ -15,7 +15,7 @@ enum {
 };
 
 static replog_status checked(struct replica *r, replog_status status, const replog_error *err) {
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err);
     return status;
 }
 

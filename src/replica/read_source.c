@@ -15,7 +15,7 @@ void read_source_close(struct read_source *s) {
 }
 
 static replog_status checked(struct read_source *s, replog_status status, const replog_error *err) {
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err);
     return status;
 }
 

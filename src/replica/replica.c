@@ -164,10 +164,6 @@ static void log_store_damage(struct replica *r, const char *text) {
 }
 
 static void give_up_store(struct replica *r, const char *text) {
-    if (history_is_gap(text)) {
-        report_gap(r, text);
-        return;
-    }
     if (may_replace_store(r)) {
         replace_store(r, text);
         return;
@@ -176,11 +172,14 @@ static void give_up_store(struct replica *r, const char *text) {
 }
 
 /* A damaged run counts as a gap, because the other runs may be the last copies. */
-void replica_report_store_damage(struct replica *r, const char *text) {
-    if (!runs_is_damage(text) || wal_base(r->wal).seq == 0 || !replica_store(r))
-        give_up_store(r, text);
+void replica_report_store_damage(struct replica *r, const replog_error *err) {
+    replog_cause cause = replog_error_cause(err);
+    if (cause == CAUSE_STORE_GAP)
+        report_gap(r, err->text);
+    else if (cause != CAUSE_RUN_DAMAGED || wal_base(r->wal).seq == 0 || !replica_store(r))
+        give_up_store(r, err->text);
     else if (!atomic_exchange(&r->has_gap, true))
-        log_store_damage(r, text);
+        log_store_damage(r, err->text);
 }
 
 void replica_review_gap(struct replica *r, bool is_damaged_run) {
@@ -206,12 +205,12 @@ void replica_review_store_damage(struct replica *r) {
         replace_store(r, "damage was found in the store earlier");
 }
 
-static void report_store_damage(void *user, const char *text) {
-    replica_report_store_damage(user, text);
+static void report_store_damage(void *user, const replog_error *err) {
+    replica_report_store_damage(user, err);
 }
 
-static void report_log_damage(void *user, const char *text) {
-    replica_report_damage(user, text);
+static void report_log_damage(void *user, const replog_error *err) {
+    replica_report_damage(user, err->text);
 }
 
 /* The store worker cannot go on. */

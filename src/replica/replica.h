@@ -162,8 +162,8 @@ bool replica_must_reopen(const struct replica *r);
 void replica_report_damage(struct replica *r, const char *text);
 /* Reports damage that a reader of the store found. Ends the replica: the store is set aside, and
  * the process has to start again (replica_must_reopen). If no other member could fill a new store,
- * or if the damage is a gap, only marks the replica as damaged. */
-void replica_report_store_damage(struct replica *r, const char *text);
+ * or if the cause is CAUSE_STORE_GAP or CAUSE_RUN_DAMAGED, only marks the replica as damaged. */
+void replica_report_store_damage(struct replica *r, const replog_error *err);
 /* Sets such a store aside if another member can fill a new one by now. Not within a turn. */
 void replica_review_store_damage(struct replica *r);
 /* Does the same for a store with a confirmed gap (gap_check.h). */

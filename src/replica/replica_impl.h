@@ -62,7 +62,7 @@ struct replica {
     atomic_bool must_restart;         /* the store was set aside, or has to be opened again */
     atomic_bool can_repair;           /* other members may have copies of damaged data */
     atomic_bool has_damaged_store;    /* it was kept, because nobody could fill it again */
-    atomic_bool has_gap;              /* the store lacks blocks (HISTORY_GAP, RUNS_DAMAGE) */
+    atomic_bool has_gap;              /* the store lacks blocks or has a damaged run */
     _Atomic uint64_t store_source_ms; /* since when its turn is DAMAGE_REPLACE_LAST, or 0 */
     struct replica_stats stats;
 };

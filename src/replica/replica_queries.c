@@ -117,14 +117,14 @@ replog_status replica_get(struct replica *r, struct slice log, struct slice key,
     struct store *store;
     replog_status status = replica_find_store(r, &store, err);
     if (status == REPLOG_OK) status = history_get_named(store, log, key, value, seq, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err);
     return status;
 }
 
 replog_status replica_find_cut(struct replica *r, struct log_cut *cut) {
     struct store *store;
     if (replica_find_store(r, &store, &cut->error) == REPLOG_OK) cuts_find(store, cut);
-    if (cut->error.status == REPLOG_DATA_LOSS) replica_report_store_damage(r, cut->error.text);
+    if (cut->error.status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &cut->error);
     return cut->error.status;
 }
 
@@ -134,7 +134,7 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
     replog_status status = replica_find_store(r, &store, err);
     if (status == REPLOG_OK) status = history_count_from(store, log, seq, n, err);
     if (status != REPLOG_DATA_LOSS) return status;
-    replica_report_store_damage(r, err->text);
+    replica_report_store_damage(r, err);
     *n = log->end.records - log->dropped.records;
     return REPLOG_OK;
 }

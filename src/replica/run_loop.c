@@ -84,7 +84,8 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
         streams_send(parts->streams, fx);
         break;
     case CORE_FX_REFUSE:
-        streams_refuse(parts->streams, fx->refuse.stream, fx->refuse.status, fx->refuse.text);
+        streams_refuse(parts->streams, fx->refuse.stream, fx->refuse.status, fx->refuse.cause,
+                       fx->refuse.text);
         break;
     case CORE_FX_CONNECT:
         streams_connect(parts->streams, fx->connect.peer, fx->connect.id, fx->connect.address);

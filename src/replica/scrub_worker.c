@@ -132,7 +132,7 @@ static bool run_store_slice(struct scrub_worker *s) {
         status = continuity_walk_on(&s->walk, store, SLICE_BYTES, &err);
     stats_add(&s->options.stats->scrubbed_store_bytes, bytes);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) report(s, status, &err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->options.replica, err.text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->options.replica, &err);
     return status == REPLOG_OK;
 }
 

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
+#include "rpc/call_cause.h"
 #include "wire/peer.h"
 
 enum {
@@ -275,6 +276,7 @@ static void outbound_closed(struct rpc_call *call, replog_status status, const c
     event->status = status;
     if (text) event->text = strdup(text);
     event->ev.peer_down.reason = event->text;
+    event->ev.peer_down.cause = rpc_peer_cause(call, status, text);
     inbox_put(inbox, event);
     free(of);
 }
@@ -559,7 +561,8 @@ void streams_welcome(struct streams *s, uint64_t stream, uint64_t peer) {
     if (out && !out->call) out->retry_ms = 0;
 }
 
-void streams_refuse(struct streams *s, uint64_t stream, replog_status status, const char *text) {
+void streams_refuse(struct streams *s, uint64_t stream, replog_status status, struct cause cause,
+                    const char *text) {
     mutex_lock(&s->lock);
     struct inbound *in = find_inbound_locked(s, stream);
     struct rpc_call *call = in ? rpc_call_ref(in->call) : NULL;
@@ -571,7 +574,7 @@ void streams_refuse(struct streams *s, uint64_t stream, replog_status status, co
     enum log_level level = status == REPLOG_NOT_FOUND ? LOG_DEBUG : LOG_WARN;
     log_problem(s->options.inbox->io->log, level, "peer_stream_refused",
                 log_object(log_client("address", rpc_call_peer(call))), log_text("error", text));
-    rpc_finish(call, status, text);
+    rpc_finish_caused(call, status, cause, text);
     rpc_call_unref(call);
 }
 

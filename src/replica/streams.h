@@ -39,7 +39,8 @@ void streams_send(struct streams *s, struct core_effect *fx);
  * streams that it had before. */
 void streams_welcome(struct streams *s, uint64_t stream, uint64_t peer);
 /* Carries out REFUSE: ends the inbound stream. */
-void streams_refuse(struct streams *s, uint64_t stream, replog_status status, const char *text);
+void streams_refuse(struct streams *s, uint64_t stream, replog_status status, struct cause cause,
+                    const char *text);
 /* Carries out CONNECT: from now on, keeps a stream to this peer open. Ends the stream that it has,
  * without a PEER_DOWN. `id` is the member's number, for log lines. */
 void streams_connect(struct streams *s, uint64_t peer, uint64_t id, const char *address);

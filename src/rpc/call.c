@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/cause.h"
 #include "base/clock.h"
+#include "rpc/call_cause.h"
 #include "rpc/grpc_text.h"
 #include "rpc/rpc_impl.h"
 
@@ -332,11 +332,6 @@ static void set_answer(struct rpc_call *call, replog_status status, const char *
     metadata_free(call->trailers, call->n_trailers);
     call->n_trailers = 0;
     for (size_t i = 0; i < n && i < RPC_MAX_TRAILERS; i++) add_trailer(call, &trailers[i]);
-    struct cause cause = cause_of_text(status, text);
-    if (!cause.code) return;
-    char value[CAUSE_BYTES];
-    cause_format(cause, value);
-    add_trailer(call, &(struct rpc_trailer){CAUSE_TRAILER, value});
 }
 
 void call_finish(struct rpc_call *call, replog_status status, const char *text,
@@ -349,12 +344,15 @@ void call_finish(struct rpc_call *call, replog_status status, const char *text,
     session_send_queue(call);
 }
 
-static void abort_with(struct rpc_call *call, replog_status status, const char *text,
-                       replog_status close_status, const struct rpc_trailer *trailer) {
+static void abort_with(struct rpc_call *call, replog_status status, struct cause cause,
+                       const char *text, replog_status close_status, bool is_not_applied) {
     if (call->close_set) return;
     call_drop_queue(call);
     if (!call->trailers_sent) {
-        set_answer(call, status, text, trailer, trailer ? 1 : 0);
+        struct rpc_trailer trailers[2] = {{"replog-outcome", "not-applied"}};
+        char value[CAUSE_BYTES];
+        size_t n = rpc_add_cause(trailers, is_not_applied ? 1 : 0, status, cause, value);
+        set_answer(call, status, text, trailers, n);
         call->out_ended = true;
         session_send_queue(call);
     }
@@ -363,12 +361,16 @@ static void abort_with(struct rpc_call *call, replog_status status, const char *
 
 void call_abort(struct rpc_call *call, replog_status status, const char *text,
                 replog_status close_status) {
-    abort_with(call, status, text, close_status, NULL);
+    abort_with(call, status, CAUSE(NONE), text, close_status, false);
 }
 
 void call_reject(struct rpc_call *call, replog_status status, const char *text) {
-    static const struct rpc_trailer not_applied = {"replog-outcome", "not-applied"};
-    abort_with(call, status, text, REPLOG_CANCELLED, &not_applied);
+    abort_with(call, status, CAUSE(NONE), text, REPLOG_CANCELLED, true);
+}
+
+void call_fail_input(struct rpc_call *call, replog_status status, struct cause cause,
+                     const char *text) {
+    abort_with(call, status, cause, text, REPLOG_CANCELLED, call->n_messages == 0);
 }
 
 void call_refuse(struct rpc_call *call) {

@@ -113,13 +113,12 @@ static replog_status append_pending(struct rpc_call *call, const uint8_t *data, 
 
 /* ---- Failures */
 
-static void fail_call(struct rpc_call *call, replog_status status, const char *text) {
+static void fail_call(struct rpc_call *call, replog_status status, struct cause cause,
+                      const char *text) {
     struct rpc_conn *conn = call->conn;
     mutex_lock(&conn->mu);
-    if (call->is_server && call->n_messages == 0) {
-        call_reject(call, status, text);
-    } else if (call->is_server) {
-        call_abort(call, status, text, REPLOG_CANCELLED);
+    if (call->is_server) {
+        call_fail_input(call, status, cause, text);
     } else if (!call->closed_called) {
         /* Replaces an outcome that is already known, because messages before it are lost. */
         session_reset(call, NGHTTP2_CANCEL);
@@ -136,7 +135,7 @@ static void fail_for_room(struct rpc_call *call, replog_status status) {
     bool memory = status == REPLOG_UNAVAILABLE;
     if (call->n_messages > 0) status = REPLOG_UNAVAILABLE;
     fail_call(
-        call, status,
+        call, status, CAUSE(NONE),
         memory
             ? "out of memory"
             : "undelivered requests exceed the memory limit of this connection or of the server");
@@ -181,18 +180,20 @@ static bool next_message(struct rpc_call *call, const uint8_t *data, size_t n, s
     if (n < MESSAGE_PREFIX_BYTES) return false;
     *size = message_size(data);
     if (data[0] != 0 && !call->is_gzip) {
-        fail_call(call, REPLOG_UNIMPLEMENTED, "the only supported compression is gzip");
+        fail_call(call, REPLOG_UNIMPLEMENTED, CAUSE(NONE),
+                  "the only supported compression is gzip");
         return false;
     }
     uint32_t limit = message_limit(call);
     if (*size > limit) {
         bool is_own = limit == call->max_message_bytes;
-        char text[120]; /* clients parse it: see exceeded_limit in client/lib/stream.c */
+        const struct cause too_large = {REPLOG_CAUSE_MESSAGE_TOO_LARGE, limit};
+        char text[120];
         snprintf(text, sizeof text, "message has %zu bytes, limit %u (%s)", *size, limit,
                  is_own ? "of this method" : "max_message_bytes");
         if (call->is_server && !is_own)
             log_limit(NULL, "max_message_bytes", limit, call->conn->peer);
-        fail_call(call, REPLOG_RESOURCE_EXHAUSTED, text);
+        fail_call(call, REPLOG_RESOURCE_EXHAUSTED, is_own ? CAUSE(NONE) : too_large, text);
         return false;
     }
     return n - MESSAGE_PREFIX_BYTES >= *size;
@@ -201,7 +202,7 @@ static bool next_message(struct rpc_call *call, const uint8_t *data, size_t n, s
 static bool one_message_rule(struct rpc_call *call, size_t rest) {
     if (!call->is_server || call->route->client_stream) return true;
     if (call->n_messages == 0 && rest == 0) return true;
-    fail_call(call, REPLOG_INTERNAL, "this method takes exactly one request message");
+    fail_call(call, REPLOG_INTERNAL, CAUSE(NONE), "this method takes exactly one request message");
     return false;
 }
 
@@ -214,7 +215,7 @@ static void deliver_compressed(struct rpc_call *call, const uint8_t *data, size_
     if (status == REPLOG_OK)
         call->handlers.message(call, message.data, message.size_bytes);
     else
-        fail_call(call, status,
+        fail_call(call, status, CAUSE(NONE),
                   status == REPLOG_RESOURCE_EXHAUSTED ? too_large
                   : status == REPLOG_UNIMPLEMENTED    ? "compressed messages are not supported"
                                                       : "a compressed message is damaged");
@@ -254,7 +255,7 @@ static void deliver_end(struct rpc_call *call) {
     if (!call->blocked) call->blocked = is_blocked(call) && must_stall(call);
     if (call->blocked) return;
     if (pending_bytes(call) > 0 || (!call->route->client_stream && call->n_messages == 0)) {
-        fail_call(call, REPLOG_INTERNAL,
+        fail_call(call, REPLOG_INTERNAL, CAUSE(NONE),
                   pending_bytes(call) > 0 ? "the request ended within a message"
                                           : "this method takes exactly one request message");
         return;

@@ -143,7 +143,7 @@ void rpc_abort(struct rpc_call *call, replog_status status, const char *text);
 struct rpc_trailer {
     const char *name, *value;
 };
-enum { RPC_MAX_TRAILERS = 4 };
+enum { RPC_MAX_TRAILERS = 5 };
 /* Does the same with n more entries in the trailers, at most RPC_MAX_TRAILERS. */
 void rpc_finish_with(struct rpc_call *call, replog_status status, const char *text,
                      const struct rpc_trailer *trailers, size_t n);

@@ -26,6 +26,7 @@
 #include <nghttp2/nghttp2.h>
 #include <stdatomic.h>
 
+#include "base/cause.h"
 #include "base/thread.h"
 #include "rpc/admission.h"
 #include "rpc/routes.h"
@@ -311,7 +312,7 @@ struct rpc_call {
     bool has_status;
     int http_status;
     char *text;
-    struct rpc_metadata trailers[RPC_MAX_TRAILERS + 1]; /* and the cause */
+    struct rpc_metadata trailers[RPC_MAX_TRAILERS];
     uint32_t n_trailers;
     struct rpc_header header; /* of a server's reply; name NULL: none */
     /* The arguments and the progress of `closed`. */
@@ -349,6 +350,10 @@ void call_abort(struct rpc_call *call, replog_status status, const char *text,
 /* Does the same for a call of which no handler has received a message, and reports that with the
  * trailer "replog-outcome: not-applied". Locked. */
 void call_reject(struct rpc_call *call, replog_status status, const char *text);
+/* Ends a server's call whose input is invalid: like call_reject before its first message, otherwise
+ * like call_abort. Locked. */
+void call_fail_input(struct rpc_call *call, replog_status status, struct cause cause,
+                     const char *text);
 /* Ends a server's call that was not processed, so that the client may repeat it elsewhere.
  * Locked. */
 void call_refuse(struct rpc_call *call);

@@ -13,7 +13,7 @@
 enum {
     CONNECTION_WINDOW_BYTES = 16 * 1024 * 1024,
     FRAME_BYTES_MAX = 1024 * 1024,
-    TRAILERS_MAX = 3 + RPC_MAX_TRAILERS,
+    TRAILERS_MAX = 2 + RPC_MAX_TRAILERS,
     OWN_HEADERS_MAX = 9 /* of a request, without its metadata */
 };
 

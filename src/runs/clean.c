@@ -233,7 +233,7 @@ static replog_status run_step(struct runs *r, struct step *s, replog_error *err)
     r->has_rest |= is_full(s);
     replog_status status = free_dead(s, err);
     if (status == REPLOG_OK && s->n_jobs) status = commit(r, s, err);
-    return status || !found ? status : error_set(err, found, "%s", why.text);
+    return status || !found ? status : error_copy(err, &why);
 }
 
 static bool needs_flush(struct runs *r, uint64_t now_ms) {

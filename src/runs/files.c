@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/cause.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "runs/runs.h"
@@ -173,8 +174,9 @@ void run_writer_close(struct run_writer *w, bool keeps_file) {
 static replog_status damaged(const struct run_dir *dir, const struct run *run, const char *how,
                              replog_error *err) {
     struct wal_path path;
-    return error_set(err, REPLOG_DATA_LOSS, "store: %s: " RUNS_DAMAGE " %" PRIu64 " %s",
-                     path_of(dir, run->file, &path), run->offset, how);
+    return error_caused(err, REPLOG_DATA_LOSS, CAUSE_RUN_DAMAGED,
+                        "store: %s: the run at offset %" PRIu64 " %s",
+                        path_of(dir, run->file, &path), run->offset, how);
 }
 
 replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,

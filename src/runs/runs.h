@@ -27,12 +27,6 @@ struct runs_options {
 replog_status runs_open(const struct runs_options *options, struct store **store,
                         replog_error *err);
 
-#define RUNS_DAMAGE "the run at offset"
-/* Returns true if the text of a DATA_LOSS is about one run. The rest of the store still works. */
-static inline bool runs_is_damage(const char *text) {
-    return strstr(text, RUNS_DAMAGE) != NULL;
-}
-
 /* Writes a full buffer to a file, and does what poll_flush has asked for. After an error, the next
  * `write` or `flush` that needs this work does it, and reports the cause. */
 void runs_seal(struct store *store);

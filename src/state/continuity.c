@@ -91,8 +91,8 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
     if (!log || (b.header.first_seq >= log->next_seq &&
                  (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes))) {
         if (log) note_gap(c, log, 0);
-        return error_set(err, REPLOG_DATA_LOSS,
-                         HISTORY_GAP "the state of the log with the id %" PRIu64, b.log_id);
+        return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
+                            "the store lacks the state of the log with the id %" PRIu64, b.log_id);
     }
     return advance(c, log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
                    err);

@@ -198,8 +198,8 @@ replog_status history_find_log(struct store *store, struct slice name, struct lo
     buffer_free(&value);
     if (status != REPLOG_NOT_FOUND) return status;
     if (name.size_bytes)
-        return error_set(err, status, HISTORY_NO_LOG, (int)name.size_bytes,
-                         (const char *)name.data);
+        return error_caused(err, status, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG, (int)name.size_bytes,
+                            (const char *)name.data);
     *state = (struct log_state){.first_seq = 1};
     return REPLOG_OK;
 }
@@ -208,8 +208,8 @@ replog_status history_refresh(struct store *store, struct log_state *state, repl
     struct log_state now = {0};
     replog_status status = history_find_log(store, slice_of_text(state->name), &now, err);
     if (status == REPLOG_NOT_FOUND || (status == REPLOG_OK && now.id != state->id))
-        return error_set(err, REPLOG_NOT_FOUND,
-                         "there is no log %s: it was deleted during this call", state->name);
+        return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
+                            "there is no log %s: it was deleted during this call", state->name);
     if (status == REPLOG_OK) *state = now;
     return status;
 }
@@ -226,8 +226,8 @@ static replog_status find_keyed(struct store *store, struct slice name, struct l
                                 replog_error *err) {
     replog_status status = history_find_log(store, name, state, err);
     if (status != REPLOG_OK || !state->no_kv) return status;
-    return error_set(err, REPLOG_FAILED_PRECONDITION, HISTORY_NO_KV, (int)name.size_bytes,
-                     (const char *)name.data);
+    return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV, HISTORY_NO_KV,
+                        (int)name.size_bytes, (const char *)name.data);
 }
 
 /* Ids are never used again. So a log that exists before and after a read has existed during it. */
@@ -240,7 +240,9 @@ replog_status history_get_named(struct store *store, struct slice name, struct s
                     : store->ops->get(store, key, value, seq, err);
     if (status != REPLOG_NOT_FOUND) return status;
     status = log.id ? history_refresh(store, &log, err) : REPLOG_OK;
-    return status ? status : error_set(err, REPLOG_NOT_FOUND, "the key is not in the store");
+    return status ? status
+                  : error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_KEY,
+                                 "the key is not in the store");
 }
 
 replog_status history_scan_keys(struct store *store, struct slice name,
@@ -267,8 +269,9 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err) {
-    return error_set(err, REPLOG_DATA_LOSS, HISTORY_GAP "seq %" PRIu64 " to %" PRIu64 " of %s%s",
-                     first_seq, last_seq, log[0] ? "log " : "the default log", log);
+    return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
+                        "the store lacks seq %" PRIu64 " to %" PRIu64 " of %s%s", first_seq,
+                        last_seq, log[0] ? "log " : "the default log", log);
 }
 
 static replog_status read_block(struct history_cursor *c, struct history_block *block,
@@ -385,8 +388,8 @@ static replog_status find_next(struct store *store, const struct log_state *stat
     replog_error why;
     replog_status status = history_open(&c, store, state, seq, &why);
     history_close(&c);
-    if (status != REPLOG_OK && !history_is_gap(why.text))
-        return error_set(err, status, "%s", why.text);
+    if (status != REPLOG_OK && replog_error_cause(&why) != CAUSE_STORE_GAP)
+        return error_copy(err, &why);
     const struct block_header *h = &c.first.header;
     *unit = (struct unit){c.log.end, {.first_seq = UINT64_MAX, .last_us = UINT64_MAX}, false};
     if (!c.is_empty)

@@ -17,6 +17,7 @@
 #ifndef STATE_HISTORY_H
 #define STATE_HISTORY_H
 
+#include "base/cause.h"
 #include "state/log_table.h"
 #include "store/store.h"
 
@@ -66,12 +67,7 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 
 /* ---- Blocks */
 
-/* Begins the text of errors about a gap: the files are intact, but entries are missing. */
-#define HISTORY_GAP "the store lacks "
-static inline bool history_is_gap(const char *text) {
-    return strncmp(text, HISTORY_GAP, strlen(HISTORY_GAP)) == 0;
-}
-/* Returns DATA_LOSS with such a text. */
+/* Returns DATA_LOSS with CAUSE_STORE_GAP. */
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err);
 

@@ -187,11 +187,12 @@ replog_status log_table_find_shared(const struct log_table *t, const char *log, 
                          "--shared",
                          name);
     if (!log_table_find_any(t, slice_of_text(log)))
-        return error_set(err, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
-    return error_set(err, REPLOG_NOT_FOUND,
-                     "there is no consumer %s in %s%s: check the log, or create it with 'replog "
-                     "consumer create --shared'",
-                     name, log[0] ? "log " : "the default log", log);
+        return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
+                            (int)strlen(log), log);
+    return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_CONSUMER,
+                        "there is no consumer %s in %s%s: check the log, or create it with 'replog "
+                        "consumer create --shared'",
+                        name, log[0] ? "log " : "the default log", log);
 }
 
 /* ---- Adding and removing logs */

@@ -143,7 +143,7 @@ uint64_t log_name_hash(struct slice name);
 /* Both find named logs only. */
 struct named_log *log_table_find(const struct log_table *t, struct slice name);
 struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash);
-/* Inline: appends pass here. The table begins with the default log. */
+/* Returns the default log, with which the table begins. Inline: appends pass here. */
 static inline struct named_log *log_table_default(const struct log_table *t) {
     return (struct named_log *)(const void *)t;
 }

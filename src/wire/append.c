@@ -265,12 +265,13 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
 static const struct {
     uint32_t field;
     replog_status status;
+    replog_cause cause;
     const char *text;
-} reasons[] = {{PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND,
+} reasons[] = {{PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
                 "there is no log with this name: create it with 'replog log create'"},
-               {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION,
+               {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
                 "the log was created with no_kv, so a condition cannot have a key"},
-               {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED,
+               {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
                 "the lease of the job has ended, and another worker may have it"}};
 
 static bool has_no_seqs(uint32_t condition) {
@@ -278,23 +279,21 @@ static bool has_no_seqs(uint32_t condition) {
 }
 
 replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
-                                        char text[APPEND_REJECTION_BYTES]) {
+                                        replog_error *err) {
     if (has_no_seqs(condition)) {
-        (void)snprintf(text, APPEND_REJECTION_BYTES, "%s; nothing was appended",
-                       reasons[condition - REJECTED_NO_LOG].text);
-        return reasons[condition - REJECTED_NO_LOG].status;
+        uint32_t i = condition - REJECTED_NO_LOG;
+        return error_caused(err, reasons[i].status, reasons[i].cause, "%s; nothing was appended",
+                            reasons[i].text);
     }
     if (actual_seq)
-        (void)snprintf(text, APPEND_REJECTION_BYTES,
-                       "condition %" PRIu32 " does not hold: the last write has seq %" PRIu64
-                       "; nothing was appended",
-                       condition, actual_seq);
-    else
-        (void)snprintf(text, APPEND_REJECTION_BYTES,
-                       "condition %" PRIu32 " does not hold: the record does not exist; nothing "
-                       "was appended",
-                       condition);
-    return REPLOG_ABORTED;
+        return error_caused(err, REPLOG_ABORTED, REPLOG_CAUSE_CONDITION_FAILED,
+                            "condition %" PRIu32 " does not hold: the last write has seq %" PRIu64
+                            "; nothing was appended",
+                            condition, actual_seq);
+    return error_caused(err, REPLOG_ABORTED, REPLOG_CAUSE_CONDITION_FAILED,
+                        "condition %" PRIu32 " does not hold: the record does not exist; nothing "
+                        "was appended",
+                        condition);
 }
 
 void append_encode_reply(struct buffer *out, const struct append_reply *reply) {

@@ -77,10 +77,8 @@ struct append_reply {
     uint32_t failed_condition;
     uint64_t actual_seq;
 };
-enum { APPEND_REJECTION_BYTES = 120 };
-/* Writes the message for a reply with failed_condition, and returns its status. */
-replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
-                                        char text[APPEND_REJECTION_BYTES]);
+/* Sets the error for a reply with failed_condition, and returns its status. */
+replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq, replog_error *err);
 void append_encode_reply(struct buffer *out, const struct append_reply *reply);
 /* Returns false if the message is malformed or has no valid seqs. */
 bool append_decode_reply(const uint8_t *bytes, size_t size_bytes, struct append_reply *reply);

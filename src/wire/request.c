@@ -59,10 +59,10 @@ static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, f.number);
         if (!field)
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "%s has the unknown field %" PRIu32
-                             ": upgrade the cluster, or remove the field",
-                             type->short_name, f.number);
+            return error_caused(err, REPLOG_INVALID_ARGUMENT, REPLOG_CAUSE_UNKNOWN_FIELD,
+                                "%s has the unknown field %" PRIu32
+                                ": upgrade the cluster, or remove the field",
+                                type->short_name, f.number);
         if (field->type == PROTOBUF_C_TYPE_MESSAGE && f.wire_type == PB_BYTES)
             status = check_fields(field->descriptor, f.bytes, NULL, err);
         if (!log || f.number != REQUEST_RESERVED_FIELD) continue;

@@ -59,11 +59,6 @@ enum work_part work_decode_part(struct work_reply *reply, replog_job *job, struc
 
 /* ---- ListJobs, RetryJobs and SkipJob. Their requests have the same fields. */
 
-/* Parts of the refusals that the repetition of a successful request gets. All client libraries
- * recognise them. */
-#define JOBS_NO_JOB     "is no open or parked job"
-#define JOBS_NOT_PARKED "is not parked"
-
 struct jobs_ask {
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t seq; /* ListJobs: from_seq */

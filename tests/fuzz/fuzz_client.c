@@ -101,7 +101,8 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     if (strcmp(name, "replog-outcome") == 0) return outcomes[strlen(call->leader) % 4];
     if (strcmp(name, "replog-actual-seq") == 0)
         return outcomes[strlen(call->leader) % 4] ? "7" : NULL;
-    if (strcmp(name, CAUSE_TRAILER) == 0) return strchr(call->leader, '-') ? call->leader : NULL;
+    if (strcmp(name, "replog-cause") == 0) return strchr(call->leader, '-') ? call->leader : NULL;
+    if (strcmp(name, "replog-no-cause") == 0) return strchr(call->leader, '!');
     CHECK(strcmp(name, "replog-leader") == 0 || strcmp(name, "replog-cluster") == 0);
     return call->leader[0] ? call->leader : NULL;
 }

@@ -1,10 +1,12 @@
-/* Tests the order in which members replace damaged stores that have named logs. */
+/* Tests which damaged stores are replaced, and in which order if they have named logs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
 
+#include "base/error.h"
 #include "replica/damage.h"
+#include "replica_world.h"
 
 enum { MEMBERS = 4, LEARNER = 4, BASE_SEQ = 100 };
 
@@ -69,8 +71,37 @@ static void a_member_with_a_gap_is_no_source(void **state) {
     assert_int_equal(damage_store_turn(&v, 2, BASE_SEQ), DAMAGE_KEEP);
 }
 
+static bool is_replaced_after(replog_cause cause, const char *text) {
+    replog_error err;
+    struct world *w = world_new(3, 1);
+    world_start_all(w);
+    uint64_t leader = world_leader(w, 10000);
+    world_fill(w, 20, 100);
+    uint64_t token = world_ask(w, leader, CORE_EV_TRUNCATE, 10, false);
+    assert_int_equal(world_wait(w, token, 10000), REPLOG_OK);
+    world_run(w, 2000);
+    w->sim->unchecked = true; /* the simulator has not caused this damage */
+    struct sim_member *m = sim_member(w->sim, leader);
+    struct sim_scope scope = sim_member_enter(m);
+    (void)error_caused(&err, REPLOG_DATA_LOSS, cause, "%s", text);
+    replica_report_store_damage(m->replica, &err);
+    bool is_replaced = replica_must_reopen(m->replica);
+    sim_member_leave(scope);
+    world_free(w);
+    return is_replaced;
+}
+
+static void the_cause_decides_about_a_store_and_the_text_does_not(void **state) {
+    (void)state;
+    assert_false(is_replaced_after(CAUSE_STORE_GAP, "scan: the store lacks seq 1 to 2"));
+    assert_false(is_replaced_after(CAUSE_RUN_DAMAGED, "other words"));
+    assert_true(is_replaced_after(REPLOG_CAUSE_NONE, "the store lacks a table"));
+    assert_true(is_replaced_after(REPLOG_CAUSE_NONE, "store: /data/the run at offset/7.sst"));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_cause_decides_about_a_store_and_the_text_does_not),
         cmocka_unit_test(one_voter_stays_if_all_find_damage_at_once),
         cmocka_unit_test(a_member_with_a_gap_is_no_source),
         cmocka_unit_test(the_leader_goes_last_and_nobody_goes_without_one)};

@@ -224,7 +224,7 @@ static struct continuity_gap scan_to_gap(struct store *store) {
     uint64_t seq;
     assert_int_equal(store->ops->scan_open(store, NULL, &scan, &seq, NULL), REPLOG_OK);
     while (continuity_scan_next(&c, c.n_entries + 1, store, scan, &entry, &err) == REPLOG_OK) {}
-    assert_true(history_is_gap(err.text));
+    assert_int_equal(replog_error_cause(&err), CAUSE_STORE_GAP);
     struct continuity_gap gap = c.gap;
     store->ops->scan_close(scan);
     continuity_clear(&c);

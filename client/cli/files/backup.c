@@ -12,7 +12,6 @@
 
 #include "backup/format.h"
 #include "base/address.h"
-#include "base/cause.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
@@ -293,7 +292,7 @@ static unsigned count_endpoints(const char *list) {
 /* Returns true if all endpoints in a row belong to other clusters, or to members that have left. */
 static bool are_all_gone(struct backup *b, const replog_error *end) {
     bool is_gone = end->status == REPLOG_FAILED_PRECONDITION ||
-                   cause_of_text(end->status, end->text).code == REPLOG_CAUSE_MEMBER_REMOVED;
+                   replog_error_cause(end) == REPLOG_CAUSE_MEMBER_REMOVED;
     b->n_gone = is_gone ? b->n_gone + 1 : 0;
     return b->n_gone >= count_endpoints(b->cli->endpoints);
 }

@@ -320,7 +320,7 @@ class Members:
         member, status, details = call.member, failure.status, failure.details
         text, trailers = f"{member.address}: {details}", failure.trailers
         is_from_member = any(key.startswith("replog-") for key in trailers)
-        cause, number = cause_of(status, details, trailers.get("replog-cause"))
+        cause, number = cause_of(status, details, trailers)
         call.outcome = trailers.get("replog-outcome")
         if call.is_named and status == "UNIMPLEMENTED" and not is_from_member:
             text += "; named logs need version 0.4, shared consumers 0.5: upgrade all members"

@@ -87,7 +87,8 @@ void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_s
     (void)copies_refuse(c, p, &p->link.hello, text, sizeof text);
     log_event(c->options.log, LOG_ERROR, "peer_lost_records", log_u64("peer", p->id),
               log_text("error", text));
-    if (p->link.in_stream) peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
+    if (p->link.in_stream)
+        peers_refuse(c, p->link.in_stream, REPLOG_FAILED_PRECONDITION, CAUSE(NONE), text, fx);
 }
 
 void copies_diverge(struct core *c, uint64_t id, const char *text) {

@@ -27,7 +27,6 @@
 #include "core/common/upcalls.h"
 #include "core/log/leadership.h"
 #include "core/log/replication.h"
-#include "core/log/validate.h"
 
 enum {
     REFUSED_MS = 5000,   /* a rejection is forgotten after this time, unless it is repeated; that
@@ -40,8 +39,6 @@ enum {
      * many members as a cluster may have. */
     MAX_STRANGERS = CORE_MAX_PEERS - CONFIG_MAX_ADMITTED
 };
-
-#define WAS_REMOVED " was removed from the cluster"
 
 /* ---- The list */
 
@@ -74,7 +71,8 @@ static void remove_peer(struct core *c, struct core_peer *p, struct core_effects
     char text[240];
     snprintf(text, sizeof text, "no connection from here to member %" PRIu64 " at %.160s", p->id,
              p->address);
-    if (p->link.in_stream) peers_refuse(c, p->link.in_stream, REPLOG_UNAVAILABLE, text, fx);
+    if (p->link.in_stream)
+        peers_refuse(c, p->link.in_stream, REPLOG_UNAVAILABLE, CAUSE(NONE), text, fx);
     fx_add(fx, CORE_FX_DISCONNECT)->disconnect.peer = p->incarnation;
     *p = c->peers[--c->n_peers];
 }
@@ -202,24 +200,27 @@ void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx) {
 }
 
 /* Remembers why another member rejects this one. */
-static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, const char *text) {
+static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, replog_cause cause,
+                         const char *text) {
     char *refused = c->contacts.refused;
     log_problem(c->options.log, LOG_ERROR, "refused_by_peer", log_object(log_u64("peer", id)),
                 log_text("error", text));
     snprintf(refused, sizeof c->contacts.refused, "%s", text);
     c->contacts.refused_ms = c->now_ms;
     c->contacts.refused_by = incarnation;
-    if (strstr(text, WAS_REMOVED)) c->contacts.is_removed = true;
-    if (strstr(text, VALIDATE_LEADER_LACKS)) copies_diverge(c, id, text);
+    c->contacts.is_refused_as_removed = cause == REPLOG_CAUSE_MEMBER_REMOVED;
+    if (cause == REPLOG_CAUSE_MEMBER_REMOVED) c->contacts.is_removed = true;
+    if (cause == CAUSE_LEADER_LACKS) copies_diverge(c, id, text);
     c->publish = true;
 }
 
-void peers_down(struct core *c, struct core_peer *p, const char *text, struct core_effects *fx) {
-    succession_refused(c, p, text);
+void peers_down(struct core *c, struct core_peer *p, struct cause cause, const char *text,
+                struct core_effects *fx) {
+    if (cause.code == CAUSE_CLUSTER_REPLACED) succession_refused(c, p, cause.number);
     leadership_peer_down(c, p);
     p->link.up = false;
     p->link.greeted = false; /* another directory may be at this address now */
-    if (text && text[0]) note_refusal(c, p->incarnation, p->id, text);
+    if (text && text[0]) note_refusal(c, p->incarnation, p->id, cause.code, text);
     replication_reset(p);
     consensus_step(
         c, (struct raft_event){.type = RAFT_EV_DISCONNECTED, .disconnected.peer = p->incarnation},
@@ -282,7 +283,7 @@ void peers_introduced(struct core *c, const struct peer_hello *hello, const char
                  "member %" PRIu64 " at %.100s belongs to cluster %016" PRIx64
                  ", and this directory to cluster %016" PRIx64,
                  hello->from, address, hello->cluster_id, b->cluster_id);
-        note_refusal(c, hello->incarnation, hello->from, text);
+        note_refusal(c, hello->incarnation, hello->from, REPLOG_CAUSE_NONE, text);
         return;
     }
     const struct core_peer *p = peers_add(c, hello->incarnation, hello->from, address, fx);
@@ -297,13 +298,14 @@ void peers_introduced(struct core *c, const struct peer_hello *hello, const char
 
 /* ---- Streams from peers */
 
-void peers_refuse(struct core *c, uint64_t stream, replog_status status, const char *text,
-                  struct core_effects *fx) {
+void peers_refuse(struct core *c, uint64_t stream, replog_status status, struct cause cause,
+                  const char *text, struct core_effects *fx) {
     for (unsigned i = 0; i < c->n_peers; i++)
         if (c->peers[i].link.in_stream == stream) c->peers[i].link.in_stream = 0;
     struct core_effect *e = fx_add(fx, CORE_FX_REFUSE);
     e->refuse.stream = stream;
     e->refuse.status = status;
+    e->refuse.cause = cause;
     snprintf(e->refuse.text, sizeof e->refuse.text, "%s", text);
 }
 
@@ -336,13 +338,15 @@ static bool is_misdirected(const struct core *c, const struct peer_hello *h, cha
 /* Returns true, and the reason in `text`, if the sender was removed from the cluster. A member that
  * this one does not know, but that knows newer changes, belongs to the cluster. So does a new one,
  * which knows none yet (config_seq 0). */
-static bool is_removed(const struct core *c, const struct peer_hello *h, char *text, size_t size) {
+static bool is_removed(const struct core *c, const struct peer_hello *h, struct cause *cause,
+                       char *text, size_t size) {
     const struct config_at *committed = members_committed(c);
     if (h->bootstrap != WAL_BOOTSTRAPPED || is_member(c, h->incarnation)) return false;
     if (h->config_seq == 0 || h->config_seq > committed->seq) return false;
+    *cause = CAUSE(MEMBER_REMOVED);
     snprintf(text, size,
-             "member %" PRIu64 " with incarnation %016" PRIx64 WAS_REMOVED
-             " (change at seq %" PRIu64 ")",
+             "member %" PRIu64 " with incarnation %016" PRIx64
+             " was removed from the cluster (change at seq %" PRIu64 ")",
              h->from, h->incarnation, committed->seq);
     return true;
 }
@@ -353,14 +357,14 @@ static bool is_listed(const struct core *c, const struct peer_hello *h) {
 }
 
 /* Returns true, and the reason in `text`, if the sender's stream must be rejected. */
-static bool is_unwelcome(const struct core *c, const struct peer_hello *h, char *text,
-                         size_t size) {
+static bool is_unwelcome(const struct core *c, const struct peer_hello *h, struct cause *cause,
+                         char *text, size_t size) {
     const struct bootstrap *b = &c->bootstrap;
     if (h->from == 0 || h->incarnation == 0 || h->bootstrap < WAL_EMPTY ||
         h->bootstrap > WAL_BOOTSTRAPPED)
         snprintf(text, size, "member %" PRIu64 " sent unknown bootstrap state %u", h->from,
                  h->bootstrap);
-    else if (succession_refuses(c, h, text, size))
+    else if (succession_refuses(c, h, cause, text, size))
         return true;
     else if (h->incarnation == b->incarnation)
         snprintf(text, size,
@@ -375,7 +379,7 @@ static bool is_unwelcome(const struct core *c, const struct peer_hello *h, char 
                  ", this is cluster %016" PRIx64,
                  h->from, h->cluster_id, b->cluster_id);
     else
-        return is_removed(c, h, text, size) ||
+        return is_removed(c, h, cause, text, size) ||
                (is_listed(c, h) && upgrade_is_too_old(c, h, text, size));
     return true;
 }
@@ -421,7 +425,7 @@ static void notice_other_cluster(struct core *c, const struct peer_hello *h) {
              ", which was created without this directory: empty it, and run `replog member "
              "replace %" PRIu64 "`",
              h->from, h->cluster_id, c->options.self);
-    note_refusal(c, h->incarnation, h->from, text);
+    note_refusal(c, h->incarnation, h->from, REPLOG_CAUSE_NONE, text);
 }
 
 /* A clone is dialled if its first hello arrives while the original is not connected. */
@@ -432,17 +436,18 @@ static void return_to_original(struct core *c, struct core_peer *p, const struct
         strcmp(p->address, address) == 0)
         return;
     fx_add(fx, CORE_FX_DISCONNECT)->disconnect.peer = p->incarnation;
-    peers_down(c, p, NULL, fx);
+    peers_down(c, p, CAUSE(NONE), NULL, fx);
     connect(c, p, address, fx);
     set_announced(c, p, address);
 }
 
 struct core_peer *peers_hello(struct core *c, const struct peer_hello *h, uint64_t stream,
                               uint64_t bound, struct core_effects *fx) {
+    struct cause cause = {0};
     char text[240];
     bool is_foreign = has_other_version(h, text, sizeof text);
     if (!is_foreign && is_misdirected(c, h, text, sizeof text)) {
-        peers_refuse(c, stream, REPLOG_NOT_FOUND, text, fx);
+        peers_refuse(c, stream, REPLOG_NOT_FOUND, CAUSE(NONE), text, fx);
         return NULL;
     }
     struct core_peer *known = core_find_peer(c, h->incarnation);
@@ -450,20 +455,21 @@ struct core_peer *peers_hello(struct core *c, const struct peer_hello *h, uint64
     if (is_renamed)
         snprintf(text, sizeof text, "member %" PRIu64 " sent the hello of member %" PRIu64,
                  members_number(c, bound), h->from);
-    if (is_foreign || is_renamed || is_unwelcome(c, h, text, sizeof text) ||
+    if (is_foreign || is_renamed || is_unwelcome(c, h, &cause, text, sizeof text) ||
         (known && copies_refuse(c, known, h, text, sizeof text))) {
         if (known) return_to_original(c, known, h, fx);
-        peers_refuse(c, stream, REPLOG_FAILED_PRECONDITION, text, fx);
+        peers_refuse(c, stream, REPLOG_FAILED_PRECONDITION, cause, text, fx);
         return NULL;
     }
     notice_other_cluster(c, h);
     struct core_peer *p = welcome(c, h, stream, fx);
     if (!p && !has_room(c, h->incarnation)) {
-        peers_refuse(c, stream, REPLOG_UNAVAILABLE, "too many members are connected here", fx);
+        peers_refuse(c, stream, REPLOG_UNAVAILABLE, CAUSE(NONE),
+                     "too many members are connected here", fx);
     } else if (!p) {
         snprintf(text, sizeof text, "member %" PRIu64 " is unknown here, and sent no address",
                  h->from);
-        peers_refuse(c, stream, REPLOG_FAILED_PRECONDITION, text, fx);
+        peers_refuse(c, stream, REPLOG_FAILED_PRECONDITION, CAUSE(NONE), text, fx);
     }
     return p;
 }
@@ -487,10 +493,11 @@ static void refuse_removed(struct core *c, struct core_effects *fx) {
     if (c->bootstrap.state != WAL_BOOTSTRAPPED) return;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct peer_link *link = &c->peers[i].link;
+        struct cause cause;
         char text[240];
-        if (link->in_stream && (succession_refuses(c, &link->hello, text, sizeof text) ||
-                                is_removed(c, &link->hello, text, sizeof text)))
-            peers_refuse(c, link->in_stream, REPLOG_FAILED_PRECONDITION, text, fx);
+        if (link->in_stream && (succession_refuses(c, &link->hello, &cause, text, sizeof text) ||
+                                is_removed(c, &link->hello, &cause, text, sizeof text)))
+            peers_refuse(c, link->in_stream, REPLOG_FAILED_PRECONDITION, cause, text, fx);
     }
 }
 

@@ -18,14 +18,15 @@ void peers_forget_refusal(struct core *c);
 void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx);
 /* Records the end of this member's stream to a peer. `text` is the reason that the peer has sent,
  * or NULL. */
-void peers_down(struct core *c, struct core_peer *p, const char *text, struct core_effects *fx);
+void peers_down(struct core *c, struct core_peer *p, struct cause cause, const char *text,
+                struct core_effects *fx);
 /* Processes a hello: accepts or rejects an inbound stream. `bound` is the peer to which the stream
  * belongs, 0 before its first hello. Returns the peer, or NULL if the stream was rejected. */
 struct core_peer *peers_hello(struct core *c, const struct peer_hello *hello, uint64_t stream,
                               uint64_t bound, struct core_effects *fx);
 /* Ends an inbound stream. Messages that are still queued for it are ignored. */
-void peers_refuse(struct core *c, uint64_t stream, replog_status status, const char *text,
-                  struct core_effects *fx);
+void peers_refuse(struct core *c, uint64_t stream, replog_status status, struct cause cause,
+                  const char *text, struct core_effects *fx);
 /* Sends a new hello to all peers, because a field has changed. */
 void peers_greet_all(struct core *c, struct core_effects *fx);
 void peers_tick(struct core *c, struct core_effects *fx);

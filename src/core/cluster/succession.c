@@ -2,14 +2,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "core/common/queries.h"
 #include "core/common/upcalls.h"
-
-#define WAS_REPLACED "'replog recover' has replaced cluster %016" PRIx64 " by cluster "
-
-enum { TEXT_BYTES = 100 };
 
 static void note_successor(struct core *c, uint64_t successor) {
     c->successor = successor;
@@ -24,23 +19,22 @@ void succession_load(struct core *c) {
     if (c->options.lineage.successor) note_successor(c, c->options.lineage.successor);
 }
 
-bool succession_refuses(const struct core *c, const struct peer_hello *h, char *text, size_t size) {
+bool succession_refuses(const struct core *c, const struct peer_hello *h, struct cause *cause,
+                        char *text, size_t size) {
     uint64_t own = c->bootstrap.cluster_id;
     bool is_older = lineage_has(&c->options.lineage, h->cluster_id);
     if (!is_older && !(c->successor && h->cluster_id == own)) return false;
-    (void)snprintf(text, size, WAS_REPLACED "%016" PRIx64, h->cluster_id,
-                   is_older ? own : c->successor);
+    *cause = (struct cause){CAUSE_CLUSTER_REPLACED, is_older ? own : c->successor};
+    (void)snprintf(text, size,
+                   "'replog recover' has replaced cluster %016" PRIx64 " by cluster %016" PRIx64,
+                   h->cluster_id, cause->number);
     return true;
 }
 
-void succession_refused(struct core *c, const struct core_peer *p, const char *text) {
-    char start[TEXT_BYTES];
-    if (c->successor || !c->raft || !text ||
-        !config_find_directory(&c->members.current.config, p->incarnation))
-        return;
-    size_t n = (size_t)snprintf(start, sizeof start, WAS_REPLACED, c->bootstrap.cluster_id);
-    uint64_t successor = strncmp(text, start, n) == 0 ? strtoull(text + n, NULL, 16) : 0;
-    if (successor) note_successor(c, successor);
+void succession_refused(struct core *c, const struct core_peer *p, uint64_t successor) {
+    if (successor && !c->successor && c->raft &&
+        config_find_directory(&c->members.current.config, p->incarnation))
+        note_successor(c, successor);
 }
 
 void succession_tick(struct core *c, struct core_effects *fx) {

@@ -9,10 +9,11 @@
 #include "core/common/state.h"
 
 void succession_load(struct core *c);
-/* Returns true, and the reason in `text`, if the cluster of the sender was replaced. */
-bool succession_refuses(const struct core *c, const struct peer_hello *h, char *text, size_t size);
-/* Handles the reason with which a peer has refused this member's stream. */
-void succession_refused(struct core *c, const struct core_peer *p, const char *text);
+/* Returns true, and the reason in `cause` and `text`, if the cluster of the sender was replaced. */
+bool succession_refuses(const struct core *c, const struct peer_hello *h, struct cause *cause,
+                        char *text, size_t size);
+/* Handles a peer's refusal of this member's stream with CAUSE_CLUSTER_REPLACED. */
+void succession_refused(struct core *c, const struct core_peer *p, uint64_t successor);
 /* Steps down once the cluster was replaced. */
 void succession_tick(struct core *c, struct core_effects *fx);
 

@@ -166,10 +166,11 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
                                const struct wait *w, struct core_effects *fx) {
     if (upgrade_has_level(c, level)) return GATE_OPEN;
     if (!level_info(level)->is_on_demand) {
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE,
-                  "not every member supports %s yet: install this version on all members, without "
-                  "the setting feature_level, then retry",
-                  feature);
+        fx_refuse_caused(
+            c, fx, token, REPLOG_UNAVAILABLE, CAUSE(OLD_MEMBERS),
+            "not every member supports %s yet: install this version on all members, without "
+            "the setting feature_level, then retry",
+            feature);
         return GATE_REFUSED;
     }
     bool is_absent;

@@ -44,12 +44,13 @@ void fx_fatal(struct core *c, struct core_effects *fx, const char *format, ...) 
 }
 
 static void fail(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
-                 replog_outcome outcome, const char *format, va_list ap) {
+                 struct cause cause, replog_outcome outcome, const char *format, va_list ap) {
     if (token == 0) return;
     struct replica_reply *reply = fx_reply(fx, token);
     reply->status = status;
     reply->error.leader = members_number(c, c->leader);
     reply->error.outcome = outcome;
+    reply->error.cause = cause;
     vsnprintf(reply->error.text, sizeof reply->error.text, format, ap);
 }
 
@@ -57,7 +58,7 @@ void fx_fail(struct core *c, struct core_effects *fx, uint64_t token, replog_sta
              const char *format, ...) {
     va_list ap;
     va_start(ap, format);
-    fail(c, fx, token, status, REPLOG_OUTCOME_UNKNOWN, format, ap);
+    fail(c, fx, token, status, CAUSE(NONE), REPLOG_OUTCOME_UNKNOWN, format, ap);
     va_end(ap);
 }
 
@@ -65,7 +66,23 @@ void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_s
                const char *format, ...) {
     va_list ap;
     va_start(ap, format);
-    fail(c, fx, token, status, REPLOG_OUTCOME_NOT_APPLIED, format, ap);
+    fail(c, fx, token, status, CAUSE(NONE), REPLOG_OUTCOME_NOT_APPLIED, format, ap);
+    va_end(ap);
+}
+
+void fx_fail_caused(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+                    struct cause cause, const char *format, ...) {
+    va_list ap;
+    va_start(ap, format);
+    fail(c, fx, token, status, cause, REPLOG_OUTCOME_UNKNOWN, format, ap);
+    va_end(ap);
+}
+
+void fx_refuse_caused(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+                      struct cause cause, const char *format, ...) {
+    va_list ap;
+    va_start(ap, format);
+    fail(c, fx, token, status, cause, REPLOG_OUTCOME_NOT_APPLIED, format, ap);
     va_end(ap);
 }
 
@@ -81,7 +98,9 @@ void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token) {
                   "not the leader; the leader is member %" PRIu64 " at %s", leader->id,
                   leader->client_address[0] ? leader->client_address : leader->address);
     else if (c->contacts.refused[0])
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "%s", c->contacts.refused);
+        fx_refuse_caused(c, fx, token, REPLOG_UNAVAILABLE,
+                         c->contacts.is_refused_as_removed ? CAUSE(MEMBER_REMOVED) : CAUSE(NONE),
+                         "%s", c->contacts.refused);
     else if (c->bootstrap.state != WAL_BOOTSTRAPPED)
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, CORE_NO_CLUSTER);
     else

@@ -20,6 +20,13 @@ void fx_fail(struct core *c, struct core_effects *fx, uint64_t token, replog_sta
 /* Does the same for an append of which this member has logged nothing. */
 void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
                const char *format, ...) __attribute__((format(printf, 5, 6)));
+/* Both do the same for an error that has a cause. */
+void fx_fail_caused(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+                    struct cause cause, const char *format, ...)
+    __attribute__((format(printf, 6, 7)));
+void fx_refuse_caused(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
+                      struct cause cause, const char *format, ...)
+    __attribute__((format(printf, 6, 7)));
 /* Fails a request that only the leader can serve. */
 void core_not_leader(struct core *c, struct core_effects *fx, uint64_t token);
 /* Adds a successful reply to a request. The caller sets all fields for this type of request. */

@@ -3,6 +3,8 @@
 #ifndef CORE_COMMON_EVENTS_H
 #define CORE_COMMON_EVENTS_H
 
+#include "base/cause.h"
+#include "base/error.h"
 #include "base/logger.h"
 #include "state/ages.h"
 #include "raft/raft.h"
@@ -285,6 +287,7 @@ struct core_event {
         struct {
             uint64_t peer;
             const char *reason; /* why the peer has rejected the stream; NULL: it has not */
+            struct cause cause; /* of `reason` */
         } peer_down;
         struct {
             uint64_t peer; /* 0: the stream has no accepted hello yet */
@@ -448,6 +451,7 @@ struct replica_reply {
     union {
         struct { /* if status is not REPLOG_OK */
             char text[240];
+            struct cause cause;
             uint64_t leader; /* 0: unknown */
             /* Of this request only: an earlier one with the same session and number may have been
              * appended. Requests other than APPEND do not set it reliably. */
@@ -514,6 +518,11 @@ struct replica_reply {
 static inline const char *replica_reply_error(const struct replica_reply *reply) {
     return reply->status == REPLOG_OK ? "" : reply->error.text;
 }
+/* Copies the status, the cause and the text of a reply to *err. */
+static inline void replica_reply_copy_error(const struct replica_reply *reply, replog_error *err) {
+    replog_cause cause = reply->status == REPLOG_OK ? REPLOG_CAUSE_NONE : reply->error.cause.code;
+    (void)error_caused(err, reply->status, cause, "%s", replica_reply_error(reply));
+}
 
 struct core_effect {
     enum core_effect_type type;
@@ -548,6 +557,7 @@ struct core_effect {
             uint64_t stream;
             /* FAILED_PRECONDITION: the member is refused. NOT_FOUND: it looks for another one */
             replog_status status;
+            struct cause cause;
             char text[240];
         } refuse;
         struct {

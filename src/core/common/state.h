@@ -146,6 +146,7 @@ struct peers {
     unsigned n_contacts;
     uint64_t n_address_changes; /* of the peers' client_address */
     char refused[240];          /* why another member rejects this one; empty: none does */
+    bool is_refused_as_removed; /* the cause of `refused` */
     uint64_t refused_ms;        /* time of the last rejection */
     uint64_t refused_by;        /* the member that sent it */
     bool is_removed;            /* a member has reported that; until a leader accepts this one */

@@ -35,6 +35,17 @@ __attribute__((format(printf, 2, 3))) static bool invalid(struct violation *viol
     return false;
 }
 
+/* Describes the message of a member with records that this leader lacks. Returns false. */
+static bool leader_lacks(struct violation *violation, const char *verb, uint64_t seq, uint64_t term,
+                         uint64_t last_seq) {
+    char written[32] = "other records up to there";
+    if (seq > last_seq) (void)snprintf(written, sizeof written, "seq %" PRIu64, last_seq);
+    violation->cause = CAUSE_LEADER_LACKS;
+    return invalid(violation,
+                   "%s seq %" PRIu64 " in term %" PRIu64 ", whose leader has only written %s", verb,
+                   seq, term, written);
+}
+
 /* ---- Messages. All functions return true if they find no violation. */
 
 static bool check_append_reply(const struct core *c, const struct core_peer *p,
@@ -45,23 +56,14 @@ static bool check_append_reply(const struct core *c, const struct core_peer *p,
     if (m->ok && m->durable_seq > reported_seq) reported_seq = m->durable_seq;
     if (m->ok && m->match_seq > reported_seq) reported_seq = m->match_seq;
     if (reported_seq > last_seq)
-        return invalid(violation,
-                       "reported seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
-                       " seq %" PRIu64,
-                       reported_seq, m->term, last_seq);
+        return leader_lacks(violation, "reported", reported_seq, m->term, last_seq);
     if (msg->applied_seq > last_seq)
-        return invalid(violation,
-                       "applied seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
-                       " seq %" PRIu64,
-                       msg->applied_seq, m->term, last_seq);
+        return leader_lacks(violation, "applied", msg->applied_seq, m->term, last_seq);
     struct wal_pos pos;
     bool starts_stream = m->ok && !p->replication.streaming;
     if (starts_stream && msg->chain && m->match_seq > c->log.base.seq &&
         local_log_find(c, m->match_seq, &pos) && pos.chain != msg->chain)
-        return invalid(violation,
-                       "committed seq %" PRIu64 " in term %" PRIu64 ", " VALIDATE_LEADER_LACKS
-                       " other records up to there",
-                       m->match_seq, m->term);
+        return leader_lacks(violation, "committed", m->match_seq, m->term, last_seq);
     return true;
 }
 

@@ -4,13 +4,10 @@
 
 #include "core/common/state.h"
 
-/* Part of the text with which a leader refuses a member with records that it lacks. Versions
- * from 0.1 on send it. */
-#define VALIDATE_LEADER_LACKS "whose leader has only written"
-
 struct violation {
-    char text[200];   /* the rest of a sentence that begins with "member N" */
-    bool is_conflict; /* the message is sound, but of another log than this one */
+    char text[200];     /* the rest of a sentence that begins with "member N" */
+    bool is_conflict;   /* the message is sound, but of another log than this one */
+    replog_cause cause; /* for the sender */
 };
 
 /* Returns true if a message follows the protocol, and describes the violation otherwise. */

@@ -247,23 +247,26 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                       struct core_effects *fx) {
     switch (why->verdict) {
     case SESSION_UNKNOWN:
-        fx_fail(
-            c, fx, token, REPLOG_FAILED_PRECONDITION,
+        fx_fail_caused(
+            c, fx, token, REPLOG_FAILED_PRECONDITION, CAUSE(SESSION_ENDED),
             "session %" PRIu64 " is unknown: it was evicted, or is of another cluster, or its name "
             "was taken over or deleted. Open a new one, but not with a name that another process "
             "owns now. Unacknowledged appends may be in the log",
             why->session);
         break;
     case SESSION_FENCED:
-        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
-                  "session %" PRIu64 " has ended: it was closed, or another process has opened its "
-                  "name and continues its appends",
-                  why->session);
+        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, CAUSE(SESSION_ENDED),
+                         "session %" PRIu64
+                         " has ended: it was closed, or another process has opened its "
+                         "name and continues its appends",
+                         why->session);
         break;
     case SESSION_GAP:
-        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
-                  "sequence %" PRIu64 " does not follow: session %" PRIu64 " expects %" PRIu64,
-                  why->number, why->session, why->expected);
+        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                         (struct cause){REPLOG_CAUSE_SEQUENCE_GAP, why->expected},
+                         "sequence %" PRIu64 " does not follow: session %" PRIu64
+                         " expects %" PRIu64,
+                         why->number, why->session, why->expected);
         break;
     case SESSION_GONE:
         fx_fail(c, fx, token, REPLOG_FAILED_PRECONDITION,
@@ -279,9 +282,9 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                   why->number, why->session);
         break;
     case SESSION_NO_LOG:
-        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no log with this name%s",
-                  why->expected ? " and id: it was deleted"
-                                : ": create it with 'replog log create'");
+        fx_refuse_caused(
+            c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_LOG), "there is no log with this name%s",
+            why->expected ? " and id: it was deleted" : ": create it with 'replog log create'");
         break;
     case SESSION_NO_LEASE:
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND,
@@ -350,10 +353,10 @@ static bool is_for_another(struct core *c, const struct core_event *event,
                            struct core_effects *fx) {
     uint64_t cluster_id = event->append.cluster_id, own_id = c->bootstrap.cluster_id;
     if (cluster_id == 0 || cluster_id == own_id) return false;
-    fx_fail(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
-            "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64
-            ": open a new session. Unacknowledged appends may be in the other cluster's log",
-            cluster_id, own_id);
+    fx_fail_caused(c, fx, event->token, REPLOG_FAILED_PRECONDITION, CAUSE(FOREIGN_POSITION),
+                   "the append is for cluster %016" PRIx64 ", and this is cluster %016" PRIx64
+                   ": open a new session. Unacknowledged appends may be in the other cluster's log",
+                   cluster_id, own_id);
     return true;
 }
 

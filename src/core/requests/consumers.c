@@ -58,12 +58,13 @@ static void answer(struct core *c, const struct wait *w, struct core_effects *fx
         return;
     }
     case CONSUMER_UNKNOWN:
-        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, "there is no consumer %s", consumer->name);
+        fx_refuse_caused(c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_CONSUMER),
+                         "there is no consumer %s", consumer->name);
         return;
     case CONSUMER_IS_DROPPED:
-        fx_refuse(c, fx, token, REPLOG_OUT_OF_RANGE,
-                  "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, consumer->next_seq,
-                  first_seq_of(c, log));
+        fx_refuse_caused(c, fx, token, REPLOG_OUT_OF_RANGE, CAUSE(TRUNCATED),
+                         "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64,
+                         consumer->next_seq, first_seq_of(c, log));
         return;
     case CONSUMER_TOO_MANY:
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
@@ -75,7 +76,8 @@ static void answer(struct core *c, const struct wait *w, struct core_effects *fx
                   REPLOG_MAX_LOG_CONSUMERS);
         return;
     case CONSUMER_NO_LOG:
-        fx_refuse(c, fx, token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(log), log);
+        fx_refuse_caused(c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_LOG), HISTORY_NO_LOG,
+                         (int)strlen(log), log);
         return;
     case CONSUMER_DIFFERS:
         if (consumer->is_shared)
@@ -195,12 +197,12 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
             record->consumer.name, s->hash ? "grant" : "role", s->hash ? " for " : "", s->name);
         return false;
     }
-    /* base/cause.c recognises the text. */
     uint64_t as_of_seq = record->change == CONSUMER_MOVE ? event->consumer.as_of_seq : 0;
     if (as_of_seq && is_placed_since(c, s, record->consumer.name, as_of_seq)) {
-        fx_refuse(c, fx, event->token, REPLOG_ABORTED,
-                  "consumer %.60s was moved after this read began: read from its new position",
-                  record->consumer.name);
+        fx_refuse_caused(
+            c, fx, event->token, REPLOG_ABORTED, CAUSE(CONSUMER_MOVED),
+            "consumer %.60s was moved after this read began: read from its new position",
+            record->consumer.name);
         return false;
     }
     if (next_seq > commit_seq + 1) { /* or another member leads, and has committed more */

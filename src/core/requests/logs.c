@@ -152,7 +152,8 @@ static void refuse(struct core *c, const struct wait *w, struct core_effects *fx
         fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED,
                   "there are %u logs, which is the limit: delete some", REPLOG_MAX_LOGS);
     else
-        fx_refuse(c, fx, w->token, REPLOG_NOT_FOUND, HISTORY_NO_LOG, (int)strlen(w->name), w->name);
+        fx_refuse_caused(c, fx, w->token, REPLOG_NOT_FOUND, CAUSE(NO_LOG), HISTORY_NO_LOG,
+                         (int)strlen(w->name), w->name);
 }
 
 /* Returns true if it has answered a TRUNCATE that is committed. */

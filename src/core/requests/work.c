@@ -34,6 +34,7 @@ struct work_wait {
     size_t reply_bytes;
     uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
     replog_status status;
+    replog_cause cause;
     char text[240];
 };
 
@@ -97,13 +98,16 @@ static void answer(struct core *c, struct work_wait *w, struct core_effects *fx)
     } else {
         bool has_changed = w->is_applied && changes_jobs(w->request);
         give_back(c, w->request);
-        (has_changed ? fx_fail : fx_refuse)(c, fx, w->token, w->status, "%s", w->text);
+        (has_changed ? fx_fail_caused : fx_refuse_caused)(
+            c, fx, w->token, w->status, (struct cause){w->cause, 0}, "%s", w->text);
     }
     end_wait(c, w);
 }
 
-#define SET_ERROR(w, error_status, ...)                                                            \
-    ((w)->status = (error_status), (void)snprintf((w)->text, sizeof(w)->text, __VA_ARGS__))
+#define SET_CAUSED(w, error_status, error_cause, ...)                                              \
+    ((w)->status = (error_status), (w)->cause = (error_cause),                                     \
+     (void)snprintf((w)->text, sizeof(w)->text, __VA_ARGS__))
+#define SET_ERROR(w, error_status, ...) SET_CAUSED(w, error_status, REPLOG_CAUSE_NONE, __VA_ARGS__)
 
 /* Lets a request wait until its answer is certain. `record_seq` is that of the last WORK record of
  * its queue. If that follows its arrival, its commit proves that this member still leads. */
@@ -146,7 +150,8 @@ static void set_missing(const struct core *c, struct work_wait *w) {
     const struct consumer *consumer;
     replog_error err;
     if (log_table_find_shared(c->catalog.table, r->log, r->consumer, &consumer, &err) != REPLOG_OK)
-        SET_ERROR(w, err.status, "%.*s", (int)sizeof w->text - 1, err.text);
+        SET_CAUSED(w, err.status, replog_error_cause(&err), "%.*s", (int)sizeof w->text - 1,
+                   err.text);
 }
 
 void work_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
@@ -223,17 +228,18 @@ static void change_jobs(struct job_window *window, struct work_wait *w) {
             if (window->jobs[i].state.stage == JOB_PARKED)
                 job_window_retry(window, &window->jobs[i]);
     } else if (!job) {
-        SET_ERROR(w, REPLOG_NOT_FOUND,
-                  "seq %" PRIu64 " " JOBS_NO_JOB " of consumer %s: see 'replog consumer jobs'",
-                  r->seq, r->consumer);
+        SET_CAUSED(w, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_JOB,
+                   "seq %" PRIu64
+                   " is no open or parked job of consumer %s: see 'replog consumer jobs'",
+                   r->seq, r->consumer);
     } else if (r->kind == WORK_SKIP) {
         job_window_end(window, job, false);
     } else if (job->state.stage == JOB_PARKED) {
         job_window_retry(window, job);
         r->n_changed = 1;
     } else {
-        SET_ERROR(w, REPLOG_FAILED_PRECONDITION,
-                  "job %" PRIu64 " " JOBS_NOT_PARKED ": a worker has it, or will get it", r->seq);
+        SET_CAUSED(w, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NOT_PARKED,
+                   "job %" PRIu64 " is not parked: a worker has it, or will get it", r->seq);
     }
 }
 

@@ -36,8 +36,9 @@ void holds_request(struct core *c, const struct core_event *event, struct core_e
         return;
     }
     if (seq < first_seq) {
-        fx_fail(c, fx, event->token, REPLOG_OUT_OF_RANGE,
-                "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, seq, first_seq);
+        fx_fail_caused(c, fx, event->token, REPLOG_OUT_OF_RANGE, CAUSE(TRUNCATED),
+                       "seq %" PRIu64 " was dropped: the log begins at seq %" PRIu64, seq,
+                       first_seq);
         return;
     }
     if (c->checkpoints.trim_ordered != c->checkpoints.trim_done &&

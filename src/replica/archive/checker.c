@@ -94,7 +94,7 @@ static replog_status check_history(struct checker *c, struct duty *d, replog_err
     struct store *store;
     replog_status status = replica_find_store(d->replica, &store, err);
     if (status == REPLOG_OK) status = archived_find_object(store, c->log_id, c->seq, &range, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
     if (status == REPLOG_NOT_FOUND) {
         c->phase = CHECKS_RETIRED;
         return REPLOG_OK;
@@ -120,7 +120,7 @@ static replog_status check_retired(struct checker *c, struct duty *d,
     replog_status status = replica_find_store(d->replica, &store, err);
     if (status == REPLOG_OK)
         status = archived_find_retired(store, c->retired_id, after_seq, &object, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
     if (status == REPLOG_NOT_FOUND) {
         c->adopted.change = ARCHIVE_ADOPTED;
         if (d->view.state.n_inherited && !c->lacks_history) duty_append(d, &c->adopted, NULL);

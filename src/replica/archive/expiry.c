@@ -75,7 +75,7 @@ static replog_status delete_garbage(struct expiry *e, struct duty *d, replog_err
     replog_status status = replica_find_store(d->replica, &store, err);
     if (status == REPLOG_OK)
         status = archived_find_garbage(store, e->garbage_id, e->kept.base.seq, &e->forget, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
     for (size_t i = 0; i < e->forget.n && status == REPLOG_OK; i++) {
         name.history = e->forget.forgotten[i];
         e->garbage_id = name.history.id + 1;

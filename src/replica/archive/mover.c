@@ -85,7 +85,7 @@ static replog_status read_store(struct mover *m, replog_error *err) {
         r->add.upto_seq = block_last_seq(&b.header);
     }
     history_close(&c);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->duty.replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->duty.replica, err);
     if (status == REPLOG_NOT_FOUND) return give_up(m);
     return status ? REPLOG_UNAVAILABLE : divide(m, err);
 }

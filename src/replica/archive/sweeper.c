@@ -143,7 +143,7 @@ static replog_status retire(struct sweeper *s, replog_error *err) {
     struct store *store;
     replog_status status = replica_find_store(d->replica, &store, err);
     if (status == REPLOG_OK) status = find_unused(s, store, err);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
     if (status != REPLOG_OK) return REPLOG_UNAVAILABLE;
     if (s->retire.n > 0) duty_append(d, &s->retire, NULL);
     s->phase = s->retire.n > 0 ? AWAITS_STORE : is_base_due(s) ? WRITES_BASE : EXPIRES;

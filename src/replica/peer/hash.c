@@ -48,7 +48,7 @@ enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_has
     }
     replog_status status = snapshot_hash_some(h->snapshot, &h->entries, err);
     if (status == REPLOG_OK) return TRANSFER_WORKS;
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(h->replica, err->text);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(h->replica, err);
     if (status != REPLOG_NOT_FOUND) return TRANSFER_FAILED;
     if (replica_is_damaged(h->replica)) {
         error_set(err, REPLOG_DATA_LOSS,

@@ -63,8 +63,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     if (is_of_wal) replica_report_damage(s->replica, err->text);
     if (status == REPLOG_OK && s->after.size_bytes) status = rewind_scan(s, err);
     if (status == REPLOG_OK) status = gather(s, err);
-    if (status == REPLOG_DATA_LOSS && !is_of_wal)
-        replica_report_store_damage(s->replica, err->text);
+    if (status == REPLOG_DATA_LOSS && !is_of_wal) replica_report_store_damage(s->replica, err);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) {
         s->has_failed = true;
         err->status = REPLOG_UNAVAILABLE; /* the receiver tries again */

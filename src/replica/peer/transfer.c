@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/thread.h"
+#include "rpc/call_cause.h"
 
 enum {
     MESSAGES_A_RUN = 4,
@@ -104,7 +105,7 @@ static enum run_result send_next(struct transfer *t) {
         if (t->source->fail)
             t->source->fail(t->call, &err);
         else
-            rpc_finish(t->call, err.status, err.text);
+            rpc_finish_caused(t->call, err.status, cause_of_error(&err), err.text);
         return ENDED;
     }
     replog_status status =

@@ -7,9 +7,9 @@
 
 /* The core asks again later. The other errors mean that the question is outdated. */
 static void report(const struct keeper_worker *k, const replog_error *err,
-                   void (*damaged)(void *user, const char *text)) {
+                   void (*damaged)(void *user, const replog_error *err)) {
     if (err->status == REPLOG_DATA_LOSS)
-        damaged(k->user, err->text);
+        damaged(k->user, err);
     else if (err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_RESOURCE_EXHAUSTED)
         log_problem(k->inbox->io->log, LOG_WARN, "retention_failed", log_text("error", err->text));
 }

@@ -13,8 +13,8 @@ struct keeper_worker {
     struct wal *wal;
     struct store *store;
     /* Report damage. */
-    void (*log_damaged)(void *user, const char *text);
-    void (*store_damaged)(void *user, const char *text);
+    void (*log_damaged)(void *user, const replog_error *err);
+    void (*store_damaged)(void *user, const replog_error *err);
     void *user;
 
     struct task cut_task, gather_task;

@@ -33,7 +33,7 @@ static void look(struct lookup_worker *l, struct lookup *lookup) {
                                                           &condition->found_seq, &err);
         if (lookup->status == REPLOG_NOT_FOUND) lookup->status = REPLOG_OK;
     }
-    if (lookup->status == REPLOG_DATA_LOSS) l->store_damaged(l->user, err.text);
+    if (lookup->status == REPLOG_DATA_LOSS) l->store_damaged(l->user, &err);
 }
 
 static void run(struct task *task) {

@@ -18,7 +18,7 @@ struct lookup_worker {
     struct inbox *inbox;
     struct store *store;
     /* Reports damage in the store. */
-    void (*store_damaged)(void *user, const char *text);
+    void (*store_damaged)(void *user, const replog_error *err);
     void *user;
 };
 

@@ -1,0 +1,76 @@
+/* Tests how the cause of an error passes through the trailers, also those of older members. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "rpc/call_cause.h"
+#include "rpc/rpc_impl.h"
+
+#define REFUSED REPLOG_FAILED_PRECONDITION
+
+static const struct {
+    struct cause cause;
+    const char *text; /* as version 0.5 sends it */
+} refusals[] = {
+    {{REPLOG_CAUSE_MEMBER_REMOVED, 0},
+     "member 3 with incarnation 00000000000000ab was removed from the cluster (change at seq 9)"},
+    {{CAUSE_LEADER_LACKS, 0},
+     "member 1 reported seq 9 in term 2, whose leader has only written seq 8"},
+    {{CAUSE_CLUSTER_REPLACED, UINT64_MAX - 1},
+     "'replog recover' has replaced cluster 00000000000000ab by cluster fffffffffffffffe"}};
+enum { N_REFUSALS = sizeof refusals / sizeof refusals[0] };
+
+static const struct rpc_call without_trailers;
+
+/* Returns a call with the trailer that this version sends. It is valid until the next one. */
+static const struct rpc_call *ended_with(struct cause cause) {
+    static struct rpc_call call = {.n_metadata = 1};
+    static char value[CAUSE_BYTES];
+    struct rpc_trailer trailer;
+    assert_int_equal(rpc_add_cause(&trailer, 0, REFUSED, cause, value), 1);
+    call.metadata[0] = (struct rpc_metadata){(char *)trailer.name, (char *)trailer.value};
+    return &call;
+}
+
+static void assert_cause(struct cause found, struct cause wanted) {
+    assert_int_equal(found.code, wanted.code);
+    assert_int_equal(found.number, wanted.number);
+}
+
+static void a_cause_arrives_with_any_text(void **state) {
+    (void)state;
+    for (struct cause c = {1, 7}; replog_cause_name(c.code)[0]; c.code++)
+        assert_cause(rpc_call_cause(ended_with(c), REFUSED, "is not parked"), c);
+    for (size_t i = 0; i < N_REFUSALS; i++)
+        assert_cause(rpc_peer_cause(ended_with(refusals[i].cause), REFUSED, ""), refusals[i].cause);
+}
+
+static void only_the_text_of_an_older_member_counts(void **state) {
+    (void)state;
+    const char *gap = "sequence 9 does not follow: session 3 expects 5";
+    assert_cause(rpc_call_cause(&without_trailers, REFUSED, gap),
+                 (struct cause){REPLOG_CAUSE_SEQUENCE_GAP, 5});
+    assert_cause(rpc_call_cause(ended_with(CAUSE(NONE)), REFUSED, gap), CAUSE(NONE));
+    for (size_t i = 0; i < N_REFUSALS; i++) {
+        const char *text = refusals[i].text;
+        assert_cause(rpc_peer_cause(&without_trailers, REFUSED, text), refusals[i].cause);
+        assert_cause(rpc_peer_cause(ended_with(CAUSE(NONE)), REFUSED, text), CAUSE(NONE));
+    }
+}
+
+static void the_causes_of_damage_are_not_sent(void **state) {
+    (void)state;
+    assert_null(rpc_call_metadata(ended_with((struct cause){CAUSE_STORE_GAP, 0}), "replog-cause"));
+    assert_null(
+        rpc_call_metadata(ended_with((struct cause){CAUSE_RUN_DAMAGED, 0}), "replog-cause"));
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_cause_arrives_with_any_text),
+                                       cmocka_unit_test(only_the_text_of_an_older_member_counts),
+                                       cmocka_unit_test(the_causes_of_damage_are_not_sent)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
