@@ -218,6 +218,7 @@ struct rpc_method forward_register(struct server *s, const struct method *method
                         .is_append = method->flags & METHOD_APPENDS,
                         .is_administrative = method->role == ROLE_ADMIN};
     if (method->flags & METHOD_OF_LOGS) e->named_type = request_type(method->path);
+    if (strstr(method->path, ".Log/")) e->frozen_type = request_type(method->path);
     return (struct rpc_method){.name = strrchr(method->path, '/') + 1,
                                .client_stream = e->is_stream,
                                .server_stream = method->flags & METHOD_STREAM_OUT,

@@ -31,7 +31,8 @@ struct entry {
     /* Copied from `method`, because each append needs them. */
     struct rpc_handlers handlers;
     bool is_stream, needs_leader, is_append, is_administrative, is_read;
-    const ProtobufCMessageDescriptor *named_type; /* of its request; NULL without METHOD_OF_LOGS */
+    const ProtobufCMessageDescriptor *named_type;  /* of its request; NULL without METHOD_OF_LOGS */
+    const ProtobufCMessageDescriptor *frozen_type; /* likewise; NULL outside of the service Log */
 };
 
 enum phase {

@@ -4,6 +4,7 @@
 #include "server/call/forward_impl.h"
 #include "wire/append.h"
 #include "wire/consumer.h"
+#include "wire/frozen.h"
 #include "wire/request.h"
 
 static struct passage *passage_of(const struct rpc_call *call) {
@@ -25,9 +26,9 @@ replog_status scope_find_log(const struct entry *e, struct slice request, struct
     *log = (struct slice){0};
     if (concerns_jobs(e, request))
         return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
-    return request_has_reserved(request)
-               ? error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT)
-               : REPLOG_OK;
+    if (request_has_reserved(request))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);
+    return e->frozen_type ? frozen_check(e->frozen_type, request, err) : REPLOG_OK;
 }
 
 /* Checks the right to the job that an append finishes, which may be one of another log. */

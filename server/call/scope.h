@@ -11,7 +11,7 @@
 struct entry;
 
 /* Sets *log to the name in a request; empty: the default log. INVALID_ARGUMENT: the request has a
- * name or concerns jobs outside of the service Logs, or request_check refuses it. */
+ * name or concerns jobs outside of the service Logs, or a field that its service refuses. */
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err);
 /* Checks the right to the log of a request, and to its job. Fails like access_check. This and the

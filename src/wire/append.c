@@ -6,8 +6,10 @@
 #include "base/error.h"
 #include "base/protobuf.h"
 #include "replog.fields.h"
+#include "replog.pb-c.h"
 #include "record/control_record.h"
 #include "wire/consumer.h"
+#include "wire/frozen.h"
 #include "wire/request.h"
 
 /* ---- AppendRequest: encoding */
@@ -75,7 +77,8 @@ static replog_status malformed(replog_error *err, const char *message, uint32_t 
                      message, number);
 }
 
-static replog_status decode_record(struct slice bytes, struct block_builder *b, replog_error *err) {
+static replog_status decode_record(struct slice bytes, struct block_builder *b,
+                                   struct append_request *request, replog_error *err) {
     struct pb_reader r = pb_read(bytes.data, bytes.size_bytes);
     struct pb_field f;
     uint64_t op = REPLOG_OP_PUT;
@@ -89,6 +92,8 @@ static replog_status decode_record(struct slice bytes, struct block_builder *b, 
             ok = pb_get_bytes(&f, &key);
         } else if (f.number == PB_WRITE_RECORD_VALUE) {
             ok = pb_get_bytes(&f, &value);
+        } else {
+            request->has_later_field = true;
         }
         if (!ok) return malformed(err, "record", f.number);
     }
@@ -154,7 +159,7 @@ static bool take_field(const struct pb_field *f, struct append_request *request,
     case REQUEST_RESERVED_FIELD:
         return false;
     default:
-        /* unknown fields are from a later version */
+        request->has_later_field = true;
         return f->number != PB_APPEND_REQUEST_RECORDS && f->number != PB_APPEND_REQUEST_CONDITIONS;
     }
 }
@@ -177,7 +182,7 @@ static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct b
     uint64_t ack = REPLOG_ACK_QUORUM;
     while (pb_next(r, &f)) {
         if (f.number == PB_APPEND_REQUEST_RECORDS && f.wire_type == PB_BYTES) {
-            replog_status status = decode_record(f.bytes, b, err);
+            replog_status status = decode_record(f.bytes, b, request, err);
             if (status != REPLOG_OK) return status;
         } else if (f.number == PB_APPEND_REQUEST_CONDITIONS && f.wire_type == PB_BYTES) {
             replog_status status = count_condition(f.bytes, request, err);
@@ -241,6 +246,10 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     block_begin_sized(&b, size_bytes + size_bytes / 8 + 64, spare);
     replog_status status = decode_fields(&r, log != NULL, &b, request, err);
     struct block_job job;
+    /* A plain append needs no second pass. */
+    if (status == REPLOG_OK && !log && (request->has_later_field || request->n_conditions > 0))
+        status = frozen_check(&replog__v1__append_request__descriptor,
+                              (struct slice){bytes, size_bytes}, err);
     if (status == REPLOG_OK) status = check(request, &b, err);
     if (status == REPLOG_OK && request->has_job)
         status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)

@@ -17,8 +17,9 @@ struct append_request {
     uint64_t cluster_id;                     /* 0: not given */
     replog_ack ack;
     bool batch;            /* add a COMMIT record even if there is a single record */
-    uint32_t n_conditions; /* only set by the decoder, like the next one */
+    uint32_t n_conditions; /* only set by the decoder, like the next ones */
     bool has_job;
+    bool has_later_field; /* the request or a record has a field that version 0.5 lacks */
 };
 
 void append_encode_request(struct buffer *out, const struct append_request *request);
@@ -58,7 +59,7 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
                                     replog_error *err);
 
 /* Does the same for a request of the service Logs, in which request_check has found the name `log`.
- * If that is NULL, a name or a job is an error. */
+ * If that is NULL, a name, a job or a later field (frozen.h) is an error. */
 replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
                                   struct blob *spare, struct append_request *request,
                                   struct append_block *block, replog_error *err);

@@ -1,4 +1,4 @@
-"""Tests that every member rejects the reserved field 15, in every method without named logs."""
+"""Tests that the methods without named logs reject field 15, and Log the fields of new features."""
 
 import queue
 
@@ -6,6 +6,12 @@ from harness import SLOW, check, equal, paused
 from stock_grpc import RESERVED, Stub, check_rejected, fails, keys, trailers_of
 
 T = 10 * SLOW
+# The fields of version 0.5 below 15.
+FROZEN = {"AppendRequest": [*range(1, 9), 14], "WriteRecord": [1, 2, 3], "Condition": [1, 2],
+          "GetRequest": [1, 2], "ReadRequest": [*range(1, 10), 13, 14], "ScanRequest": range(1, 7),
+          "CommitPositionRequest": range(1, 8), "CreateConsumerRequest": [1],
+          "Consumer": range(1, 13), "JobCounts": range(1, 5), "DeleteConsumerRequest": [1, 6, 7],
+          "OpenSessionRequest": [1], "CloseSessionRequest": [1, 2], "TruncateRequest": [1]}
 
 
 def valid_requests(s):
@@ -68,6 +74,39 @@ def test_a_stream_ends_after_the_replies_to_earlier_requests(t):
             next(replies)
         check_rejected(lambda: next(replies), "the stream")
         equal(keys(s, b"%d/" % node.id), names[:20], "the log")
+
+
+def encoded(number, content):
+    key = number << 3 | 2
+    return bytes([key] if key < 128 else [key & 127 | 128, key >> 7]) + bytes([len(content)]) \
+        + content
+
+
+def later_fields(message):
+    """Yields the name of a message, and the number and bytes of each field that it may gain."""
+    for number in {*range(1, 15), *message.fields_by_number} - {15}:
+        field = message.fields_by_number.get(number)
+        if number not in FROZEN.get(message.name, ()):
+            yield message.name, number, encoded(number, b"")
+        elif field.message_type and field.name != "job":
+            for name, inner, content in later_fields(field.message_type):
+                yield name, inner, encoded(number, content)
+
+
+def test_the_service_log_refuses_the_fields_of_later_features(t):
+    c = t.cluster(3, calm=True)
+    leader, before = c.leader(), c.wait_equal()["last_seq"]
+    for node in (leader, c.others(leader)[0]):
+        s = Stub(t, node)
+        for method in s.pb.DESCRIPTOR.services_by_name["Log"].methods:
+            call = s.channel.unary_stream(f"/replog.v1.Log/{method.name}")
+            request = valid_requests(s).get(method.input_type.name, b"")
+            for name, number, field in later_fields(method.input_type):
+                error = fails(lambda: call(request + field, timeout=T), "INVALID_ARGUMENT",
+                              f"{name} has the unknown field {number}:", "replog.v1.Logs")
+                equal([trailers_of(error).get(f"replog-{k}") for k in ("outcome", "cause")],
+                      ["not-applied", "unknown-field"], f"the refusal of {method.name}")
+    equal(c.wait_equal()["last_seq"], before, "the end of the log")
 
 
 def test_other_unknown_fields_are_skipped(t):
