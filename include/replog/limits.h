@@ -6,8 +6,8 @@
 #define REPLOG_MAX_KEY_BYTES     65536u   /* 64 KiB */
 #define REPLOG_MAX_VALUE_BYTES   1048576u /* 1 MiB */
 #define REPLOG_MAX_BATCH_RECORDS 65535u   /* without the COMMIT record */
-/* 3 MiB: keys, values, and 8 bytes for each record. The reply to a read of one batch then stays
- * below 4 MiB, which is the limit of standard gRPC clients. */
+/* 3 MiB: keys, values, and 8 bytes for each record. The request of an append then stays below
+ * 4 MiB, which is the usual limit of a gRPC message. */
 #define REPLOG_MAX_BATCH_BYTES 3145728u
 #define REPLOG_MAX_INFLIGHT    1024u /* appends of one session that have no reply yet */
 #define REPLOG_MAX_CONDITIONS  64u   /* of one append */

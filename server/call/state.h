@@ -52,6 +52,7 @@ struct server {
     struct reads *reads;
     struct scans *scans;
     size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */
+    size_t read_reply_bytes; /* limit of a reply to Read; 0: 4 MiB. The simulator uses less */
     uint64_t pace_floor_ns;  /* see pace_new. Only the simulator sets it */
     struct http *http;
     struct status_cache *status_cache;

@@ -29,9 +29,9 @@ struct read_outlet {
 
 /* Returns the size of a reply that keeps n calls with slow clients within READ_QUEUED_BYTES. */
 size_t read_outlet_share(uint64_t n);
-/* Sends a reply: the records in `shared` (NULL: none), those in `own`, and the position. Empties
- * `own`. The send queue is full with two replies of share_bytes. Returns false if it is, or if the
- * call has ended. */
+/* Sends the records in `shared`, or if that is NULL those in `own`, and the position. Uses several
+ * replies if one would be too large. Empties `own`. The send queue is full with two replies of
+ * share_bytes. Returns false if it is, or if the call has ended. */
 bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer *own,
                       size_t share_bytes);
 /* Returns true while the client has to receive earlier replies. */

@@ -355,3 +355,24 @@ struct read_summary read_decode_summary(struct slice reply) {
     }
     return summary;
 }
+
+/* ---- ReadReply: dividing */
+
+struct read_portion read_first_portion(struct slice records, size_t reply_bytes) {
+    const struct read_portion all = {records.size_bytes, 0};
+    if (records.size_bytes + READ_POSITION_BYTES <= reply_bytes) return all;
+    struct read_reply reply = {.at = pb_read(records.data, records.size_bytes)};
+    struct read_portion portion = all;
+    struct read_record record;
+    bool has_batch = false, has_next = read_decode_record(&reply, &record);
+    while (has_next) {
+        size_t end = (size_t)(reply.at.data - records.data);
+        bool ends_batch = record.entry.ends_batch;
+        if (portion.next_seq && end + READ_POSITION_BYTES > reply_bytes) break;
+        has_next = read_decode_record(&reply, &record);
+        if (has_next && (ends_batch || !has_batch))
+            portion = (struct read_portion){end, record.entry.seq};
+        has_batch |= ends_batch;
+    }
+    return portion;
+}

@@ -50,6 +50,20 @@ void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next
 void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
                        uint64_t truncated_before_us, uint64_t log_id);
 
+enum {
+    READ_MAX_REPLY_BYTES = 4 << 20, /* the default limit of gRPC clients */
+    READ_POSITION_BYTES = 44        /* at most, for read_encode_position and the id of a log */
+};
+/* The beginning of encoded records that one reply takes. */
+struct read_portion {
+    size_t size_bytes;
+    uint64_t next_seq; /* of the first record after the portion; 0: there is none */
+};
+/* Returns the portion of `records` for a reply of at most reply_bytes, with its position. That is
+ * all whole batches that fit. If the first batch does not fit, it is the records of that batch that
+ * fit, and at least one. */
+struct read_portion read_first_portion(struct slice records, size_t reply_bytes);
+
 struct read_summary {
     uint64_t next_seq, log_id; /* 0: absent */
     bool has_records;

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "sim_logs.h"
+#include "sim_rpc.h"
 #include "wire/consumer.h"
 #include "wire/read.h"
 #include "wire/scan.h"
@@ -45,11 +46,38 @@ static void send_read(struct sim_tenant *t, struct sim_log_read *read, bool is_l
     sim_call_send(&t->caller, &request, sim_log_name(read->log));
 }
 
+/* Checks where the replies of a Read end. A client may continue at the position of each. */
+static void check_reply_ends(struct sim_tenant *t) {
+    uint64_t position = 0;
+    bool has_divided = false; /* the previous reply had a whole batch, and then a part of one */
+    for (size_t i = 0; i < t->caller.n_replies; i++) {
+        const struct blob *bytes = t->caller.replies[i];
+        struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
+        bool has_batch = false, is_in_batch = false;
+        size_t n = 0;
+        for (struct read_record r; read_decode_record(&reply, &r); n++) {
+            if (r.entry.seq < position)
+                sim_fail(t->sim, "[reply] position %" PRIu64 " was sent before seq %" PRIu64,
+                         position, r.entry.seq);
+            has_batch |= r.entry.ends_batch;
+            is_in_batch = !r.entry.ends_batch;
+        }
+        if (n > 1 && bytes->size_bytes > sim_services_read_reply_bytes())
+            sim_fail(t->sim, "[reply] a reply to a read has %zu bytes", bytes->size_bytes);
+        if (n > 0 && has_divided)
+            sim_fail(t->sim, "[reply] the batch at seq %" PRIu64 " is divided without need",
+                     position);
+        has_divided = has_batch && is_in_batch;
+        position = reply.next_seq;
+    }
+}
+
 /* Ends the call, and checks its replies. Sets the results in *read, except for the entries. */
 static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
     replog_entry *entries = NULL;
     size_t capacity = 0;
     read->status = sim_call_finish(&t->caller);
+    check_reply_ends(t);
     for (size_t i = 0; i < t->caller.n_replies; i++) {
         const struct blob *bytes = t->caller.replies[i];
         struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
@@ -96,6 +124,7 @@ static void read_default(struct sim_tenant *t) {
     send_read(t, &asked, false);
     sim_call_wait(&t->caller, MOST_REPLIES);
     (void)sim_call_finish(&t->caller);
+    check_reply_ends(t);
     for (size_t i = 0; i < t->caller.n_replies; i++) {
         const struct blob *bytes = t->caller.replies[i];
         struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};

@@ -474,10 +474,57 @@ static void damaged_requests_are_safe(void **state) {
     buffer_free(&b);
 }
 
+enum { PORTION_RECORDS = 40 };
+
+/* Checks the portions of records that end at the offsets `ends`, with the seqs from `seq` on. */
+static void check_portions(const struct buffer *all, const size_t *ends, const bool *ends_batch,
+                           uint64_t seq, size_t reply_bytes) {
+    for (size_t first = 0, at = 0; first < PORTION_RECORDS;) {
+        size_t fits = first, last;
+        while (fits + 1 < PORTION_RECORDS &&
+               ends[fits + 1] - at + READ_POSITION_BYTES <= reply_bytes)
+            fits++;
+        for (last = fits; last > first && !ends_batch[last];) last--;
+        if (!ends_batch[last] || fits + 1 == PORTION_RECORDS) last = fits;
+        struct read_portion portion =
+            read_first_portion((struct slice){all->data + at, all->size_bytes - at}, reply_bytes);
+        assert_int_equal(portion.size_bytes, ends[last] - at);
+        first = last + 1;
+        at = ends[last];
+        assert_int_equal(portion.next_seq, first < PORTION_RECORDS ? seq + first : 0);
+    }
+}
+
+static void a_portion_has_the_whole_batches_that_fit(void **state) {
+    (void)state;
+    static const uint8_t value[300];
+    struct buffer all = {0};
+    for (uint64_t seed = 1; seed <= 2000; seed++) {
+        uint64_t rng = seed, seq = UINT64_C(1) << rng_between(&rng, 0, 63);
+        size_t ends[PORTION_RECORDS];
+        bool ends_batch[PORTION_RECORDS];
+        read_encode_start(&all, seed % 2, seed % 3, 0);
+        for (size_t i = 0; i < PORTION_RECORDS; i++) {
+            replog_record r = {.seq = seq + i, .term = seq, .op = REPLOG_OP_PUT, .value = value};
+            r.value_bytes = (uint32_t)rng_between(&rng, 0, sizeof value);
+            ends_batch[i] = rng_between(&rng, 0, seed % 20) == 0;
+            read_encode_record(&all, &r, seed, ends_batch[i]);
+            ends[i] = all.size_bytes;
+        }
+        check_portions(&all, ends, ends_batch, seq, rng_between(&rng, 1, 3000));
+        buffer_clear(&all);
+    }
+    read_encode_start(&all, 0, 0, UINT64_MAX);
+    read_encode_position(&all, UINT64_MAX, UINT64_MAX, UINT64_MAX);
+    assert_int_equal(all.size_bytes, READ_POSITION_BYTES);
+    buffer_free(&all);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_records_of_a_batch_are_encoded),
         cmocka_unit_test(the_last_record_of_a_batch_is_marked),
+        cmocka_unit_test(a_portion_has_the_whole_batches_that_fit),
         cmocka_unit_test(control_records_have_fields_of_their_own),
         cmocka_unit_test(sessions_with_a_name_are_read),
         cmocka_unit_test(changes_of_consumers_are_read),

@@ -244,7 +244,7 @@ export class Reader implements AsyncIterable<LogRecord> {
   /** Moves the position to the end of a reply whose records were all returned. */
   #skipTo(endSeq: bigint): void {
     const { toSeq, keyPrefix } = this.#options;
-    // A reply ends with a whole batch, which can reach beyond toSeq.
+    // The last batch of a reply can reach beyond toSeq.
     const nextSeq = toSeq && endSeq > toSeq ? toSeq + 1n : endSeq;
     if (nextSeq > this.#position.nextSeq) this.#position.nextSeq = nextSeq;
     // Otherwise a consumer of rare keys would hold the whole log.

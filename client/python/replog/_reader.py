@@ -173,12 +173,13 @@ class BaseReader:
                 self._receiver.close()
                 break
             has_record = progress.n_returned < len(progress.records)
-            if cursor.is_moved and not (progress.is_in_batch and has_record):
+            is_over = not has_record and (self._receiver.ended or self._is_complete())
+            if cursor.is_moved and (is_over or not progress.is_in_batch):
                 self._begin_again()
                 continue
             if has_record:
                 return True
-            if self._receiver.ended or is_late or self._is_complete():
+            if is_over or is_late:
                 break
             notice_at = monotonic() + NOTICE_S if cursor.is_unsent() else inf
             await self._receive(min(deadline, notice_at))
@@ -269,7 +270,8 @@ class BaseReader:
         self._log_id = reply.log_id or self._log_id
         self._truncated_before_us = reply.truncated_before_us or self._truncated_before_us
         self._progress = _Progress(position, old.returned_seq, records, 0, received, old.n_left,
-                                   old.cursor, reply.consumer_as_of_seq or old.consumer_as_of_seq)
+                                   old.cursor, reply.consumer_as_of_seq or old.consumer_as_of_seq,
+                                   old.is_in_batch)
         if records or (time() - CLOCKS_DIFFER_S) * 1e6 > self._request.since_us:
             self._seeks_time = False
         if received.next_seq > to_seq:
