@@ -195,7 +195,7 @@ class Result:
 
     @property
     def json(self):
-        return [json.loads(line) for line in self.out.decode().splitlines()]
+        return [json.loads(line) for line in self.out.splitlines()]
 
     @property
     def text(self):
