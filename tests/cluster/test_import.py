@@ -150,7 +150,7 @@ def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:
     for key, data in (("a", b"a,1\nb,2\n"), ("c", b"Stock\n\nc;1\n"),
                       ("d", gzip.compress(b"d\t1\n", mtime=0))):
         result = load(c, data).ok()
-        equal(result.text.count("warning"), 1, f"warnings in {result.text}")
+        equal(result.text.count("warning"), 1 + (b"\n\n" in data), f"warnings in {result.text}")
         c.cli("get", key).fails("NOT_FOUND")
         command = re.search("use (.* --file -)", result.text)[1].replace("FILE", "-")
         t.run("sh", "-c", command, stdin=data, env=env).ok()
@@ -159,6 +159,37 @@ def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:
     equal(load(c, b"a,1\n", "--format", "tsv").ok().text, "", "after a confirmation")
     for data in (b"a,b\t1,2\nc,d\n", b"Hello, world\n", b'{"a":1,"b":2}\n'):
         equal(load(c, data).ok().text, "", f"warnings for {data!r}")
+
+
+def test_blank_lines_cause_one_warning_or_are_skipped(t: Test) -> None:
+    c = t.cluster(1)
+    data, json_lines = b"a\t1\r\n\r\n\n \n\t\t\nb\t\n\n", b"\n" + encode(put("k")) + b" \t\r\n"
+    for text, options, lines, values in (
+            (data, "", ["2"], ["1", "", "", " ", "\t", "", ""]),
+            (data, "--format tsv --ski 3", ["4"], [" ", "\t", "", ""]),
+            (data, "--skip-blank", [], ["1", ""]),
+            (data, "--skip-blank --skip 5", [], [""]),
+            (data, "--format bytes", [], ["1\r", "\r", "", " ", "\t", "", ""]),
+            (data, "--format bytes --skip-blank", [], ["1\r", "\r", " ", "\t", ""]),
+            ("\ufeff\nv".encode(), "", ["1"], ["", "v"]),
+            (b"v\n" * 9 + b"\n", "", ["10"], ["v"] * 9 + [""]),
+            (json_lines, "--format json", [], ["v"]),
+            (json_lines, "--format json --skip-blank", [], ["v"])):
+        result = load(c, text, *options.split())
+        equal([r["value"] for r in appended(c, result)], values, f"the values with {options!r}")
+        equal(re.findall(r"warning: line (\d+) is blank.*--skip-blank", result.text), lines,
+              f"the warnings with {options!r}")
+    equal(load(c, b"\n\n", "--skip-blank").ok().out, b"", "the appends of a blank file")
+    equal(c.cli("append", "--skip-blank", "k", "v").rc, 2, "exit status without --file")
+
+
+def test_skipped_blank_lines_count_in_messages_but_not_in_batches(t: Test) -> None:
+    c = t.cluster(1)
+    good, options = b"\n0\tv\n\n1\tv\n\n2\tv\n\n", ("--skip-blank", "--batch", 2)
+    result = load(c, good + b"k" * 70000 + b"\tv\n", *options, "--whole-batches").fails("line 8: ")
+    equal(safe_skip(result.text), 4, "the last line of the first batch")
+    equal(len(load(c, good + b"3\tv\n", *options, "--skip", 4).ok().json), 1, "further batches")
+    check_prefix(c, 4)
 
 
 def test_a_json_line_of_another_log_causes_one_warning(t: Test) -> None:

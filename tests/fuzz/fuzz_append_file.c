@@ -1,6 +1,7 @@
 /* Tests the parser of `replog append --file` (client/cli/data/append_file.c). Byte 0 is the batch
  * size, and the rest is the file. With --format bytes, its lines must arrive as records, in order,
- * in batches of that size. In the other formats, batches must not depend on the size of reads. */
+ * in batches of that size. In the other formats, batches must not depend on the size of reads.
+ * Each input runs with and without --skip-blank. */
 #include "client/cli/data/append_file.h"
 #include "client/lib/client_impl.h"
 #include "fuzz.h"
@@ -9,7 +10,8 @@
 struct expected {
     const uint8_t *data; /* the part of the file that is expected next */
     size_t left, batch_records;
-    uint64_t records; /* received */
+    bool skips_blank;
+    uint64_t lines;   /* before `data` */
     bool short_batch; /* one was received: it must be the last */
 };
 
@@ -20,10 +22,16 @@ static struct slice next_line(struct expected *e) {
     n += end != NULL;
     e->data += n;
     e->left -= n;
+    e->lines++;
     return line;
 }
 
+static void pass_blank_lines(struct expected *e) {
+    while (e->skips_blank && e->left && e->data[0] == '\n') (void)next_line(e);
+}
+
 static void check_record(struct expected *e, const replog_record *r) {
+    pass_blank_lines(e);
     CHECK(r->op == REPLOG_OP_PUT && e->left > 0);
     struct slice line = next_line(e);
     const uint8_t *tab = line.size_bytes ? memchr(line.data, '\t', line.size_bytes) : NULL;
@@ -36,10 +44,9 @@ static void check_record(struct expected *e, const replog_record *r) {
 static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
     struct expected *e = user;
     size_t n = replog_batch_count(batch);
-    CHECK(!e->short_batch && n > 0 && n <= e->batch_records && last_line == e->records + n);
+    CHECK(!e->short_batch && n > 0 && n <= e->batch_records);
     CHECK(single == (e->batch_records == 1));
     e->short_batch = n < e->batch_records;
-    e->records += n;
     struct blob *bytes = client_batch_encode(batch, "", NULL, NULL);
     struct append_request request;
     struct append_block block;
@@ -53,6 +60,7 @@ static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_
         CHECK(block_next(block.blob->data, &header, &at, &record));
         check_record(e, &record);
     }
+    CHECK(last_line == e->lines);
     blob_unref(block.blob);
     blob_unref(bytes);
     return true;
@@ -78,11 +86,13 @@ static replog_status parse(struct append_file file, struct fuzz input, size_t re
     return status;
 }
 
-static void compare_reads(enum append_format format, uint8_t choice, struct fuzz input) {
+static void compare_reads(enum append_format format, uint8_t choice, bool skips_blank,
+                          struct fuzz input) {
     struct buffer whole = {0}, pieces = {0};
     struct append_file file = {.format = format,
                                .batch_records = 1 + choice % 64u,
                                .skip_lines = choice / 64u,
+                               .skips_blank = skips_blank,
                                .user = &whole,
                                .send = record_batch};
     replog_status status = parse(file, input, input.left);
@@ -94,14 +104,27 @@ static void compare_reads(enum append_format format, uint8_t choice, struct fuzz
     buffer_free(&pieces);
 }
 
+static void check_formats(uint8_t choice, bool skips_blank, struct fuzz f) {
+    struct expected e = {.data = f.data,
+                         .left = f.left,
+                         .batch_records = 1 + choice % 64u,
+                         .skips_blank = skips_blank};
+    struct append_file file = {.format = APPEND_BYTES,
+                               .batch_records = e.batch_records,
+                               .skips_blank = skips_blank,
+                               .user = &e,
+                               .send = on_batch};
+    CHECK(parse(file, f, 7) == REPLOG_OK);
+    pass_blank_lines(&e);
+    CHECK(e.left == 0);
+    compare_reads(APPEND_TSV, choice, skips_blank, f);
+    compare_reads(APPEND_JSON, choice, skips_blank, f);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     uint8_t choice = fuzz_u8(&f);
-    struct expected e = {.data = f.data, .left = f.left, .batch_records = 1 + choice % 64u};
-    struct append_file file = {
-        .format = APPEND_BYTES, .batch_records = e.batch_records, .user = &e, .send = on_batch};
-    CHECK(parse(file, f, 7) == REPLOG_OK && e.left == 0);
-    compare_reads(APPEND_TSV, choice, f);
-    compare_reads(APPEND_JSON, choice, f);
+    check_formats(choice, false, f);
+    check_formats(choice, true, f);
     return 0;
 }

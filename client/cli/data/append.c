@@ -13,7 +13,7 @@ const char help_append[] =
     "       replog append [--ack LEVEL] [--if-seq N | --if-absent] KEY --value-file FILE|-\n"
     "       replog append [--ack LEVEL] [--if-seq N | --if-absent] --delete KEY\n"
     "       replog append [--ack LEVEL] --file FILE|- [--format FORMAT] [--skip N]\n"
-    "                     [--batch N] [--whole-batches]\n"
+    "                     [--skip-blank] [--batch N] [--whole-batches]\n"
     "\n"
     "Appends records to the log and waits until they are acknowledged. With an empty\n"
     "KEY the record is only in the log, not in the store. The word after KEY is VALUE,\n"
@@ -32,6 +32,8 @@ const char help_append[] =
     "                    json: the output of 'replog read --json' or 'replog scan --json';\n"
     "                    bytes: like tsv, but keeps byte order marks and a CR at the end\n"
     "      --skip N      ignores the first N lines, to continue an import\n"
+    "      --skip-blank  ignores lines that have only spaces and tabs, or nothing; with\n"
+    "                    --format bytes, only empty ones. They still count for --skip\n"
     "      --batch N     puts up to N lines into each atomic batch, which a COMMIT record\n"
     "                    ends. Waits at most 50 ms for more lines. 1 (default): single\n"
     "                    records without COMMIT. Exported batches stay as they are\n"
@@ -159,6 +161,10 @@ static bool set_option(struct append_cmd *cmd, int option) {
     case 'k':
         cmd->file_option = "--skip";
         return cli_number("--skip", optarg, 0, INT64_MAX, &cmd->options.skip_lines);
+    case 'B':
+        cmd->file_option = "--skip-blank";
+        cmd->options.skips_blank = true;
+        return true;
     case 'w':
         cmd->file_option = "--whole-batches";
         cmd->options.whole_batches = true;
@@ -174,17 +180,13 @@ static bool set_option(struct append_cmd *cmd, int option) {
 
 /* Parses options from argv[1] on. With `leading`, stops at the first other word. */
 static bool parse_options(struct append_cmd *cmd, int argc, char **argv, bool leading) {
-    static const struct option own[] = {{"file", required_argument, NULL, 'f'},
-                                        {"value-file", required_argument, NULL, 'v'},
-                                        {"format", required_argument, NULL, 'F'},
-                                        {"skip", required_argument, NULL, 'k'},
-                                        {"batch", required_argument, NULL, 'b'},
-                                        {"whole-batches", no_argument, NULL, 'w'},
-                                        {"ack", required_argument, NULL, 'a'},
-                                        {"delete", required_argument, NULL, 'd'},
-                                        {"if-seq", required_argument, NULL, 's'},
-                                        {"if-absent", no_argument, NULL, 'n'},
-                                        {0}};
+    static const struct option own[] = {
+        {"file", required_argument, NULL, 'f'},    {"value-file", required_argument, NULL, 'v'},
+        {"format", required_argument, NULL, 'F'},  {"skip", required_argument, NULL, 'k'},
+        {"skip-blank", no_argument, NULL, 'B'},    {"batch", required_argument, NULL, 'b'},
+        {"whole-batches", no_argument, NULL, 'w'}, {"ack", required_argument, NULL, 'a'},
+        {"delete", required_argument, NULL, 'd'},  {"if-seq", required_argument, NULL, 's'},
+        {"if-absent", no_argument, NULL, 'n'},     {0}};
     bool is_valid = true;
     optind = 0;
     if (leading) setenv("POSIXLY_CORRECT", "1", 1);

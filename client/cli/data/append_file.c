@@ -127,8 +127,28 @@ static void warn_of_format(struct append_file *f, struct slice text) {
         f->is_recognized = true;
 }
 
+/* Returns true for an empty line. In text, spaces and the tabs of an empty row are blank, too. */
+static bool is_blank(const struct append_file *f, struct slice text) {
+    for (size_t i = 0; i < text.size_bytes; i++)
+        if (f->format == APPEND_BYTES || (text.data[i] != ' ' && text.data[i] != '\t'))
+            return false;
+    return true;
+}
+
+static void warn_of_blank(struct append_file *f) {
+    if (!f->warn || f->has_blank || f->format == APPEND_BYTES) return;
+    f->has_blank = true;
+    char warning[160];
+    (void)snprintf(warning, sizeof warning,
+                   "line %" PRIu64 " is blank, and each blank line becomes a record: add "
+                   "--skip-blank to ignore them",
+                   f->lines);
+    f->warn(warning);
+}
+
 static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
     struct slice key = {0};
+    if (is_blank(f, text)) warn_of_blank(f);
     if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
     (void)split(&text, '\t', &key);
     return add_record(f, key, &text, err);
@@ -217,6 +237,7 @@ static replog_status take_text(struct append_file *f, struct slice text, bool ha
     }
     if (f->lines < f->skip_lines) return REPLOG_OK;
     if (f->lines == f->skip_lines) return check_skipped(f, text, err);
+    if (f->skips_blank && is_blank(f, text)) return REPLOG_OK;
     return f->format == APPEND_JSON ? take_json(f, text, err) : take_tsv(f, text, err);
 }
 

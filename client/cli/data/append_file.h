@@ -14,12 +14,14 @@ enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
 struct append_file {
     enum append_format format;
     uint64_t batch_records, skip_lines;
-    const char *log; /* that gets the records; NULL: the default log */
+    bool skips_blank; /* blank lines become no records, but keep their numbers */
+    const char *log;  /* that gets the records; NULL: the default log */
     void *user;
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */
     bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
-    /* Receives advice, at most once, if the input looks like another format. May be NULL. */
+    /* Receives at most two warnings: advice if the input looks like another format, and the first
+     * blank line of APPEND_TSV that becomes a record. May be NULL. */
     void (*warn)(const char *text);
     bool has_format; /* the user has chosen it: only compressed input causes advice */
 
@@ -28,6 +30,7 @@ struct append_file {
     uint64_t batch_last_line; /* of `batch` */
     bool in_exported_batch, in_scan;
     bool is_recognized;  /* no further advice is needed */
+    bool has_blank;      /* a blank line has become a record */
     bool has_scan;       /* the input has a line of a scan */
     bool has_wrong_skip; /* skip_lines is the cause of the error */
     replog_batch *batch;

@@ -286,6 +286,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
     struct append_file file = {.format = options->format,
                                .batch_records = options->batch_records,
                                .skip_lines = options->skip_lines,
+                               .skips_blank = options->skips_blank,
                                .log = cli->log,
                                .user = &im,
                                .send = send_batch,
