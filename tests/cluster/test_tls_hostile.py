@@ -104,15 +104,17 @@ def test_garbage(t):
 
 def test_a_thousand_handshakes(t):
     with attacked(t) as (keys, node):
-        context = keys.client_context("client")
+        context, completed = keys.client_context("client"), []
 
         def shake_hands():
             for _ in range(250):
                 with contextlib.suppress(OSError):  # the limit of connections may be reached
                     context.wrap_socket(connect(node), server_hostname="127.0.0.1").close()
+                    completed.append(True)
 
         threads = [threading.Thread(target=shake_hands) for _ in range(4)]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
+        check(len(completed) >= 900, f"only {len(completed)} of 1000 handshakes have succeeded")
