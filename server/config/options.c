@@ -187,7 +187,9 @@ static const char *const releases[] = {
     "advertise join tls-cert tls-key tls-ca access absent-limit feature-level max-calls "
     "max-readers max-message-bytes max-metadata-bytes log-format",
     /* 0.4 */
-    "retain-beyond http-log-names handshake-ms leader-priority", NULL};
+    "retain-beyond http-log-names handshake-ms leader-priority",
+    /* 0.5 */
+    "archive archive-credentials local-bytes", NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {

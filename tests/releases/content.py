@@ -1,6 +1,10 @@
 """Fills a cluster of a release with every kind of data, and finds that data again later."""
 
-from harness import checkpoint_of, equal, sound, wait
+import glob
+
+import archives
+from harness import check, checkpoint_of, equal, sound, wait
+from jobs import Jobs
 from many_logs import carry
 from named_logs import Logs
 from versions import current, missing
@@ -14,6 +18,27 @@ with replog.Client(sys.argv[1], session_name=sys.argv[2]) as client:
     client.append(replog.put("", "second"))
 """
 SESSIONS = ("truncated", "in-the-log")
+# Figures of a log that change without an append.
+DRIFTING = ("records_per_s", "bytes_per_s", "key_bytes", "archived_bytes")
+
+
+def options_of(old):
+    """Returns the options of members whose Content is to have all features of a release."""
+    if old.level < 7:
+        return SMALL_SEGMENTS
+    return [*SMALL_SEGMENTS, *archives.place(old.t), "--local-bytes", "1M"]
+
+
+def consumers_of(c, *log):
+    """Returns the consumers of a log with their jobs. Leaves out ages, and the backlog in the
+    default log, which rises with each append."""
+    found = c.cli(*log, "consumer", "list").ok().json
+    for consumer in found:
+        for key in ("oldest_ms",) if log else ("oldest_ms", "lag", "waiting"):
+            consumer.pop(key, None)
+        if consumer.get("shared"):
+            consumer["jobs"] = c.cli(*log, "consumer", "jobs", consumer["name"]).ok().json
+    return found
 
 
 def named_logs_of(c, node):
@@ -22,10 +47,10 @@ def named_logs_of(c, node):
     for info in c.cli("log", "list").ok().json:
         log = ("--log", info["name"])
         found[info["name"]] = {
-            "info": {key: value for key, value in info.items() if not key.endswith("_per_s")},
+            "info": {key: value for key, value in info.items() if key not in DRIFTING},
             "records": c.read(*log, "--markers", at=node, local=True),
             "keys": info["no_kv"] or c.cli(*log, "scan", "--stale", at=node).ok().json[:-1],
-            "consumers": c.cli(*log, "consumer", "list").ok().json}
+            "consumers": consumers_of(c, *log)}
     return found
 
 
@@ -51,11 +76,54 @@ def fill_named_logs(c):
     c.cli("--log", "a/keyed", "append", "--delete", "key0").ok()
 
 
+def begin_jobs(c, log):
+    """Creates a shared consumer with a finished job. Returns its leased, delayed and parked one."""
+    logs = Logs(c.test, c.leader())
+    seqs = [logs.put(log, b"", b"job %d" % i) for i in range(4)]
+    jobs = Jobs(logs, log, first_seq=seqs[0]).create(attempts=2, lease_ms=3600_000,
+                                                     ordered=bool(log))
+    leased, finished, delayed, parked = (jobs.one() for _ in seqs)
+    jobs.work(done=[finished], release=[parked])
+    jobs.work(release=[jobs.one(), delayed])
+    equal(jobs.listed(), [(seqs[0], "LEASED", 1), (seqs[2], "PENDING", 1), (seqs[3], "PARKED", 2)],
+          "the jobs")
+    logs.put(log, b"", b"a waiting job")
+    return leased, delayed, parked
+
+
+def finish_jobs(c, log, leased, delayed, parked):
+    """Checks that the lease of begin_jobs holds, and that only its other two jobs return."""
+    jobs, returned = Jobs(Logs(c.test, c.leader()), log), []
+    jobs.logs.put(log, b"", b"a result", job=jobs.lease(leased))
+    jobs("RetryJobs")
+
+    def have_returned():
+        taken = jobs.take(wait_ms=500)
+        jobs.work(done=taken)
+        returned.extend((job.record.value, job.attempt) for job in taken
+                        if job.record.seq <= parked.record.seq)
+        return len(returned) >= 2
+
+    wait(have_returned, 20, "the delayed and the parked job return")
+    equal(sorted(returned), [(delayed.record.value, 2), (parked.record.value, 1)], "the jobs")
+
+
+def fill_archive(c):
+    """Enables the archive, and lets records of the default log and of a named one move there."""
+    c.cli("archive", "enable", "--keep-ms", "20s").ok()  # uploads follow after a tenth of that
+    logs = Logs(c.test, c.leader())
+    logs.fill("plain", 150, 10000)
+    wait(lambda: 0 < sum(log["archived_bytes"] for log in c.cli("log", "list").ok().json)
+         < archives.status(c).get("archived_bytes", 0) - 2**20, 40, "records have moved", 0.2)
+
+
 class Content:
-    """Data that only programs of the release have written. A part is in the store alone."""
+    """Data that only programs of the release have written. A part is in the store alone, and a
+    part in the archive, if the members have that option."""
 
     def __init__(self, old, c):
         self.has_names, self.store, self.logs = old.level >= 2, {}, None
+        self.has_archive, self.jobs = "--archive" in c[1].extra, {}
         c = old.client_of(c)
         if self.has_names:
             old.python(WRITER, c.endpoints, SESSIONS[0])
@@ -74,19 +142,21 @@ class Content:
             old.python(WRITER, c.endpoints, SESSIONS[1])
             c.read("--consumer", "holds", "--to", cut + 200)
             c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
-            self.consumers = self.consumers_of(c)
         first_seq = c.wait_equal()["first_seq"]
         if old.level >= 4:
             fill_named_logs(c)
+            if old.level >= 5:
+                check(all(glob.glob(f"{n.dir}/store/runs/*.run") for n in c.nodes), "runs exist")
+            if old.level >= 6:
+                self.jobs = {log: begin_jobs(c, log) for log in ("", "plain")}
+            if self.has_archive:
+                fill_archive(c)
             c.cli("--log", "a/keyed", "get", "key1").ok()  # waits for the leader's store
             self.logs = named_logs_of(c, c.leader())
             equal([len(log["records"]) > 100 for log in self.logs.values()],
                   [True, False, True, False], "which logs have records")
+        self.consumers = self.has_names and consumers_of(c)
         self.log = c.read("--markers", "--from", first_seq)
-
-    def consumers_of(self, c):
-        """Leaves out the lag, which rises with each append."""
-        return [{**consumer, "lag": None} for consumer in c.cli("consumer", "list").ok().json]
 
     def put(self, c, pairs, batch):
         self.store.update(pairs)
@@ -111,15 +181,19 @@ class Content:
                 equal(list(logs), list(self.logs), "the named logs")
                 equal(missing(self.logs, logs), [], f"the named logs of member {node.id}")
         if self.has_names:
-            equal(missing(self.consumers, self.consumers_of(c)), [], "consumers")
+            equal(missing(self.consumers, consumers_of(c)), [], "consumers")
 
     def check_cluster(self, c, other_prefix=None):
-        """Also checks that sessions continue, and that the features of this version work."""
+        """Also checks that sessions and jobs continue, and that new features work."""
         self.check_data(c, other_prefix)
         for name in SESSIONS * self.has_names:
             equal(current(c.test).python(WRITER, c.endpoints, name), ["2"], f"the session {name}")
         wait(lambda: c.cli("consumer", "create", "new").rc == 0, 20, "the feature level rises")
         c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
+        for log, jobs in self.jobs.items():
+            finish_jobs(c, log, *jobs)
+        if self.has_archive:
+            archives.check_is_sound(c)
         c.cli("verify", call_ms=60000, timeout=90).ok()
 
 

@@ -5,6 +5,8 @@ import pathlib
 import re
 import shutil
 
+import pytest
+
 from builds import build, shared_library
 from documents import ROOT
 from harness import check, equal, needs
@@ -81,6 +83,7 @@ BREAKING = [
 ]
 
 
+@pytest.mark.long
 def test_changed_structs_and_symbols_are_noticed(t):
     old, new = release(t, "0_3"), Copy(t)
     for header, before, after, _ in BREAKING:
@@ -118,6 +121,7 @@ int main(int argc, char **argv) {
 """
 
 
+@pytest.mark.long
 def test_a_new_option_that_follows_the_rules_breaks_nothing(t):
     old, new = release(t, "0_3"), Copy(t)
     new.replace("include/replog/client.h", "void replog_client_close(",

@@ -27,6 +27,15 @@ SCRIPT_OF_LEVEL_4 = ["log create a --retain-ms 1d", "log create a --retain-ms 1d
                      "--log a consumer list", "log set a --retain-bytes 1G", "log set a",
                      "log list", "log delete a", "log delete a --force", "log delete a", "status",
                      "verify", "backup named", "backup verify named"]
+SCRIPT_OF_LEVEL_7 = ["log create q", "--log q append --file -",
+                     "log set q --retain-ms 1d --dry-run",
+                     "--log q consumer create w --shared --ordered --lease-ms 5m --attempts 1",
+                     "--log q consumer create w", "--log q read --consumer w",
+                     "--log q work w --until-empty -- false", "--log q consumer jobs w",
+                     "--log q consumer list", "--log q consumer skip w 1",
+                     "--log q consumer retry w", "--log q work w --until-empty -- true",
+                     "--log q consumer jobs w", "work absent -- true", "work w", "log copy",
+                     "archive status", "archive enable", "archive check"]
 DATA = ("op", "key", "value", "value_b64")
 
 
@@ -37,7 +46,7 @@ def transcript(t, old, server, client):
     directory.mkdir()
     replog = (client.replog, "-e", c.endpoints)
     script = SCRIPT + SCRIPT_OF_LEVEL_2 * (old.level >= 2) + SCRIPT_OF_LEVEL_4 * (old.level >= 4)
-    for i, line in enumerate(script):
+    for i, line in enumerate(script + SCRIPT_OF_LEVEL_7 * (old.level >= 7)):
         got = t.run(*replog, "--json", *line.split(), stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)
         results[f"{i} {line}"] = {
             "exit status": got.rc,

@@ -4,7 +4,7 @@ import os
 import shutil
 import signal
 
-from content import SMALL_SEGMENTS, Content, check_acknowledged, goes_on
+from content import SMALL_SEGMENTS, Content, check_acknowledged, goes_on, options_of
 from harness import Appender, equal, sound
 from operations import restored
 from versions import PROGRAMS, current, for_releases, install, lines_of, missing
@@ -38,7 +38,7 @@ def data_without_named_logs_of(t, old):
 
 @for_releases()
 def members_killed_under_load_of(t, old):
-    c = old.cluster(3, SMALL_SEGMENTS)
+    c = old.cluster(3, options_of(old))
     content = Content(old, c)
     load = Appender(old.client_of(c), prefix="load", whole_batches=not old.is_0_1)
     with load.feeding():

@@ -5,6 +5,8 @@ import http.client
 import json
 import re
 
+from archives import await_backup
+from content import options_of
 from harness import becomes, check, equal, wait
 from http_port import fetch, scrape
 from versions import for_releases, missing, types_of
@@ -47,13 +49,18 @@ def has_all_figures(node):
 
 @for_releases()
 def routes_and_metrics_of(t, old):
-    clusters = [old.cluster(3, calm=True), t.cluster(3, http=True, calm=True)]
+    options = options_of(old)
+    clusters = [old.cluster(3, options, calm=True), t.cluster(3, options, http=True, calm=True)]
     for c in clusters:
         if old.level >= 4:
             c.cli("log", "create", "named").ok()
             for log in ([], ["--log", "named"]):
                 c.cli(*log, "consumer", "create", "one").ok()
                 c.cli(*log, "append", "key", "value").ok()
+        if old.level >= 7:
+            c.cli("--log", "named", "consumer", "create", "jobs", "--shared").ok()
+            c.cli("archive", "enable").ok()
+            await_backup(c)
         c.wait_equal()
     leaders = [c.leader() for c in clusters]
     followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]

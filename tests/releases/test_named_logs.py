@@ -6,6 +6,8 @@ import os
 import re
 import subprocess
 
+import pytest
+
 from content import goes_on
 from harness import Test, check, equal, spawn, wait
 from many_logs import carry, check_content, content
@@ -14,6 +16,8 @@ from operations import restored, takes_part
 from stock_grpc import fails
 from test_rolling import old_clients
 from versions import current, install, release
+
+pytestmark = pytest.mark.long  # these tests build older releases
 
 
 def check_named_calls_fail(logs: Logs, is_old: bool) -> None:

@@ -3,11 +3,14 @@ it does not know."""
 
 import queue
 
+import pytest
+
 from client_driver import Driver
 from harness import SLOW, check, equal, paused, sound, wait
 from stock_grpc import RESERVED, Stub, check_rejected, fails, keys, trailers_of
 from versions import current, install, release
 
+pytestmark = pytest.mark.long  # these tests build older releases
 T = 10 * SLOW
 REFUSAL_S = 10 + T  # a refused request waits 10 seconds for the upgrade
 

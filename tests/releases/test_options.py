@@ -3,8 +3,10 @@
 import re
 import subprocess
 
+import pytest
+
 from harness import PATIENCE, SLOW, check, equal
-from versions import RELEASES, release
+from versions import NEWEST, RELEASES, release
 
 
 def answer(*argv):
@@ -34,31 +36,50 @@ def add_spellings(spellings, names):
         spellings.setdefault(name, {name}).update(unique)
 
 
-def test_replog(t):
+def check_replog(t, releases, limit=None):
+    """Returns the checked spellings of the options of each command. With `limit`, checks only
+    that many of each option, the shortest first: a new option endangers those most."""
     commands = {}
-    for old in (release(t, name) for name in RELEASES):
+    for old in (release(t, name) for name in releases):
         listed = re.findall(r"(?m)^  ([a-z][-a-z]+)  ", answer(old.replog, "--help"))
-        for command in ("", *listed, *["wal bench"] * (not old.is_0_1)):
+        for command in ("", *listed, *["wal bench"] * (not old.is_0_1),
+                        *["log copy"] * (old.level >= 7)):
             names = options_of(old.replog, *command.split())
             add_spellings(commands.setdefault(command, {}), names)
-    check("--f" in commands["append"]["--file"], f"the options of append: {commands['append']}")
     for command, spellings in commands.items():
         argv = (t.replog, *command.split())
         for name, words in spellings.items():  # both errors contain the full name of the option
             is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
-            for word in words:
+            for word in sorted(words)[:limit]:
                 text = answer(*argv, word + "=" * is_flag)
                 check(re.search(f"option '{name}' (takes no|needs a) value", text),
                       f"{command} {word} means {name}: {text}")
+    return commands
 
 
-def test_replogd(t):
+def check_replogd(t, releases):
+    """Returns the checked spellings of each option."""
     spellings = {}
-    for name in RELEASES:
+    for name in releases:
         add_spellings(spellings, options_of(release(t, name).replogd))
-    check("--log" in spellings["--log-level"], f"the options: {spellings}")
     for name, words in spellings.items():
         wanted = answer(t.replogd, name)  # such as "--dir needs a value"
         check("unknown option" not in wanted, wanted)
         for word in words:
             equal(answer(t.replogd, word), wanted, word)
+    return spellings
+
+
+def test_the_newest_release(t):
+    check("--sk" in check_replog(t, [NEWEST], limit=1)["append"]["--skip"], "--sk was checked")
+    check("--loca" in check_replogd(t, [NEWEST])["--local-bytes"], "--loca was checked")
+
+
+@pytest.mark.long
+def test_replog(t):
+    check("--f" in check_replog(t, RELEASES)["append"]["--file"], "--f was checked")
+
+
+@pytest.mark.long
+def test_replogd(t):
+    check("--log" in check_replogd(t, RELEASES)["--log-level"], "--log was checked")

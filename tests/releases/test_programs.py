@@ -17,7 +17,8 @@ from versions import PROGRAMS, current, for_releases, lines_of, missing
 def c_sources(t, old):
     example = pathlib.Path(t.dir, "readme.c")
     example.write_text(old.examples("README.md", "c")[0])
-    return example, PROGRAMS / "client.c", *[PROGRAMS / "named.c"] * (old.level >= 4)
+    levels = {"client.c": 1, "named.c": 4, "worker.c": 6}
+    return example, *(PROGRAMS / name for name, level in levels.items() if old.level >= level)
 
 
 def output(t, c, *argv):
@@ -59,8 +60,10 @@ def declarations(t, version):
     """Returns the constants, functions and types of the headers. gcc lists them in the syntax of
     Go, with sizes and padding."""
     path = pathlib.Path(t.dir, f"{version.name}.go")
+    includes = "".join(f"#include <replog/{header.name}>\n"
+                       for header in sorted(version.source.glob("include/replog/*.h")))
     t.run("gcc", "-S", "-o", os.devnull, f"-fdump-go-spec={path}", "-I", version.source / "include",
-          "-xc", "-", stdin=b"#include <replog/client.h>\n#include <replog/wal.h>\n").ok()
+          "-xc", "-", stdin=includes.encode()).ok()
     return set(re.findall(r"(?im)^(?:// )?((?:const|func|type) _(?:sizeof_)?replog_.*)",
                           path.read_text()))
 

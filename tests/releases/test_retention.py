@@ -5,10 +5,13 @@ import pathlib
 import signal
 import time
 
+import pytest
+
 from harness import SLOW, check, checkpoint_of, equal, wait
 from http_port import fetch, scrape
 from versions import current, install, release
 
+pytestmark = pytest.mark.long  # these tests build older releases
 SEGMENTS = ["--segment-bytes", "64K"]
 LIMITS = [*SEGMENTS, "--retain-bytes", "64K", "--retain-ms", "86400000"]
 WARNING = "retention_rule_kept"

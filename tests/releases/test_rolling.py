@@ -4,7 +4,7 @@ import contextlib
 import json
 import os
 
-from content import SMALL_SEGMENTS, Content, goes_on
+from content import Content, goes_on, options_of
 from harness import Appender, Loss, check_once, equal, spawn, wait
 from http_port import scrape
 from operations import takes_part
@@ -49,23 +49,23 @@ def roll(c, load, version, extra):
 
 @for_releases()
 def nothing_is_lost_in_an_upgrade_from(t, old):
-    c = old.cluster(3, SMALL_SEGMENTS)
+    c = old.cluster(3, options_of(old))
     content = Content(old, c)
     with old_clients(t, old, c) as load:
-        roll(c, load, current(t), SMALL_SEGMENTS)
+        roll(c, load, current(t), options_of(old))
     content.check_cluster(c, load.prefix)
 
 
 @for_releases()
 def a_held_level_permits_the_way_back_to(t, old):
-    c = old.cluster(3, SMALL_SEGMENTS)
+    c = old.cluster(3, options_of(old))
     content = Content(old, c)
     with old_clients(t, old, c) as load:
-        roll(c, load, current(t), [*SMALL_SEGMENTS, "--feature-level", str(old.level)])
+        roll(c, load, current(t), [*options_of(old), "--feature-level", str(old.level)])
         goes_on(load)
         c.cli("checkpoint").ok()
         equal({scrape(node)["replog_feature_level"] for node in c.nodes}, {old.level}, "the level")
-        roll(c, load, old, SMALL_SEGMENTS)
+        roll(c, load, old, options_of(old))
     for node in c.nodes:  # 0.1 cannot print its store
         install(node, current(t))
     c.ready()

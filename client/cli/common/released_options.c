@@ -11,7 +11,7 @@
 
 static const struct {
     const char *command;
-    const char *releases[4]; /* ends with NULL */
+    const char *releases[5]; /* ends with NULL */
 } released[] = {
     {"", {SHARED_0_1 "version", SHARED_0_3, SHARED_0_4}},
     {"append",
@@ -30,21 +30,26 @@ static const struct {
     {"truncate", {SHARED_0_1 "upto", SHARED_0_3 "yes", SHARED_0_4}},
     {"wal", {SHARED_0_1 "at from", SHARED_0_3 "follow", SHARED_0_4}},
     {"backup", {SHARED "follow stale", SHARED_0_4}},
-    {"consumer", {SHARED "hold hold-limit from", SHARED_0_4}},
+    {"consumer", {SHARED "hold hold-limit from", SHARED_0_4, "attempts lease-ms ordered shared"}},
     {"health", {SHARED, SHARED_0_4}},
     {"init", {SHARED, SHARED_0_4}},
     {"log-level", {SHARED "seconds", SHARED_0_4}},
     {"member", {SHARED "learner wait incarnation", SHARED_0_4}},
     {"moved", {SHARED, SHARED_0_4}},
     {"recover", {SHARED, SHARED_0_4 "rehearsal supersede"}},
-    {"restore", {SHARED "dir id to-seq to-time", SHARED_0_4}},
+    {"restore",
+     {SHARED "dir id to-seq to-time", SHARED_0_4, "accept-gaps archive archive-credentials"}},
     {"scan", {SHARED "prefix from to stale", SHARED_0_4 "limit reverse"}},
     {"session", {SHARED, SHARED_0_4}},
     {"tls", {SHARED "members role days", SHARED_0_4}},
     {"top", {SHARED "interval count", SHARED_0_4}},
     {"verify", {SHARED "at", SHARED_0_4}},
     {"wal bench", {SHARED "threads size sync seconds warmup dir", SHARED_0_4}},
-    {"log", {SHARED SHARED_0_4 "force no-kv retain-bytes retain-ms"}},
+    {"log", {SHARED SHARED_0_4 "force no-kv retain-bytes retain-ms", "dry-run"}},
+    {"archive", {SHARED SHARED_0_4 "keep-ms"}},
+    {"log copy",
+     {SHARED SHARED_0_4 "from from-log from-default-log from-tls-ca from-tls-cert from-tls-key"}},
+    {"work", {SHARED SHARED_0_4 "until-empty"}},
 };
 
 const char *const *cli_released_options(const char *command) {

@@ -1,0 +1,41 @@
+"""Tests that this version and a release can use each other's archives."""
+
+from archives import await_backup, check_is_sound, place, status
+from content import Content, options_of
+from harness import Cluster, Test, equal
+from versions import Version, current, for_releases, install, missing, types_of
+
+
+def restored_by(version: Version, options: list[str]) -> Cluster:
+    """Returns a cluster that the programs of a version have restored from the archive."""
+    t = version.t
+    node = t.node(1, f"restored-{version.name}")
+    node.members = f"1={node.address}"
+    t.run(version.replog, "restore", *place(t), "--dir", node.dir, "--id", "1").ok()
+    install(node, version, options)
+    c = Cluster(t, [node])
+    c.ready()
+    return c
+
+
+@for_releases(min_level=7)
+def this_version_restores_and_continues_the_archive_of(t: Test, old: Version) -> None:
+    c = old.cluster(1, options_of(old))
+    content = Content(old, c)
+    shown = await_backup(old.client_of(c))
+    c[1].kill()
+    c = restored_by(current(t), options_of(old))
+    c.cli("archive", "enable").ok()
+    await_backup(c)
+    equal(missing(types_of(shown), types_of(status(c))), [], "changes of archive status")
+    content.check_cluster(c)
+
+
+@for_releases(min_level=7)
+def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
+    c = t.cluster(1, options_of(old))
+    content = Content(old, c)
+    await_backup(old.client_of(c))
+    check_is_sound(old.client_of(c))
+    c[1].kill()
+    content.check_data(restored_by(old, options_of(old)))
