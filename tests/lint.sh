@@ -21,7 +21,8 @@
 # usage: tests/lint.sh [--build DIR | --no-build] [--changed] [--since REVISION] [CHECK...]
 #   --no-build        leaves out the checks that need a build: headers, tidy and analyzer
 #   --changed         tidy, analyzer: only uncommitted files, with three times as many paths
-#   --since REVISION  width, verbs, words, links, events: only lines that changed since then
+#   --since REVISION  width, verbs, words, links, events: only lines that changed since then;
+#                     tidy, analyzer: only such files, or all if the history lacks the revision
 set -u -o pipefail
 cd "$(dirname "$0")/.." || exit 2
 
@@ -75,9 +76,14 @@ find_sources() {
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
     # Only a benchmark installs the headers of the systems in peers/.
     sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt)
-    [ "$changed" = 1 ] || return 0
-    sources=$(grep -xFf <(git diff --name-only HEAD; git ls-files -o --exclude-standard) \
-        <<<"$sources" || true)
+    [ "$changed" = 1 ] || [ "${#since[@]}" != 0 ] || return 0
+    local new
+    new=$(git diff --name-only "${since[1]:-HEAD}" -- && git ls-files -o --exclude-standard) ||
+        return 0
+    ! grep -qE '(^|/)\.clang-tidy$' <<<"$new" || return 0
+    # A header is checked by itself, because the files that include it may be unchanged.
+    sources=$({ echo "$sources"; c_files | grep '\.h$' | not_tests | not_exempt; } |
+        grep -xFf <(echo "$new") || true)
 }
 
 check_tidy() {

@@ -14,7 +14,7 @@ import time
 import schedule
 import steps
 from hunt import SHARES, hunt
-from parts import PARTS, RUNS
+from parts import CI_TARGETS, PARTS, RUNS, TARGETS
 from results import FAILED, FLAKY, Result, closing_line, findings, having, summary
 
 # The option of deploy/packages.sh for each run. Each includes the earlier ones.
@@ -22,13 +22,13 @@ PACKAGES = {"fast": "--unit-tests", "short": "--short-tests", "ci": "--ci-tests"
 
 
 def make_parser():
-    rows = (f"  {name:14}{', '.join(run for run in RUNS if name in RUNS[run]):11}{part.about}"
+    rows = (f"  {name:15}{', '.join(run for run in RUNS if name in RUNS[run]):17}{part.about}"
             for name, part in PARTS.items())
     parser = argparse.ArgumentParser("tests/run.sh", description=__doc__, allow_abbrev=False,
                                      epilog="\n".join(["parts, and their runs:", *rows]),
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     runs = parser.add_mutually_exclusive_group()
-    for run, text in (("ci", "also lint, released versions, and unit tests under sanitizers"),
+    for run, text in (("ci", "also lint and the newest release; unit tests run under sanitizers"),
                       ("long", "all tests that --ci leaves out"),
                       ("fast", "only the unit tests, under sanitizers")):
         runs.add_argument(f"--{run}", dest="run", action="store_const", const=run, help=text)
@@ -95,6 +95,8 @@ def run(options, selected, logs, results):
     if options.hunt:
         hunt(options.hunt, selected, logs, results)
     else:
+        if options.run == "ci" and not (options.names or options.failed):
+            TARGETS.update(CI_TARGETS)
         may_repeat = not (options.run == "long" or options.names or options.failed)
         schedule.Schedule(logs, options.seed, may_repeat,
                           has_strict_skips=options.run == "ci").run(selected, results)

@@ -12,6 +12,7 @@ import threading
 from collections.abc import Callable
 
 from results import FAILED, SKIPPED, Result
+from steps import Steps
 
 PYTEST = [sys.executable, "-m", "pytest", "--color=no"]
 SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catches_up",
@@ -19,7 +20,10 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
                "failover.appends_survive_killed_leaders_exactly_once"]
 WITH_PIP = "conformance and (in_python or in_aio) and not thousand or python_readers"
 THREAD_TESTS = ["test_replica_threads", "test_wal_commit"]
-SLOW_WITH_ASAN = "^test_wal_(adopt|follow|crash|name|salvage)$"  # as long as all others together
+# These take as long as all other unit tests together.
+SLOW_WITH_ASAN = [f"test_wal_{name}" for name in ("adopt", "follow", "crash", "name", "salvage")]
+WITHOUT_ASAN = ["test_wal_crash", "test_wal_name", "test_wal_salvage"]  # --ci runs these optimised
+LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # For pip. main.py removes them from the environment of the tests.
 PROXIES = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
@@ -27,6 +31,10 @@ FUZZERS = sorted(path.stem.removeprefix("fuzz_")
                  for path in pathlib.Path(__file__).parents[1].glob("fuzz/fuzz_*.c"))
 TARGETS = {"tsan": ["replogd", "replog", *THREAD_TESTS],
            "fuzz": [f"fuzz_{name}" for name in FUZZERS]}
+# A whole run of --ci builds only these targets.
+CI_TARGETS = {"release": ["replogd", "replog", "replog_archive", "replog-wal_archive",
+                          "documentation", "test-tools", *WITHOUT_ASAN],
+              "asan": ["unit-tests", "rpc_server"]}
 
 _built = set()
 _build_locks = collections.defaultdict(threading.Lock)
@@ -77,10 +85,14 @@ def from_ctest(line):
     return f"FAILED unit {test}" + ("" if outcome == "Failed" else f"\n    error: {outcome}")
 
 
+def exactly(names: list[str]) -> str:
+    return f"^({'|'.join(names)})$"
+
+
 def ctest(directory, *selection, tests=()):
     def run(steps):
         names = steps.tests or tests
-        only = ["-R", f"^({'|'.join(names)})$"] if names else selection
+        only = ["-R", exactly(names)] if names else selection
         steps.suite(1500, ["ctest", "--test-dir", directory, *only, "-j", "3", "--no-tests=error",
                            "--output-on-failure"], from_ctest, failure_status=8)
         for name in sorted(set(names) - {result.test for result in steps.results}):
@@ -105,9 +117,20 @@ def lint(*checks):
     return lambda steps: steps.suite(2400, ["bash", "tests/lint.sh", *(steps.tests or checks)])
 
 
+def lint_new_code(steps: Steps) -> None:
+    """Leaves out the files that are as in the newest release."""
+    releases = pathlib.Path("tests/releases/releases.txt").read_text()
+    commit = re.findall(r"(?m)^\w+ (\w+)", releases)[-1]
+    steps.suite(2400, ["bash", "tests/lint.sh", "--since", commit,
+                       *(steps.tests or ["headers", "tidy"])])
+
+
 def quickstart(steps):
     """Is never repeated: a crash or a differing log shows only as a timeout there."""
-    if not steps.single("quickstart", 600, ["bash", "deploy/quickstart.sh", "--no-install"]):
+    argv = ["bash", "deploy/quickstart.sh", "--no-install"]
+    if "release" in TARGETS:  # its own build would add all other targets
+        argv += ["--build", "build"]
+    if not steps.single("quickstart", 600, argv):
         result = steps.results[-1]
         if found := re.search(r"quickstart failed (.*\n.*)", "\n".join(result.details)):
             result.text = found[1]
@@ -167,24 +190,32 @@ def mutants(steps):
 
 # Many unit and cluster tests wait for timers, so three of them share two processors.
 PARTS = {
-    "lint": Part("linters and type checkers that need no build", None, lint("--no-build")),
-    "lint-c": Part("headers and clang-tidy", "release", lint("headers", "tidy")),
     "types": Part("types of the clients for Python and Node", "release",
                   pytest("cluster", 2, tests=["python.types_are_strict", "node.types"])),
     "unit": Part("unit tests and simulator", "release",
-                 ctest("build", "-LE", "cluster|bench", "-E", "^sim_shrink$")),
+                 ctest("build", "-LE", "cluster|bench", "-E", exactly(LONG_SIM_TESTS))),
+    "sim-and-wal": Part("the simulator, and some unit tests that unit-asan leaves out", "release",
+                        ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
+                              "-E", exactly(LONG_SIM_TESTS))),
     "cluster": Part("cluster tests", "release", pytest("cluster", 3, "-m", "not long")),
     "quickstart": Part("the quickstart", "release", quickstart),
-    "releases": Part("released versions", "release", pytest("releases", 3)),
+    "releases": Part("the newest release", "release", pytest("releases", 3, "-m", "not long")),
     "unit-asan": Part("unit tests under AddressSanitizer and UBSan", "asan",
-                      ctest("build-asan", "-LE", "cluster|bench|sim", "-E", SLOW_WITH_ASAN)),
+                      ctest("build-asan", "-LE", "cluster|bench|sim",
+                            "-E", exactly(SLOW_WITH_ASAN))),
+    "lint": Part("linters and type checkers that need no build", None, lint("--no-build")),
+    "lint-c": Part("headers, and clang-tidy on changes since the newest release", "release",
+                   lint_new_code),
     "cluster-long": Part("slow cluster tests", "release", pytest("cluster", 3, "-m", "long")),
+    "releases-long": Part("older releases", "release", pytest("releases", 3, "-m", "long")),
+    "old-seeds": Part("seeds of the simulator that once found a bug", "release",
+                      ctest("build", tests=["sim_old_seeds"])),
     "pip": Part("the Python package with the newest grpcio and protobuf", "release", pip),
     "packages": Part("Debian packages and the container image", "release", packages),
     "torture": Part("torture", "release", pytest("torture", 2)),
     "fuzz": Part("fuzzers", None, fuzz),
     "wal-asan": Part("the slowest unit tests under AddressSanitizer and UBSan", "asan",
-                     ctest("build-asan", "-R", SLOW_WITH_ASAN)),
+                     ctest("build-asan", tests=SLOW_WITH_ASAN)),
     "unit-tsan": Part("threads under ThreadSanitizer", "tsan",
                       ctest("build-tsan", tests=THREAD_TESTS)),
     "cluster-asan": Part("cluster tests under AddressSanitizer and UBSan", "asan",
@@ -192,6 +223,7 @@ PARTS = {
     "cluster-tsan": Part("cluster tests under ThreadSanitizer", "tsan",
                          pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="tsan")),
     "clang": Part("warnings of clang", None, lambda steps: build(steps, "clang")),
+    "tidy": Part("clang-tidy on all files", "release", lint("tidy")),
     "analyzer": Part("the path analyzer of clang-tidy", "release", lint("analyzer")),
     "seeds": Part("more seeds of the simulator", "release", seeds),
     "mutants": Part("deliberate bugs", None, mutants),
@@ -199,8 +231,9 @@ PARTS = {
                    ctest("build", tests=["sim_shrink"])),
 }
 SHORT = ["unit", "cluster", "quickstart"]
-CI = ["lint", "lint-c", "types", *SHORT, "releases", "unit-asan"]
+LINT = ["lint", "lint-c"]
+CI = ["types", "sim-and-wal", "cluster", "quickstart", "releases", "unit-asan", *LINT]
 RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
-        "long": [name for name in PARTS if name not in CI]}
+        "long": [name for name in PARTS if name not in CI or name == "quickstart"]}
 # These have no timers. They start early, and use the processor time that other parts leave.
-BACKGROUND = ["clang", "analyzer", "seeds", "mutants"]
+BACKGROUND = [*LINT, "clang", "tidy", "analyzer", "seeds", "mutants"]

@@ -74,12 +74,16 @@ class Schedule:
         remember(steps.part, steps.tests, [r.test for r in having(FAILED, steps.results)])
 
     def work_ahead(self, plan):
-        """Builds all presets but the first one. The part that needs a build reports its failure."""
+        """Runs the parts in the background, and builds all presets but the first one. The part
+        that needs a build reports its failure. Linters come first: most use only one processor."""
+        for steps in plan:
+            if steps.in_background and steps.part in parts.LINT:
+                parts.PARTS[steps.part].run(steps)
         presets = dict.fromkeys(filter(None, (parts.PARTS[steps.part].preset for steps in plan)))
         for preset in list(presets)[1:]:
             parts.build(Steps("builds", self.logs, in_background=True), preset)
         for steps in plan:
-            if steps.in_background:
+            if steps.in_background and steps.part not in parts.LINT:
                 parts.PARTS[steps.part].run(steps)
 
     def run(self, selected, results):

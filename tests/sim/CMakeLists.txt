@@ -46,9 +46,10 @@ endforeach()
 # Labels: sim.
 add_test(NAME sim_same_trace COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.sh 1..4
                                      $<TARGET_FILE:replog-sim>)
-add_test(NAME sim_seeds COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/seeds.sh $<TARGET_FILE:replog-sim> 1..24)
+add_test(NAME sim_seeds COMMAND replog-sim --seeds 1..24 --jobs 1)
+add_test(NAME sim_old_seeds COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/seeds.sh $<TARGET_FILE:replog-sim>)
 # Uses a separate build with the deliberate bugs, the same as tests/run.sh.
 add_test(NAME sim_shrink COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/mutants.py --shrink
                                  COMMIT_OLD_TERM KEEP_OTHER_TERM SESSIONS_AS_APPLIED)
 set_tests_properties(sim_same_trace sim_seeds PROPERTIES LABELS sim TIMEOUT 300)
-set_tests_properties(sim_shrink PROPERTIES LABELS sim TIMEOUT 600)
+set_tests_properties(sim_old_seeds sim_shrink PROPERTIES LABELS sim TIMEOUT 600)
