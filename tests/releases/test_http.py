@@ -4,9 +4,9 @@ import contextlib
 import http.client
 import json
 import re
+import tempfile
 
 from archives import await_backup
-from content import options_of
 from harness import becomes, check, equal, wait
 from http_port import fetch, scrape
 from versions import for_releases, missing, types_of
@@ -47,10 +47,14 @@ def has_all_figures(node):
     return all(name in shown for name in SAMPLED)
 
 
+def archive_option(t, old):
+    return ["--archive", tempfile.mkdtemp(dir=t.dir)] if old.level >= 7 else []
+
+
 @for_releases()
 def routes_and_metrics_of(t, old):
-    options = options_of(old)
-    clusters = [old.cluster(3, options, calm=True), t.cluster(3, options, http=True, calm=True)]
+    clusters = [old.cluster(3, archive_option(t, old), calm=True),
+                t.cluster(3, archive_option(t, old), http=True, calm=True)]
     for c in clusters:
         if old.level >= 4:
             c.cli("log", "create", "named").ok()

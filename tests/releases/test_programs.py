@@ -4,11 +4,12 @@ import os
 import pathlib
 import re
 import shutil
+import subprocess
 import sys
 
 import node_client
 from builds import shared_library
-from harness import check, equal, needs, sound
+from harness import check, equal, needs, sound, spawn
 from npm import CACHE, CLIENTS, cached, node_modules
 from stock_grpc import grpc
 from versions import PROGRAMS, current, for_releases, lines_of, missing
@@ -133,14 +134,28 @@ def old_node_modules(t, old):
     return cached(CACHE, sources, fill, f"node-{old.name}") / "node_modules"
 
 
+def check_service(c, path, env):
+    """Runs the program of the README that follows the log until SIGTERM."""
+    service = spawn(["node", path], stdout=subprocess.PIPE, env=env)
+    c.append("invoice/last", "v")
+    sound(b"invoice/last\n" in service.stdout, "the service prints a new record")
+    service.terminate()
+    equal(service.wait(60), 0, "exit status of the service")
+    equal(c.read("--consumer", "billing"), [], "the records after its stored position")
+
+
 @for_releases(min_level=2)
 def node_programs_of(t, old):
     for name, modules in (("old", old_node_modules(t, old)), ("new", node_client.installed(t))):
         project = pathlib.Path(t.dir, name)
         project.mkdir()
         (project / "node_modules").symlink_to(modules)
-        env = {**os.environ, "REPLOG_ENDPOINTS": current(t).cluster(1).endpoints}
+        c = current(t).cluster(1)
+        env = {**os.environ, "REPLOG_ENDPOINTS": c.endpoints}
         for program in old.examples("client/node/README.md", "js"):
             (project / "main.mjs").write_text(program)
+            if "follow: true" in program and "SIGTERM" in program:
+                check_service(c, project / "main.mjs", env)
+                continue
             equal(lines_of(t.run("node", project / "main.mjs", env=env)),
                   re.findall("// prints: (.*)", program), f"the output with the {name} package")
