@@ -92,9 +92,9 @@ static const struct spec specs[] = {
     {"checkpoint_ms", KIND_DURATION, AT(checkpoint_ms), 0, 100, 24 * HOUR_MS, "DURATION", "60000",
      "flush the store at least this often, if records were applied"},
     {"retain_bytes", KIND_SIZE, AT(retain_bytes), 0, 0, UINT64_MAX, "SIZE", "0",
-     "drop old records beyond this size of the log; 0: only on request"},
+     "drop records of the default log beyond this size; 0: only on request"},
     {"retain_ms", KIND_DURATION, AT(retain_ms), 0, 0, UINT64_MAX / 1000, "DURATION", "0",
-     "drop records that are older than this; 0: only on request"},
+     "drop records of the default log beyond this age; 0: only on request"},
     {"retain_beyond", KIND_RETAIN, AT(retain_beyond), 0, 0, 0, "either|both", NULL,
      "the limits that a record must exceed if both are set; default: either, but\n"
      "                              both in a directory of version 0.1 or 0.2"},
