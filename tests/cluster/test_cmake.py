@@ -29,14 +29,14 @@ WITHOUT_CLIENT = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON"
 
 
 class Project:
-    """A project with the sources plugin.c and first.c, the program of the README."""
+    """A project with the sources plugin.c and first.c, the program of the page."""
 
     def __init__(self, t, name, text):
         self.t, self.source = t, pathlib.Path(t.dir, name)
         self.out = self.source / "out"
         self.source.mkdir()
         (self.source / "plugin.c").write_text(PLUGIN)
-        (self.source / "first.c").write_text(blocks_of("README.md", "c")[0])
+        (self.source / "first.c").write_text(blocks_of(PAGE, "c")[0])
         (self.source / "CMakeLists.txt").write_text(
             f"cmake_minimum_required(VERSION 3.25)\nproject({name} C)\n{text}\n")
 

@@ -14,11 +14,11 @@ from harness import check, equal, needs, sound, spawn
 from installation import build_program, installed
 
 
-def test_the_readme_program_compiles_and_runs(t):
+def test_the_first_program_compiles_and_runs(t):
     c = t.cluster(3)
     prefix, pc_dir = installed(t)
-    blocks = blocks_of("README.md", "c")
-    check(blocks, "the README shows a C program")
+    blocks = blocks_of("docs/use/linking.md", "c")
+    check(blocks, "the page shows a C program")
     program = build_program(t, blocks[0], "replog", pc_dir, "first")
     result = t.run(program, c.endpoints).ok()
     check(result.out, f"it prints what it read: {result}")

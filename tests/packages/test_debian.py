@@ -124,10 +124,10 @@ def check_sandbox(site):
 
 
 def build_programs(site):
-    """Builds the program of the README in each way that the page lists."""
+    """Builds the first program in each way that the page lists."""
     server = site.servers[0]
     server.run(commands_of(LINKING, "Programs in C")[0] + "apt install -y cmake make", online=True)
-    server.write("/srv/first.c", blocks_of("README.md", "c")[0])
+    server.write("/srv/first.c", blocks_of(LINKING, "c")[0])
     server.write("/srv/CMakeLists.txt", """cmake_minimum_required(VERSION 3.25)
         project(first C)
         find_package(replog 0.3 REQUIRED)

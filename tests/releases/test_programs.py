@@ -17,7 +17,8 @@ from versions import PROGRAMS, current, for_releases, lines_of, missing
 
 def c_sources(t, old):
     example = pathlib.Path(t.dir, "readme.c")
-    example.write_text(old.examples("README.md", "c")[0])
+    is_in_readme = "```c\n" in (old.source / "README.md").read_text()  # up to 0.5
+    example.write_text(old.examples("README.md" if is_in_readme else "docs/use/linking.md", "c")[0])
     levels = {"client.c": 1, "named.c": 4, "worker.c": 6}
     return example, *(PROGRAMS / name for name, level in levels.items() if old.level >= level)
 
