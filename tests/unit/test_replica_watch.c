@@ -2,6 +2,7 @@
  * that no correct member would cause, and the right checker must report each of them. */
 #include <stdlib.h>
 
+#include "core/common/state.h"
 #include "must_fail.h"
 #include "replica/inside.h"
 #include "replica_world.h"
@@ -285,6 +286,20 @@ static void a_second_cluster(void **state) {
 
 /* After all faults have ended, every member with an undamaged disk must run. There must be a
  * leader, and all members must apply new appends. */
+/* Also proves that the linker passes the steps of the core to sim_invariants.c. */
+static void a_step_reports_a_broken_invariant(void **state) {
+    (void)state;
+    struct core *c = (struct core *)member(follower)->node;
+    const struct core_event idle = {.type = CORE_EV_READS_WAIT};
+    struct core_effects fx = {0};
+    c->replay.applied_seq--;
+    MUST_FAIL("[invariant: the applied seq follows", core_step(c, &idle, &fx));
+    MUST_FAIL("after core_pump", core_pump(c, &fx));
+    c->replay.applied_seq++;
+    MUST_PASS(core_step(c, &idle, &fx));
+    core_effects_free(&fx);
+}
+
 static void no_progress(void **state) {
     (void)state;
     MUST_FAIL("no append after the faults", sim_watch_finish(w->sim));
@@ -355,6 +370,7 @@ int main(void) {
         TEST(misunderstands_an_honest_member),
         TEST(flushes_too_late),
         TEST(a_second_cluster),
+        TEST(a_step_reports_a_broken_invariant),
         TEST(no_progress),
         TEST_NONE(none_loses_by_power_only),
         TEST_NONE(none_applies_what_is_synced),

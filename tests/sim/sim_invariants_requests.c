@@ -1,0 +1,142 @@
+/* sim_invariants_requests.c: the invariants of the requests that wait in the core, and of the jobs
+ * that a leader hands out. */
+#include "core/requests/job_queues.h"
+#include "sim_invariants_impl.h"
+
+/* ---- Requests */
+
+static void check_counters(const struct core *c) {
+    const struct conditions *k = &c->conditions;
+    bool has_reads = false;
+    for (int stage = 0; stage < READ_STAGES; stage++)
+        has_reads |= c->reads.queues[stage].first != NULL;
+    EQUAL("waiting reads are counted", c->reads.n > 0, has_reads);
+    ALWAYS("delayed appends are counted",
+           !k->first == !k->n && !k->n == !k->size_bytes && k->n_waiting <= k->n);
+    if (c->work.n_waits == 0)
+        ALWAYS("requests for jobs are counted", !c->work.decided && !c->work.reply_bytes);
+}
+
+void invariants_requests(const struct core *c, uint64_t n_unanswered) {
+    const struct pending_queue *q = c->admission.waiting;
+    size_t n_appends = q[ACK_QUORUM].n + q[ACK_LEADER].n + q[ACK_ALL].n, n_waits = c->work.n_waits;
+    for (int kind = 0; kind < WAIT_N_KINDS; kind++) n_waits += c->waits[kind].n;
+    /* Expired appends, and the reads of other members, wait without a client. */
+    ORDERED("a request waits in the core until its only reply", n_waits, n_unanswered,
+            n_waits + n_appends + c->conditions.n + c->reads.n + (c->handover.token != 0));
+    check_counters(c);
+    if (c->role == RAFT_LEADER) return;
+    EQUAL("only a leader has waiting appends and changes", n_appends + n_waits,
+          c->waits[WAIT_INIT].n);
+    ALWAYS("only a leader checks conditions", !c->conditions.recent && !c->conditions.n_waiting);
+    ALWAYS("only a leader has jobs",
+           !c->jobs.n && !c->jobs.has_begun && !c->jobs.due && !c->jobs.record_bytes);
+}
+
+/* Checks the appends of one ack level, which is reached up to reached_seq. */
+static size_t check_appends(const struct core *c, enum ack_level ack, uint64_t reached_seq) {
+    const struct pending_queue *q = &c->admission.waiting[ack];
+    uint64_t seq = 0;
+    ORDERED("waiting appends fit into their queue", q->n, q->capacity);
+    for (size_t i = 0; i < q->n; i++) {
+        const struct pending *p = &q->ring[(q->head + i) & (q->capacity - 1)];
+        ORDERED("an append waits no longer than its ack level requires", reached_seq + 1,
+                p->first_seq, p->last_seq);
+        ORDERED("waiting appends are in the log, in order", seq, p->last_seq,
+                c->raft->log.last_seq);
+        if (p->kind != PENDING_APPEND || p->rejected.condition)
+            ALWAYS("sessions and rejections wait for their commit", ack == ACK_QUORUM);
+        seq = p->last_seq;
+    }
+    return q->n;
+}
+
+size_t invariants_waits(const struct core *c) {
+    const struct raft *r = c->raft;
+    if (c->role != RAFT_LEADER) return 0;
+    size_t n = check_appends(c, ACK_QUORUM, r->commit) +
+               check_appends(c, ACK_LEADER, r->persisted) + check_appends(c, ACK_ALL, 0);
+    for (const struct waits *k = c->waits; k < c->waits + WAIT_N_KINDS; k++) {
+        ORDERED("each wait was reserved", k->n, k->capacity);
+        for (size_t i = 0; i < k->n; i++) {
+            const struct wait *w = &k->items[i];
+            ALWAYS("a wait has a client and a deadline", w->token && w->deadline_ms);
+            ORDERED("a wait has its verdict only after its commit", w->seq,
+                    w->is_committed ? r->commit : r->log.last_seq);
+            ORDERED("a wait needs at most the next read index", w->context,
+                    c->reads.last_context + 1);
+        }
+        n += k->n;
+    }
+    return n;
+}
+
+/* ---- Jobs */
+
+static void check_job(const struct core *c, const struct job_window *w, const struct job *job) {
+    const struct job_state *s = &job->state;
+    ALWAYS("an ended job leaves the window", s->stage != JOB_ENDED);
+    EQUAL("only a leased job has a token", s->stage == JOB_LEASED, s->token != 0);
+    ORDERED("the attempts of a job are limited", s->attempts, w->consumer.attempts);
+    if (job->due_ms) ORDERED("the window wakes for each timer", w->due_ms, job->due_ms);
+    if (s->stage == JOB_NEW) ALWAYS("a new job has its record", job->record && !s->attempts);
+    if (s->stage == JOB_PARKED)
+        EQUAL("a job is parked after its last attempt", s->attempts, w->consumer.attempts);
+    if (s->stage == JOB_PENDING && !job->is_blocked && !job->due_ms && !job->record)
+        ALWAYS("the record of a ready job is fetched", w->lacks_records);
+    if (s->stage != JOB_LEASED) return;
+    ALWAYS("a lease is an attempt, and expires", s->attempts && job->due_ms);
+    ALWAYS("a blocked job is not leased", !job->is_blocked);
+    ORDERED("a token is the seq of a later WORK record", s->seq + 1, s->token,
+            c->raft->log.last_seq);
+}
+
+static size_t check_key_order(const struct job_window *w, size_t at) {
+    uint64_t key_hash = w->jobs[at].state.key_hash;
+    size_t n_visited = 0;
+    bool has_earlier = false;
+    while (key_hash && !has_earlier && n_visited < at)
+        has_earlier = w->jobs[at - ++n_visited].state.key_hash == key_hash;
+    EQUAL("a job is blocked while an earlier one has its key", w->jobs[at].is_blocked, has_earlier);
+    return n_visited;
+}
+
+static size_t check_job_window(const struct core *c, const struct job_window *w) {
+    size_t n_visited = w->n, n_parked = 0, bytes = 0;
+    uint64_t seq = 0;
+    for (size_t i = 0; i < w->n; i++) {
+        const struct job *job = &w->jobs[i];
+        ORDERED("jobs are committed records, in order", seq + 1, job->state.seq, w->fetch_seq - 1,
+                c->raft->commit);
+        EQUAL("the new jobs are the last ones", job->state.stage == JOB_NEW, i >= w->n - w->n_new);
+        check_job(c, w, job);
+        n_visited += check_key_order(w, i);
+        seq = job->state.seq;
+        n_parked += job->state.stage == JOB_PARKED;
+        if (!job->record) continue;
+        EQUAL("a job has its own record", job->record->record.seq, seq);
+        bytes += job_record_bytes(job->record);
+    }
+    EQUAL("a window counts its parked jobs", w->n_parked, n_parked);
+    EQUAL("a window counts the bytes of its records", w->record_bytes, bytes);
+    return n_visited;
+}
+
+size_t invariants_jobs(const struct core *c) {
+    const struct job_queues *k = &c->jobs;
+    size_t n_visited = k->n, bytes = 0;
+    for (size_t i = 0; i < k->n; i++) {
+        const struct job_queue *q = k->items[i];
+        unsigned n_fetches = 0;
+        for (unsigned slot = 0; slot < JOB_FETCHES; slot++) n_fetches += k->slots[slot].queue == q;
+        EQUAL("a queue has one fetch at a time", n_fetches, (unsigned)q->is_fetching);
+        if (q->is_loaded)
+            ORDERED("a queue is loaded from a current store", q->load_seq, c->replay.applied_seq);
+        else
+            EQUAL("a queue has no jobs until it is loaded", q->window.n, 0);
+        n_visited += check_job_window(c, &q->window);
+        bytes += q->window.record_bytes;
+    }
+    EQUAL("the queues count the bytes of all windows", k->record_bytes, bytes);
+    return n_visited;
+}
