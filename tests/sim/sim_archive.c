@@ -80,7 +80,9 @@ static void check_restore(struct sim_tenant *t, bool is_to_end) {
     const struct sim_watch *w = sim->watch;
     uint64_t end_seq = find_end(sim, &bases), begin_seq = bases.n ? find_begin(sim, &bases) : 0;
     free(bases.items);
-    if (!begin_seq || sim_has_lost(sim) || end_seq > sim_oracle_log_end(sim)) return;
+    if (!begin_seq || sim_has_lost(sim) ||
+        sim_excuse(sim, EXCUSE_UNSEEN, end_seq > sim_oracle_log_end(sim)))
+        return;
     uint64_t wal_seq = find_wal_end(sim); /* the last base may be ahead of it */
     is_to_end |= wal_seq <= begin_seq;
     size_t at = watch_truth_find(w, is_to_end ? end_seq : sim_tenant_pick(t, begin_seq, wal_seq));
@@ -91,8 +93,10 @@ static void check_restore(struct sim_tenant *t, bool is_to_end) {
            w->truth[at + 1].timestamp_us <= r.to_us)
         at++;
     replog_status status = sim_restore(sim, &r);
-    bool may_fail = w->may_have_gap || (wal_seq < end_seq && w->truth[at].end.seq >= wal_seq);
-    if (status == REPLOG_DATA_LOSS && r.to_us != UINT64_MAX && may_fail) return;
+    bool is_after_wal = wal_seq < end_seq && w->truth[at].end.seq >= wal_seq;
+    if (status == REPLOG_DATA_LOSS && r.to_us != UINT64_MAX &&
+        (w->may_have_gap || sim_excuse(sim, EXCUSE_BASE_AHEAD, is_after_wal)))
+        return;
     if (status != REPLOG_OK || r.last_seq != w->truth[at].end.seq)
         sim_fail(sim,
                  "[archive-restore] the archive reaches from seq %" PRIu64 " to %" PRIu64 ", but a "

@@ -149,7 +149,8 @@ static void enabled(struct sim *sim, const struct archive_record *r) {
         sim_fail(sim, "[archive-folder] the cluster uses the archive of another one");
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *m = sim_member(sim, id);
-        if (!has_read_marker[id] && !m->excused && !m->leaving && !(m->damage & SIM_DISK_WIPED))
+        bool is_out = m->excused || m->leaving || m->damage & SIM_DISK_WIPED;
+        if (!has_read_marker[id] && !sim_excuse(sim, EXCUSE_NOT_AWAITED, is_out))
             sim_fail(sim,
                      "[archive-marker] the archive is enabled, but member %" PRIu64 " has not read "
                      "its marker %" PRIx64,

@@ -40,6 +40,7 @@ struct sim_client {
     struct sim_open_append *open; /* appends without an answer */
     uint64_t share_until_us;      /* when its share of a slow store has covered all its appends */
     uint64_t all_ended_us;        /* when its last append with ACK ALL ended */
+    uint64_t named_session;       /* the id in this life; 0: the client has not learned it */
     bool finished, verifies;
     bool knows_all;    /* has the addresses of all members, so that it works although some are
                           lost */

@@ -72,7 +72,12 @@ static void check_progress(const struct sim_client *c, uint64_t asked_us, uint64
                            const char *what, replog_status status, const char *text) {
     if (status == REPLOG_OK) return;
     if (!must_succeed(c, asked_us, timeout_ms)) {
-        (void)sim_excuse(c->sim, EXCUSE_RUN_ENDS, c->verifies && sim_must_progress(c->sim));
+        enum sim_excuse why = !sim_must_progress(c->sim) ? EXCUSE_NO_MAJORITY
+                              : c->verifies              ? EXCUSE_RUN_ENDS
+                              : c->knows_all             ? EXCUSE_SHORT_TIMEOUT
+                                                         : EXCUSE_FEW_ENDPOINTS;
+        (void)sim_excuse(c->sim, why,
+                         asked_us >= sim_healed_us(c->sim) && !c->process.dead && !c->leaving);
         return;
     }
     sim_fail(c->sim, "[progress] the faults have ended, but client %u cannot %s: %s: %s",
@@ -188,6 +193,25 @@ static bool excuse_timeout(const struct sim_open_append *t) {
                       may_crawl(c) && sim_counters(sim)->evicted > t->n_evicted);
 }
 
+static bool reports_takeover(const char *text) {
+    return strstr(text, "was taken over by another client");
+}
+
+/* Returns true if the library has ended its session, because an append in doubt was refused. */
+static bool reports_giving_up(const char *text) {
+    return strstr(text, "has ended, because an append") ||
+           strstr(text, "has ended after a refused");
+}
+
+/* Returns true if the client's named session has ended. The log must confirm a takeover. */
+static bool excuse_named(const struct sim_client *c, const char *text) {
+    struct sim *sim = c->sim;
+    if (!reports_takeover(text)) return sim_excuse(sim, EXCUSE_GIVEN_UP, reports_giving_up(text));
+    return sim_excuse(sim, EXCUSE_FENCED, sim_oracle_session_has_ended(sim, c->named_session)) ||
+           sim_excuse(sim, EXCUSE_FENCED_UNSEEN,
+                      !c->named_session || sim_has_lost(sim) || sim_is_ahead(sim));
+}
+
 /* Returns true if a known cause explains the failure of an append that had to succeed. */
 static bool excuse_append(const struct sim_open_append *t, replog_status status, const char *text) {
     const struct sim_client *c = t->client;
@@ -208,9 +232,9 @@ static bool excuse_append(const struct sim_open_append *t, replog_status status,
         return sim_excuse(sim, EXCUSE_ALL_ABSENT, sim_n_destroyed(sim) > 0);
     if (status != REPLOG_FAILED_PRECONDITION)
         return status == REPLOG_DEADLINE_EXCEEDED && excuse_timeout(t);
+    if (o->session_name) return excuse_named(c, text);
     /* sim_oracle_node_refused checks each eviction that a member reports. */
-    return sim_excuse(sim, EXCUSE_FENCED, o->session_name != NULL) ||
-           sim_excuse(sim, EXCUSE_EVICTED, strstr(text, "evicted") != NULL);
+    return sim_excuse(sim, EXCUSE_EVICTED, strstr(text, "evicted") != NULL);
 }
 
 static void report_answer(struct sim_open_append *t, replog_status status,
@@ -313,7 +337,8 @@ static void append_async(struct sim_client *c, unsigned thread, replog_batch *ba
         replog_append_async(log ? c->logs[log] : c->lib, batch, &options, on_append, t, &err);
     free((void *)condition.key);
     if (status == REPLOG_OK) return;
-    bool is_fenced = status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name;
+    bool is_fenced = status == REPLOG_FAILED_PRECONDITION && c->style.options.session_name &&
+                     (reports_takeover(err.text) || reports_giving_up(err.text));
     if (status != REPLOG_RESOURCE_EXHAUSTED && status != REPLOG_CANCELLED && !is_fenced)
         sim_fail(c->sim, "[client] append %" PRIu32 ": replog_append_async failed: %s", append,
                  err.text);
@@ -620,7 +645,8 @@ static void verify_log(struct sim_client *c) {
     if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     /* another client may truncate the log meanwhile, and damage may be found */
     bool allowed = status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS;
-    if (!allowed) check_progress(c, asked_us, timeout_ms, "read the log", status, err.text);
+    if (!sim_excuse(c->sim, EXCUSE_LAST_READ, allowed))
+        check_progress(c, asked_us, timeout_ms, "read the log", status, err.text);
     replog_reader_close(reader);
 }
 
@@ -663,7 +689,8 @@ static void verify_follow(struct sim_client *c) {
     /* As in verify_log. After a loss of unsynced data, the log may end before this reader. */
     bool allowed = status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS ||
                    (status == REPLOG_DEADLINE_EXCEEDED && sim_has_lost(c->sim));
-    if (!allowed) check_progress(c, asked_us, timeout_ms, "follow the log", status, err.text);
+    if (!sim_excuse(c->sim, EXCUSE_LAST_READ, allowed))
+        check_progress(c, asked_us, timeout_ms, "follow the log", status, err.text);
     replog_reader_close(reader);
 }
 
@@ -674,12 +701,14 @@ static void verify_truncation(struct sim_client *c, uint64_t upto) {
     if (upto == 0) return;
     replog_status status = truncate_one(c, upto, timeout_ms);
     bool due = must_succeed(c, asked_us, timeout_ms) && sim_n_destroyed(c->sim) == 0 &&
-               !sim_has_lost(c->sim) && !sim_backup_may_hold(c->sim) &&
-               !sim_oracle_is_held(c->sim, upto);
+               !sim_has_lost(c->sim) &&
+               !sim_excuse(c->sim, EXCUSE_BACKUP_HOLDS, sim_backup_may_hold(c->sim)) &&
+               !sim_excuse(c->sim, EXCUSE_CONSUMER_HOLDS, sim_oracle_is_held(c->sim, upto));
     if (due) check_progress(c, asked_us, timeout_ms, "truncate", status, "");
     for (int i = 0; due && i < TRUNCATES_MS / 50 && !sim_oracle_is_truncated(c->sim, upto); i++)
         sim_thread_sleep(50000);
-    if (due && !sim_oracle_is_truncated(c->sim, upto) && !sim_backup_may_hold(c->sim) &&
+    if (due && !sim_oracle_is_truncated(c->sim, upto) &&
+        !sim_excuse(c->sim, EXCUSE_BACKUP_HOLDS, sim_backup_may_hold(c->sim)) &&
         !sim_excuse(c->sim, EXCUSE_SCAN_HOLDS, sim_watch_scan_lingers(c->sim, upto)) &&
         !sim_excuse(c->sim, EXCUSE_GONE_HOLDS, sim_watch_gone_holds(c->sim, upto)))
         sim_fail(c->sim,
@@ -719,7 +748,9 @@ static bool answers_get(const struct sim_client *c, uint64_t id) {
 }
 
 static bool has_time_to_probe(const struct sim_client *c) {
-    return sim_end_us(c->sim) - sim_now_us(c->sim) > 1000 * (uint64_t)(PROBE_MS + SIM_LAST_MS);
+    uint64_t left_us = sim_end_us(c->sim) - sim_now_us(c->sim);
+    return !sim_excuse(c->sim, EXCUSE_NO_PROBE,
+                       left_us <= 1000 * (uint64_t)(PROBE_MS + SIM_LAST_MS));
 }
 
 /* Checks that no member fails to answer a get both before and after the status is "Healthy". */

@@ -20,6 +20,7 @@ bool sim_jobs_catch_up(struct sim *sim) {
         if (sim_oracle_log_end(sim) >= seq) return true;
         sim_thread_sleep(CATCH_UP_US);
     }
+    (void)sim_excuse(sim, EXCUSE_UNSEEN, !sim_has_lost(sim));
     return false;
 }
 

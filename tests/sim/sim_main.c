@@ -119,11 +119,12 @@ static void print_faults(const uint64_t *counts) {
     if (!any) printf("none");
 }
 
-static void print_excuses(const uint64_t *counts) {
+static void print_excuses(const uint64_t *counts, uint64_t n_excused, uint64_t n_runs) {
 #define TEXT(name, text) text,
     static const char *const texts[] = {SIM_EXCUSES(TEXT)};
+    printf("excuses: %" PRIu64 " of %" PRIu64 " runs have any", n_excused, n_runs);
     for (unsigned i = 0; i < SIM_N_EXCUSES; i++)
-        printf("%s%s %" PRIu64, i ? ", " : "excuses: ", texts[i], counts[i]);
+        printf("%s%s %" PRIu64, i ? ", " : "; runs with each: ", texts[i], counts[i]);
     printf("\n");
 }
 
@@ -184,12 +185,15 @@ static void start_child(struct child *c, const struct sim_options *options, uint
 }
 
 struct total {
-    uint64_t runs, failed, virtual_us;
+    uint64_t runs, failed, excused, virtual_us;
     struct sim_counters counters;
     uint64_t faults[SIM_MAX_FAULT_KINDS];
 };
 
 static void add_up(struct total *t, const struct result *r) {
+    uint64_t is_excused = 0;
+    for (size_t i = 0; i < SIM_N_EXCUSES; i++) is_excused |= r->counters.excuses[i];
+    t->excused += is_excused;
     t->runs++;
     t->virtual_us += r->virtual_us;
     const uint64_t *from = (const uint64_t *)&r->counters;
@@ -304,7 +308,7 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);
-    print_excuses(t.counters.excuses);
+    print_excuses(t.counters.excuses, t.excused, t.runs);
     return t.failed ? 1 : 0;
 }
 

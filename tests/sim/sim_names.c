@@ -37,11 +37,14 @@ const char *sim_names_session(void) {
 void sim_names_check_session(struct sim_client *c) {
     replog_session session;
     replog_error err = {.text = ""};
+    c->named_session = 0;
     replog_status status = replog_get_session(c->lib, sim_client_timeout_ms(c), &session, &err);
     if (c->process.dead) return;
     sim_trace(c->sim, c->process.who, "session %s: %s", c->style.options.session_name,
               replog_status_name(status));
-    if (status == REPLOG_OK) sim_oracle_session_opened(c->sim, &session);
+    if (status != REPLOG_OK) return;
+    c->named_session = session.session;
+    sim_oracle_session_opened(c->sim, &session);
 }
 
 /* ---- Conditions */

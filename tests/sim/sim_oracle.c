@@ -568,7 +568,7 @@ void sim_oracle_node_refused(struct sim *sim, uint64_t id, uint64_t session, con
         sim_counters(sim)->evicted++;
         return;
     }
-    if (!s || sim_excuse(sim, EXCUSE_LOST, sim_has_lost(sim))) return;
+    if (!s || sim_has_lost(sim)) return;
     sim_fail(sim,
              "[session] member %" PRIu64 " does not know session %" PRIu64 ", which is in the "
              "log, among %zu sessions in all",
@@ -582,13 +582,14 @@ void sim_oracle_node_checkpoint(struct sim *sim, uint64_t id, const struct repli
     for (uint64_t k = 1; k <= sim_n_nodes(sim); k++) {
         uint64_t checkpoint = o->nodes[k].down_checkpoint_seq;
         if (!is_voter(&own, k)) continue;
-        if (sim_node_damage(sim, k) & (SIM_DISK_WIPED | SIM_STORE_WIPED)) continue;
+        bool was_wiped = sim_node_damage(sim, k) & (SIM_DISK_WIPED | SIM_STORE_WIPED);
         if (sim_node_running(sim, k)) {
             struct replica_view view;
             sim_node_snapshot(sim, k, &view);
             checkpoint = view.checkpoint_seq;
         }
-        if (checkpoint < reply->checkpoint.safe_seq)
+        if (checkpoint < reply->checkpoint.safe_seq &&
+            !sim_excuse(sim, EXCUSE_NOT_AWAITED, was_wiped))
             sim_fail(sim,
                      "[checkpoint] member %" PRIu64 " reports %" PRIu64 " as safe, but the store "
                      "of %" PRIu64 " is durable up to %" PRIu64,

@@ -79,6 +79,8 @@ void sim_oracle_append_lost(struct sim *sim, uint32_t append);
 
 /* Checks what a client has learned about its predecessor. */
 void sim_oracle_session_opened(struct sim *sim, const replog_session *session);
+/* Returns true if a committed record has closed the session, or has taken over its name. */
+bool sim_oracle_session_has_ended(struct sim *sim, uint64_t session);
 /* Checks a truncated log: no member may drop what a consumer holds. */
 void sim_oracle_trimmed(struct sim *sim, uint64_t id, uint64_t base_seq);
 /* Returns true if truncation up to `upto` has to wait for a consumer. */

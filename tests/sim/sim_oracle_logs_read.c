@@ -15,7 +15,7 @@ static const struct oracle_log *candidate(const struct oracle_log *log, unsigned
 /* Returns true if the oracle knows all that an answer with this seq can depend on. */
 static bool is_known(const struct oracle *o, uint64_t seq) {
     sim_counters(o->sim)->client_checks++;
-    return seq <= o->end_seq && !sim_has_lost(o->sim);
+    return !sim_has_lost(o->sim) && !sim_excuse(o->sim, EXCUSE_UNSEEN, seq > o->end_seq);
 }
 
 /* Returns the first block that ends at `seq` or later, as an index; log->n: there is none. */

@@ -63,6 +63,11 @@ void sim_oracle_session_opened(struct sim *sim, const replog_session *session) {
                  s->before_seq);
 }
 
+bool sim_oracle_session_has_ended(struct sim *sim, uint64_t session) {
+    const struct oracle_session *s = oracle_find_session(oracle_of(sim), session);
+    return s && s->has_ended;
+}
+
 /* ---- Consumers */
 
 static struct oracle_consumer *find_consumer(const struct oracle *o, const char *name) {
@@ -180,10 +185,10 @@ void oracle_note_control(struct oracle *o, const struct block_header *h, const r
 
 void sim_oracle_trimmed(struct sim *sim, uint64_t id, uint64_t base_seq) {
     const struct oracle *o = oracle_of(sim);
-    if (sim_has_lost(sim) || sim_is_ahead(sim) || base_seq <= o->carried_seq) return;
+    if (sim_has_lost(sim) || base_seq <= o->carried_seq) return;
     for (size_t i = 0; i < o->n_consumers; i++) {
         const struct oracle_consumer *c = &o->consumers[i];
-        if (c->holds && !c->is_given_up && c->next_seq <= base_seq)
+        if (c->holds && !c->is_given_up && c->next_seq <= base_seq && !sim_is_ahead(sim))
             sim_fail(sim,
                      "[hold] member %" PRIu64 " truncates its log up to %" PRIu64
                      ", but consumer %s needs seq %" PRIu64,

@@ -308,7 +308,9 @@ void sim_oracle_append_rejected(struct sim *sim, uint32_t append, uint64_t actua
         sim_fail(sim, "[condition] append %" PRIu32 " was rejected, but its condition holds",
                  append);
     if (sim_has_lost(sim) || p->condition_key == SIM_ANY_KEY || p->log) return;
-    if (actual_seq > o->end_seq || (actual_seq == 0 && oracle_any_rot(o))) return;
+    if (sim_excuse(sim, EXCUSE_UNSEEN, actual_seq > o->end_seq) ||
+        (actual_seq == 0 && oracle_any_rot(o)))
+        return;
     const char *why =
         oracle_impossible(&o->keys[p->condition_key], actual_seq != 0, actual_seq, a->after_seq);
     if (why && !sim_is_ahead(sim))
@@ -485,7 +487,8 @@ void sim_oracle_read_ended(struct sim *sim, const struct sim_read *read, replog_
                      read->who, read->from, read->to, next, text, o->highest_first_seq,
                      read->floor);
     } else if (status == REPLOG_DATA_LOSS) {
-        if (!oracle_any_rot(o) && !sim_oracle_blames_archive(sim, text))
+        if (!oracle_any_rot(o) &&
+            !sim_excuse(sim, EXCUSE_ARCHIVE_FAULT, sim_oracle_blames_archive(sim, text)))
             sim_fail(sim,
                      "[read] client %u got an error about damage, but no disk "
                      "is damaged: %s",

@@ -29,7 +29,8 @@ static uint64_t find_claim(struct sim *sim) {
         core_view(m->node, &view);
         const struct core_peer *p =
             core_find_peer((struct core *)leader->node, m->node->bootstrap.incarnation);
-        if (p && p->barred_until_ms) continue; /* it has crashed twice as the leader */
+        /* it has crashed twice as the leader */
+        if (sim_excuse(sim, EXCUSE_BARRED, p && p->barred_until_ms)) continue;
         if (view.seeks_lead && view.is_settled && view.leader == leader->id) return id;
     }
     return 0;

@@ -176,8 +176,9 @@ static void follow(struct sim_client *c, uint64_t as_of_seq, const struct promis
     }
     replog_reader_close(reader);
     if (status == REPLOG_OUT_OF_RANGE && !c->process.dead && !sim_has_lost(c->sim) &&
-        !(promise->is_stale && as_of_seq < sim_oracle_released_seq(c->sim)) &&
-        is_due(c->sim, promise))
+        is_due(c->sim, promise) &&
+        !sim_excuse(c->sim, EXCUSE_STALE_SCAN,
+                    promise->is_stale && as_of_seq < sim_oracle_released_seq(c->sim)))
         sim_fail(c->sim,
                  "[held] client %u cannot follow the log after its scan as of %" PRIu64 ": %s",
                  c->process.who, as_of_seq, err.text);

@@ -71,7 +71,7 @@ bool sim_is_ahead(struct sim *sim) {
         struct replica_view view;
         if (!sim_node_running(sim, id)) continue;
         core_view(sim_member(sim, id)->node, &view);
-        if (view.commit_seq > truth_end(sim->watch)) return true;
+        if (sim_excuse(sim, EXCUSE_UNSEEN, view.commit_seq > truth_end(sim->watch))) return true;
     }
     return false;
 }
@@ -126,7 +126,7 @@ static void check_quorum(struct sim_member *m, const struct block_header *h) {
     struct sim *sim = m->sim;
     struct replica_view s;
     struct tally t = {0};
-    if (sim->sync == SIM_SYNC_NONE) return;
+    if (sim_excuse(sim, EXCUSE_SYNC_NONE, sim->sync == SIM_SYNC_NONE)) return;
     view_newest(m, &s);
     for (uint32_t i = 0; i < s.config.n_members; i++) {
         const struct config_member *c = &s.config.members[i];
@@ -579,7 +579,7 @@ static void check_stores(struct sim_member *m, uint64_t upto, uint64_t stored_se
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *k = sim_member(sim, id);
         uint64_t durable = sim_disk_store_durable(&k->disk);
-        if (stored_seq > durable && !is_not_awaited(&view, k))
+        if (stored_seq > durable && !sim_excuse(sim, EXCUSE_NOT_AWAITED, is_not_awaited(&view, k)))
             sim_fail(sim,
                      "[truncate] member %" PRIu64 " truncates up to seq %" PRIu64 ", but the "
                      "store of member %" PRIu64 " is durable up to %" PRIu64 " only, not "

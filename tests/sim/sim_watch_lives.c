@@ -141,7 +141,7 @@ static void forget_earlier_claims(const struct sim *sim, uint64_t certain_seq) {
 /* Handles the first loss. What a majority has synced is certain: all later leaders have it. */
 static void begin_loss(struct sim *sim) {
     struct sim_watch *w = sim->watch;
-    w->lost = true;
+    w->lost = sim_excuse(sim, EXCUSE_LOST, true);
     while (w->n_truth > 0 &&
            watch_n_synced(sim, w->truth[w->n_truth - 1].end.seq) <= sim->n_nodes / 2)
         w->n_truth--;

@@ -62,6 +62,8 @@ bool sim_watch_reply(struct sim *sim, const struct replica_reply *reply) {
 }
 
 static void still_there(struct sim *sim, const char *when) {
+    (void)sim_excuse(sim, EXCUSE_MEMBER_OUT, sim->must_go_on || sim_n_destroyed(sim) > 0);
+    (void)sim_excuse(sim, EXCUSE_NO_MAJORITY, !sim_must_progress(sim));
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *m = sim_member(sim, id);
         if (!m->running && !m->excused)
@@ -134,6 +136,7 @@ static void check_leaders_disk(struct sim *sim) {
     for (int i = 0;
          i < 2 && leader && leader->is_useless && (is_on_trial(leader) || is_untried(leader));
          i++) {
+        (void)sim_excuse(sim, EXCUSE_ON_TRIAL, true);
         try_leader(sim, leader);
         leader = sim_member_leader(sim);
     }
@@ -143,9 +146,10 @@ static void check_leaders_disk(struct sim *sim) {
                  leader->id);
 }
 
-/* Returns when the members have recovered from the last message that jammed a link. */
-static uint64_t after_jam_us(const struct sim *sim) {
-    return sim_net_jammed_us(sim) + 4000 * (uint64_t)sim->core_options.election_ms;
+/* Returns true until the members have recovered from the last message that jammed a link. */
+static bool may_be_jammed(struct sim *sim) {
+    uint64_t until_us = sim_net_jammed_us(sim) + 4000 * (uint64_t)sim->core_options.election_ms;
+    return sim_excuse(sim, EXCUSE_JAMMED, sim->now_us < until_us);
 }
 
 void sim_watch_healed(struct sim *sim) {
@@ -153,7 +157,7 @@ void sim_watch_healed(struct sim *sim) {
     /* A leader may just be handing over to a member with a higher priority. */
     for (int i = 0; i < 10 && !sim_member_leader(sim); i++) sim_run_until(sim, sim->now_us + 10000);
     /* A forwarded batch jams its link again after each election, until its client gives up. */
-    while (!sim_member_leader(sim) && sim->now_us < after_jam_us(sim) && sim->now_us < sim->end_us)
+    while (!sim_member_leader(sim) && may_be_jammed(sim) && sim->now_us < sim->end_us)
         sim_run_until(sim, sim->now_us + 10000);
     if (!sim_member_leader(sim) && is_majority_whole(sim))
         sim_fail(sim,
@@ -204,7 +208,7 @@ void sim_watch_finish(struct sim *sim) {
     /* not counting the newest blocks: members write checkpoints at any time, and with --sync none
      * the store waits for a sync in the background */
     uint64_t settle_us = sim->sync == SIM_SYNC_NONE ? SETTLE_NONE_US : SETTLE_US;
-    if (sim->now_us < after_jam_us(sim)) settle_us = SETTLE_JAM_US;
+    if (may_be_jammed(sim)) settle_us = SETTLE_JAM_US;
     size_t n = w->n_truth;
     while (n > 0 && w->truth[n - 1].reported_us + settle_us > sim->now_us) n--;
     uint64_t end = n ? w->truth[n - 1].end.seq : 0;

@@ -73,8 +73,7 @@ static void check_claims(struct sim *sim, struct session_watch *w) {
         struct claim c = w->claims[i];
         if (c.seq > w->seq) continue;
         w->claims[i] = w->claims[--w->n_claims];
-        if (session_find(w->table, c.session, &unused) &&
-            !sim_excuse(sim, EXCUSE_LOST, sim_has_lost(sim)))
+        if (session_find(w->table, c.session, &unused) && !sim_has_lost(sim))
             sim_fail(sim,
                      "[session] member %" PRIu64 " did not know session %" PRIu64
                      ", which was not evicted up to seq %" PRIu64,

@@ -45,7 +45,7 @@ static bool has_successor(const struct sim_member *m, const struct replica_view 
 static void check_archive_hold(const struct sim_member *m) {
     const struct core *c = m->node;
     const struct archiving *a = &c->archiving;
-    m->sim->watch->may_have_gap |= a->is_released;
+    m->sim->watch->may_have_gap |= sim_excuse(m->sim, EXCUSE_ARCHIVE_GAP, a->is_released);
     if (a->looked_ms != c->now_ms || !a->uploaded_seq) return;
     struct wal_shares s = wal_shares(m->wal, a->uploaded_seq, UINT64_MAX);
     bool is_large = s.own_bytes + s.named_bytes + s.carried_bytes >

@@ -77,7 +77,7 @@ void watch_check_not_excluded(const struct sim_member *m, const char *text) {
     if (id < 1 || id > m->sim->n_nodes) return;
     const struct sim_member *other = sim_member(m->sim, id);
     /* a hello may be late, and that of an earlier program */
-    if (other->level == level && !other->excused)
+    if (other->level == level && !sim_excuse(m->sim, EXCUSE_NOT_AWAITED, other->excused))
         sim_fail(m->sim,
                  "[version] the cluster has begun to use a feature level that member %" PRIu64
                  " does not support: %s",
