@@ -11,6 +11,7 @@ import ctypes
 import os
 import re
 import select
+import time
 import weakref
 from pathlib import Path
 from typing import TypeVar
@@ -30,11 +31,14 @@ if grpc.__version__.startswith("1.51."):
     os.environ["GRPC_EXPERIMENTS"] = (os.environ.get("GRPC_EXPERIMENTS", "")
                                       + ",-posix_event_engine_enable_polling").lstrip(",")
 
-GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo")
+GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo", b"grpc_shutdown",
+                b"lifeguard")
+SHUTDOWN_S = 1.0  # recent versions end these threads shortly after the last channel was closed
 
 _objects: weakref.WeakSet[object] = weakref.WeakSet()
 _open: weakref.WeakSet["Owner"] = weakref.WeakSet()
 _has_connected = False
+_shutdown_deadline = 0.0
 _parent_runs_grpc = False  # set before a fork, for the child
 _parent_epolls: list[int] = []
 _is_grpc_inherited = False
@@ -75,6 +79,9 @@ class Owner:
 
     def has_closed(self) -> None:
         """Notes that the client has closed its channels."""
+        global _shutdown_deadline
+        if self in _open:
+            _shutdown_deadline = time.monotonic() + SHUTDOWN_S
         _open.discard(self)
 
 
@@ -119,12 +126,15 @@ def _find_epolls() -> list[int]:
 
 def _before_fork() -> None:
     global _parent_runs_grpc, _parent_epolls
+    while not _open and time.monotonic() < _shutdown_deadline and _runs_grpc():
+        time.sleep(0.002)
     _parent_runs_grpc, _parent_epolls = _runs_grpc(), _find_epolls() if _open else []
 
 
 def _in_child() -> None:
     global _is_grpc_inherited
-    # gRPC restarts some timers in a child. They connect to members that were unreachable.
+    # grpcio 1.51 restarts some timers in a child. They connect to members that were unreachable.
+    # The search misses a descriptor of recent versions, but those start no thread in a child.
     for fd in _parent_epolls:
         with contextlib.suppress(OSError), select.epoll() as own:
             if not os.get_blocking(fd):

@@ -97,7 +97,9 @@ def reconnecting():
         of_parent = polled_sockets()
         if is_child():
             time.sleep(2)
-            os._exit(len(of_parent & polled_sockets()))
+            has_timers = len(os.listdir("/proc/self/task")) > 1  # later versions start no thread
+            assert has_timers or not grpc.__version__.startswith("1.51.")
+            os._exit(has_timers and len(of_parent & polled_sockets()))
         assert of_parent and client.get("k")
         down.close()
 
