@@ -18,14 +18,15 @@ PYTEST = [sys.executable, "-m", "pytest", "--color=no"]
 SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catches_up",
                "grpc.health_check_and_watch", "truncate.checkpoint_then_truncate",
                "failover.appends_survive_killed_leaders_exactly_once"]
-WITH_PIP = "conformance and (in_python or in_aio) and not thousand or python_readers"
+WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
+            " or python_grpcio or python.forked_children")
 THREAD_TESTS = ["test_replica_threads", "test_wal_commit"]
 # These take as long as all other unit tests together.
 SLOW_WITH_ASAN = [f"test_wal_{name}" for name in ("adopt", "follow", "crash", "name", "salvage")]
 WITHOUT_ASAN = ["test_wal_crash", "test_wal_name", "test_wal_salvage"]  # --ci runs these optimised
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
-# For pip. main.py removes them from the environment of the tests.
+# For pip and apt. main.py removes them from the environment of the tests.
 PROXIES = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
 FUZZERS = sorted(path.stem.removeprefix("fuzz_")
                  for path in pathlib.Path(__file__).parents[1].glob("fuzz/fuzz_*.c"))
@@ -152,6 +153,7 @@ def pip(steps):
     with tempfile.TemporaryDirectory(dir=os.path.dirname(steps.log_path)) as directory:
         source, venv = shutil.copytree("client/python", f"{directory}/source"), f"{directory}/venv"
         script = '"$0" -m venv "$1" && "$1/bin/pip" install --only-binary grpcio,protobuf "$2"'
+        script += " opentelemetry-instrumentation-grpc opentelemetry-sdk"
 
         def show_versions(line):
             if line.startswith("Successfully installed"):
@@ -160,6 +162,15 @@ def pip(steps):
         if steps.single("pip install", 600, ["sh", "-c", script, sys.executable, venv, source],
                         show_versions, PROXIES):
             pytest("cluster", 4, "-k", WITH_PIP, variables={"REPLOG_TEST_VENV": venv})(steps)
+
+
+def fresh_debian(steps: Steps) -> None:
+    release = steps.part.removeprefix("debian-")
+    if os.geteuid() != 0 or not shutil.which("mmdebstrap"):
+        skip(steps, "a fresh Debian needs root and mmdebstrap")
+    else:
+        steps.single(steps.part, 5400, ["bash", "tests/fresh_debian.sh", release],
+                     lambda line: steps.show(f"    {line}"), PROXIES)
 
 
 def fuzz(steps, seconds=2):
@@ -212,6 +223,8 @@ PARTS = {
                       ctest("build", tests=["sim_old_seeds"])),
     "pip": Part("the Python package with the newest grpcio and protobuf", "release", pip),
     "packages": Part("Debian packages and the container image", "release", packages),
+    "debian-12": Part("the README's commands in a fresh Debian 12", None, fresh_debian),
+    "debian-13": Part("the README's commands in a fresh Debian 13", None, fresh_debian),
     "torture": Part("torture", "release", pytest("torture", 2)),
     "fuzz": Part("fuzzers", None, fuzz),
     "wal-asan": Part("the slowest unit tests under AddressSanitizer and UBSan", "asan",
@@ -234,6 +247,6 @@ SHORT = ["unit", "cluster", "quickstart"]
 LINT = ["lint", "lint-c"]
 CI = ["types", "sim-and-wal", "cluster", "quickstart", "releases", "unit-asan", *LINT]
 RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
-        "long": [name for name in PARTS if name not in CI or name == "quickstart"]}
+        "long": [name for name in PARTS if name not in [*CI, "debian-12"] or name == "quickstart"]}
 # These have no timers. They start early, and use the processor time that other parts leave.
 BACKGROUND = [*LINT, "clang", "tidy", "analyzer", "seeds", "mutants"]
