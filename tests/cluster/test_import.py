@@ -192,6 +192,13 @@ def test_skipped_blank_lines_count_in_messages_but_not_in_batches(t: Test) -> No
     check_prefix(c, 4)
 
 
+def test_a_skip_up_to_a_blank_line_cannot_divide_a_batch(t):
+    c = t.cluster(1)
+    data = b"".join(encode(put(key, ends_batch=key != "a")) + b"\n" for key in "abc")
+    load(c, data, *JSON, "--skip", 2).fails("divides an atomic batch")
+    equal([r["key"] for r in appended(c, load(c, data, *JSON, "--skip", 4))], ["c"], "the rest")
+
+
 def test_a_json_line_of_another_log_causes_one_warning(t: Test) -> None:
     c = t.cluster(1)
     c.cli("log", "create", "a").ok()

@@ -196,9 +196,16 @@ static replog_status take_json(struct append_file *f, struct slice text, replog_
     return send_batch(f, false, err);
 }
 
-/* Checks the last skipped line. It may be malformed, which is a reason to skip it. */
-static replog_status check_skipped(struct append_file *f, struct slice text, replog_error *err) {
-    if (f->format != APPEND_JSON || append_json_parse(text, &f->parsed, NULL)) return REPLOG_OK;
+/* Checks the last skipped line that is not blank. It may be malformed: a reason to skip it. */
+static replog_status skip_line(struct append_file *f, struct slice text, replog_error *err) {
+    if (f->format != APPEND_JSON) return REPLOG_OK;
+    if (!is_blank(f, text)) {
+        buffer_clear(&f->skipped);
+        buffer_append(&f->skipped, text.data, text.size_bytes);
+        if (f->skipped.failed) return error_no_memory(err, "a line");
+    }
+    if (f->lines < f->skip_lines || append_json_parse(contents(&f->skipped), &f->parsed, NULL))
+        return REPLOG_OK;
     f->in_scan = f->has_scan = f->parsed.kind == APPEND_LINE_SCAN_PAIR;
     if (!f->parsed.has_ends_batch || f->parsed.ends_batch) return REPLOG_OK;
     f->has_wrong_skip = true;
@@ -235,8 +242,7 @@ static replog_status take_text(struct append_file *f, struct slice text, bool ha
         if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
         if (!text.size_bytes && !has_newline) return REPLOG_OK;
     }
-    if (f->lines < f->skip_lines) return REPLOG_OK;
-    if (f->lines == f->skip_lines) return check_skipped(f, text, err);
+    if (f->lines <= f->skip_lines) return skip_line(f, text, err);
     if (f->skips_blank && is_blank(f, text)) return REPLOG_OK;
     return f->format == APPEND_JSON ? take_json(f, text, err) : take_tsv(f, text, err);
 }
@@ -290,6 +296,7 @@ replog_status append_file_end(struct append_file *f, replog_error *err) {
 void append_file_free(struct append_file *f) {
     replog_batch_free(f->batch);
     buffer_free(&f->text);
+    buffer_free(&f->skipped);
     buffer_free(&f->parsed.key);
     buffer_free(&f->parsed.value);
 }

@@ -34,7 +34,8 @@ struct append_file {
     bool has_scan;       /* the input has a line of a scan */
     bool has_wrong_skip; /* skip_lines is the cause of the error */
     replog_batch *batch;
-    struct buffer text; /* the incomplete line */
+    struct buffer text;    /* the incomplete line */
+    struct buffer skipped; /* the last line of JSON within skip_lines that is not blank */
     struct append_line parsed;
 };
 
