@@ -52,9 +52,10 @@ async def next_reply(call: Any) -> bytes | None:
 
 @functools.cache
 def _warn_once() -> None:
-    print(f"replog: each reader needs a thread with grpcio {grpc.__version__} or its interceptors: "
-          "for thousands of readers, upgrade replog or remove the interceptors",
-          file=sys.stderr, flush=True)
+    with contextlib.suppress(OSError, ValueError):  # a daemon may have closed stderr
+        print(f"replog: each reader needs a thread with grpcio {grpc.__version__} or its "
+              "interceptors: for thousands of readers, upgrade replog or remove the interceptors",
+              file=sys.stderr, flush=True)
 
 
 def _request(call: Any, report: Report) -> None:
