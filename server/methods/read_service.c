@@ -44,9 +44,8 @@ struct read {
     enum run_state state;
     unsigned refs; /* one for the call, and one while a read index is requested */
     bool closed, indexed;
-    /* not OK: the request for a read index failed */
     uint64_t index_seq, index_leader;
-    replog_error index_error;
+    replog_error index_error; /* not OK: the request for a read index failed */
     struct consumer position; /* of the consumer; name empty: there is none */
     uint64_t position_seq;    /* the commit seq as of which it was found */
 
@@ -696,7 +695,7 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     replog_error err;
     replog_status st = read_decode_request(bytes, size_bytes, &ask, &err);
     if (st != REPLOG_OK) {
-        rpc_finish(call, st, err.text);
+        rpc_finish_caused(call, st, cause_of_error(&err), err.text);
         return;
     }
     uint64_t cluster_id = wal_identity(replica_log(s->replica)).cluster_id;

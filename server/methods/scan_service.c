@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/peer/transfer.h"
+#include "rpc/call_cause.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/needs.h"
@@ -304,7 +305,7 @@ static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     replog_error err;
     rpc_call_set_user(call, NULL);
     if (scan_decode_request(bytes, size_bytes, &request, &err) != REPLOG_OK) {
-        rpc_finish(call, err.status, err.text);
+        rpc_finish_caused(call, err.status, cause_of_error(&err), err.text);
         return;
     }
     if (!needs_admit(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;

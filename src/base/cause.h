@@ -1,7 +1,7 @@
 /* cause.h: the causes of errors. proto/replog.proto explains the public ones.
  *
  * The code that detects an error sets its cause, and code that rewords the error passes the cause
- * on. Decisions follow the status and the cause, never the text. */
+ * on. A member decides by the status and the cause, never by the text. */
 #ifndef BASE_CAUSE_H
 #define BASE_CAUSE_H
 

@@ -7,7 +7,8 @@
 #include "rpc/rpc.h"
 
 /* Appends the entry for a cause to n trailers, and returns their new number. The entry points into
- * `value`. Without a cause it is replog-no-cause, so that the receiver ignores the text. */
+ * `value`. Without a cause it is replog-no-cause, so that the receiver ignores the text. An
+ * UNAVAILABLE without a cause and without other trailers gets no entry. */
 size_t rpc_add_cause(struct rpc_trailer *trailers, size_t n, replog_status status,
                      struct cause cause, char value[CAUSE_BYTES]);
 /* Like rpc_finish, with a cause. Inline, so that a client does not link the server's calls. */
