@@ -192,11 +192,16 @@ def test_skipped_blank_lines_count_in_messages_but_not_in_batches(t: Test) -> No
     check_prefix(c, 4)
 
 
-def test_a_skip_up_to_a_blank_line_cannot_divide_a_batch(t):
+def test_a_skip_up_to_an_odd_line_divides_no_batch_unnoticed(t):
     c = t.cluster(1)
     data = b"".join(encode(put(key, ends_batch=key != "a")) + b"\n" for key in "abc")
     load(c, data, *JSON, "--skip", 2).fails("divides an atomic batch")
     equal([r["key"] for r in appended(c, load(c, data, *JSON, "--skip", 4))], ["c"], "the rest")
+    for skip, warnings in ((2, 1), (4, 0)):
+        lines = data.split(b"\n")
+        lines[skip - 1] = b"malformed"
+        result = load(c, b"\n".join(lines), *JSON, "--skip", skip).ok()
+        equal(result.text.count("may divide an atomic batch"), warnings, "warnings")
 
 
 def test_a_json_line_of_another_log_causes_one_warning(t: Test) -> None:

@@ -138,10 +138,10 @@ static bool is_blank(const struct append_file *f, struct slice text) {
 static void warn_of_blank(struct append_file *f) {
     if (!f->warn || f->has_blank || f->format == APPEND_BYTES) return;
     f->has_blank = true;
-    char warning[160];
+    char warning[200];
     (void)snprintf(warning, sizeof warning,
-                   "line %" PRIu64 " is blank, and each blank line becomes a record: add "
-                   "--skip-blank to ignore them",
+                   "line %" PRIu64 " is blank, and each blank line becomes a record. This import "
+                   "continues; in later ones, --skip-blank ignores such lines",
                    f->lines);
     f->warn(warning);
 }
@@ -196,18 +196,23 @@ static replog_status take_json(struct append_file *f, struct slice text, replog_
     return send_batch(f, false, err);
 }
 
-/* Checks the last skipped line that is not blank. It may be malformed: a reason to skip it. */
+/* Checks that the skipped lines do not end within an exported batch. A malformed line is a reason
+ * to skip it, and may have ended its batch. So it only causes a warning. */
 static replog_status skip_line(struct append_file *f, struct slice text, replog_error *err) {
+    const struct append_line *line = &f->parsed;
     if (f->format != APPEND_JSON) return REPLOG_OK;
-    if (!is_blank(f, text)) {
-        buffer_clear(&f->skipped);
-        buffer_append(&f->skipped, text.data, text.size_bytes);
-        if (f->skipped.failed) return error_no_memory(err, "a line");
+    bool is_sound = append_json_parse(text, &f->parsed, NULL) == REPLOG_OK;
+    if (!is_sound || line->kind != APPEND_LINE_EMPTY) {
+        f->in_scan = f->has_scan = is_sound && line->kind == APPEND_LINE_SCAN_PAIR;
+        f->is_skip_unclear = !is_sound || !line->has_ends_batch;
+        if (!f->is_skip_unclear) f->in_skipped_batch = !line->ends_batch;
     }
-    if (f->lines < f->skip_lines || append_json_parse(contents(&f->skipped), &f->parsed, NULL))
+    if (f->lines < f->skip_lines || !f->in_skipped_batch) return REPLOG_OK;
+    if (f->is_skip_unclear) {
+        advise(f, "--skip may divide an atomic batch: no skipped line ends the last one. The "
+                  "import continues without its skipped records");
         return REPLOG_OK;
-    f->in_scan = f->has_scan = f->parsed.kind == APPEND_LINE_SCAN_PAIR;
-    if (!f->parsed.has_ends_batch || f->parsed.ends_batch) return REPLOG_OK;
+    }
     f->has_wrong_skip = true;
     return error_set(err, REPLOG_INVALID_ARGUMENT,
                      "--skip divides an atomic batch: skip up to a line with \"ends_batch\":true");
@@ -296,7 +301,6 @@ replog_status append_file_end(struct append_file *f, replog_error *err) {
 void append_file_free(struct append_file *f) {
     replog_batch_free(f->batch);
     buffer_free(&f->text);
-    buffer_free(&f->skipped);
     buffer_free(&f->parsed.key);
     buffer_free(&f->parsed.value);
 }

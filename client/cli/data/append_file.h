@@ -20,7 +20,7 @@ struct append_file {
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */
     bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
-    /* Receives at most two warnings: advice if the input looks like another format, and the first
+    /* Receives at most two warnings: advice on the format or on skip_lines, and the first
      * blank line of APPEND_TSV that becomes a record. May be NULL. */
     void (*warn)(const char *text);
     bool has_format; /* the user has chosen it: only compressed input causes advice */
@@ -29,13 +29,14 @@ struct append_file {
     uint64_t lines;           /* complete lines so far */
     uint64_t batch_last_line; /* of `batch` */
     bool in_exported_batch, in_scan;
-    bool is_recognized;  /* no further advice is needed */
-    bool has_blank;      /* a blank line has become a record */
-    bool has_scan;       /* the input has a line of a scan */
-    bool has_wrong_skip; /* skip_lines is the cause of the error */
+    bool is_recognized;    /* no further advice is needed */
+    bool has_blank;        /* a blank line has become a record */
+    bool has_scan;         /* the input has a line of a scan */
+    bool has_wrong_skip;   /* skip_lines is the cause of the error */
+    bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
+    bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
     replog_batch *batch;
-    struct buffer text;    /* the incomplete line */
-    struct buffer skipped; /* the last line of JSON within skip_lines that is not blank */
+    struct buffer text; /* the incomplete line */
     struct append_line parsed;
 };
 
