@@ -29,7 +29,7 @@ def make_parser():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     runs = parser.add_mutually_exclusive_group()
     for run, text in (("ci", "also lint and the newest release; unit tests run under sanitizers"),
-                      ("long", "all tests that --ci leaves out"),
+                      ("long", "all tests that --ci leaves out, except for debian-12"),
                       ("fast", "only the unit tests, under sanitizers")):
         runs.add_argument(f"--{run}", dest="run", action="store_const", const=run, help=text)
     runs.add_argument("--hunt", type=float, metavar="MINUTES",

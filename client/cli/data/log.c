@@ -25,7 +25,7 @@ const char help_log[] =
     "          whose name begins with PREFIX. It does not show the default log. KEYS\n"
     "          estimates the disk space of its keys and values, in addition to SIZE\n"
     "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
-    "  copy    copies a log from another cluster; 'replog log copy --help' has its options\n"
+    "  copy    copies a log from any cluster; 'replog log copy --help' has its options\n"
     "\n"
     "      --retain-ms T        drops records that are older than T, as in 90m or 7d.\n"
     "                           Their keys stay. 0 means no limit, as in a new log\n"
