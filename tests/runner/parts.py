@@ -110,7 +110,7 @@ def pytest(suite, workers, *selection, tests=(), sanitizer=None, variables=None)
             argv.append(f"--bin=build-{sanitizer}/bin")
             env = {"REPLOG_TEST_SLOW": "4",
                    "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
-        steps.suite(2400, argv, env=env)
+        steps.suite(5400 if "long" in selection else 2400, argv, env=env)
     return run
 
 
