@@ -72,7 +72,8 @@ def test_a_reload_changes_the_leader_priority(t):
 def blocks_sighup(node):
     with open(f"/proc/{node.pid}/status", encoding="utf-8") as f:
         blocked = int(re.search(r"SigBlk:\s+(\w+)", f.read()).group(1), 16)
-    return blocked >> (signal.SIGHUP - 1) & 1
+    # Before main(), the GnuTLS of Debian 13 blocks all signals for a moment.
+    return blocked >> (signal.SIGHUP - 1) & 1 and not blocked >> (signal.SIGUSR1 - 1) & 1
 
 
 def test_sighup_ends_the_process_neither_at_its_start_nor_at_its_end(t):
