@@ -21,9 +21,10 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
 WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
             " or python_grpcio or python.forked_children")
 THREAD_TESTS = ["test_replica_threads", "test_wal_commit"]
-# These take as long as all other unit tests together.
-SLOW_WITH_ASAN = [f"test_wal_{name}" for name in ("adopt", "follow", "crash", "name", "salvage")]
-WITHOUT_ASAN = ["test_wal_crash", "test_wal_name", "test_wal_salvage"]  # --ci runs these optimised
+# These take longer than all other unit tests together. --ci runs the first group optimised.
+WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", *(f"test_wal_{name}" for name in (
+    "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
+SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_wal_adopt", "test_wal_follow"]
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # For pip and apt. main.py removes them from the environment of the tests.
