@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/cause.h"
 #include "base/clock.h"
 #include "base/error.h"
 
@@ -102,6 +103,12 @@ static bool read_file(int fd, uint64_t offset, size_t size_bytes, struct buffer 
     return true;
 }
 
+/* File systems report a wrong checksum or structure with EBADMSG or EUCLEAN. */
+static bool is_lasting(int errnum) {
+    return errnum == EIO || errnum == EACCES || errnum == EPERM || errnum == EISDIR ||
+           errnum == EBADMSG || errnum == EUCLEAN;
+}
+
 static replog_status get(struct objects *o, const char *name, uint64_t offset, size_t size_bytes,
                          struct buffer *out, replog_error *err) {
     int root = begin(o, err);
@@ -112,7 +119,11 @@ static replog_status get(struct objects *o, const char *name, uint64_t offset, s
     if (fd < 0 && errno == ENOENT)
         return finish(root, error_set(err, REPLOG_NOT_FOUND, "there is no object %s", name));
     bool is_read = close_after(fd, fd >= 0 && read_file(fd, offset, size_bytes, out));
-    return finish(root, is_read ? REPLOG_OK : failed(o, "read", name, err));
+    if (is_read) return finish(root, REPLOG_OK);
+    bool is_refused = is_lasting(errno);
+    replog_status status = failed(o, "read", name, err);
+    if (is_refused && err) (void)error_caused(err, status, CAUSE_OBJECT_REFUSED, "%s", err->text);
+    return finish(root, status);
 }
 
 /* Keeps the lowest names in order, so that the memory does not depend on the size of the folder. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/cause.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/objects/s3_credentials.h"
@@ -134,7 +135,7 @@ static bool set_options(struct exchange *x) {
 
 /* Copies a word of the server, unless it could be anything else. */
 static void copy_word(char word[64], const char *text) {
-    size_t n = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-");
+    size_t n = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.:_");
     if (n < 64 && !text[n]) memcpy(word, text, n + 1);
 }
 
@@ -180,6 +181,20 @@ static bool is_transient(const struct exchange *x) {
     return (x->http_status >= 500 && x->http_status != 501) || x->http_status == 408 ||
            x->http_status == 429 || strcmp(x->code, "RequestTimeout") == 0 ||
            strcmp(x->code, "OperationAborted") == 0;
+}
+
+static bool has_code(const struct exchange *x, const char *codes) {
+    char code[sizeof x->code + 2];
+    (void)snprintf(code, sizeof code, " %s ", x->code);
+    return strstr(codes, code) != NULL;
+}
+
+static bool refuses_object(const struct exchange *x) {
+    return x->request->name && strcmp(x->request->method, "GET") == 0 &&
+           x->http_status / 100 == 4 && !is_transient(x) &&
+           has_code(x, " AccessDenied InvalidObjectState KMS.NotFoundException "
+                       "KMS.DisabledException KMS.KMSInvalidStateException "
+                       "KMS.AccessDeniedException kms:KeyNotFound ");
 }
 
 /* ---- Trying */
@@ -243,8 +258,9 @@ static replog_status run(struct exchange *x, replog_error *err) {
         thread_sleep_ms(pause_ms + random_u64() % pause_ms);
     }
     if (outcome == SUCCEEDED) return REPLOG_OK;
-    return error_set(err, outcome == IS_MISSING ? REPLOG_NOT_FOUND : REPLOG_UNAVAILABLE,
-                     "%s at %.150s: %s", r->name ? r->method : "LIST", o->location, why);
+    return error_caused(err, outcome == IS_MISSING ? REPLOG_NOT_FOUND : REPLOG_UNAVAILABLE,
+                        refuses_object(x) ? CAUSE_OBJECT_REFUSED : REPLOG_CAUSE_NONE,
+                        "%s at %.150s: %s", r->name ? r->method : "LIST", o->location, why);
 }
 
 replog_status s3_request(struct s3 *s3, const struct s3_request *request, long *http_status,

@@ -22,7 +22,8 @@ struct objects_ops {
     replog_status (*put)(struct objects *o, const char *name, struct slice content,
                          replog_error *err);
     /* Replaces *out with up to size_bytes from `offset` on; fewer only at the end of the object.
-     * NOT_FOUND: the store works, but has no such object. */
+     * NOT_FOUND: the store works, but has no such object. UNAVAILABLE has CAUSE_OBJECT_REFUSED if
+     * repeating the call will not help. */
     replog_status (*get)(struct objects *o, const char *name, uint64_t offset, size_t size_bytes,
                          struct buffer *out, replog_error *err);
     /* Replaces *names with up to OBJECTS_PAGE names of a folder that follow `after`, in the order

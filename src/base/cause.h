@@ -20,6 +20,11 @@
 /* One run is damaged, and the rest of the store still works: */
 #define CAUSE_RUN_DAMAGED ((replog_cause)111)
 
+/* A cause of UNAVAILABLE that stays in the process. An object store lastingly refuses to return one
+ * object: for its rights, storage class or key of encryption, or because of a bad disk. It is never
+ * set for a store that is busy or unreachable, or for expired credentials. */
+#define CAUSE_OBJECT_REFUSED ((replog_cause)112)
+
 struct cause {
     replog_cause code;
     uint64_t number; /* a limit, the expected sequence, or a cluster id; 0: none */
