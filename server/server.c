@@ -39,6 +39,7 @@ enum {
     SEND_QUEUE_BYTES = 512 << 10, /* limit of memory for one call whose client has stopped
                                      reading */
     DRAIN_MS = 2000,
+    UPLOAD_MS = 10000,
     STOP_MS = 3000,
     FLUSH_MS = 10000
 };
@@ -416,6 +417,7 @@ void server_stop(struct server *s) {
     forward_drain(s);
     reads_drain(s);
     rpc_server_drain(s->rpc, DRAIN_MS);
+    archiver_drain(s->archiver, UPLOAD_MS);
     http_stop(s);
     if (archiver_stop(s->archiver, STOP_MS))
         (void)replica_stop(s->replica, STOP_MS, FLUSH_MS);

@@ -108,7 +108,8 @@ static const struct spec specs[] = {
      "credentials for S3 in the format of AWS; read again when the file changes.\n"
      "                              Default: the variables AWS_*, else ~/.aws/credentials"},
     {"local_bytes", KIND_SIZE, AT(local_bytes), 0, MIB, UINT64_MAX, "SIZE", "16G",
-     "move the oldest records to the archive while all logs together are larger"},
+     "move the oldest records to the archive while all logs together are larger,\n"
+     "or larger than the free space of a disk"},
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
      "use no features above this level, so that the previous version can be\n"
      "                              installed again; default: all that every member supports"},

@@ -1,26 +1,20 @@
 /* The method Archive, which the leader provides. To enable the archive, it writes a marker with a
- * random name, has all members read that, and appends the record. */
+ * random name, tries the service, has all members read the probe, and appends the record. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "archive/trial.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/archive/archiver.h"
+#include "replica/archive/witnesses.h"
 #include "replica/archive_link.h"
-#include "replica/peer/inspect.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/methods/services.h"
 
-enum { READ_MARKER_MS = 30000, VIEW_MS = 5 };
-
-struct probe {
-    struct inspect_call call; /* must be the first field */
-    struct enabling *enabling;
-    uint64_t id;
-    replog_error error;
-};
+enum { VIEW_MS = 5 };
 
 /* One step follows the other, so nothing needs a lock. */
 struct enabling {
@@ -33,9 +27,8 @@ struct enabling {
     bool is_new; /* the marker is, and no record may name it */
     replog_error error;
     uint64_t seq, until_ms;
-    atomic_uint n_waiting;
-    unsigned n_probes;
-    struct probe probes[CONFIG_MAX_MEMBERS];
+    struct archive_sample probe;
+    struct witnesses witnesses;
 };
 
 static struct enabling *enabling_of(struct task *task) {
@@ -65,6 +58,7 @@ static void finish(struct task *task) {
         read_workers_push_later(workers_of(e->s), task, VIEW_MS);
         return;
     }
+    trial_end(e->s->io.archive, e->record.enable.cluster_id, &e->probe);
     if (e->error.status && e->is_new) (void)archive_remove(e->s->io.archive, &e->marker, NULL);
     if (e->error.status)
         server_refuse(e->s, e->call, &e->error, 0);
@@ -90,44 +84,21 @@ static void appended(struct replica_request *request, const struct replica_reply
     finish_later(e);
 }
 
-static void count_probe(struct enabling *e) {
-    if (atomic_fetch_sub(&e->n_waiting, 1) != 1) return;
-    for (const struct probe *p = e->probes; p < e->probes + e->n_probes; p++)
-        if (p->error.status)
-            error_set(&e->error, REPLOG_FAILED_PRECONDITION,
-                      "the archive needs all members, and member %" PRIu64 " %.400s", p->id,
-                      p->error.text);
+static void witnessed(void *user) {
+    struct enabling *e = user;
+    if (e->witnesses.result.status)
+        error_set(&e->error, REPLOG_FAILED_PRECONDITION, "%s", e->witnesses.result.text);
     struct core_event event = {.type = CORE_EV_ARCHIVE, .archive.record = &e->record};
     if (e->error.status || replica_ask(e->s->replica, &e->request, &event, 0, &e->error))
         finish_later(e);
 }
 
-static void probed(struct inspect_call *call, const struct member_report *report) {
-    struct probe *p = (struct probe *)(void *)call;
-    if (!report || report->id != p->id)
-        error_set(&p->error, REPLOG_UNAVAILABLE, "does not answer: start or remove it, then retry");
-    else if (report->archive_error[0])
-        error_set(&p->error, REPLOG_UNAVAILABLE, "cannot read it: %s", report->archive_error);
-    else if (report->archive_marker != p->enabling->record.enable.marker)
-        error_set(&p->error, REPLOG_UNAVAILABLE, "does not support it: install this version there");
-    count_probe(p->enabling);
-}
-
-static void probe_all(struct enabling *e) {
-    const struct inspect_request question = {.archive_marker = e->record.enable.marker};
-    struct replica_view view;
-    replica_view(e->s->replica, &view);
-    atomic_store(&e->n_waiting, 1);
-    for (uint32_t i = 0; i < view.config.n_members; i++) {
-        const struct config_member *m = &view.config.members[i];
-        if (m->id == view.self) continue;
-        struct probe *p = &e->probes[e->n_probes++];
-        *p = (struct probe){.call.done = probed, .enabling = e, .id = m->id};
-        atomic_fetch_add(&e->n_waiting, 1);
-        if (!inspect_member(e->s->replica, m->incarnation, question, READ_MARKER_MS, &p->call))
-            probed(&p->call, NULL);
-    }
-    count_probe(e);
+static void ask_members(struct enabling *e) {
+    const struct inspect_request question = {.archive_marker = e->record.enable.marker,
+                                             .sample = e->probe};
+    e->witnesses.done = witnessed;
+    e->witnesses.user = e;
+    witnesses_ask(&e->witnesses, e->s->replica, WITNESS_ALL, question, WITNESS_MAX_MS);
 }
 
 /* Fails unless the location is free, or has the archive of this cluster or of the one from which it
@@ -173,13 +144,13 @@ static void write_marker(struct task *task) {
     if (!e->record.enable.keep_ms)
         e->record.enable.keep_ms = v.state.keep_ms ? v.state.keep_ms : ARCHIVE_DEFAULT_KEEP_MS;
     if (e->is_new) status = archive_put(o, &e->marker, (struct slice){0}, &e->error);
-    if (status == REPLOG_OK) status = archive_check_marker(o, v.cluster_id, marker, &e->error);
+    if (status == REPLOG_OK) status = trial_run(o, v.cluster_id, marker, &e->probe, &e->error);
     /* Another cluster may have chosen the same prefix meanwhile. */
     if (status == REPLOG_OK && !is_known) status = check_location(o, &v, &is_known, &e->error);
     /* Clients would repeat UNAVAILABLE until their deadline, and another member is no better. */
     e->error.status = status == REPLOG_UNAVAILABLE ? REPLOG_FAILED_PRECONDITION : status;
     if (status == REPLOG_OK)
-        probe_all(e);
+        ask_members(e);
     else
         finish_later(e);
 }

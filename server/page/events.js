@@ -32,6 +32,8 @@ const NOTABLE = {
   archive_failed: "cannot use the archive",
   archive_gap: "has a gap in its backup, which begins again",
   archive_hold_ended: "no longer keeps the WAL for the backup in the archive",
+  archive_incomplete: "could not upload its last records to the archive",
+  archive_keeps_dropped_records: "cannot erase dropped records from the archive yet",
   archive_resumed: "can use the archive again",
   member_back: "reports that member {peer} is back after {after_s} s",
   member_released: "stopped keeping the log for member {peer}",

@@ -61,7 +61,7 @@ static const struct {
     [FULL] =
         {"disk_full", "disk_full", "critical", "has a full disk", "have full disks",
          "Free disk space, delete or shorten logs ('replog log list', 'replog truncate'), or delete keys: the store "
-         "needs up to its own size to compact."},
+         "needs up to its own size to compact. With an archive, lower local_bytes."},
     [DAMAGED] =
         {"damaged", "damaged", "critical", "has a damaged log or store",
          "have damaged logs or stores",
@@ -85,7 +85,7 @@ static const struct {
     [LOW] =
         {"disk_low", "disk_low", "warning", "has a nearly full disk", "have nearly full disks",
          "Free disk space, delete or shorten logs ('replog log list', 'replog truncate'), or delete keys: the store "
-         "needs up to its own size to compact."},
+         "needs up to its own size to compact. With an archive, lower local_bytes."},
     [STORE_LAGS] = {"store_lagging", "store_lagging", "warning", "has a store that lags",
                     "have stores that lag",
                     "Gets and scans wait for the store. Check the load of the disk and the CPU."},
@@ -120,7 +120,7 @@ static const struct {
     [ARCHIVE_BEGINNING] =
         {"archive_beginning", "archive", "info", "is beginning the backup in the archive",
          "are beginning the backup in the archive",
-         "The newest records cannot be restored yet. 'replog archive status' shows the progress."},
+         "A restore may lack the newest records. 'replog archive status' shows the progress."},
 };
 static const enum finding of_archive[ARCHIVE_CONDITIONS] = {[ARCHIVE_BEGINS] = ARCHIVE_BEGINNING,
                                                             [ARCHIVE_LAGS] = ARCHIVE_LAGGING,

@@ -13,11 +13,9 @@ enum { DIGITS = 16, MAX_LISTED = 100000 };
 static const struct {
     const char *name;
     unsigned n_numbers;
-} folders[] = {[IN_CLUSTERS] = {"clusters", 2},
-               [IN_WAL] = {"wal", 4},
-               [IN_PARTS] = {"parts", 4},
-               [IN_BASES] = {"bases", 6},
-               [IN_LOGS] = {"logs", 2}};
+} folders[] = {
+    [IN_CLUSTERS] = {"clusters", 2}, [IN_WAL] = {"wal", 4},   [IN_PARTS] = {"parts", 4},
+    [IN_BASES] = {"bases", 6},       [IN_LOGS] = {"logs", 2}, [IN_PROBES] = {"probes", 2}};
 
 /* ---- Names */
 

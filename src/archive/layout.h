@@ -7,6 +7,7 @@
  *                                                that ends after its store
  *   CLUSTER/bases/SEQ-RANDOM-STORE_SEQ-CHAIN-TIME_US-N_PARTS   all its parts were written
  *   CLUSTER/logs/ID-HASH                         old blocks of one log (state/archived.h)
+ *   CLUSTER/probes/TIME_US-HASH                  random bytes, for a moment (trial.h)
  *
  * HASH is that of the object's bytes, and CHAIN that of its last block. The SEQ of a base was
  * committed before it began, and orders the bases. No block of a base is later than TIME_US.
@@ -18,7 +19,7 @@
 #include "archive/objects.h"
 #include "record/archive_record.h"
 
-enum archive_folder { IN_CLUSTERS, IN_WAL, IN_PARTS, IN_BASES, IN_LOGS };
+enum archive_folder { IN_CLUSTERS, IN_WAL, IN_PARTS, IN_BASES, IN_LOGS, IN_PROBES };
 
 struct archive_name {
     enum archive_folder folder;
@@ -36,7 +37,7 @@ struct archive_name {
         struct {
             uint64_t seq, random, store_seq, chain, time_us, n_parts;
         } base;
-        struct archive_object history;
+        struct archive_object history; /* also a probe */
         uint64_t numbers[6];
     };
 };
@@ -44,7 +45,7 @@ struct archive_path {
     char text[136];
 };
 struct archive_path archive_path(const struct archive_name *name);
-/* Compares the SEQ and RANDOM of two bases or parts, like strcmp. */
+/* Compares the first two numbers of two names, such as SEQ and RANDOM, like strcmp. */
 int archive_compare_bases(const struct archive_name *a, const struct archive_name *b);
 
 /* ---- Single objects */

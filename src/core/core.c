@@ -285,6 +285,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_UPLOADED:
         archiving_uploaded(c, event, fx);
         break;
+    case CORE_EV_STALE_WAL:
+        archiving_note_stale(c, event->stale_seq);
+        break;
     case CORE_EV_WHOLENESS:
         vitals_set_wholeness(c, event->wholeness);
         break;
@@ -387,6 +390,7 @@ struct store_lags core_store_lags(const struct core *c) {
 static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
     const struct peer_report *report = &p->report;
     v->online = core_peer_online(c, p);
+    v->stream = p->link.in_stream;
     v->is_stalled = report->is_stalled;
     v->is_full = report->full_ms != 0;
     v->wholeness = vitals_wholeness_of(c, p);

@@ -52,6 +52,7 @@ struct replica_member {
     bool is_full;             /* likewise: it has no disk space, even for deletes */
     enum wholeness wholeness; /* likewise; unknown for this member itself */
     uint64_t lag_bytes;
+    uint64_t stream; /* the number of its stream to this member; 0: there is none */
 };
 
 /* A copy of the core's state, for other threads. */

@@ -164,6 +164,7 @@ static void note_room(struct core *c, struct peer_report *report, const struct p
     if (memcmp(&report->room, &msg->room, sizeof msg->room) != 0) c->publish = true;
     report->room = msg->room;
     report->free_bytes = msg->free_bytes;
+    if (msg->wall_ms) report->spare_bytes = msg->spare_bytes;
     bool lacks_room = msg->room.step == ROOM_TOO_SMALL || msg->room.step == ROOM_DROP_STORE;
     if ((msg->space_low && !msg->takes_deletes) || (report->full_ms && lacks_room))
         report->full_ms = c->now_ms;

@@ -10,16 +10,23 @@ static const struct layout {
 } layouts[ARCHIVE_LAST_CHANGE + 1] = {
     [ARCHIVE_ENABLE] = {"enable", BYTES_OF(enable), 0},
     [ARCHIVE_PLAN] = {"plan", BYTES_OF(plan), 0},
-    [ARCHIVE_ADD] = {"add", BYTES_OF(add), BYTES_OF(pieces[0])},
+    [ARCHIVE_ADD] = {"add", BYTES_OF(add) - BYTES_OF(add.replaced), BYTES_OF(pieces[0])},
     [ARCHIVE_RETIRE] = {"retire", 0, BYTES_OF(retired[0])},
     [ARCHIVE_FORGET] = {"forget", 0, BYTES_OF(forgotten[0])},
     [ARCHIVE_ADOPTED] = {"adopted", 0, 0},
     [ARCHIVE_CHECKED] = {"checked", BYTES_OF(checked), 0},
+    [ARCHIVE_REWRITE] = {"rewrite", BYTES_OF(add), BYTES_OF(pieces[0])},
 };
 _Static_assert(BYTES_OF(add) == BYTES_OF(fields), "the largest head");
 
 const char *archive_change_name(enum archive_change change) {
     return layouts[change].name;
+}
+
+void archive_piece_add(struct archive_piece *piece, const struct block_header *h) {
+    piece->last_seq = block_last_seq(h);
+    piece->last_us = h->timestamp_us;
+    log_mark_add(&piece->part, log_mark_of(h));
 }
 
 void archive_record_encode(const struct archive_record *r, struct buffer *out) {
@@ -47,6 +54,9 @@ static bool is_sound(const struct archive_record *r) {
         if (r->retired[i].first_seq > r->retired[i].last_seq ||
             r->retired[i].last_seq == UINT64_MAX)
             return false;
+    if (r->change == ARCHIVE_REWRITE)
+        return !r->add.is_from_wal && r->add.replaced.object.id < r->add.object.id &&
+               is_sound_add(r);
     return r->change != ARCHIVE_ADD || is_sound_add(r);
 }
 

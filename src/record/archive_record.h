@@ -1,5 +1,5 @@
 /* archive_record.h: encodes and decodes the values of ARCHIVE records. Their blocks have BLOCK_LOG,
- * with the name of the log for ADD, and an empty name otherwise.
+ * with the name of the log for ADD and REWRITE, and an empty name otherwise.
  *
  * A value has enum archive_change (1), the fields of that change in the order of their struct, and
  * then its items. All fields have 8 bytes, and are little-endian. */
@@ -20,10 +20,20 @@ struct archive_piece {
     struct log_mark part;         /* that its blocks add */
 };
 
+/* Extends a piece by a block, except for its first_seq and its hash. */
+void archive_piece_add(struct archive_piece *piece, const struct block_header *h);
+
 /* The range of a log that an object has. */
 struct archive_range {
     struct archive_object object;
     uint64_t log_id, first_seq, last_seq;
+};
+
+/* Eight bytes within an object. A member that can read them shares the archive with its writer. */
+struct archive_sample {
+    bool is_probe;                /* otherwise the object has old blocks */
+    struct archive_object object; /* id 0: there is no sample */
+    uint64_t offset, value;
 };
 
 enum archive_change {
@@ -34,7 +44,8 @@ enum archive_change {
     ARCHIVE_FORGET = 5,  /* retired objects were deleted */
     ARCHIVE_ADOPTED = 6, /* the objects of earlier clusters were copied */
     ARCHIVE_CHECKED = 7, /* the leader has read all objects, or has met a fault */
-    ARCHIVE_LAST_CHANGE = ARCHIVE_CHECKED
+    ARCHIVE_REWRITE = 8, /* like ADD, but it replaces the first object of a log; LEVEL_REWRITES */
+    ARCHIVE_LAST_CHANGE = ARCHIVE_REWRITE
 };
 
 enum { ARCHIVE_MAX_ITEMS = 32 };
@@ -55,11 +66,17 @@ struct archive_record {
              * the effect of a CARRY with the data_seq of `before`, and may have no pieces. */
             uint64_t is_from_wal;
             struct log_mark before;
+            /* Only in a REWRITE. This object also ends at upto_seq. Each of its pieces that ends
+             * after after_seq ends where a new piece does. */
+            struct {
+                struct archive_object object;
+                uint64_t first_seq;
+            } replaced;
         } add;
         struct {
             uint64_t n_faults;
         } checked;
-        uint64_t fields[9];
+        uint64_t fields[12];
     };
     size_t n; /* of the items */
     union {

@@ -23,6 +23,7 @@ static const struct level levels[] = {
     [LEVEL_RUNS] = {"0.5.0", REPLOG_OP_CARRY, LOGS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_WORK] = {"0.5.0", REPLOG_OP_WORK, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_ARCHIVE] = {"0.5.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_REWRITES] = {"0.6.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, WORK_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false},

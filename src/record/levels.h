@@ -25,18 +25,19 @@
 #include "replog/status.h"
 
 enum {
-    LEVEL_MEMBERS = 1, /* changes of the members. Every cluster has this level from the beginning.
+    LEVEL_MEMBERS = 1,  /* changes of the members. Every cluster has this level from the beginning.
                           Versions up to 0.2 have level 0: the leader refuses to change the members
                           while one of them is connected */
-    LEVEL_NAMES = 2,   /* consumers, conditions, and sessions with a name */
-    LEVEL_PROOFS = 3,  /* sessions keep a proof of the content of their appends. There are more
+    LEVEL_NAMES = 2,    /* consumers, conditions, and sessions with a name */
+    LEVEL_PROOFS = 3,   /* sessions keep a proof of the content of their appends. There are more
                           of them, and those in use are not evicted. The store keeps the seq
                           of the last seek of each consumer */
-    LEVEL_LOGS = 4,    /* named logs. It is raised when the first one is created */
-    LEVEL_RUNS = 5,    /* stores keep their blocks in runs (runs/runs.h). It follows LEVEL_LOGS */
-    LEVEL_WORK = 6,    /* shared consumers; when the first one is created */
-    LEVEL_ARCHIVE = 7, /* the archive; when it is enabled */
-    LEVEL_LAST = LEVEL_ARCHIVE,
+    LEVEL_LOGS = 4,     /* named logs. It is raised when the first one is created */
+    LEVEL_RUNS = 5,     /* stores keep their blocks in runs (runs/runs.h). It follows LEVEL_LOGS */
+    LEVEL_WORK = 6,     /* shared consumers; when the first one is created */
+    LEVEL_ARCHIVE = 7,  /* the archive; when it is enabled */
+    LEVEL_REWRITES = 8, /* objects in the archive lose their dropped blocks; at the first one */
+    LEVEL_LAST = LEVEL_REWRITES,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 

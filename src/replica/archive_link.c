@@ -50,11 +50,15 @@ uint64_t archive_view_upload_ms(const struct archive_view *view) {
     return min_u64(UPLOAD_MS, view->state.keep_ms / 10);
 }
 
+uint64_t archive_view_look_ms(const struct archive_view *view) {
+    return 10 * archive_view_upload_ms(view);
+}
+
 /* ---- Reports */
 
 void archive_link_report(struct archive_link *l, enum archive_work work, const replog_error *err) {
-    static const char *const names[ARCHIVE_WORKS] = {"marker", "read", "upload",
-                                                     "move",   "base", "check"};
+    static const char *const names[ARCHIVE_WORKS] = {
+        "marker", "read", "upload", "move", "base", "check", "trial", "look", "inventory"};
     struct log_field object = log_object(log_text("work", names[work]));
     bool is_damage = err && err->status == REPLOG_DATA_LOSS;
     mutex_lock(&l->lock);
@@ -72,6 +76,13 @@ void archive_link_report(struct archive_link *l, enum archive_work work, const r
         log_problem(l->log, LOG_WARN, "archive_failed", object, log_text("error", err->text));
     else if (had_problem)
         log_solved(l->log, LOG_INFO, "archive_resumed", object);
+}
+
+replog_error archive_link_problem(struct archive_link *l, enum archive_work work) {
+    mutex_lock(&l->lock);
+    replog_error problem = l->problems[work];
+    mutex_unlock(&l->lock);
+    return problem;
 }
 
 struct archive_progress *archive_link_lock(struct archive_link *l, uint64_t term) {
@@ -92,7 +103,9 @@ static enum archive_condition judge_locked(const struct archive_link *l, uint64_
     if (!v->term) return ARCHIVE_IS_OK;
     if (l->progress.needs_base) return ARCHIVE_BEGINS;
     if (lag_ms > LAGS_MS) return ARCHIVE_LAGS;
-    return l->progress.last_seq && l->progress.first_seq ? ARCHIVE_IS_OK : ARCHIVE_BEGINS;
+    const struct archive_progress *p = &l->progress;
+    bool is_known = p->is_proven && p->is_looked_at && p->has_inventory;
+    return is_known && p->last_seq && p->first_seq ? ARCHIVE_IS_OK : ARCHIVE_BEGINS;
 }
 
 void archive_link_status(struct archive_link *l, struct archive_status *s) {
@@ -174,7 +187,8 @@ static void read_marker(struct task *task) {
 static bool take_view_locked(struct archive_link *l, const struct archive_view *view) {
     const struct archive_state *a = &view->state;
     uint64_t now_ms = clock_mono_ms();
-    if (view->term != l->view.term || a->cluster_id != l->view.state.cluster_id)
+    if (view->term != l->view.term || a->cluster_id != l->view.state.cluster_id ||
+        a->marker != l->view.state.marker)
         l->progress = (struct archive_progress){.complete_us = archive_view_now_us(view)};
     if (a->checked_seq != l->view.state.checked_seq || now_ms - l->read_damage_ms >= READ_DAMAGE_MS)
         l->problems[WORK_OF_READS].status = REPLOG_OK;

@@ -27,6 +27,8 @@ void archive_link_view(struct archive_link *l, struct archive_view *view);
 uint64_t archive_view_now_us(const struct archive_view *view);
 /* Returns the time after which a committed block is uploaded. */
 uint64_t archive_view_upload_ms(const struct archive_view *view);
+/* Returns the time after which the leader looks again whether a restore would work. */
+uint64_t archive_view_look_ms(const struct archive_view *view);
 
 /* Reads a range of an object with old blocks, from the first folder that has it. *folder is where
  * the search begins, and where it has ended: 0 means the own folder, and higher numbers the
@@ -44,11 +46,17 @@ enum archive_work {
     WORK_OF_MOVES,
     WORK_OF_BASES, /* with the expiry */
     WORK_OF_CHECKS,
+    WORK_OF_TRIALS,
+    WORK_OF_LOOKS, /* at the backup */
+    WORK_OF_INVENTORY,
     ARCHIVE_WORKS
 };
 /* Reports and logs the problem of one kind of work; NULL: it has none any more. DATA_LOSS means
  * that the archive is damaged. */
 void archive_link_report(struct archive_link *l, enum archive_work work, const replog_error *err);
+
+/* Returns the reported problem; its status is OK if there is none. */
+replog_error archive_link_problem(struct archive_link *l, enum archive_work work);
 
 /* What the workers of a leader have achieved. All zero in each new term. */
 struct archive_progress {
@@ -57,6 +65,9 @@ struct archive_progress {
     bool needs_base;                   /* no backup can be continued */
     uint64_t first_seq, first_time_us; /* of the first base from which it has no gap */
     uint64_t base_time_us, base_bytes; /* of the last base; written of a running one */
+    bool is_proven;                    /* the service and the members have passed the last trial */
+    bool is_looked_at;                 /* the objects of the backup were listed */
+    bool has_inventory;                /* and those with old blocks */
     struct archive_check check;
 };
 /* Locks the progress, and returns it. It has no effect after `term`. Not within a turn. */

@@ -51,7 +51,7 @@ static replog_status open_store(struct backup_source *s, replog_error *err) {
         return error_set(err, REPLOG_UNAVAILABLE, "the store of this member is not ready");
     replog_status status = s->store->ops->scan_open(s->store, NULL, &s->scan, &seq, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err);
-    if (status != REPLOG_OK || seq < s->pos.seq) {
+    if (status != REPLOG_OK || seq < max_u64(s->pos.seq, s->least_store_seq)) {
         close_scan(s);
         return status;
     }

@@ -24,10 +24,11 @@ enum backup_phase {
 struct backup_source {
     struct replica *replica;
     enum backup_phase phase;
-    struct buffer bytes; /* the functions append to it, and the caller empties it */
-    struct wal_pos pos;  /* the end of the blocks so far */
-    uint64_t last_us;    /* the timestamp of the last one */
-    uint64_t limit_seq;  /* of the current phase */
+    struct buffer bytes;      /* the functions append to it, and the caller empties it */
+    struct wal_pos pos;       /* the end of the blocks so far */
+    uint64_t last_us;         /* the timestamp of the last one */
+    uint64_t limit_seq;       /* of the current phase */
+    uint64_t least_store_seq; /* may be set: the store has to reach this, too */
     struct wal_reader *reader;
     struct store *store;
     struct store_scan *scan;

@@ -731,3 +731,7 @@ void replica_end_hold(struct replica *r, uint64_t id, bool may_continue) {
 void replica_uploaded(struct replica *r, uint64_t term, uint64_t seq) {
     inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_UPLOADED, .uploaded = {seq, term}});
 }
+
+void replica_note_stale_wal(struct replica *r, uint64_t seq) {
+    inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_STALE_WAL, .stale_seq = seq});
+}

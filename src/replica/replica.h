@@ -138,6 +138,8 @@ void replica_end_hold(struct replica *r, uint64_t id, bool may_continue);
 
 /* Reports how far the backup in the archive reaches (CORE_EV_UPLOADED). */
 void replica_uploaded(struct replica *r, uint64_t term, uint64_t seq);
+/* Has the default log carried up to `seq`, at which a block ends (CORE_EV_STALE_WAL). */
+void replica_note_stale_wal(struct replica *r, uint64_t seq);
 
 /* ---- State */
 

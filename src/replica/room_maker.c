@@ -114,6 +114,19 @@ static void drop_aside(struct room_maker *m, bool is_stuck) {
         log_text("reason", "the new store needs its space, and that of the leader is whole"));
 }
 
+/* Returns the space until appends are refused. It is rounded, so that it changes rarely. */
+static uint64_t find_spare_bytes(const struct replica *r) {
+    const struct replica_stats *stats = &r->stats;
+    const struct disk *disk = r->io->disk;
+    uint64_t store_bytes;
+    if (!r->io->archive || !stats_get(&stats->disk_total_bytes) ||
+        disk->free_bytes(disk->ctx, r->store_space.dir.text, &store_bytes, NULL, NULL))
+        return 0;
+    uint64_t bytes = min_u64(excess(store_bytes, stats_get(&stats->store_room_bytes)),
+                             stats_get(&stats->disk_free_bytes));
+    return (excess(bytes, stats_get(&stats->disk_reserve_bytes)) >> 20 << 20) + 1;
+}
+
 void room_maker_step(struct room_maker *m) {
     struct replica *r = m->replica;
     struct replica_view v;
@@ -127,12 +140,16 @@ void room_maker_step(struct room_maker *m) {
     bool is_stuck = stays_stuck(m, &v, now_ms);
     enum room_step request = choose(r, &v, is_stuck);
     uint64_t free_bytes = v.space_low && !v.room.is_stuck ? least_free_bytes(r) : 0;
-    if (request != m->request || store_bytes != m->store_bytes || free_bytes != m->free_bytes)
-        inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_ROOM,
-                                                   .room = {request, store_bytes, free_bytes}});
+    uint64_t spare_bytes = find_spare_bytes(r);
+    if (request != m->request || store_bytes != m->store_bytes || free_bytes != m->free_bytes ||
+        spare_bytes != m->spare_bytes)
+        inbox_post(&r->inbox,
+                   &(struct core_event){.type = CORE_EV_ROOM,
+                                        .room = {request, store_bytes, free_bytes, spare_bytes}});
     m->request = request;
     m->store_bytes = store_bytes;
     m->free_bytes = free_bytes;
+    m->spare_bytes = spare_bytes;
     if (v.room.offer.step != request) return;
     if (request == ROOM_DROP_ASIDE) drop_aside(m, is_stuck);
     if (request == ROOM_DROP_STORE) replica_discard_store(r);

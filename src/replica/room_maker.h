@@ -18,7 +18,7 @@ struct room_maker {
     uint64_t due_ms;
     uint64_t stuck_ms, stuck_seq; /* since when writes fail, or 0; the checkpoint at that time */
     enum room_step request;       /* this and the next two: as reported to the core */
-    uint64_t store_bytes, free_bytes;
+    uint64_t store_bytes, free_bytes, spare_bytes;
 };
 
 /* Does one step. Call it about twice a second. */

@@ -146,6 +146,15 @@ static void retire(struct log_applier *a, uint64_t seq, const struct archive_ran
     archived_put_garbage(a->batch, range->object, seq);
 }
 
+/* The new pieces overwrite the entries of the old ones that are not dropped. */
+static void rewrite(struct log_applier *a, uint64_t seq, const struct archive_record *r) {
+    const struct archive_range dropped = {r->add.replaced.object, r->add.log_id,
+                                          r->add.replaced.first_seq, r->add.after_seq};
+    if (dropped.first_seq <= dropped.last_seq) archived_delete_pieces(a->batch, &dropped);
+    archived_add(a->batch, r, r->add.before);
+    archived_put_garbage(a->batch, dropped.object, seq);
+}
+
 static replog_status change_archive(struct log_applier *a, struct slice name, uint64_t seq,
                                     struct slice value, replog_error *err) {
     struct archive_record r;
@@ -162,6 +171,7 @@ static replog_status change_archive(struct log_applier *a, struct slice name, ui
         if (r.change == ARCHIVE_RETIRE) retire(a, seq, &r.retired[i]);
         if (r.change == ARCHIVE_FORGET) archived_delete_garbage(a->batch, r.forgotten[i]);
     }
+    if (r.change == ARCHIVE_REWRITE && verdict == LOG_DONE) rewrite(a, seq, &r);
     if (r.change != ARCHIVE_ADD || verdict != LOG_DONE || !log) return REPLOG_OK;
     archived_add(a->batch, &r, mark);
     delete_blocks(a->batch, &before, log_state_local_seq(&log->state),

@@ -173,6 +173,18 @@ replog_status archived_find_retired(struct store *store, uint64_t from_id, uint6
     return status;
 }
 
+replog_status archived_get_garbage(struct store *store, uint64_t id, replog_error *err) {
+    struct buffer key = {0};
+    uint64_t seq;
+    put_key(&key, GARBAGE, id);
+    replog_status status =
+        key.failed
+            ? error_no_memory(err, "a key")
+            : store->ops->get_log(store, (struct slice){key.data, key.size_bytes}, NULL, &seq, err);
+    buffer_free(&key);
+    return status;
+}
+
 /* The state is read first. An object whose PLAN is not the last one by then cannot be added any
  * more, and the scan shows whether it was. */
 replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint64_t upto_seq,

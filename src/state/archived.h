@@ -3,8 +3,8 @@
  *
  *   'a'               struct archive_state: its numbers in their order, and the inherited ids
  *   'o' ID LAST_SEQ   a piece of that log: the fields of struct archived_piece, in their order
- *   'x' OBJECT_ID     the hash of an object that no log has. The entry's seq is that of the PLAN or
- *                     RETIRE since which that is so
+ *   'x' OBJECT_ID     the hash of an object that no log has. The entry's seq is that of the PLAN,
+ *                     RETIRE or REWRITE since which that is so
  *
  * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
  * errors of the store, and return DATA_LOSS for a malformed entry. */
@@ -25,7 +25,7 @@ struct archived_piece {
 /* ---- Changes, for the applier */
 
 void archived_put_state(struct store_batch *b, const struct archive_state *state);
-/* Adds the pieces of an ADD that has had its effect. They begin at the mark `before`. */
+/* Adds the pieces of an ADD or a REWRITE that has had its effect. They begin at `before`. */
 void archived_add(struct store_batch *b, const struct archive_record *add, struct log_mark before);
 /* Notes that no log has the object, from `seq` on. */
 void archived_put_garbage(struct store_batch *b, struct archive_object object, uint64_t seq);
@@ -65,6 +65,8 @@ replog_status archived_find_object(struct store *store, uint64_t log_id, uint64_
 /* Finds the first object from from_id on that was retired after a seq, like archived_next. */
 replog_status archived_find_retired(struct store *store, uint64_t from_id, uint64_t after_seq,
                                     struct archive_object *object, replog_error *err);
+/* Returns NOT_FOUND unless the object with that id is noted as one that no log has. */
+replog_status archived_get_garbage(struct store *store, uint64_t id, replog_error *err);
 /* Fills a FORGET with objects from from_id on that no log has had since upto_seq, and never will
  * have. */
 replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint64_t upto_seq,

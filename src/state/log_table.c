@@ -421,6 +421,18 @@ static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
     return true;
 }
 
+/* The new object must have the first block of the log. If all its blocks were trimmed meanwhile,
+ * the replaced one may be retired already. */
+static bool rewrite_object(struct named_log *log, uint64_t seq, const struct archive_record *r,
+                           struct log_mark *before) {
+    const struct log_state *s = &log->state;
+    if (r->add.upto_seq < s->first_seq || r->add.upto_seq > s->archived_seq) return false;
+    if (r->add.before.bytes > s->dropped.bytes) return false;
+    *before = r->add.before;
+    log->rewritten_seq = seq;
+    return true;
+}
+
 enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name, uint64_t seq,
                                          const struct archive_record *r, struct log_mark *before) {
     struct archive_state *a = &t->archive;
@@ -429,11 +441,12 @@ enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name,
     if (r->change == ARCHIVE_ADOPTED) a->n_inherited = 0;
     if (r->change == ARCHIVE_CHECKED) a->checked_seq = seq;
     if (r->change == ARCHIVE_CHECKED) a->n_faults = r->checked.n_faults;
-    if (r->change != ARCHIVE_ADD) return LOG_DONE;
+    if (r->change != ARCHIVE_ADD && r->change != ARCHIVE_REWRITE) return LOG_DONE;
     struct named_log *log = name.size_bytes ? log_table_find(t, name) : &t->default_log;
     if (r->n > 0 && (!a->planned_id || r->add.object.id != a->planned_id)) return LOG_UNCHANGED;
     a->planned_id = 0;
-    return log && log->state.id == r->add.log_id && add_object(t, &log->state, seq, r, before)
-               ? LOG_DONE
-               : LOG_UNCHANGED;
+    if (!log || log->state.id != r->add.log_id) return LOG_UNCHANGED;
+    bool is_done = r->change == ARCHIVE_ADD ? add_object(t, &log->state, seq, r, before)
+                                            : rewrite_object(log, seq, r, before);
+    return is_done ? LOG_DONE : LOG_UNCHANGED;
 }

@@ -102,6 +102,7 @@ struct named_log {
     struct consumer_table *consumers;
     /* The rest is zero in a new log, and in a copy. Only the named file writes a part. */
     bool is_touched; /* apply_logs.c, or runs/recover.c in its own table: the state has changed */
+    uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
         uint64_t term, data_seq, changed_seq;
@@ -200,9 +201,9 @@ enum log_verdict {
 /* Applies the LOG record at `seq`. */
 enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
                                  const struct log_record *record);
-/* Applies the ARCHIVE record at `seq`. LOG_UNCHANGED: an ADD is outdated. LOG_TOO_MANY: an ENABLE
- * would exceed ARCHIVE_MAX_INHERITED. For an ADD that is done, sets *before to the place at which
- * its pieces begin. */
+/* Applies the ARCHIVE record at `seq`. LOG_UNCHANGED: an ADD or a REWRITE is outdated. If one is
+ * done, sets *before to the place at which its pieces begin. LOG_TOO_MANY: an ENABLE would exceed
+ * ARCHIVE_MAX_INHERITED. */
 enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name, uint64_t seq,
                                          const struct archive_record *record,
                                          struct log_mark *before);

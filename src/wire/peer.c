@@ -99,6 +99,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
         pb_put_varint(out, PB_PEER_MESSAGE_WANTED_SEQ, msg->wanted_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_N_ONLINE, msg->n_online);
+        pb_put_varint(out, PB_PEER_MESSAGE_SPARE_BYTES, msg->spare_bytes);
     }
     pb_put_varint(out, PB_PEER_MESSAGE_SPACE_LOW, msg->space_low);
     pb_put_varint(out, PB_PEER_MESSAGE_TAKES_DELETES, msg->takes_deletes);
@@ -251,6 +252,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u32(f, &msg->n_logs);
     case PB_PEER_MESSAGE_FREE_BYTES:
         return pb_get_u64(f, &msg->free_bytes);
+    case PB_PEER_MESSAGE_SPARE_BYTES:
+        return pb_get_u64(f, &msg->spare_bytes);
     case PB_PEER_MESSAGE_ROOM_STEP:
         return pb_get_u64(f, &msg->room.step);
     case PB_PEER_MESSAGE_ROOM_STORE_BYTES:

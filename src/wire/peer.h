@@ -87,6 +87,7 @@ struct peer_msg {
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */
     uint64_t free_bytes;      /* the free disk space, if space_low is set */
+    uint64_t spare_bytes;     /* with wall_ms: the disk space until space_low; 0: unknown */
     struct peer_room room;
     struct peer_read_index read_index; /* PEER_READ_ANSWER */
     uint64_t chain;           /* a probe: at raft.seq; a reply: at raft.match_seq; 0: none */

@@ -157,14 +157,19 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
 
 void inspect_encode_request(struct buffer *out, struct inspect_request request) {
     MESSAGE_PACK(out, inspect_request, .chain_seq = request.chain_seq,
-                 .events = request.with_events, .archive_marker = request.archive_marker);
+                 .events = request.with_events, .archive_marker = request.archive_marker,
+                 .sample_id = request.sample.object.id, .sample_hash = request.sample.object.hash,
+                 .sample_is_probe = request.sample.is_probe, .sample_offset = request.sample.offset,
+                 .sample_value = request.sample.value);
 }
 
 bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
                             struct inspect_request *request) {
     struct unpacked u = {0};
     const Replog__V1__InspectRequest *m = MESSAGE_UNPACK(&u, inspect_request, bytes, size_bytes);
-    *request = (struct inspect_request){m->chain_seq, m->events, m->archive_marker};
+    const struct archive_sample sample = {
+        m->sample_is_probe, {m->sample_id, m->sample_hash}, m->sample_offset, m->sample_value};
+    *request = (struct inspect_request){m->chain_seq, m->events, m->archive_marker, sample};
     return message_finish(&u);
 }
 

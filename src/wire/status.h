@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/logger.h"
 #include "raft/raft.h"
+#include "record/archive_record.h"
 #include "replog/client.h"
 #include "wire/archive.h"
 
@@ -38,7 +39,8 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
 struct inspect_request {
     uint64_t chain_seq; /* requests the chain value at this seq; 0: none */
     bool with_events;
-    uint64_t archive_marker; /* requests that this marker be read from the archive; 0: none */
+    uint64_t archive_marker;      /* requests that this marker be read from the archive; 0: none */
+    struct archive_sample sample; /* and then this */
 };
 void inspect_encode_request(struct buffer *out, struct inspect_request request);
 bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,

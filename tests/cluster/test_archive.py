@@ -115,7 +115,7 @@ def test_retention_and_deletion_reach_the_archive(t):
     check_is_sound(c)
 
 
-def test_an_idle_cluster_makes_no_requests(t):
+def test_an_idle_cluster_makes_no_requests_between_its_looks(t):
     c = t.cluster(2, place(t), http=True, calm=True)
     c.cli("archive", "enable").ok()
     check_is_sound(c)  # waits for the end of the first round

@@ -190,19 +190,35 @@ static void meet_other_cluster(struct sim_tenant *t) {
 
 /* ---- The end of a run */
 
-/* Returns an object that the logs no longer need, or NULL. One that has arrived after its deletion
- * stays for ever. */
+/* Returns an object that the logs no longer need, or NULL. */
 static const struct sim_object *find_garbage(struct sim *sim) {
     struct archive_walk w = {.objects = sim_objects_direct(sim),
                              .last = sim_archive_name(sim, IN_LOGS)};
     const struct sim_object *found = NULL;
     while (!found && archive_walk_next(&w, NULL) == REPLOG_OK) {
         const struct sim_object *object = sim_objects_find(sim, &w.last);
-        if (!object->is_late && sim_oracle_unused_since(sim, w.last.history.id) != UINT64_MAX)
-            found = object;
+        if (sim_oracle_unused_since(sim, w.last.history.id) != UINT64_MAX) found = object;
     }
     archive_walk_end(&w);
     return found;
+}
+
+/* Returns true if an object of the folder has a dropped block anywhere in its bytes. */
+static bool has_dropped_records(struct sim *sim, enum archive_folder folder) {
+    enum { MAGIC_AT = 8 };
+    struct archive_walk w = {.objects = sim_objects_direct(sim),
+                             .last = sim_archive_name(sim, folder)};
+    bool is_found = false;
+    while (!is_found && archive_walk_next(&w, NULL) == REPLOG_OK) {
+        const struct buffer *b = &sim_objects_find(sim, &w.last)->content;
+        struct block_header h;
+        for (size_t at = 0; at + BLOCK_HEADER_BYTES <= b->size_bytes && !is_found; at++)
+            is_found = memcmp(b->data + at + MAGIC_AT, "RLB1", 4) == 0 &&
+                       !block_peek(b->data + at, b->size_bytes - at, &h, NULL) &&
+                       sim_oracle_is_dropped(sim, &h);
+    }
+    archive_walk_end(&w);
+    return is_found;
 }
 
 /* Returns the last seq that was committed before that time. */
@@ -228,7 +244,10 @@ static const char *find_undone(struct sim *sim) {
         return "old blocks stay local";
     if (sim->now_us - sim_archive.changed_us < 1500 * sim->keep_ms) return "it never comes to rest";
     if (find_garbage(sim)) return "an object of dropped records is not deleted";
-    return bases.n > 1 ? "an old base is not deleted" : NULL;
+    if (bases.n > 1) return "an old base is not deleted";
+    if (has_dropped_records(sim, IN_LOGS)) return "an object keeps dropped records";
+    if (has_dropped_records(sim, IN_WAL)) return "the archived WAL keeps dropped records";
+    return has_dropped_records(sim, IN_PARTS) ? "the base keeps dropped records" : NULL;
 }
 
 static bool waits(struct sim *sim, uint64_t until_us, const char *undone) {

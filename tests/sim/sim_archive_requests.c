@@ -7,12 +7,18 @@
 #include "sim_oracle_archive.h"
 #include "sim_watch_impl.h"
 
-enum { AGE_SLACK_MS = 100 };
+enum { AGE_SLACK_MS = 100, FOLLOW_US = 10000 };
 
 struct sim_archive_facts sim_archive;
 static bool has_read_marker[SIM_MAX_NODES + 1];
 /* The RANDOM of the base of each member that has parts, and was not written yet. */
 static uint64_t unfinished[SIM_MAX_NODES + 1];
+/* The last object with old blocks that each member has written, and a bit for each member that
+ * still has to read it. */
+static struct {
+    uint64_t id;
+    uint32_t unread;
+} written[SIM_MAX_NODES + 1];
 
 struct archive_name sim_archive_name(struct sim *sim, enum archive_folder folder) {
     return (struct archive_name){.folder = folder, .cluster_id = sim->watch->cluster_id};
@@ -103,6 +109,49 @@ static void check_remove(const struct sim_member *m, const char *name) {
              name, needed_seq == UINT64_MAX ? "a log" : "a restore within keep_ms");
 }
 
+/* ---- One archive for all */
+
+/* Returns a bit for each member that truncation waits for, as far as `m` knows. */
+static uint32_t awaited_by(const struct sim_member *m) {
+    struct replica_view v;
+    uint32_t bits = 0;
+    replica_view(m->replica, &v);
+    for (const struct config_member *k = v.config.members;
+         k < v.config.members + v.config.n_members; k++)
+        if (!k->is_released && !k->needed_seq) bits |= 1u << k->id;
+    return bits;
+}
+
+static void note_sharing(const struct sim_member *m, enum sim_request request, const char *name) {
+    const char *folder = strstr(name, "/logs/");
+    uint64_t id = folder ? strtoull(folder + strlen("/logs/"), NULL, 16) : 0;
+    if (id && request == SIM_PUT) {
+        written[m->id].id = id;
+        written[m->id].unread = awaited_by(m);
+    }
+    for (uint64_t k = 1; id && request == SIM_GOT && k <= m->sim->n_nodes; k++)
+        if (written[k].id == id) written[k].unread &= ~(1u << m->id);
+}
+
+/* A member may be released or removed while a writer waits for it. */
+static void follow_members(struct sim *sim, void *arg, uint64_t tag) {
+    for (uint64_t k = 1; k <= sim->n_nodes; k++)
+        if (written[k].unread && sim_member(sim, k)->running)
+            written[k].unread &= awaited_by(sim_member(sim, k));
+    if (tag) sim_after(sim, FOLLOW_US, follow_members, arg, tag);
+}
+
+static void added(struct sim *sim, struct archive_object object) {
+    follow_members(sim, NULL, 0);
+    for (uint64_t k = 1; k <= sim->n_nodes; k++)
+        if (written[k].id == object.id && written[k].unread)
+            sim_fail(sim,
+                     "[archive-split] the object %" PRIu64
+                     " becomes the only copy of its blocks, but "
+                     "member %d has not read it from the archive",
+                     object.id, __builtin_ctz(written[k].unread));
+}
+
 /* ---- All requests */
 
 /* A process that ends runs its remaining tasks without a worker. */
@@ -121,12 +170,14 @@ static void observe(struct sim_member *m, enum sim_request request, const char *
     bool is_marker = strncmp(name, "clusters", 8) == 0;
     check_worker(m);
     has_read_marker[m->id] |= request == SIM_GOT && is_marker;
+    note_sharing(m, request, name);
     if (request > SIM_REMOVE || sim_has_lost(m->sim)) return;
     sim_archive.changed_us = m->sim->now_us;
     snprintf(folder, sizeof folder, "%016" PRIx64, m->sim->watch->cluster_id);
     if (strncmp(name + (is_marker ? 9 : 0), folder, 16) != 0)
         sim_fail(m->sim, "[archive-folder] member %" PRIu64 " changes %s of another cluster", m->id,
                  name);
+    if (strstr(name, "/probes/")) return;
     if (!is_marker && request == SIM_PUT) check_put(m, name, content);
     if (!is_marker && request == SIM_REMOVE) check_remove(m, name);
 }
@@ -159,9 +210,11 @@ static void enabled(struct sim *sim, const struct archive_record *r) {
 }
 
 void sim_archive_begin(struct sim *sim) {
-    static const struct sim_archive_hooks hooks = {content, enabled, sim_objects_have_lied};
+    static const struct sim_archive_hooks hooks = {content, enabled, added, sim_objects_have_lied};
     sim_archive = (struct sim_archive_facts){0};
     memset(has_read_marker, 0, sizeof has_read_marker);
+    memset(written, 0, sizeof written);
     sim_oracle_archive_begin(sim, &hooks);
     sim_objects_observe(sim, observe);
+    follow_members(sim, NULL, 1);
 }

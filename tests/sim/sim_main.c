@@ -298,13 +298,13 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            " reads, %" PRIu64 " gets, %" PRIu64 " truncations, %" PRIu64 " leaders, %" PRIu64
            " appends of evicted sessions refused, %" PRIu64 " appends to named logs, %" PRIu64
            " TRIM, %" PRIu64 " CARRY, %" PRIu64 " leases, %" PRIu64 " jobs with results, %" PRIu64
-           " parked, %" PRIu64 " objects moved, %" PRIu64 " deleted, %" PRIu64
-           " restores; %.1f s, %.1f seeds a second\nfaults: ",
+           " parked, %" PRIu64 " objects moved, %" PRIu64 " rewritten, %" PRIu64
+           " deleted, %" PRIu64 " restores; %.1f s, %.1f seeds a second\nfaults: ",
            t.runs, t.failed, t.virtual_us / 1000000, t.counters.events, t.counters.appends_acked,
            t.counters.appends_unknown, t.counters.reads, t.counters.gets, t.counters.truncations,
            t.counters.leaders, t.counters.evicted, t.counters.named_appends, t.counters.trims,
            t.counters.carries, t.counters.leases, t.counters.results, t.counters.parked,
-           t.counters.moved, t.counters.expired, t.counters.restores, s,
+           t.counters.moved, t.counters.rewritten, t.counters.expired, t.counters.restores, s,
            (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);

@@ -255,6 +255,16 @@ void sim_objects_set_fault(struct sim_member *m, enum sim_object_fault fault) {
     m->sim->objects->handles[m->id].scripted = fault;
 }
 
+void sim_objects_copy(struct sim *sim) {
+    const struct bucket *from = &sim->objects->right;
+    for (const struct sim_object *o = from->items; o < from->items + from->n; o++) {
+        struct sim_object copy = {.path = o->path};
+        buffer_append(&copy.content, o->content.data, o->content.size_bytes);
+        CHECK(!copy.content.failed);
+        change(&sim->objects->wrong, &copy);
+    }
+}
+
 void sim_objects_free(struct sim_objects *s) {
     if (!s) return;
     for (struct late *l; (l = s->late); free(l)) {

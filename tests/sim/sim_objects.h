@@ -26,6 +26,8 @@ void sim_objects_begin_faults(struct sim *sim);
 /* Sets the fault of all requests of a member instead, for a scenario. It cannot be OBJECTS_FLAKY.
  * A call from the observer already affects the observed request. */
 void sim_objects_set_fault(struct sim_member *m, enum sim_object_fault fault);
+/* Copies all objects to the wrong place, as an operator does who moves the archive. */
+void sim_objects_copy(struct sim *sim);
 void sim_objects_free(struct sim_objects *s); /* ignores NULL */
 /* Returns the store for a member that starts; NULL: the run has none. */
 struct objects *sim_objects_of(struct sim_member *m);

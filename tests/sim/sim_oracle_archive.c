@@ -10,6 +10,7 @@ struct object {
     uint64_t id;
     const struct oracle_log *log; /* NULL: it was not added */
     size_t last_part;
+    uint64_t replaced_seq; /* of the REWRITE; 0: there was none */
 };
 
 struct oracle_archive {
@@ -45,26 +46,45 @@ static bool continues(struct oracle *o, const struct oracle_log *log, uint64_t s
            r->add.upto_seq >= log->parts[log->n_moved].block.last_seq;
 }
 
-/* Takes the blocks out of the stores, and checks that the object has each of them. */
-static void move_blocks(struct oracle *o, struct oracle_log *log, uint64_t seq,
-                        const struct archive_record *r) {
+/* Checks that the object has each block from that part on, and notes their pieces. Returns the
+ * number of the part after them. */
+static size_t place_blocks(struct oracle *o, struct oracle_log *log, size_t i, uint64_t seq,
+                           const struct archive_record *r) {
     struct slice rest = o->archive->hooks->content(o->sim, r->add.object);
     const struct archive_piece *piece = r->pieces;
     bool is_whole = rest.size_bytes && hash64(rest.data, rest.size_bytes) == r->add.object.hash;
-    while (log->n_moved < log->n && log->parts[log->n_moved].block.last_seq <= r->add.upto_seq) {
-        const struct oracle_block *b = &log->parts[log->n_moved].block;
+    if (r->n > 0) o->archive->hooks->added(o->sim, r->add.object);
+    for (; i < log->n && log->parts[i].block.last_seq <= r->add.upto_seq; i++) {
+        const struct oracle_block *b = &log->parts[i].block;
         struct block_header h = {0};
         while (is_whole && h.first_seq < b->first_seq &&
                !block_peek(rest.data, rest.size_bytes, &h, NULL))
             rest = (struct slice){rest.data + h.length, rest.size_bytes - h.length};
         if (h.hash != b->chain)
             sim_fail(o->sim,
-                     "[archive-add] the record at %" PRIu64 " drops the local copies of seq "
+                     "[archive-add] the record at %" PRIu64 " drops the other copies of seq "
                      "%" PRIu64 ", but its object is missing, damaged, or lacks that block",
                      seq, b->first_seq);
         while (piece->last_seq < b->last_seq) piece++;
-        oracle_move_part(log, piece->last_seq);
+        if (i == log->n_moved) oracle_move_part(log, 0);
+        log->parts[i].piece_seq = piece->last_seq;
     }
+    return i;
+}
+
+static void rewrite(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                    const struct archive_record *r) {
+    struct oracle_archive *a = o->archive;
+    struct object *old = a->objects;
+    if (log->n_dropped == log->n || log->parts[log->n_dropped].block.last_seq > r->add.upto_seq)
+        return;
+    size_t last_part = place_blocks(o, log, log->n_dropped, seq, r) - 1;
+    while (old < a->objects + a->n - 1 && old->id != r->add.replaced.object.id) old++;
+    if (old->log != log || old->last_part != last_part || old->replaced_seq)
+        sim_fail(o->sim, "[archive-add] the REWRITE at %" PRIu64 " replaces a wrong object", seq);
+    old->replaced_seq = seq;
+    a->objects[a->n - 1] = (struct object){r->add.object.id, log, last_part, 0};
+    sim_counters(o->sim)->rewritten++;
 }
 
 static void add(struct oracle *o, unsigned name, uint64_t seq, const struct archive_record *r) {
@@ -72,11 +92,13 @@ static void add(struct oracle *o, unsigned name, uint64_t seq, const struct arch
     struct oracle_log *log = name ? oracle_find_log(o, name) : &o->carried;
     if (r->n > 0 && r->add.object.id != a->planned_id) return;
     a->planned_id = 0;
-    if (!log || log->id != r->add.log_id || !continues(o, log, seq, r)) return;
-    move_blocks(o, log, seq, r);
+    if (!log || log->id != r->add.log_id) return;
+    if (r->change == ARCHIVE_REWRITE) rewrite(o, log, seq, r);
+    if (r->change == ARCHIVE_REWRITE || !continues(o, log, seq, r)) return;
+    (void)place_blocks(o, log, log->n_moved, seq, r);
     if (r->n == 0) return;
     log->moved_seq = r->add.upto_seq;
-    a->objects[a->n - 1] = (struct object){r->add.object.id, log, log->n_moved - 1};
+    a->objects[a->n - 1] = (struct object){r->add.object.id, log, log->n_moved - 1, 0};
     o->just_dropped_seq = r->add.upto_seq;
     sim_counters(o->sim)->moved++;
 }
@@ -86,7 +108,7 @@ void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *re
     struct archive_record r;
     CHECK(a &&
           !archive_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
-    if (r.change == ARCHIVE_ADD) add(o, log, record->seq, &r);
+    if (r.change == ARCHIVE_ADD || r.change == ARCHIVE_REWRITE) add(o, log, record->seq, &r);
     if (r.change == ARCHIVE_ENABLE) a->hooks->enabled(o->sim, &r);
     if (r.change == ARCHIVE_ENABLE) a->planned_id = 0;
     if (r.change != ARCHIVE_PLAN) return;
@@ -103,8 +125,22 @@ uint64_t sim_oracle_unused_since(struct sim *sim, uint64_t object_id) {
     if (object == a->objects + a->n || object_id == a->planned_id) return UINT64_MAX;
     const struct oracle_log *log = object->log;
     if (!log) return object_id;
+    if (object->replaced_seq) return object->replaced_seq;
     return min_u64(log->parts[object->last_part].dropped_at,
                    log->id ? log->deleted_seq : UINT64_MAX);
+}
+
+static bool has_dropped(const struct oracle_log *log, const struct block_header *h) {
+    size_t n = log->id && log->deleted_seq != UINT64_MAX ? log->n : log->n_dropped;
+    while (n > 0 && log->parts[n - 1].block.first_seq > h->first_seq) n--;
+    return n > 0 && log->parts[n - 1].block.chain == h->hash && log->parts[n - 1].block.data_seq;
+}
+
+bool sim_oracle_is_dropped(struct sim *sim, const struct block_header *h) {
+    const struct oracle *o = oracle_of(sim);
+    for (const struct oracle_log *log = o->logs; log; log = log->earlier)
+        if (has_dropped(log, h)) return true;
+    return has_dropped(&o->carried, h);
 }
 
 static uint64_t stored_bytes(const struct oracle_log *log) {

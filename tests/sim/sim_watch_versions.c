@@ -10,7 +10,8 @@
 
 static uint32_t level_of_record(const replog_record *r) {
     if (r->op == (replog_op)LEVEL_TEST_OP) return LEVEL_TEST;
-    if (r->op == REPLOG_OP_ARCHIVE) return LEVEL_ARCHIVE;
+    if (r->op == REPLOG_OP_ARCHIVE)
+        return *(const uint8_t *)r->value == ARCHIVE_REWRITE ? LEVEL_REWRITES : LEVEL_ARCHIVE;
     if (r->op == REPLOG_OP_WORK) return LEVEL_WORK;
     bool has_name = r->op == REPLOG_OP_SESSION && r->value_bytes > 0;
     return has_name || r->op == REPLOG_OP_CONSUMER || r->op == REPLOG_OP_REJECTED ? LEVEL_NAMES
@@ -58,7 +59,7 @@ void watch_check_version(const struct sim_member *m) {
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
-    uint32_t wanted = sim->wants_archive ? LEVEL_ARCHIVE
+    uint32_t wanted = sim->wants_archive ? LEVEL_REWRITES
                       : sim->wants_jobs  ? LEVEL_WORK
                       : sim->wants_logs  ? LEVEL_RUNS
                                          : LEVEL_PROOFS;

@@ -11,6 +11,7 @@
 #include "replica/job_reader.h"
 #include "replica_world.h"
 #include "sim_objects.h"
+#include "state/archived.h"
 #include "state/consumer_table.h"
 
 enum { KEEP_MS = 10000, ROUND_MS = 2000, RECORDS = 240, VALUE_BYTES = 1000, ANCESTOR = 77 };
@@ -90,7 +91,7 @@ static void observe(struct sim_member *m, enum sim_request request, const char *
     sim_objects_set_fault(m, fault);
     n_faults += fault != OBJECTS_WORK;
     if (request > SIM_REMOVE) return;
-    n_changes++;
+    n_changes += !strstr(name, "/probes/");
     uint64_t second = strtoull(strchr(name, '-') + 1, NULL, 16);
     if (strtoull(name, NULL, 16) != cluster_id)
         sim_fail(m->sim, "[archive-folder] the member changes %s of another cluster", name);
@@ -368,6 +369,83 @@ static void an_outage_during_a_check_is_no_fault(void **state) {
     assert_int_equal(status().check.n_faults, 0);
 }
 
+static enum sim_object_fault slow_down_old_blocks(enum sim_request request, const char *name) {
+    return request == SIM_GET && strstr(name, "/logs/") ? OBJECTS_OUTAGE : OBJECTS_WORK;
+}
+
+static void a_busy_folder_during_a_check_is_no_fault(void **state) {
+    (void)state;
+    script = slow_down_old_blocks;
+    begin_check();
+    AWAIT(n_faults > 20);
+    script = NULL;
+    AWAIT(!status().check.is_running);
+    assert_int_equal(status().check.n_faults, 0);
+}
+
+static enum sim_object_fault unmount_from_first_read(enum sim_request request, const char *name) {
+    return fail_from_first_read(request, name) ? OBJECTS_WRONG_PLACE : OBJECTS_WORK;
+}
+
+static enum sim_object_fault unmount_from_first_part(enum sim_request request, const char *name) {
+    return n_faults || (request == SIM_GET && strstr(name, "/parts/")) ? OBJECTS_WRONG_PLACE
+                                                                       : OBJECTS_WORK;
+}
+
+static void a_missing_mount_during_a_check_is_no_fault(void **state) {
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        n_faults = 0;
+        script = i ? unmount_from_first_read : unmount_from_first_part;
+        begin_check();
+        AWAIT(n_faults > 20);
+        script = NULL;
+        AWAIT(!status().check.is_running);
+        assert_int_equal(status().check.n_faults, 0);
+    }
+}
+
+/* ---- The inventory */
+
+static void a_new_leader_misses_old_blocks_until_they_are_back(void **state) {
+    (void)state;
+    struct archive_name own = object(IN_LOGS, cluster_id, 0), saved = own;
+    saved.cluster_id = ANCESTOR;
+    copy(own, saved);
+    lose(own);
+    restart();
+    assert_int_equal(status().figures.condition, ARCHIVE_IS_DAMAGED);
+    copy(saved, own);
+    AWAIT(status().figures.condition == ARCHIVE_IS_OK);
+}
+
+static void an_orphan_is_deleted(void **state) {
+    (void)state;
+    struct archive_name own = object(IN_LOGS, cluster_id, 0), orphan = own;
+    orphan.history.id--;
+    copy(own, orphan);
+    AWAIT(!sim_objects_find(w->sim, &orphan));
+    assert_int_equal(check(), 0);
+}
+
+/* The store loses the pieces of its first object, without an error. */
+static void a_gap_in_the_store_makes_no_orphan(void **state) {
+    (void)state;
+    struct store *store = replica_store(member->replica);
+    struct archive_name name = {.folder = IN_LOGS, .cluster_id = cluster_id};
+    struct archive_range range;
+    uint8_t from[17] = {ARCHIVED_PIECES}, to[17] = {ARCHIVED_PIECES};
+    const struct store_op op = {STORE_LOG_DELETE_RANGE, 0, {from, sizeof from}, {to, sizeof to}};
+    AWAIT(count(IN_BASES, cluster_id) == 2);
+    assert_int_equal(archived_find_object(store, 0, 0, &range, NULL), REPLOG_OK);
+    put_u64(to + 9, __builtin_bswap64(range.last_seq + 1));
+    w->sim->unchecked = true;
+    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
+    world_run(w, UINT64_C(3) * KEEP_MS);
+    name.history = range.object;
+    assert_non_null(sim_objects_find(w->sim, &name));
+}
+
 /* ---- Jobs in the archive */
 
 static struct work_lease lease; /* of the last job that was taken */
@@ -475,6 +553,11 @@ int main(void) {
         TEST(a_check_finds_holes_in_the_wal_and_causes_a_base),
         TEST(a_fault_is_reported_until_a_check_finds_none),
         TEST(an_outage_during_a_check_is_no_fault),
+        TEST(a_busy_folder_during_a_check_is_no_fault),
+        TEST(a_missing_mount_during_a_check_is_no_fault),
+        TEST(a_new_leader_misses_old_blocks_until_they_are_back),
+        TEST(an_orphan_is_deleted),
+        TEST(a_gap_in_the_store_makes_no_orphan),
         TEST(jobs_begin_within_a_piece),
         TEST(a_damaged_piece_is_not_delivered),
         TEST(old_jobs_in_a_failing_archive_do_not_hold_back_new_ones),

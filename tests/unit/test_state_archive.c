@@ -120,6 +120,46 @@ static void a_trim_may_precede_the_add(void **state) {
     assert_int_equal(n, 5);
 }
 
+/* Appends a PLAN, and returns the REWRITE that leaves out the first pieces of an ADD. */
+static struct archive_record plan_rewrite(struct stage *s, struct archive_record r, size_t n) {
+    r.change = ARCHIVE_REWRITE;
+    r.add.replaced.object = r.add.object;
+    r.add.replaced.first_seq = r.pieces[0].first_seq;
+    r.add.after_seq = r.pieces[n - 1].last_seq;
+    for (size_t i = 0; i < n; i++) log_mark_add(&r.add.before, r.pieces[i].part);
+    memmove(r.pieces, r.pieces + n, (r.n -= n) * sizeof *r.pieces);
+    r.add.object.id = archive(s, "", &(struct archive_record){.change = ARCHIVE_PLAN, .plan = {7}});
+    return r;
+}
+
+static void assert_first_object(struct stage *s, const struct archive_record *r) {
+    struct archive_range range;
+    world_ok(s->w, archived_find_object(s->store, 0, 0, &range, &s->w->err));
+    assert_int_equal(range.object.id, r->add.object.id);
+    assert_int_equal(range.first_seq, r->add.after_seq + 1);
+    assert_int_equal(range.last_seq, r->add.upto_seq);
+    assert_int_equal(archived_get_garbage(s->store, range.object.id, NULL), REPLOG_NOT_FOUND);
+}
+
+static void a_rewrite_replaces_only_the_object_with_the_first_block(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    const struct archive_record add = plan(s, "a", 2, 6);
+    archive(s, "a", &add);
+    change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, 3)));
+    const struct archive_record too_short = plan_rewrite(s, add, 3);
+    archive(s, "a", &too_short);
+    assert_first_object(s, &add);
+    const struct archive_record right = plan_rewrite(s, add, 2);
+    archive(s, "a", &right);
+    assert_first_object(s, &right);
+    assert_int_equal(archived_get_garbage(s->store, add.add.object.id, NULL), REPLOG_OK);
+    const struct archive_record too_late = plan_rewrite(s, right, 1);
+    change(s, "a", trim_at(1, find(s, "a", HISTORY_BY_SEQ, 6)));
+    archive(s, "a", &too_late);
+    assert_first_object(s, &right);
+}
+
 static void a_consumer_does_not_hold_what_it_has_read_of_a_piece(void **state) {
     struct stage *s = *state;
     fill(s);
@@ -308,6 +348,7 @@ int main(void) {
         TEST(an_object_is_garbage_once_no_add_can_name_it),
         TEST(only_objects_that_no_log_has_are_retired),
         TEST(a_trim_may_precede_the_add),
+        TEST(a_rewrite_replaces_only_the_object_with_the_first_block),
         TEST(a_consumer_does_not_hold_what_it_has_read_of_a_piece),
         TEST(a_restored_cluster_inherits_the_folders_with_its_records),
         TEST(each_missing_piece_or_block_is_found_until_it_is_dropped),

@@ -130,7 +130,7 @@ static void inspect_requests_make_the_round_trip(void **state) {
     (void)state;
     struct buffer b = {0};
     struct inspect_request got;
-    inspect_encode_request(&b, (struct inspect_request){300, true, 0});
+    inspect_encode_request(&b, (struct inspect_request){.chain_seq = 300, .with_events = true});
     Replog__V1__InspectRequest *p = reference_unpack(&replog__v1__inspect_request__descriptor, &b);
     assert_int_equal(p->chain_seq, 300);
     replog__v1__inspect_request__free_unpacked(p, NULL);

@@ -70,7 +70,7 @@ const char help_wal[] =
     "named log also has its name in \"log\". A LOG record has \"change\": create, set, delete,\n"
     "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
     "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n"
-    "An ARCHIVE record has \"change\", and after_seq and upto_seq if that is add.\n"
+    "An ARCHIVE record has \"change\", and after_seq and upto_seq for add and rewrite.\n"
     "A WORK record has consumer_name, next_seq, the numbers open and parked, and the text\n"
     "jobs. The end of a job's results has job_seq, job_token, job_consumer and job_log.\n";
 
@@ -320,7 +320,7 @@ static replog_status add_archive(struct dump *d, const replog_record *record, re
         archive_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
     if (status) return status;
     add_text(d, "change", archive_change_name(r.change));
-    if (r.change != ARCHIVE_ADD) return REPLOG_OK;
+    if (r.change != ARCHIVE_ADD && r.change != ARCHIVE_REWRITE) return REPLOG_OK;
     add_number(d, "after_seq", r.add.after_seq);
     add_number(d, "upto_seq", r.add.upto_seq);
     return REPLOG_OK;

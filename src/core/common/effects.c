@@ -127,6 +127,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->scan_seq = msg->hold_seq && core_has_logs(c) ? holds_lowest(c, HOLD_LOGS) : 0;
     msg->space_low = c->space.is_low;
     msg->free_bytes = c->room.free_bytes;
+    msg->spare_bytes = c->room.spare_bytes;
     msg->takes_deletes = c->space.takes_deletes;
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);

@@ -113,7 +113,7 @@ struct archive_view {
     bool lacks_space;                     /* on the disk of this member */
     uint64_t old_seq;                     /* the last one that is older than keep_ms */
     uint64_t local_bytes, archived_bytes; /* of all logs */
-    bool must_move;                       /* they exceed the option local_bytes */
+    bool must_move;                       /* they exceed the option local_bytes, or a disk */
     struct log_state log;                 /* the one with the largest local part */
     uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
 };
@@ -150,8 +150,9 @@ enum core_event_type {
     CORE_EV_GATHERED,
     CORE_EV_FETCHED, /* from the reader of jobs */
     /* from the feed worker */
-    CORE_EV_FED,      /* the result of a FEED effect: blocks for a follower, read from files */
-    CORE_EV_UPLOADED, /* from the uploader: the backup reaches up to seq; 0: there is none */
+    CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
+    CORE_EV_UPLOADED,  /* from the uploader: the backup reaches up to seq; 0: there is none */
+    CORE_EV_STALE_WAL, /* from the sweeper: the WAL has dropped records up to stale_seq */
     /* from the watchdog */
     CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
     CORE_EV_ROOM,       /* the request of this member for room, or the size of its store */
@@ -340,9 +341,11 @@ struct core_event {
         struct {
             uint64_t seq, term; /* term: in which the uploader has found that out */
         } uploaded;
+        uint64_t stale_seq;
         struct {
             const struct archive_record *record; /* must exist until the reply, like the name */
             const char *log;                     /* for ADD; NULL or empty: the default log */
+            bool plans_rewrite;                  /* this PLAN needs LEVEL_REWRITES */
         } archive;
         uint64_t waited_ms;
         enum wholeness wholeness;
@@ -350,6 +353,7 @@ struct core_event {
             enum room_step request;
             uint64_t store_bytes; /* with the room for a compaction; 0: not measured */
             uint64_t free_bytes;  /* measured while space is low */
+            uint64_t spare_bytes; /* until space is low, but at least 1; 0: not measured */
         } room;
         unsigned fetched; /* the slot of the effect */
         struct work_request *work;

@@ -88,6 +88,7 @@ struct wait {
         } log;
         struct {
             const struct archive_record *record; /* of the request, like the name */
+            bool plans_rewrite;
             const char *log;
             enum log_verdict verdict;
         } archive;
@@ -198,7 +199,7 @@ struct peer_report {
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
     uint32_t wholeness, n_logs;                      /* likewise */
-    uint64_t free_bytes;                             /* likewise */
+    uint64_t free_bytes, spare_bytes;                /* likewise */
     struct peer_room room;                           /* likewise */
     uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
     uint32_t n_online;
@@ -503,7 +504,7 @@ struct space {
 
 struct room {
     enum room_step request; /* this and the next two: of the last CORE_EV_ROOM */
-    uint64_t store_bytes, free_bytes;
+    uint64_t store_bytes, free_bytes, spare_bytes;
     uint64_t looked_ms;
 };
 
@@ -584,6 +585,7 @@ struct archiving {
     uint64_t uploaded_seq;          /* the backup reaches up to here; 0: unknown */
     bool is_released;               /* the WAL is not held for the backup */
     uint64_t wanted_seq, wanted_ms; /* the blocks up to here should move; since when */
+    uint64_t stale_seq;             /* the next base should do without the WAL up to here */
 };
 
 /* ---- presence.c */

@@ -1,5 +1,5 @@
-/* The leader appends the record, and answers when it is committed (log_table.h). Two requests wait
- * before that: the first ENABLE until LEVEL_ARCHIVE is in force, and a PLAN until the stores of all
+/* The leader appends the record, and answers when it is committed (log_table.h). Requests wait
+ * before that: each one until its feature level is in force, and a PLAN until the stores of all
  * members hold its blocks durably. The records work on a full disk, because they free it. */
 #include "core/requests/archive.h"
 
@@ -24,6 +24,7 @@ void archive_request(struct core *c, const struct core_event *event, struct core
     struct wait w = wait_of(c, event);
     w.archive.record = r;
     w.archive.log = event->archive.log;
+    w.archive.plans_rewrite = event->archive.plans_rewrite;
     waits_add(c, WAIT_ARCHIVE, &w);
     archive_advance(c, fx);
 }
@@ -72,7 +73,10 @@ static bool advance(struct core *c, struct wait *w, struct core_effects *fx) {
         return true;
     }
     if (w->seq || !core_may_propose(c) || c->consensus.in_step) return false;
-    enum upgrade_gate gate = upgrade_gate(c, LEVEL_ARCHIVE, "the archive", w->token, w, fx);
+    bool rewrites = w->archive.plans_rewrite || w->archive.record->change == ARCHIVE_REWRITE;
+    enum upgrade_gate gate =
+        upgrade_gate(c, rewrites ? LEVEL_REWRITES : LEVEL_ARCHIVE,
+                     rewrites ? "rewriting an object" : "the archive", w->token, w, fx);
     if (gate == GATE_OPEN && !awaits_members(c, w->archive.record)) append(c, w, fx);
     return gate == GATE_REFUSED;
 }

@@ -13,7 +13,8 @@ enum {
     LOOK_MS = 200,
     WANTS_MS = 30000, /* a request for a move is repeated within this time */
     STUCK_MS = 10000, /* a full disk waits so long for an upload */
-    OBJECT_BYTES = 16 << 20
+    OBJECT_BYTES = 16 << 20,
+    LEAST_LOCAL_BYTES = 1 << 20 /* stay even on a full disk, or each append would be an object */
 };
 
 void archiving_tick(struct core *c) {
@@ -50,6 +51,10 @@ void archiving_uploaded(struct core *c, const struct core_event *event, struct c
     checkpoint_advance(c, fx);
 }
 
+void archiving_note_stale(struct core *c, uint64_t seq) {
+    if (core_archives(c)) c->archiving.stale_seq = max_u64(c->archiving.stale_seq, seq);
+}
+
 void archiving_want(struct core *c, uint64_t seq) {
     c->archiving.wanted_seq = seq;
     c->archiving.wanted_ms = c->now_ms;
@@ -65,6 +70,18 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *
     if (bytes <= *most_bytes) return;
     *most_bytes = bytes;
     out->log = *log;
+}
+
+/* Returns the size that the local blocks may have. Each disk keeps as much space free, for the
+ * appends while moves lag. */
+static uint64_t local_limit(const struct core *c) {
+    const struct config *config = &c->members.current.config;
+    uint64_t spare_bytes = c->room.spare_bytes ? c->room.spare_bytes : UINT64_MAX;
+    for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
+        if (p->report.spare_bytes && core_peer_online(c, p) &&
+            config_find_directory(config, p->incarnation))
+            spare_bytes = min_u64(spare_bytes, p->report.spare_bytes);
+    return min_u64(c->options.local_bytes, max_u64(spare_bytes, LEAST_LOCAL_BYTES));
 }
 
 /* The newest segment of the WAL does not count, because moving its blocks would free nothing. */
@@ -91,5 +108,5 @@ void archiving_view(const struct core *c, struct archive_view *out) {
              &most_bytes, out);
     for (size_t i = 0; (log = log_table_at(table, i)); i++)
         consider(&log->state, 0, &most_bytes, out);
-    out->must_move = out->local_bytes > c->options.local_bytes;
+    out->must_move = out->local_bytes > local_limit(c);
 }

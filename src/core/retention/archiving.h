@@ -8,6 +8,8 @@
 void archiving_tick(struct core *c);
 /* Handles CORE_EV_UPLOADED. */
 void archiving_uploaded(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Handles CORE_EV_STALE_WAL. */
+void archiving_note_stale(struct core *c, uint64_t seq);
 /* Has all members flush their stores up to `seq`, which should move to the archive. */
 void archiving_want(struct core *c, uint64_t seq);
 void archiving_view(const struct core *c, struct archive_view *out);

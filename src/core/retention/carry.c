@@ -3,6 +3,8 @@
  * leader appends the oldest blocks of the default log again, in CARRY records. Every member stores
  * them like a named log, and later trims its WAL (checkpoint.c).
  *
+ * The leader does the same if the bases in the archive would otherwise keep dropped records.
+ *
  * The next CARRY waits until the stores have applied the last one. */
 #include "core/retention/carry.h"
 
@@ -36,6 +38,8 @@ static void look(struct core *c, uint64_t after_seq) {
     if (k->wanted_seq > raft_commit(c->raft)) k->wanted_seq = raft_commit(c->raft);
     if (k->wanted_seq > after_seq && k->goal_seq <= after_seq)
         k->goal_seq = wal_segment_end(c->wal, after_seq + 1);
+    if (c->archiving.stale_seq > after_seq && k->goal_seq <= after_seq)
+        k->goal_seq = min_u64(wal_segment_end(c->wal, after_seq + 1), c->archiving.stale_seq);
 }
 
 void carry_tick(struct core *c, struct core_effects *fx) {

@@ -72,9 +72,13 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     struct log_cut *cut = &k->cuts[k->n_cuts];
     if (k->n_cuts == KEEPER_MAX_CUTS || !ask(c, log, unneeded_seq, cut)) return;
     if (selection == ONLY_RIPE && cut->verdict.drop_seq < s->first_seq) return;
-    bool store_lags = c->replay.applied_seq < s->carried_at;
-    uint64_t parts[] = {hash64(&cut->facts, sizeof cut->facts), cut->upto_bytes, s->first_seq,
-                        log->proposed.changed_seq, store_lags};
+    bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
+    uint64_t parts[] = {hash64(&cut->facts, sizeof cut->facts),
+                        cut->upto_bytes,
+                        s->first_seq,
+                        log->proposed.changed_seq,
+                        log->rewritten_seq,
+                        store_lags};
     uint64_t question = hash64(parts, sizeof parts);
     if (question == trimming_of(c, log)->settled_question) return;
     for (unsigned i = 0; i < k->n_cuts; i++)

@@ -22,6 +22,7 @@ void room_measured(struct core *c, const struct core_event *event) {
     c->room.request = event->room.request;
     c->room.store_bytes = event->room.store_bytes;
     c->room.free_bytes = event->room.free_bytes;
+    c->room.spare_bytes = event->room.spare_bytes;
 }
 
 /* ---- Sizes after a release. A wrong estimate deletes nothing: grants come with measured sizes. */

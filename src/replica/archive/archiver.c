@@ -4,9 +4,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/thread.h"
 #include "replica/archive/duty.h"
 
-enum { N_DUTIES = 3, FIRST_PAUSE_MS = 100, FOLLOWER_MS = 200 };
+enum { N_DUTIES = 4, FIRST_PAUSE_MS = 100, FOLLOWER_MS = 200, POLL_MS = 2 };
 
 struct archiver {
     struct archive_link *link;
@@ -17,11 +18,12 @@ struct archiver {
 /* Makes the state new. */
 static void begin(struct duty *d, uint64_t term) {
     if (d->term) d->kind->end(d);
+    if (d->marker != d->view.state.marker) d->uploaded_seq = 0;
     memset(d + 1, 0, d->kind->size_bytes - sizeof *d);
     d->term = term;
     d->marker = d->view.state.marker;
     d->has_seen_marker = false;
-    d->retry_ms = 0;
+    d->retry_ms = d->silent_ms = 0;
     duty_succeeded(d);
 }
 
@@ -31,8 +33,11 @@ static uint64_t step(void *user) {
     if (atomic_load(&d->must_stop)) return WORKER_ENDS;
     if (atomic_load(&d->is_asking)) return WORKER_SLEEPS;
     archive_link_view(d->link, &d->view);
-    uint64_t term = d->view.state.cluster_id == d->view.cluster_id ? d->view.term : 0;
-    if (term != d->term || (term && d->marker != d->view.state.marker)) begin(d, term);
+    bool is_stopping = atomic_load(&d->signals->is_stopping);
+    uint64_t term =
+        d->view.state.cluster_id == d->view.cluster_id && !is_stopping ? d->view.term : 0;
+    if (term != d->term || d->marker != d->view.state.marker) begin(d, term);
+    if (!term && d->kind->follow) d->kind->follow(d, is_stopping);
     if (!term) return FOLLOWER_MS;
     if (clock_mono_ms() < d->retry_ms) return DUTY_IDLE_MS;
     d->wait_ms = 0;
@@ -49,7 +54,7 @@ static uint64_t step(void *user) {
 replog_status archiver_start(struct replica *r, const struct replica_io *io,
                              struct archiver **archiver, replog_error *err) {
     static const struct duty_kind *const kinds[N_DUTIES] = {&uploader_kind, &mover_kind,
-                                                            &sweeper_kind};
+                                                            &sweeper_kind, &watcher_kind};
     struct archiver *a = *archiver = calloc(1, sizeof *a);
     if (!a) return error_no_memory(err, "the archiver");
     a->link = replica_archive(r);
@@ -75,6 +80,18 @@ void archiver_check(struct archiver *a) {
     if (!check->is_running)
         *check = (struct archive_check){.id = random_u64() | 1, .is_running = true};
     archive_link_unlock(a->link);
+}
+
+void archiver_drain(struct archiver *a, uint64_t timeout_ms) {
+    if (!a) return;
+    struct duty *d = a->duties[0];
+    uint64_t until_ms = clock_mono_ms() + timeout_ms;
+    atomic_store(&a->signals.is_stopping, true);
+    d->io->wake(d->io->ctx, d->worker);
+    while (!atomic_load(&a->signals.has_last_upload) && clock_mono_ms() < until_ms)
+        thread_sleep_ms(POLL_MS);
+    if (!atomic_exchange(&a->signals.has_last_upload, true))
+        uploader_log_missing(d, "the upload has not ended in time");
 }
 
 bool archiver_stop(struct archiver *a, uint64_t timeout_ms) {

@@ -4,10 +4,12 @@
 
 #include "base/error.h"
 
-/* Fails unless this member has the block with that chain value, or has trimmed it. */
+/* Fails unless this member has the block with that chain value, or has trimmed it. A member that
+ * does not lead may also be behind the backup. */
 static replog_status check_own(struct duty *d, uint64_t seq, uint64_t chain, replog_error *err) {
     struct wal *wal = replica_log(d->replica);
     struct wal_pos pos;
+    if (!d->term && seq > replica_readable_seq(d->replica)) return REPLOG_OK;
     replog_status status = wal_pos_at(wal, seq, &pos, err);
     if (seq < wal_base(wal).seq || (status == REPLOG_OK && pos.seq == seq && pos.chain == chain))
         return REPLOG_OK;

@@ -4,7 +4,10 @@
 #include "base/error.h"
 #include "base/hash.h"
 
-enum { PATIENCE_UPLOADS = 12 /* the time for which errors may last, in intervals of uploads */ };
+enum {
+    VIEW_MS = 20,
+    PATIENCE_UPLOADS = 12 /* the time for which errors may last, in intervals of uploads */
+};
 
 static void show(struct duty *d, uint64_t more_bytes) {
     struct archive_progress *p = archive_link_lock(d->link, d->term);
@@ -19,16 +22,38 @@ void base_writer_end(struct base_writer *w, struct duty *d) {
     show(d, 0);
 }
 
+/* Returns the position after which a restore needs the WAL. The blocks before it are in the store,
+ * or were dropped, and then must not stay in the archive. */
+static struct wal_pos find_start(struct duty *d, struct wal_pos held) {
+    struct wal *wal = replica_log(d->replica);
+    struct wal_reader *reader = NULL;
+    struct block_header h;
+    const uint8_t *bytes;
+    struct wal_pos pos;
+    bool is_later = d->view.wal_after_seq > held.seq &&
+                    !wal_reader_open(wal, d->view.wal_after_seq + 1, &reader, NULL) &&
+                    !wal_reader_next(reader, d->view.commit_seq, &h, &bytes, NULL) &&
+                    !wal_pos_at(wal, h.first_seq - 1, &pos, NULL);
+    wal_reader_close(reader);
+    return is_later ? pos : held;
+}
+
+/* The start and the SEQ come from one view: whatever moves the start later makes a new base due. */
 static replog_status begin(struct base_writer *w, struct duty *d) {
     if (d->reply.status != REPLOG_OK) { /* the WAL is being trimmed */
         *w = (struct base_writer){0};
         d->wait_ms = DUTY_IDLE_MS;
         return REPLOG_OK;
     }
+    if (d->view.commit_seq < w->began_seq) {
+        d->wait_ms = VIEW_MS;
+        return REPLOG_OK;
+    }
     w->source.replica = d->replica;
-    backup_source_begin(&w->source, d->reply.hold.base);
+    backup_source_begin(&w->source, find_start(d, d->reply.hold.base));
+    w->source.least_store_seq = d->view.commit_seq;
     w->name = duty_name(d, IN_BASES);
-    w->name.base.seq = w->source.limit_seq;
+    w->name.base.seq = d->view.commit_seq;
     w->name.base.random = random_u64();
     w->phase = BASE_READS;
     return REPLOG_OK;
@@ -98,6 +123,7 @@ replog_status base_writer_step(struct base_writer *w, struct duty *d, replog_err
     bool is_complete = false;
     if (w->phase == BASE_BEGINS) {
         w->hold_id = random_u64() | 1;
+        w->began_seq = replica_readable_seq(d->replica);
         w->phase = BASE_AWAITS_HOLD;
         duty_ask(d, &(struct core_event){.type = CORE_EV_HOLD, .hold.id = w->hold_id});
         return REPLOG_OK;

@@ -9,6 +9,7 @@
 struct base_writer {
     enum { BASE_BEGINS, BASE_AWAITS_HOLD, BASE_READS, BASE_ENDS, BASE_IS_DONE } phase;
     uint64_t hold_id;    /* 0: the WAL is not held */
+    uint64_t began_seq;  /* was committed at BASE_BEGINS */
     uint64_t failing_ms; /* since then, writes fail; 0: they work */
     bool lingers;        /* the hold stays until the uploader has taken over */
     bool has_given_up;   /* the errors last */

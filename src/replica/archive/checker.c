@@ -9,7 +9,7 @@
 #include "state/history.h"
 
 enum {
-    TRIES = 5 /* for an object that cannot be read, although the marker can */,
+    TRIES = 5 /* for an object that is refused, although the marker can be read */,
     NAMED_FAULTS = 20 /* more do not fit into the findings */
 };
 
@@ -43,7 +43,8 @@ static replog_status count(struct checker *c, struct duty *d, replog_status stat
     if (status != REPLOG_OK) {
         if (duty_check_marker(d, err) != REPLOG_OK) return err->status;
         *err = why;
-        if (status != REPLOG_DATA_LOSS && ++c->n_tries < TRIES) return status;
+        bool is_refused = replog_error_cause(&why) == CAUSE_OBJECT_REFUSED;
+        if (status != REPLOG_DATA_LOSS && !(is_refused && ++c->n_tries >= TRIES)) return status;
         why.status = REPLOG_DATA_LOSS;
         checker_add_finding(c, d, &why);
     }
@@ -123,7 +124,9 @@ static replog_status check_retired(struct checker *c, struct duty *d,
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
     if (status == REPLOG_NOT_FOUND) {
         c->adopted.change = ARCHIVE_ADOPTED;
-        if (d->view.state.n_inherited && !c->lacks_history) duty_append(d, &c->adopted, NULL);
+        c->awaits_proof = d->view.state.n_inherited && !duty_progress(d).is_proven;
+        if (d->view.state.n_inherited && !c->lacks_history && !c->awaits_proof)
+            duty_append(d, &c->adopted, NULL);
         c->phase = CHECKS_BASES;
         return REPLOG_OK;
     }

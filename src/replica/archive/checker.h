@@ -17,7 +17,8 @@ struct checker {
     uint64_t next_seq;                 /* it has no hole from the first base up to here */
     uint64_t later_seq, later_end_seq; /* a range after a hole, which an object may still fill */
     bool lacks_history, lacks_backup;
-    unsigned n_tries; /* failed ones for this object, while the archive worked */
+    bool awaits_proof; /* ADOPTED was left out, because other members may not see the copies */
+    unsigned n_tries;  /* refused ones for this object, while the archive worked */
     uint64_t n_faults;
     replog_error first_fault;
     struct archive_walk walk;

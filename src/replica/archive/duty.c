@@ -2,15 +2,21 @@
 
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 
-enum { APPLY_MS = 10 };
+enum { APPLY_MS = 10, FIRST_WITNESS_MS = 2000 };
+
+static void resume(void *user) {
+    struct duty *d = user;
+    atomic_store(&d->is_asking, false);
+    d->io->wake(d->io->ctx, d->worker);
+}
 
 static void answered(struct replica_request *request, const struct replica_reply *reply) {
     struct duty *d = (struct duty *)(void *)request;
     d->reply = *reply;
-    atomic_store(&d->is_asking, false);
-    d->io->wake(d->io->ctx, d->worker);
+    resume(d);
 }
 
 void duty_ask(struct duty *d, const struct core_event *question) {
@@ -24,7 +30,7 @@ void duty_ask(struct duty *d, const struct core_event *question) {
 }
 
 void duty_append(struct duty *d, const struct archive_record *record, const char *log) {
-    duty_ask(d, &(struct core_event){.type = CORE_EV_ARCHIVE, .archive = {record, log}});
+    duty_ask(d, &(struct core_event){.type = CORE_EV_ARCHIVE, .archive = {record, log, false}});
 }
 
 bool duty_is_applied(struct duty *d) {
@@ -33,6 +39,36 @@ bool duty_is_applied(struct duty *d) {
     bool is_applied = !is_refused && store && store->ops->applied(store) >= d->reply.archive.seq;
     if (!is_applied) d->wait_ms = is_refused ? DUTY_IDLE_MS : APPLY_MS;
     return is_refused || is_applied;
+}
+
+/* The timeout grows: a member that has just died should cost little time, but a slow one counts. */
+void duty_ask_members(struct duty *d, enum witness_group group, struct archive_sample sample) {
+    const struct inspect_request question = {.archive_marker = d->marker, .sample = sample};
+    uint64_t timeout_ms =
+        FIRST_WITNESS_MS + (d->silent_ms ? 2 * (clock_mono_ms() - d->silent_ms) : 0);
+    if (!d->silent_ms) d->silent_ms = clock_mono_ms();
+    d->witnesses.done = resume;
+    d->witnesses.user = d;
+    atomic_store(&d->is_asking, true);
+    witnesses_ask(&d->witnesses, d->replica, group, question,
+                  (uint32_t)min_u64(timeout_ms, WITNESS_MAX_MS));
+}
+
+replog_status duty_take_answers(struct duty *d, replog_error *err) {
+    *err = d->witnesses.result;
+    if (err->status != REPLOG_DEADLINE_EXCEEDED) d->silent_ms = 0;
+    return err->status;
+}
+
+struct archive_progress duty_progress(struct duty *d) {
+    struct archive_progress p = *archive_link_lock(d->link, d->term);
+    archive_link_unlock(d->link);
+    return p;
+}
+
+void duty_set_proven(struct duty *d, bool is_proven) {
+    archive_link_lock(d->link, d->term)->is_proven = is_proven;
+    archive_link_unlock(d->link);
 }
 
 void duty_succeeded(struct duty *d) {

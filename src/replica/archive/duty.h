@@ -1,8 +1,9 @@
-/* duty.h: what the three workers of the archiver share. Each has a duty, which it carries out in
+/* duty.h: what the workers of the archiver share. Each has a duty, which it carries out in
  * steps while its member leads. A step that fails is repeated after a growing pause. */
 #ifndef REPLICA_ARCHIVE_DUTY_H
 #define REPLICA_ARCHIVE_DUTY_H
 
+#include "replica/archive/witnesses.h"
 #include "replica/archive_link.h"
 #include "replica/replica.h"
 
@@ -17,13 +18,21 @@ struct duty_kind {
     replog_status (*step)(struct duty *d, replog_error *err);
     /* Releases what the state refers to. */
     void (*end)(struct duty *d);
+    /* Replaces `step` while the member does not lead, or stops. May be NULL. */
+    void (*follow)(struct duty *d, bool is_stopping);
 };
-extern const struct duty_kind uploader_kind, mover_kind, sweeper_kind;
+extern const struct duty_kind uploader_kind, mover_kind, sweeper_kind, watcher_kind;
+/* Logs which committed records the backup may lack. `d` is the uploader. Thread-safe. */
+void uploader_log_missing(struct duty *d, const char *reason);
 
 /* Requests from one worker to another. */
 struct duty_signals {
-    atomic_bool wants_base; /* the uploader has found no backup that it could continue */
-    atomic_bool has_swept;  /* it is worth looking again */
+    atomic_bool wants_base;     /* the uploader has found no backup that it could continue */
+    atomic_bool has_swept;      /* it is worth looking again */
+    atomic_bool lacks_backup;   /* the watcher has found that a restore would fail */
+    atomic_bool wants_rewrites; /* the mover should look at the first object of each log */
+    atomic_uint wanted_trial, ended_trial;    /* a check waits until these numbers are equal */
+    atomic_bool is_stopping, has_last_upload; /* the second one: it has ended, or failed */
 };
 
 struct duty {
@@ -42,6 +51,10 @@ struct duty {
     bool has_seen_marker;     /* since the last error */
     uint64_t wait_ms, pause_ms, retry_ms;
     struct replica_reply reply; /* to the last duty_ask */
+    struct witnesses witnesses;
+    uint64_t silent_ms; /* since then, a witness does not answer; 0: all have */
+    /* The uploader's last report, also after its term. uploaded_ms is 0 unless it led then. */
+    _Atomic uint64_t uploaded_seq, uploaded_ms;
 };
 
 /* Sends a request to the replica. The next step follows its reply, which is in d->reply. */
@@ -50,6 +63,14 @@ void duty_ask(struct duty *d, const struct core_event *question);
 void duty_append(struct duty *d, const struct archive_record *record, const char *log);
 /* Returns true if the store has applied that record, or it was refused. Otherwise sets wait_ms. */
 bool duty_is_applied(struct duty *d);
+/* Has other members read a sample. The next step follows their answers. */
+void duty_ask_members(struct duty *d, enum witness_group group, struct archive_sample sample);
+/* Returns their result, as in witnesses.h. */
+replog_status duty_take_answers(struct duty *d, replog_error *err);
+/* Returns a copy of the progress. */
+struct archive_progress duty_progress(struct duty *d);
+/* Sets is_proven in the progress. While that is false, the watcher repeats its trial. */
+void duty_set_proven(struct duty *d, bool is_proven);
 /* Ends the reported problem. A step that has nothing to do calls that, too. */
 void duty_succeeded(struct duty *d);
 

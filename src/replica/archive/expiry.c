@@ -69,6 +69,13 @@ static replog_status delete_listed(struct expiry *e, struct duty *d, replog_erro
     return duty_check_marker(d, err); /* no part goes before its base certainly has */
 }
 
+static replog_status delete_orphan(struct expiry *e, struct duty *d, replog_error *err) {
+    if (e->orphans.n == 0) e->phase = EXPIRY_OF_GARBAGE;
+    if (e->orphans.n == 0) return REPLOG_OK;
+    const struct archive_name *name = &e->orphans.items[--e->orphans.n];
+    return name->history.id <= e->kept.base.seq ? archive_remove(d->objects, name, err) : REPLOG_OK;
+}
+
 static replog_status delete_garbage(struct expiry *e, struct duty *d, replog_error *err) {
     struct archive_name name = duty_name(d, IN_LOGS);
     struct store *store;
@@ -94,6 +101,7 @@ replog_status expiry_step(struct expiry *e, struct duty *d, const struct archive
     if (e->phase == EXPIRY_CHOOSES) choose(e, d, bases);
     if (e->phase == EXPIRY_IS_DONE) return REPLOG_OK;
     if (e->phase == EXPIRY_VERIFIES) return verify(e, d, bases, err);
+    if (e->phase == EXPIRY_OF_ORPHANS) return delete_orphan(e, d, err);
     if (e->phase == EXPIRY_OF_GARBAGE) return delete_garbage(e, d, err);
     if (e->phase != EXPIRY_FORGOT) return delete_listed(e, d, err);
     if (duty_is_applied(d)) e->phase = EXPIRY_OF_GARBAGE;

@@ -18,11 +18,13 @@ struct expiry {
         EXPIRY_OF_BASES,
         EXPIRY_OF_PARTS,
         EXPIRY_OF_WAL,
+        EXPIRY_OF_ORPHANS,
         EXPIRY_OF_GARBAGE,
         EXPIRY_FORGOT,
         EXPIRY_IS_DONE
     } phase;
     struct archive_name abandoned; /* may be set at first: a base that will never be complete */
+    struct archive_list orphans;   /* likewise: the borrowed ones of inventory.h that are left */
     struct archive_name kept;
     size_t n_passed;  /* the bases that were considered, from the newest one on */
     uint64_t n_parts; /* of `kept`, that were verified */

@@ -2,24 +2,36 @@
  *
  *   1. It reads them from the store, or those of the default log from the WAL.
  *   2. A PLAN record gives the object its name, once all members have the blocks.
- *   3. It writes the object, and reads it back.
+ *   3. It writes the object, and reads it back. Every member reads a sample of it.
  *   4. An ADD record replaces the local blocks by the object.
  *
- * Whatever interrupts this leaves at most an object that the PLAN has marked as garbage. */
+ * Whatever interrupts this leaves at most an object that the PLAN has marked as garbage.
+ *
+ * In each round of the sweeper, it also rewrites objects in these steps (rewrite.h). */
+#include <stdio.h>
+
+#include "archive/trial.h"
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "replica/archive/duty.h"
+#include "replica/archive/rewrite.h"
 
-enum { PIECES = 16 /* of a whole object */, VIEW_MS = 2 };
+enum { PIECES = 16 /* of a whole object */, VIEW_MS = 2, ASK_AGAIN_MS = 500 };
 
 struct mover {
     struct duty duty;
-    enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ADDED } phase;
+    enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ASKS, HAS_ASKED, ADDED } phase;
     struct log_state log;
     struct buffer blocks, scratch;
     struct carry_job job;
     struct archive_record plan, add;
+    struct archive_sample sample;
+    /* The pass of rewrites over all logs, and its last log. Moves take turns with it. */
+    enum { PASS_HAS_ENDED, PASS_BEGINS, PASS_GOES_ON } pass;
+    char passed[REPLOG_MAX_NAME_BYTES + 1];
+    bool has_moved;
 };
 
 static void end(struct duty *d) {
@@ -37,6 +49,23 @@ static replog_status give_up(struct mover *m) {
 
 /* ---- Reading */
 
+static void prepare_plan(struct mover *m) {
+    struct archive_record *add = &m->add;
+    for (size_t i = 0, at = 0; i < add->n; at += add->pieces[i++].part.bytes)
+        add->pieces[i].hash = hash64(m->blocks.data + at, add->pieces[i].part.bytes);
+    if (add->n) add->add.object.hash = hash64(m->blocks.data, m->blocks.size_bytes);
+    m->plan = (struct archive_record){.change = ARCHIVE_PLAN,
+                                      .plan = {add->add.object.hash, add->add.upto_seq}};
+    m->phase = add->n ? PLANS : WRITES;
+}
+
+static replog_status append(struct mover *m) {
+    duty_succeeded(&m->duty);
+    duty_append(&m->duty, &m->add, m->log.name);
+    m->phase = ADDED;
+    return REPLOG_OK;
+}
+
 /* Divides the blocks into pieces, and prepares the PLAN. */
 static replog_status divide(struct mover *m, replog_error *err) {
     struct archive_record *add = &m->add;
@@ -52,17 +81,10 @@ static replog_status divide(struct mover *m, replog_error *err) {
             p = &add->pieces[add->n++];
             p->first_seq = h.first_seq;
         }
-        p->last_seq = block_last_seq(&h);
-        p->last_us = h.timestamp_us;
-        log_mark_add(&p->part, log_mark_of(&h));
+        archive_piece_add(p, &h);
     }
     if (p) p->last_seq = add->add.upto_seq;
-    for (size_t i = 0, at = 0; i < add->n; at += add->pieces[i++].part.bytes)
-        add->pieces[i].hash = hash64(bytes + at, add->pieces[i].part.bytes);
-    if (p) add->add.object.hash = hash64(bytes, size_bytes);
-    m->plan = (struct archive_record){.change = ARCHIVE_PLAN,
-                                      .plan = {add->add.object.hash, add->add.upto_seq}};
-    m->phase = p ? PLANS : WRITES;
+    prepare_plan(m);
     return REPLOG_OK;
 }
 
@@ -113,15 +135,53 @@ static replog_status read_wal(struct mover *m, replog_error *err) {
     return part.upto_seq < m->job.upto_seq ? REPLOG_OK : divide(m, err);
 }
 
+/* Looks at the next log. After an error, another pass follows this one. */
+static replog_status rewrite_next(struct mover *m, replog_error *err) {
+    struct duty *d = &m->duty;
+    struct store *store = replica_store(d->replica);
+    if (!store) return give_up(m);
+    replog_status status =
+        history_next_log(store, m->pass == PASS_BEGINS ? NULL : m->passed, &m->log, err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(d->replica, err);
+    m->pass = status ? PASS_HAS_ENDED : PASS_GOES_ON;
+    (void)snprintf(m->passed, sizeof m->passed, "%s", m->log.name);
+    if (status == REPLOG_OK) status = rewrite_prepare(d, store, &m->log, &m->add, &m->blocks, err);
+    if (status == REPLOG_NOT_FOUND) return REPLOG_OK;
+    m->has_moved = false;
+    if (status == REPLOG_OK)
+        prepare_plan(m);
+    else
+        atomic_store(&d->signals->wants_rewrites, true);
+    return status ? REPLOG_UNAVAILABLE : REPLOG_OK;
+}
+
+/* The object of the last PLAN is never deleted, because its ADD may come. An ADD for a log that
+ * cannot exist ends that, in every version. */
+static replog_status abandon_plan(struct mover *m) {
+    m->log = (struct log_state){0};
+    m->add = (struct archive_record){
+        .change = ARCHIVE_ADD,
+        .add = {.object.id = m->duty.view.state.planned_id, .log_id = UINT64_MAX, .upto_seq = 1},
+        .n = 1,
+        .pieces = {{.first_seq = 1, .last_seq = 1, .part.bytes = BLOCK_HEADER_BYTES}}};
+    return append(m);
+}
+
 static replog_status choose(struct mover *m, replog_error *err) {
     const struct archive_view *v = &m->duty.view;
-    if (!v->must_move) {
+    if (m->pass == PASS_HAS_ENDED && atomic_exchange(&m->duty.signals->wants_rewrites, false))
+        m->pass = PASS_BEGINS;
+    bool rewrites = m->pass != PASS_HAS_ENDED && !v->state.n_inherited;
+    if (!v->must_move && !rewrites && v->state.planned_id) return abandon_plan(m);
+    if (!(v->must_move || rewrites) || !duty_progress(&m->duty).is_proven) {
         end(&m->duty);
         duty_succeeded(&m->duty);
         return give_up(m);
     }
     if (m->blocks.failed) buffer_free(&m->blocks);
     buffer_clear(&m->blocks);
+    if (rewrites && (m->has_moved || !v->must_move)) return rewrite_next(m, err);
+    m->has_moved = true;
     m->log = v->log;
     m->add = (struct archive_record){.change = ARCHIVE_ADD, .add.log_id = v->log.id};
     if (log_state_local_bytes(&v->log)) return read_store(m, err);
@@ -134,20 +194,53 @@ static replog_status choose(struct mover *m, replog_error *err) {
 
 /* ---- Writing */
 
+static replog_status take_plan(struct mover *m) {
+    struct duty *d = &m->duty;
+    bool rewrites = m->add.change == ARCHIVE_REWRITE;
+    if (rewrites && d->reply.status == REPLOG_FAILED_PRECONDITION) {
+        log_problem(d->io->log, LOG_WARN, "archive_keeps_dropped_records",
+                    log_text("error", d->reply.error.text));
+        m->pass = PASS_HAS_ENDED;
+    }
+    if (d->reply.status != REPLOG_OK) return give_up(m);
+    if (rewrites && !duty_is_applied(d)) return REPLOG_OK;
+    struct store *store = replica_store(d->replica);
+    if (rewrites && !(store && rewrite_is_current(store, &m->add))) return give_up(m);
+    m->add.add.object.id = d->reply.archive.seq;
+    m->phase = WRITES;
+    return REPLOG_OK;
+}
+
 static replog_status write_object(struct mover *m, replog_error *err) {
     struct duty *d = &m->duty;
+    const struct slice content = {m->blocks.data, m->blocks.size_bytes};
     struct archive_name name = duty_name(d, IN_LOGS);
     name.history = m->add.add.object;
-    replog_status status =
-        m->add.n == 0
-            ? REPLOG_OK
-            : duty_put_checked(d, &name, (struct slice){m->blocks.data, m->blocks.size_bytes},
-                               &m->scratch, err);
-    if (status != REPLOG_OK) return status;
-    duty_succeeded(d);
-    duty_append(d, &m->add, m->log.name);
-    m->phase = ADDED;
-    return REPLOG_OK;
+    if (m->add.n == 0) return append(m);
+    if (!duty_progress(d).is_proven) {
+        d->wait_ms = DUTY_IDLE_MS;
+        return REPLOG_OK;
+    }
+    m->sample = trial_sample(&name, content);
+    replog_status status = duty_put_checked(d, &name, content, &m->scratch, err);
+    if (status == REPLOG_OK) status = trial_read(d->objects, name.cluster_id, &m->sample, err);
+    if (status == REPLOG_OK) m->phase = ASKS;
+    return status;
+}
+
+/* After a failure, the object is written again: the leader's own place may have changed. */
+static replog_status take_answers(struct mover *m, replog_error *err) {
+    struct duty *d = &m->duty;
+    replog_status status = duty_take_answers(d, err);
+    if (status == REPLOG_OK) return append(m);
+    if (status == REPLOG_DEADLINE_EXCEEDED) {
+        m->phase = ASKS;
+        d->retry_ms = clock_mono_ms() + ASK_AGAIN_MS;
+        return REPLOG_OK;
+    }
+    duty_set_proven(d, false);
+    m->phase = WRITES;
+    return status;
 }
 
 /* A record that is refused is no problem of the archive: the health names the absent member. */
@@ -159,16 +252,21 @@ static replog_status step(struct duty *d, replog_error *err) {
     case READS_WAL:
         return read_wal(m, err);
     case PLANS:
-        duty_append(d, &m->plan, NULL);
+        duty_ask(
+            d, &(struct core_event){.type = CORE_EV_ARCHIVE,
+                                    .archive = {&m->plan, NULL, m->add.change == ARCHIVE_REWRITE}});
         m->phase = PLANNED;
         return REPLOG_OK;
     case PLANNED:
-        if (d->reply.status != REPLOG_OK) return give_up(m);
-        m->add.add.object.id = d->reply.archive.seq;
-        m->phase = WRITES;
-        return REPLOG_OK;
+        return take_plan(m);
     case WRITES:
         return write_object(m, err);
+    case ASKS:
+        m->phase = HAS_ASKED;
+        duty_ask_members(d, WITNESS_AWAITED, m->sample);
+        return REPLOG_OK;
+    case HAS_ASKED:
+        return take_answers(m, err);
     case ADDED:
         if (d->reply.status != REPLOG_OK) return give_up(m);
         if (d->view.commit_seq >= d->reply.archive.seq)
@@ -179,4 +277,4 @@ static replog_status step(struct duty *d, replog_error *err) {
     return REPLOG_OK;
 }
 
-const struct duty_kind mover_kind = {WORK_OF_MOVES, sizeof(struct mover), step, end};
+const struct duty_kind mover_kind = {WORK_OF_MOVES, sizeof(struct mover), step, end, NULL};

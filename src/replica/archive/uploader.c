@@ -1,8 +1,11 @@
 /* The uploader writes the committed blocks of the WAL to the archive: when they fill an object,
- * when the oldest one has waited for some seconds, or when a truncation waits for them. */
+ * when the oldest one has waited for some seconds, or when a truncation waits for them.
+ *
+ * A member that stops, or has no leader, uploads what the backup lacks: nobody else may do it. */
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/hash.h"
 #include "replica/archive/backup_end.h"
 #include "replica/backup_source.h"
@@ -18,10 +21,13 @@ struct uploader {
     uint64_t due_ms;             /* of the upload; 0: no block is waiting */
     bool has_reported;           /* the age of the oldest block that the backup lacked at first */
     bool is_sealed;              /* an upload has failed, and is repeated with the same name */
+    uint64_t led_ms;             /* without a term: the last time at which a leader was known */
 };
 
 /* Shows the end of the backup, and the time up to which it is complete; 0: that is not known. */
 static void report(struct uploader *u, uint64_t complete_us) {
+    u->duty.uploaded_seq = u->last_seq;
+    u->duty.uploaded_ms = u->duty.term ? clock_mono_ms() : 0;
     struct archive_progress *p = archive_link_lock(u->duty.link, u->duty.term);
     p->last_seq = complete_us ? u->last_seq : 0;
     p->needs_base = u->phase == AWAITS_BASE;
@@ -73,7 +79,7 @@ static replog_status upload(struct uploader *u, replog_error *err) {
     u->last_seq = s->pos.seq;
     u->due_ms = s->pos.seq < s->limit_seq ? u->due_ms : 0;
     buffer_clear(&s->bytes);
-    replica_uploaded(d->replica, d->term, u->last_seq);
+    if (d->term) replica_uploaded(d->replica, d->term, u->last_seq);
     report(u, u->read_us);
     duty_succeeded(d);
     return REPLOG_OK;
@@ -131,4 +137,66 @@ static replog_status step(struct duty *d, replog_error *err) {
     return REPLOG_OK;
 }
 
-const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end};
+/* ---- Without a leader */
+
+void uploader_log_missing(struct duty *d, const char *reason) {
+    struct replica_view v;
+    replica_view(d->replica, &v);
+    uint64_t commit_seq = max_u64(v.commit_seq, replica_readable_seq(d->replica));
+    if (d->uploaded_seq < commit_seq)
+        log_event(d->io->log, LOG_WARN, "archive_incomplete",
+                  log_u64("uploaded_seq", d->uploaded_seq), log_u64("commit_seq", commit_seq),
+                  log_text("error", reason),
+                  log_text("action", "keep this directory until a leader has uploaded the rest"));
+}
+
+static bool has_leader(const struct duty *d) {
+    struct replica_view v;
+    replica_view(d->replica, &v);
+    return v.leader != 0;
+}
+
+/* Uploads up to `seq`, or until a leader can do that. A recent leader needs no listing. */
+static replog_status upload_rest(struct uploader *u, uint64_t seq, replog_error *err) {
+    struct duty *d = &u->duty;
+    struct archive_list bases = {0};
+    replog_status status = REPLOG_OK;
+    u->last_seq = d->uploaded_seq;
+    if (!u->last_seq || !d->uploaded_ms ||
+        clock_mono_ms() - d->uploaded_ms > 2 * archive_view_upload_ms(&d->view) ||
+        u->last_seq < wal_base(replica_log(d->replica)).seq)
+        status = backup_end_find(d, &bases, &u->last_seq, err);
+    free(bases.items);
+    if (status != REPLOG_OK) return status;
+    report(u, 0);
+    if (!u->last_seq) return error_set(err, REPLOG_UNAVAILABLE, "the backup needs a new base");
+    u->source =
+        (struct backup_source){.replica = d->replica, .pos.seq = u->last_seq, .limit_seq = seq};
+    while (!status && u->last_seq < seq &&
+           (atomic_load(&d->signals->is_stopping) || !has_leader(d))) {
+        status = backup_source_add_blocks(&u->source, d->view.object_bytes, err);
+        if (status == REPLOG_OK && u->source.bytes.size_bytes > 0) status = upload(u, err);
+    }
+    end(d);
+    return status;
+}
+
+static void follow(struct duty *d, bool is_stopping) {
+    struct uploader *u = (struct uploader *)d;
+    replog_error err = {.text = "this member cannot read its last records"};
+    uint64_t now_ms = clock_mono_ms(), seq = replica_readable_seq(d->replica);
+    bool is_enabled = d->view.cluster_id && d->view.state.cluster_id == d->view.cluster_id;
+    if (!u->led_ms || !is_enabled || has_leader(d)) u->led_ms = now_ms;
+    bool is_due = is_stopping ? !atomic_load(&d->signals->has_last_upload)
+                              : now_ms - u->led_ms >= archive_view_upload_ms(&d->view) &&
+                                    now_ms >= d->retry_ms;
+    if (!is_due) return;
+    d->has_seen_marker = false;
+    bool has_failed = is_enabled && d->uploaded_seq < seq && upload_rest(u, seq, &err) != REPLOG_OK;
+    if (has_failed) d->retry_ms = clock_mono_ms() + archive_view_look_ms(&d->view);
+    if (has_failed && !atomic_load(&d->signals->has_last_upload)) uploader_log_missing(d, err.text);
+    if (is_stopping) atomic_store(&d->signals->has_last_upload, true);
+}
+
+const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end,
+                                        follow};

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/trial.h"
 #include "replica/archive_link.h"
 
 /* ---- This member's report */
@@ -136,11 +137,16 @@ void inspect_chain(struct replica *r, uint64_t seq, struct member_report *report
 }
 
 /* Waits for the archive, if the member has one. */
-static void inspect_marker(struct replica *r, uint64_t marker, struct member_report *report) {
+static void inspect_archive(struct replica *r, const struct inspect_request *request,
+                            struct member_report *report) {
     struct objects *objects = archive_link_objects(replica_archive(r));
     replog_error err = {.text = ARCHIVE_NOT_SET};
-    if (objects && !archive_check_marker(objects, report->cluster_id, marker, &err))
-        report->archive_marker = marker;
+    bool has_read = objects && !archive_check_marker(objects, report->cluster_id,
+                                                     request->archive_marker, &err);
+    if (has_read && request->sample.object.id)
+        has_read = !trial_read(objects, report->cluster_id, &request->sample, &err);
+    if (has_read)
+        report->archive_marker = request->archive_marker;
     else
         (void)snprintf(report->archive_error, sizeof report->archive_error, "%.399s", err.text);
 }
@@ -171,7 +177,7 @@ static void inspect_run(struct task *task) {
     struct member_report report;
     inspect_self(i->replica, &report);
     inspect_chain(i->replica, i->request.chain_seq, &report);
-    if (i->request.archive_marker) inspect_marker(i->replica, i->request.archive_marker, &report);
+    if (i->request.archive_marker) inspect_archive(i->replica, &i->request, &report);
     if (i->request.with_events) inspect_events(i->replica, &report);
     inspect_send(i->call, &report);
     rpc_call_unref(i->call);
