@@ -1,4 +1,5 @@
-/* Lists, retries and skips the jobs of a shared consumer. */
+/* Names, lists, retries and skips the jobs of a shared consumer. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,12 @@
 #include "client/lib/client_impl.h"
 #include "wire/request.h"
 #include "wire/work.h"
+
+char *replog_job_id(const replog_job *job, char text[REPLOG_JOB_ID_BYTES]) {
+    (void)snprintf(text, REPLOG_JOB_ID_BYTES, "%" PRIu64 "-%" PRIu64, job->entry.seq,
+                   job->entry.time_us);
+    return text;
+}
 
 replog_status client_check_consumer_name(const char *name, replog_error *err) {
     if (name && name_is_valid(slice_of_text(name))) return REPLOG_OK;

@@ -526,6 +526,11 @@ typedef struct replog_job {
     uint32_t attempt;   /* 1 for its first lease */
     uint64_t token;     /* identifies the lease, and rises with each one of this job */
 } replog_job;
+#define REPLOG_JOB_ID_BYTES 42 /* of the longest id of a job, with its NUL */
+/* Writes the id of a job, and returns `text`. It is an idempotency key for other systems, the same
+ * in each attempt and each client. After a restore, a new job may have the seq of a lost one, but
+ * has another id. It consists of digits and a hyphen: "4711-1798724497123456". */
+char *replog_job_id(const replog_job *job, char text[REPLOG_JOB_ID_BYTES]);
 
 typedef enum replog_job_state {
     REPLOG_JOB_PENDING = 1, /* it waits for a worker, its delay, or an earlier job of its key */

@@ -63,15 +63,16 @@ def test_the_command_gets_the_value_and_the_variables_of_each_job(t: Test) -> No
               'ls -l /proc/self/fd | grep socket; echo "$@"')
     got = run(c, "work w --log q --until-empty -- sh -c", script, "sh", "--help", "--", "*").ok()
     equal((got.out, got.err), (b"--help -- *\n" * 5, b""), "the output")
-    seqs = [r["seq"] for r in c.cli("--log", "q", "read").ok().json]
-    for seq, (key, value) in zip(seqs, [*records, (b"d", b"")], strict=True):
+    times = {r["seq"]: r["time_us"] for r in c.cli("--log", "q", "read").ok().json}
+    for seq, (key, value) in zip(times, [*records, (b"d", b"")], strict=True):
         sound(Path(t.dir, f"in{seq}").read_bytes() == value, f"the input of job {seq}")
         found = dict(re.findall(rb"REPLOG_JOB_(\w+)=([^\0]*)",
                                 Path(t.dir, f"env{seq}").read_bytes()))
         check(int(found.pop(b"TOKEN")) > seq, "the token")
         wanted = {b"KEY_B64": base64.b64encode(key)} if b"\0" in key else {b"KEY": key}
         equal(found, {b"SEQ": b"%d" % seq, b"OP": b"DELETE" if key == b"d" else b"PUT",
-                      b"ATTEMPT": b"1", **wanted}, "the variables")
+                      b"ID": b"%d-%d" % (seq, times[seq]), b"ATTEMPT": b"1", **wanted},
+              "the variables")
     run(c, "--log q consumer seek w 1").ok()
     got = run(c, "--log q work w --until-empty -- true").ok()  # it reads no value
     equal((got.err, c.cli("--log", "q", "consumer", "list").ok().json[0]["lag"]), (b"", 0), "true")

@@ -15,11 +15,13 @@
 
 #define PREFIX "REPLOG_JOB_"
 
-enum { N_VARIABLES = 5 };
+enum { N_VARIABLES = 6 };
 
 /* Writes the N_VARIABLES of a job, each with a NUL at its end. */
 static void write_variables(struct buffer *b, const replog_job *job) {
     const replog_entry *e = &job->entry;
+    char id[REPLOG_JOB_ID_BYTES];
+    buffer_printf(b, PREFIX "ID=%s%c", replog_job_id(job, id), 0);
     buffer_printf(b, PREFIX "SEQ=%" PRIu64 "%c" PREFIX "OP=%s%c", e->seq, 0, replog_op_name(e->op),
                   0);
     buffer_printf(b, PREFIX "ATTEMPT=%" PRIu32 "%c" PREFIX "TOKEN=%" PRIu64 "%c", job->attempt, 0,

@@ -31,6 +31,8 @@ export interface Owner {
 
 /** A record that is leased to one worker. The client renews the lease until the job ends. */
 export class Job implements Omit<LogRecord, "endsBatch"> {
+  /** An idempotency key for other systems. Unlike `seq`, it is not reused after a restore. */
+  readonly id: string;
   readonly seq: bigint;
   readonly op: "PUT" | "DELETE";
   readonly key: Buffer;
@@ -53,6 +55,7 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
 
   /** @internal */
   constructor(owner: Owner, { jobs: [{ record, attempt, token }], leaseMs }: Replies["Work"]) {
+    this.id = `${record.seq}-${record.timeUs}`;
     this.seq = record.seq;
     this.op = record.op;
     this.key = record.key;

@@ -30,6 +30,7 @@ class BaseJob:
         self._core, self._slot = worker._core, worker._slot
         self._has_results = False  # `done` was called with some; a plain one would drop them
         record = lease.job.record
+        self.id: str = f"{record.seq}-{record.time_us}"
         self.seq: int = record.seq
         self.op: Literal["PUT", "DELETE"] = "DELETE" if record.op == pb.DELETE else "PUT"
         self.key: bytes = record.key
@@ -150,8 +151,9 @@ class Job(BaseJob):
     It also calls `release` if a `done` with results has failed, and the block has caught the error.
 
     Attributes:
+        id: An idempotency key for other systems. Unlike `seq`, it is not reused after a restore.
         attempt: 1 for the first lease of the job.
-        token: Rises with each lease of the job: a fencing token for other systems.
+        token: Rises with each lease of the job: a fencing token, valid within one cluster.
     """
 
     def done(self, *writes: Write, log: "Log | None" = None, conditions: Sequence[Condition] = (),
