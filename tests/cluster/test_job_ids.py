@@ -94,7 +94,7 @@ def test_only_restored_jobs_have_known_ids(t: Test, way: str, clock: str) -> Non
     queue(c)
     replogd = replogd_in_the_past(t) if clock == "behind" else None
     last_seq, file = c.status()["commit_seq"], f"{t.dir}/backup"
-    names = ["once", "twice"] if clock == "right" else ["once"]
+    names = ["once", "twice"]
     c.cli("backup", file).ok()
     c.stop()
     copies = {name: t.copy(c[1], f"copy-{name}") for name in names}

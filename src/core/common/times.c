@@ -15,7 +15,8 @@
 enum {
     SEND_EVERY_MS = 100,
     NOTE_EVERY_MS = 1000,
-    FIRST_AGES = 32 /* number of ages that are derived from the timestamps in the log */
+    MAX_STEP_US = 999983, /* a prime, because cluster ids are odd */
+    FIRST_AGES = 32       /* number of ages that are derived from the timestamps in the log */
 };
 
 /* Ages that matter if there is no retention by time: somebody may set one later. */
@@ -64,6 +65,11 @@ uint64_t times_stamp(struct core *c) {
     int64_t now_us = (int64_t)(c->now_ms * 1000) + c->times.clock_us;
     if (now_us > (int64_t)c->times.last_us) c->times.last_us = (uint64_t)now_us;
     return c->times.last_us;
+}
+
+void times_begin_adopted(struct core *c) {
+    uint64_t last_us = c->times.last_us;
+    if (times_stamp(c) == last_us) c->times.last_us += 1 + c->bootstrap.cluster_id % MAX_STEP_US;
 }
 
 void times_note_block(struct core *c, uint64_t timestamp_us) {

@@ -12,6 +12,10 @@ void times_compare_clocks(struct core *c);
 /* Returns the timestamp for a new block of this leader, in microseconds since 1970. It is never
  * lower than an earlier one. */
 uint64_t times_stamp(struct core *c);
+/* Precedes the first block after a restore or recovery. If the timestamps stand still, advances
+ * them by up to a second, according to the cluster's random id. Otherwise two clusters from one
+ * backup would give new records the same seqs and times, which are the ids of jobs. */
+void times_begin_adopted(struct core *c);
 /* Notes the timestamp of a block that was added to the log. */
 void times_note_block(struct core *c, uint64_t timestamp_us);
 /* Adds clock and ages to a message, at most every 100 ms for each peer. */

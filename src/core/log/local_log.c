@@ -366,6 +366,7 @@ uint64_t local_log_append_rejected(struct core *c, const struct core_append *app
 void local_log_append_term(struct core *c, uint32_t first_level, struct core_effects *fx) {
     uint64_t adopted_seq = wal_adopted_seq(c->wal);
     bool has_config = c->members.current.seq > adopted_seq || c->log.base.seq > adopted_seq;
+    if (adopted_seq && !has_config) times_begin_adopted(c);
     uint64_t seq = local_log_append_control(c, REPLOG_OP_TERM, (struct slice){0}, fx);
     if (seq && !has_config) {
         struct buffer bytes = {0};
