@@ -9,6 +9,7 @@
 
 #include "base/logger.h"
 #include "base/thread.h"
+#include "server/archive_list.h"
 #include "server/certificates.h"
 #include "server/notify.h"
 #include "server/restore.h"
@@ -67,6 +68,10 @@ int main(int argc, char **argv) {
     sigset_t set;
     struct notify_start start;
     if (argc > 1 && strcmp(argv[1], "restore") == 0) return restore_main(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "archive-list") == 0)
+        return archive_list_main(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "archive-compare") == 0)
+        return archive_compare_main(argc - 1, argv + 1);
     /* After start_again the name would be "exe", which pgrep and 'replog restore' do not find. */
     (void)prctl(PR_SET_NAME, "replogd");
     block_signals(&set);

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/owner.h"
 #include "record/config.h"
+#include "server/archive_list.h"
 #include "server/objects/location.h"
 
 /* Small, so that a restore needs less than 64 MiB. */
@@ -87,11 +88,17 @@ static void show_warning(const char *problem, const char *consequence) {
                   consequence);
 }
 
+static void show_choices(struct objects *o, uint64_t cluster_id) {
+    if (isatty(STDERR_FILENO)) (void)fputs("\r\033[K", stderr);
+    archive_list_choices(o, cluster_id);
+}
+
 static replog_status restore_archive(struct restore *r, const char *location, const char *cluster,
                                      const char *credentials, replog_error *err) {
     struct archive_restore from = {.cluster_id = strtoull(cluster, NULL, 10),
                                    .progress = isatty(STDERR_FILENO) ? show_progress : NULL,
-                                   .warn = show_warning};
+                                   .warn = show_warning,
+                                   .show_choices = show_choices};
     replog_status status = location_open(location, credentials, &from.objects, err);
     if (status != REPLOG_OK) return status;
     status = archive_restore(&from, r, err);

@@ -159,6 +159,19 @@ replog_status client_archive(replog_client *client, const struct archive_request
     return finish_large(&reply, "Archive", valid, err);
 }
 
+replog_status client_archived_logs(replog_client *client, const char *after, uint32_t timeout_ms,
+                                   struct archived_logs *page, replog_error *err) {
+    struct buffer bytes = {0};
+    struct client_reply reply;
+    archive_encode_logs_request(&bytes, after);
+    replog_status status =
+        client_unary(client, "Admin/Archive", &bytes, timeout_ms, false, &reply, err);
+    buffer_free(&bytes);
+    if (status) return status;
+    bool valid = archive_decode_logs(reply.message->data, reply.message->size_bytes, page);
+    return finish_large(&reply, "Archive", valid, err);
+}
+
 replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint64_t *seq,
                                replog_error *err) {
     struct buffer request = {0};

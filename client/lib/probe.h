@@ -24,6 +24,9 @@ replog_status client_preview_set_log(replog_client *client, const char *name,
 /* Calls Admin.Archive. */
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result, replog_error *err);
+/* Does the same for ARCHIVE_LISTS_LOGS. */
+replog_status client_archived_logs(replog_client *client, const char *after, uint32_t timeout_ms,
+                                   struct archived_logs *page, replog_error *err);
 /* Does the same as replog_worker_release for a job that was not begun. It returns at once, and
  * keeps its attempts. */
 replog_status client_worker_give_back(replog_worker *worker, replog_error *err);

@@ -11,6 +11,7 @@
 #include "replica/peer/inspect.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
+#include "server/methods/archive_queries.h"
 #include "server/methods/services.h"
 
 enum { READ_MARKER_MS = 30000, VIEW_MS = 5 };
@@ -46,10 +47,18 @@ static struct read_workers *workers_of(const struct server *s) {
     return replica_read_workers(s->replica, READ_ARCHIVE);
 }
 
+static struct archive_path marker_of(const struct archive_state *a) {
+    struct archive_name name = {.folder = IN_CLUSTERS, .marker = {a->cluster_id, a->marker}};
+    return a->cluster_id ? archive_path(&name) : (struct archive_path){""};
+}
+
 static void answer_status(struct server *s, struct rpc_call *call) {
     struct archive_status status;
+    struct archive_view view;
     struct buffer out = {0};
     archive_link_status(replica_archive(s->replica), &status);
+    archive_link_view(replica_archive(s->replica), &view);
+    (void)snprintf(status.marker, sizeof status.marker, "%.47s", marker_of(&view.state).text);
     archive_encode_reply(&out, &status);
     server_answer(call, &out);
 }
@@ -147,12 +156,19 @@ static replog_status check_location(struct objects *o, const struct archive_view
     if (v->archived_bytes)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "%" PRIu64 " bytes of records are in the archive of cluster %016" PRIx64
-                         ", and %.200s lacks its marker: correct the option archive, or see "
-                         "'The archive fails' in runbooks.md",
-                         v->archived_bytes, v->state.cluster_id, o->location);
+                         ", and %.200s lacks its marker %s: correct the option archive, or see "
+                         "'The marker is lost' and 'The archive is lost' in runbooks.md",
+                         v->archived_bytes, v->state.cluster_id, o->location,
+                         marker_of(&v->state).text);
     if (!other_id) return REPLOG_OK;
+    if (v->state.cluster_id)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "%.200s is the archive of cluster %016" PRIx64 ", and lacks %s: choose "
+                         "another prefix, or see 'The marker is lost' in runbooks.md",
+                         o->location, other_id, marker_of(&v->state).text);
     return error_set(err, REPLOG_FAILED_PRECONDITION,
-                     "%.200s is the archive of cluster %016" PRIx64 ": choose another prefix",
+                     "%.200s is the archive of cluster %016" PRIx64 ": choose another prefix. "
+                     "'replog archive list' shows the records that can be restored from there",
                      o->location, other_id);
 }
 
@@ -205,20 +221,27 @@ static void enable(struct server *s, struct rpc_call *call, uint64_t keep_ms) {
 static void on_request(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct server *s = forward_server(call);
     struct archive_request request;
+    char after[REPLOG_MAX_NAME_BYTES + 1];
     struct archive_view v;
     struct replica_view view;
     archive_link_view(replica_archive(s->replica), &v);
     replica_view(s->replica, &view);
-    if (!archive_decode_request(bytes, size_bytes, &request)) {
-        server_refuse_request(call, "unknown action, or keep_ms is not 1 second to 3660 days");
+    if (!archive_decode_request(bytes, size_bytes, &request, after)) {
+        server_refuse_request(
+            call, "unknown action, `after` is no name, or keep_ms is not 1 second to 3660 days");
     } else if (!view.ready || v.term != view.term) {
         server_refuse_write(s, call, REPLOG_UNAVAILABLE,
                             v.cluster_id ? "only the leader knows the archive"
                                          : "this member belongs to no cluster yet",
                             view.leader, REPLOG_OUTCOME_NOT_APPLIED);
+    } else if (request.action == ARCHIVE_LISTS_LOGS) {
+        archive_query_logs(call, after);
     } else if (request.action != ARCHIVE_SHOWS && !s->archiver) {
         server_refuse_write(s, call, REPLOG_FAILED_PRECONDITION, "on the leader, " ARCHIVE_NOT_SET,
                             0, REPLOG_OUTCOME_NOT_APPLIED);
+    } else if (request.action == ARCHIVE_COMPARES && v.state.cluster_id &&
+               v.state.cluster_id != v.cluster_id) {
+        archive_query_lacking(s, call, v.state.cluster_id);
     } else if (request.action == ARCHIVE_ENABLES) {
         enable(s, call, request.keep_ms);
     } else if (request.action == ARCHIVE_CHECKS && v.state.cluster_id != v.cluster_id) {

@@ -3,11 +3,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
+#include "archive/folders.h"
 #include "archive/layout.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "base/time_text.h"
 
 enum { PATIENCE_S = 600, PAUSE_S = 3 };
 
@@ -127,56 +128,43 @@ static replog_status read_source(void *user, void *data, size_t size_bytes, size
 
 /* ---- Choosing */
 
-struct moment {
-    char text[32];
-};
-
-/* Rounds up to seconds. */
-static struct moment moment_of(const struct archive_name *base) {
-    struct moment when = {""};
-    time_t seconds = (time_t)(base->base.time_us / 1000000 + 1);
-    struct tm utc;
-    if (gmtime_r(&seconds, &utc))
-        (void)strftime(when.text, sizeof when.text, "%Y-%m-%dT%H:%M:%SZ", &utc);
-    return when;
+static void show_choices(const struct archive_restore *from, uint64_t id) {
+    if (from->show_choices) from->show_choices(from->objects, id);
 }
 
-static void describe(struct buffer *text, const struct archive_name *base) {
-    buffer_printf(text, "%s%016" PRIx64 " (last base %s)", text->size_bytes ? ", " : "",
-                  base->cluster_id, moment_of(base).text);
+static void warn_of_other(const struct archive_restore *from, const struct cluster_folder *other) {
+    char problem[80];
+    (void)snprintf(problem, sizeof problem, "cluster %016" PRIx64 " has no %s in the archive",
+                   other->cluster_id, other->base_us ? "marker" : "base");
+    if (from->warn)
+        from->warn(problem, other->base_us
+                                ? "only --cluster-id restores it, even if it was the latest one"
+                                : "its records cannot be restored, even if it was the latest one");
 }
 
-/* Finds the only cluster that has a base. */
+/* Finds the only cluster that has a base. Those without a marker count if no other has one. */
 static replog_status find_cluster(const struct archive_restore *from, uint64_t *id,
                                   replog_error *err) {
-    struct objects *o = from->objects;
-    struct archive_list markers = {0}, bases = {0};
-    struct buffer text = {0};
+    struct cluster_folders all = {0};
+    bool has_marked = false;
     unsigned n = 0;
-    replog_status status = archive_list(o, IN_CLUSTERS, 0, &markers, err);
-    for (size_t i = 0; i < markers.n && status == REPLOG_OK; i++) {
-        uint64_t candidate = markers.items[i].marker.cluster_id;
-        if (i > 0 && candidate == markers.items[i - 1].marker.cluster_id) continue;
-        status = archive_list(o, IN_BASES, candidate, &bases, err);
-        if (status == REPLOG_OK && bases.n == 0 && from->warn) {
-            char problem[80];
-            (void)snprintf(problem, sizeof problem,
-                           "cluster %016" PRIx64 " has no base in the archive", candidate);
-            from->warn(problem, "its records cannot be restored, even if it was the latest one");
-        }
-        if (status != REPLOG_OK || bases.n == 0) continue;
-        describe(&text, &bases.items[bases.n - 1]);
-        *id = candidate;
-        n++;
+    replog_status status = folders_find(from->objects, 0, &all, err);
+    if (all.unlisted.status && from->warn)
+        from->warn(all.unlisted.text,
+                   "a cluster without a marker needs its folder as --cluster-id");
+    for (size_t i = 0; i < all.n; i++) has_marked |= all.items[i].marker && all.items[i].base_us;
+    for (size_t i = 0; i < all.n && status == REPLOG_OK; i++) {
+        const struct cluster_folder *f = &all.items[i];
+        if (!f->base_us || (has_marked && !f->marker))
+            warn_of_other(from, f);
+        else if (n++ == 0)
+            *id = f->cluster_id;
     }
-    if (status == REPLOG_OK && n > 1)
-        status = error_set(err, REPLOG_FAILED_PRECONDITION,
-                           "the archive has %u clusters: choose one with --cluster-id: %.*s", n,
-                           (int)text.size_bytes, (const char *)text.data);
-    free(markers.items);
-    free(bases.items);
-    buffer_free(&text);
-    return status;
+    free(all.items);
+    if (n > 0 && (all.n > 1 || !has_marked)) show_choices(from, *id);
+    if (n <= 1) return status;
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
+                     "the archive has %u clusters: choose one with --cluster-id", n);
 }
 
 /* Returns the number of the last base before the target. If there is none, the first one may still
@@ -210,10 +198,12 @@ static replog_status restore_from(const struct archive_restore *from,
             return error_set(err, status,
                              "the archive cannot be restored to such an early state: its first "
                              "usable base is as of seq %" PRIu64 ", and of %s",
-                             s.base->base.store_seq, moment_of(s.base).text);
+                             s.base->base.store_seq, time_format(s.base->base.time_us).text);
         if (status == REPLOG_OK && r->to_us != UINT64_MAX && s.has_ended &&
-            r->last.seq + 1 == s.next_seq && from->warn)
+            r->last.seq + 1 == s.next_seq && from->warn) {
+            show_choices(from, s.base->cluster_id);
             from->warn("the backup ends before that time", "any later appends are lost");
+        }
         if (status == REPLOG_OK || !s.is_base_damaged || i == 0) return status;
         if (from->warn) from->warn(err->text, "trying an earlier base");
         r->last = (struct wal_pos){0};
@@ -227,12 +217,14 @@ replog_status archive_restore(const struct archive_restore *from, struct restore
     replog_status status = id ? REPLOG_OK : find_cluster(from, &id, err);
     if (status == REPLOG_OK && id) status = archive_list(from->objects, IN_BASES, id, &bases, err);
     if (status == REPLOG_OK && bases.n == 0)
-        status = error_set(
-            err, REPLOG_NOT_FOUND,
-            "%.200s has no complete backup%s: give the option archive of the members. If a marker in clusters/ was deleted, name its folder with --cluster-id",
-            from->objects->location, from->cluster_id ? " of that cluster" : "");
+        status =
+            error_set(err, REPLOG_NOT_FOUND,
+                      "%.200s has no complete backup%s: give the option archive of the members",
+                      from->objects->location, from->cluster_id ? " of that cluster" : "");
     else if (status == REPLOG_OK)
         status = restore_from(from, &bases, r, err);
     free(bases.items);
+    if (status == REPLOG_NOT_FOUND || status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS)
+        show_choices(from, id);
     return status;
 }

@@ -8,15 +8,17 @@
 
 struct archive_restore {
     struct objects *objects;
-    uint64_t cluster_id; /* 0: the only one that has a backup there */
-    /* Both may be NULL. `progress` is called after each object. */
+    uint64_t cluster_id; /* 0: the only one that has a backup there, preferably with a marker */
+    /* All may be NULL. `progress` is called after each object. */
     void (*progress)(uint64_t read_bytes);
     void (*warn)(const char *problem, const char *consequence);
+    /* Called if the user has to choose a cluster, or another seq or time. The id may be 0. */
+    void (*show_choices)(struct objects *o, uint64_t cluster_id);
 };
 
 /* Runs restore_run, for which it sets r->read and r->user. Errors in addition:
  *   NOT_FOUND            the archive has no backup, or none of that cluster
- *   FAILED_PRECONDITION  it has several clusters, which the text lists
+ *   FAILED_PRECONDITION  it has several clusters
  *   DATA_LOSS            a necessary object is missing or damaged. The text names the last seq
  *                        before it */
 replog_status archive_restore(const struct archive_restore *from, struct restore *r,

@@ -168,3 +168,13 @@ replog_status time_parse(const char *text, uint64_t now_us, uint64_t *time_us,
     if (!cause) return REPLOG_OK;
     return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%.60s\" is not a time: %s", text, cause);
 }
+
+struct time_text time_format(uint64_t time_us) {
+    struct time_text t;
+    time_t seconds = (time_t)(time_us / 1000000);
+    struct tm utc;
+    gmtime_r(&seconds, &utc);
+    size_t n = strftime(t.text, sizeof t.text, "%Y-%m-%dT%H:%M:%S", &utc);
+    (void)snprintf(t.text + n, sizeof t.text - n, ".%06uZ", (unsigned)(time_us % 1000000));
+    return t;
+}

@@ -25,4 +25,10 @@ enum time_doubt {
 replog_status time_parse(const char *text, uint64_t now_us, uint64_t *time_us,
                          enum time_doubt *doubt, replog_error *err);
 
+struct time_text {
+    char text[32];
+};
+/* Returns a time in microseconds since 1970 as in 2026-12-21T14:05:00.123456Z. */
+struct time_text time_format(uint64_t time_us);
+
 #endif

@@ -1,5 +1,7 @@
 #include "wire/archive.h"
 
+#include "record/control_record.h"
+#include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "wire/message.h"
 
@@ -8,13 +10,22 @@ void archive_encode_request(struct buffer *out, const struct archive_request *re
                  .keep_ms = request->keep_ms);
 }
 
+void archive_encode_logs_request(struct buffer *out, const char *after) {
+    MESSAGE_PACK(out, archive_request, .action = (Replog__V1__ArchiveAction)ARCHIVE_LISTS_LOGS,
+                 .after = (char *)after);
+}
+
 bool archive_decode_request(const uint8_t *bytes, size_t size_bytes,
-                            struct archive_request *request) {
+                            struct archive_request *request,
+                            char after[REPLOG_MAX_NAME_BYTES + 1]) {
     struct unpacked u = {0};
     const Replog__V1__ArchiveRequest *m = MESSAGE_UNPACK(&u, archive_request, bytes, size_bytes);
-    bool is_valid = (uint32_t)m->action <= ARCHIVE_CHECKS && m->keep_ms <= ARCHIVE_MAX_KEEP_MS &&
+    bool is_valid = (uint32_t)m->action <= ARCHIVE_LISTS_LOGS &&
+                    m->keep_ms <= ARCHIVE_MAX_KEEP_MS &&
                     (m->keep_ms == 0 || m->keep_ms >= ARCHIVE_MIN_KEEP_MS);
+    is_valid &= !m->after[0] || name_is_valid(slice_of_text(m->after));
     *request = (struct archive_request){(enum archive_action)m->action, m->keep_ms};
+    (void)snprintf(after, REPLOG_MAX_NAME_BYTES + 1, "%s", m->after);
     return message_finish(&u) && is_valid;
 }
 
@@ -37,7 +48,8 @@ const char *archive_condition_name(uint32_t condition) {
 void archive_encode_reply(struct buffer *out, const struct archive_status *s) {
     Replog__V1__ArchiveReply m =
         MESSAGE(archive_reply, .location = (char *)s->location, .problem = (char *)s->problem,
-                .findings = (char *)s->check.findings);
+                .findings = (char *)s->check.findings, .marker = (char *)s->marker,
+                .warning = (char *)s->warning);
 #define PUT(field, place) m.field = s->place;
     NUMBERS(PUT)
     message_pack(out, &m.base);
@@ -51,5 +63,27 @@ bool archive_decode_reply(const uint8_t *bytes, size_t size_bytes, struct archiv
     MESSAGE_TEXT(s->location, m->location);
     MESSAGE_TEXT(s->problem, m->problem);
     MESSAGE_TEXT(s->check.findings, m->findings);
+    MESSAGE_TEXT(s->marker, m->marker);
+    MESSAGE_TEXT(s->warning, m->warning);
+    return message_finish(&u);
+}
+
+void archive_encode_logs(struct buffer *out, const struct archived_logs *page) {
+    for (const struct archived_log *log = page->items; log < page->items + page->n; log++) {
+        Replog__V1__ArchivedLog m = MESSAGE(archived_log, .name = (char *)log->name,
+                                            .archived_seq = log->seq, .archived_bytes = log->bytes);
+        message_pack_field(out, PB_ARCHIVE_REPLY_LOGS, &m.base);
+    }
+}
+
+bool archive_decode_logs(const uint8_t *bytes, size_t size_bytes, struct archived_logs *page) {
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__ArchiveReply *m = MESSAGE_UNPACK(&u, archive_reply, bytes, size_bytes);
+    page->n = MESSAGE_FIT(page->items, m->n_logs);
+    for (size_t i = 0; i < page->n; i++) {
+        MESSAGE_TEXT(page->items[i].name, m->logs[i]->name);
+        page->items[i].seq = m->logs[i]->archived_seq;
+        page->items[i].bytes = m->logs[i]->archived_bytes;
+    }
     return message_finish(&u);
 }

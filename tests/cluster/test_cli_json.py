@@ -4,7 +4,7 @@ import collections
 import os
 import re
 
-from archives import await_backup, place
+from archives import archiving, await_backup, load, place
 from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
 from operations import join, waits_at
@@ -90,6 +90,13 @@ def members(t, c, run):
     run("member", "lead", "1")
 
 
+def with_old_records(t):
+    os.mkdir(directory := f"{t.dir}/other-archive")
+    c = archiving(t, ["--archive", directory], name="other")
+    load(t, c)
+    return c
+
+
 def test_every_command_prints_the_fields_of_its_help(t):
     c, comparison = t.cluster(1, place(t)), Comparison(t)
     backup, certificates = f"{t.dir}/backup", f"{t.dir}/tls"
@@ -105,6 +112,8 @@ def test_every_command_prints_the_fields_of_its_help(t):
     await_backup(c)
     run("archive", "status")
     run("archive", "check")
+    run("archive", "list", *place(t))
+    run("archive", "logs", at=with_old_records(t).endpoints)
     run("backup", backup, at=c[1])
     run("backup", "verify", backup)
     run("restore", backup, "--dir", f"{t.dir}/restored", "--id", "1")

@@ -1,6 +1,7 @@
 /* Tests the parsers of small texts: addresses and lists of them on client and server, sizes, gRPC
  * timeouts and percent-encoded messages, the location of an archive, and the replies of S3.
  * Each parser gets the whole input. */
+#include "archive/folders.h"
 #include "base/time_text.h"
 #include "fuzz.h"
 #include "client/lib/client_impl.h"
@@ -108,6 +109,31 @@ static void grpc(const uint8_t *bytes, size_t n, const char *text) {
     free(decoded);
 }
 
+struct top_level {
+    struct objects objects; /* must be the first field */
+    struct slice names;
+};
+
+static replog_status list_top(struct objects *o, const char *folder, const char *after,
+                              struct buffer *names, bool *has_more, replog_error *err) {
+    struct slice all = ((struct top_level *)(void *)o)->names;
+    (void)err;
+    buffer_clear(names);
+    *has_more = strcmp(folder, ".") == 0 && !after[0];
+    if (*has_more) buffer_append(names, all.data, all.size_bytes);
+    return REPLOG_OK;
+}
+
+static void folders(const char *text) {
+    static const struct objects_ops ops = {.list = list_top};
+    struct top_level top = {{.ops = &ops, .location = ""},
+                            {(const uint8_t *)text, strlen(text) + 1}};
+    struct cluster_folders all = {0};
+    replog_error err;
+    CHECK(folders_find(&top.objects, 0, &all, &err) == REPLOG_OK && all.n == 0);
+    free(all.items);
+}
+
 static void take_element(void *user, const char *name, const char *text) {
     (void)user;
     CHECK(name[0] && strlen(text) < S3_XML_TEXT_BYTES);
@@ -128,6 +154,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     hint(text);
     addresses(text);
     clusters(text);
+    folders(text);
     grpc(bytes, size_bytes, text);
     archive(bytes, size_bytes, text);
     free(bytes);

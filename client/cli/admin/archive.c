@@ -1,6 +1,8 @@
 /* replog archive: enables, shows and checks the archive of a cluster. */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/error.h"
 #include "base/json.h"
@@ -13,24 +15,36 @@ const char help_archive[] =
     "usage: replog archive enable [--keep-ms T]\n"
     "       replog archive status\n"
     "       replog archive check\n"
+    "       replog archive logs\n"
+    "       replog archive list --archive LOCATION [--archive-credentials FILE] [--cluster-id ID]\n"
     "\n"
     "The archive is the directory or bucket in the option 'archive' of all members. It has a\n"
     "continuous backup for 'replog restore --archive', and the records beyond local_bytes.\n"
     "\n"
     "  enable  begins to use it, if all members can read it. That is final. Repeat it to\n"
-    "          change --keep-ms, and after a restore or a recovery\n"
+    "          change --keep-ms, and after a restore or a recovery. It then warns if the archive\n"
+    "          has acknowledged records that the cluster lacks\n"
     "  status  shows how far the backup reaches. The exit status is 1 unless it is 'ok'\n"
     "  check   has the leader read every object, and waits for the result. The exit status\n"
     "          is 1 if one is missing or damaged, or the backup has a gap\n"
+    "  logs    shows the seq up to which the records of each log are only in the archive\n"
+    "  list    shows the seqs and times to which each cluster in an archive can be restored, the\n"
+    "          latest cluster first. It needs no member. It notices objects of the backup that\n"
+    "          are missing, but reads only a few\n"
     "\n"
     "      --keep-ms T   every moment of this time can be restored; at least 1s. Default:\n"
     "                    unchanged, at first 7d\n"
     "      --timeout MS  for enable, the default is a minute\n"
+    "      --archive LOCATION  the archive to list\n"
+    "      --archive-credentials FILE  as for replogd\n"
+    "      --cluster-id ID  lists only this cluster\n"
     "\n"
     "JSON:\n"
+    "enable, status and check print one object.\n"
     "  condition           off, beginning, ok, lagging, suspended, failing or damaged\n"
     "  problem             the leader's error, if it is failing or damaged\n"
     "  location            the leader's option\n"
+    "  marker              the object that must exist there; its name has the id of the folder\n"
     "  keep_ms             see --keep-ms\n"
     "  first_seq           the earliest seq from which the backup has no gap; 0: it has none\n"
     "  first_time_us       its time, in microseconds since 1970\n"
@@ -46,7 +60,22 @@ const char help_archive[] =
     "  checked_objects  the number of objects\n"
     "  checked_bytes    their size\n"
     "  faults           how many are missing or damaged\n"
-    "  findings         the first faults, and gaps from outages, as a list of texts\n";
+    "  findings         the first faults, and gaps from outages, as a list of texts\n"
+    "\n"
+    "logs prints one object for each log with archived records.\n"
+    "  name            empty for the default log\n"
+    "  archived_seq    the last record that is only in the archive\n"
+    "  archived_bytes  the size of these records\n"
+    "\n"
+    "list prints one object for each cluster.\n"
+    "  cluster                 its id in hexadecimal, which is the name of its folder\n"
+    "  marker                  the name of that object; empty if it is lost\n"
+    "  base_time_us            the time of its last base; 0: it has none\n"
+    "  ranges[].first_seq      the first state of a range that can be restored\n"
+    "  ranges[].first_time_us  its time\n"
+    "  ranges[].last_seq       the last one. A hole follows, unless this is known_seq\n"
+    "  ranges[].last_time_us   its time\n"
+    "  known_seq               the last seq that any object names\n";
 
 enum { ENABLE_MS = 60000, FIRST_POLL_MS = 50, LAST_POLL_MS = 5000 };
 
@@ -56,6 +85,7 @@ static void print_json(const struct archive_status *s, bool with_check) {
     json_text_member(&b, "condition", archive_condition_name(s->figures.condition));
     json_text_member(&b, "problem", s->problem);
     json_text_member(&b, "location", s->location);
+    json_text_member(&b, "marker", s->marker);
     json_number_member(&b, "keep_ms", s->keep_ms);
     json_number_member(&b, "first_seq", s->first_seq);
     json_number_member(&b, "first_time_us", s->figures.first_time_us);
@@ -109,6 +139,7 @@ static void print_text(const struct archive_status *s) {
     print_line("problem", s->problem);
     print_line("location", s->location[0] ? s->location : "the leader lacks the option archive");
     if (f->condition == ARCHIVE_IS_OFF) return;
+    print_line("marker", s->marker);
     cli_format_time(f->first_time_us, time);
     if (s->first_seq && s->last_seq)
         printf("backup    seq %" PRIu64 " (%s) to %" PRIu64 "; lacks the last %.1f s\n",
@@ -141,7 +172,7 @@ static replog_status await_check(struct cli *cli, struct archive_status *s, repl
     while (status == REPLOG_OK && (s->check.is_running || s->check.id != id)) {
         bool is_lost = s->check.id != id;
         if (!is_lost) thread_sleep_ms(pause_ms);
-        struct archive_request request = {is_lost ? ARCHIVE_CHECKS : ARCHIVE_SHOWS, 0};
+        struct archive_request request = {.action = is_lost ? ARCHIVE_CHECKS : ARCHIVE_SHOWS};
         status = client_archive(cli->client, &request, cli->timeout_ms, s, err);
         if (is_lost) id = s->check.id;
         if (progress_due(&progress))
@@ -159,12 +190,32 @@ static replog_status await_check(struct cli *cli, struct archive_status *s, repl
     return status;
 }
 
+/* Fails only if no leader answers. One of version 0.5 reports no marker, and cannot compare. */
+static replog_status warn_of_lacking(struct cli *cli, uint32_t timeout_ms, replog_error *err) {
+    struct archive_status s;
+    struct archive_request request = {.action = ARCHIVE_SHOWS};
+    char visible[2 * sizeof s.warning];
+    replog_status status = client_archive(cli->client, &request, timeout_ms, &s, err);
+    if (status != REPLOG_OK || !s.location[0]) return status;
+    if (!s.marker[0] && s.figures.condition != ARCHIVE_IS_SUSPENDED) return REPLOG_OK;
+    request.action = ARCHIVE_COMPARES;
+    status = client_archive(cli->client, &request, timeout_ms, &s, err);
+    if (status != REPLOG_OK)
+        (void)snprintf(s.warning, sizeof s.warning,
+                       "cannot compare the cluster with its archive: %s",
+                       status == REPLOG_INVALID_ARGUMENT ? "the leader is too old" : err->text);
+    visible_copy(visible, sizeof visible, s.warning);
+    if (visible[0]) fprintf(stderr, "replog: warning: %s. " ARCHIVE_LACKING_ADVICE "\n", visible);
+    return REPLOG_OK;
+}
+
 static int run(struct cli *cli, const struct archive_request *request) {
     struct archive_status s;
     replog_error err;
     bool enables = request->action == ARCHIVE_ENABLES, checks = request->action == ARCHIVE_CHECKS;
     uint32_t timeout_ms = enables && !cli->timeout_ms ? ENABLE_MS : cli->timeout_ms;
-    replog_status status = client_archive(cli->client, request, timeout_ms, &s, &err);
+    replog_status status = enables ? warn_of_lacking(cli, timeout_ms, &err) : REPLOG_OK;
+    if (status == REPLOG_OK) status = client_archive(cli->client, request, timeout_ms, &s, &err);
     if (status == REPLOG_OK && checks) status = await_check(cli, &s, &err);
     if (status != REPLOG_OK) return cli_failed(status, err.text);
     if (cli->json)
@@ -177,24 +228,76 @@ static int run(struct cli *cli, const struct archive_request *request) {
     return is_good ? CLI_DONE : CLI_FAILED;
 }
 
+static void print_log(const struct archived_log *log, bool json) {
+    if (json)
+        printf("{\"name\":\"%s\",\"archived_seq\":%" PRIu64 ",\"archived_bytes\":%" PRIu64 "}\n",
+               log->name, log->seq, log->bytes);
+    else
+        printf("%s%s: up to seq %" PRIu64 ", %.1f MiB\n", log->name[0] ? "log " : "default log",
+               log->name, log->seq, mib(log->bytes));
+}
+
+static int list_logs(struct cli *cli) {
+    char after[REPLOG_MAX_NAME_BYTES + 1] = "";
+    struct archived_logs page;
+    replog_error err;
+    for (;;) {
+        if (client_archived_logs(cli->client, after, cli->timeout_ms, &page, &err))
+            return cli_failed(err.status, err.status == REPLOG_INVALID_ARGUMENT
+                                              ? "this needs a leader of version 0.6 or later"
+                                              : err.text);
+        for (size_t i = 0; i < page.n; i++) print_log(&page.items[i], cli->json);
+        if (!page.n && !after[0] && !cli->json) printf("all records are local\n");
+        if (page.n < ARCHIVED_LOGS_PAGE) return CLI_DONE;
+        memcpy(after, page.items[page.n - 1].name, sizeof after);
+    }
+}
+
+/* replogd does the work, because only it can read an archive (server/archive_list.c). */
+static int list_clusters(const struct cli *cli, const char *archive, const char *credentials) {
+    char replogd[PATH_MAX], id[24];
+    if (!archive || !*archive) return cli_usage("archive", "missing option: --archive LOCATION");
+    if (!cli->cluster_id) cli_offline(cli);
+    cli_find_replogd(replogd);
+    snprintf(id, sizeof id, "%" PRIu64, cli->cluster_id);
+    (void)execlp(replogd, replogd, "archive-list", archive, credentials ? credentials : "", id,
+                 cli->json ? "json" : "text", (char *)NULL);
+    cli_failedf(REPLOG_UNAVAILABLE, "cannot run %s: %s", replogd, strerror(errno));
+    return CLI_FAILED;
+}
+
 int cmd_archive(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"keep-ms", required_argument, NULL, 'k'}, {0}};
-    static const char *const actions[] = {"status", "enable", "check"};
+    static const struct option own[] = {{"keep-ms", required_argument, NULL, 'k'},
+                                        {"archive", required_argument, NULL, 'a'},
+                                        {"archive-credentials", required_argument, NULL, 'c'},
+                                        {0}};
+    enum { LOGS = ARCHIVE_CHECKS + 1, LIST };
+    static const char *const actions[] = {"status", "enable", "check", "logs", "list"};
     struct archive_request request = {0};
+    const char *archive = NULL, *credentials = NULL;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
-        if (option == '?' || !cli_quantity("--keep-ms", optarg, UNIT_MS, ARCHIVE_MIN_KEEP_MS,
-                                           ARCHIVE_MAX_KEEP_MS, &request.keep_ms))
+        if (option == '?') return CLI_USAGE;
+        if (option == 'a') archive = optarg;
+        if (option == 'c') credentials = optarg;
+        if (option != 'k') continue;
+        if (!cli_quantity("--keep-ms", optarg, UNIT_MS, ARCHIVE_MIN_KEEP_MS, ARCHIVE_MAX_KEEP_MS,
+                          &request.keep_ms))
             return CLI_USAGE;
         cli_doubt("--keep-ms", optarg, UNIT_MS, 3600000);
     }
     if (cli->help) return CLI_DONE;
     unsigned i = 0;
-    while (argc - optind == 1 && i <= ARCHIVE_CHECKS && strcmp(argv[optind], actions[i]) != 0) i++;
-    if (argc - optind != 1 || i > ARCHIVE_CHECKS)
-        return cli_usage("archive", "expected enable, status or check");
-    request.action = (enum archive_action)i;
-    if (request.keep_ms && request.action != ARCHIVE_ENABLES)
+    while (argc - optind == 1 && i <= LIST && strcmp(argv[optind], actions[i]) != 0) i++;
+    if (argc - optind != 1 || i > LIST)
+        return cli_usage("archive", "expected enable, status, check, logs or list");
+    if (request.keep_ms && i != ARCHIVE_ENABLES)
         return cli_usage("archive", "--keep-ms is an option of enable");
+    if (i == LIST) return list_clusters(cli, archive, credentials);
+    if (archive || credentials)
+        return cli_usage("archive", "--archive and --archive-credentials are options of list");
     int status = cli_connect(cli, NULL);
-    return status ? status : run(cli, &request);
+    if (status) return status;
+    if (i == LOGS) return list_logs(cli);
+    request.action = (enum archive_action)i;
+    return run(cli, &request);
 }

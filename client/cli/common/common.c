@@ -456,11 +456,7 @@ void cli_release_signals(void) {
 }
 
 void cli_format_time(uint64_t time_us, char text[CLI_TIME_BYTES]) {
-    time_t seconds = (time_t)(time_us / 1000000);
-    struct tm utc;
-    gmtime_r(&seconds, &utc);
-    size_t n = strftime(text, CLI_TIME_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
-    (void)snprintf(text + n, CLI_TIME_BYTES - n, ".%06uZ", (unsigned)(time_us % 1000000));
+    (void)snprintf(text, CLI_TIME_BYTES, "%s", time_format(time_us).text);
 }
 
 void cli_find_replogd(char path[PATH_MAX]) {

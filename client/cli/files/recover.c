@@ -1,6 +1,8 @@
 /* replog recover: makes a new cluster from one surviving directory. */
 #include <inttypes.h>
+#include <spawn.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -13,6 +15,7 @@
 
 const char help_recover[] =
     "usage: replog recover DIR [--supersede | --rehearsal]\n"
+    "                      [--archive LOCATION [--archive-credentials FILE]]\n"
     "\n"
     "Makes the directory of a stopped member, or a copy of it, the only member of a new\n"
     "cluster. Use it only if most members are lost for good. All records in its log are\n"
@@ -25,6 +28,8 @@ const char help_recover[] =
     "      --supersede  stops the old cluster although DIR is a copy\n"
     "      --rehearsal  never stops it. Use this for a snapshot of a disk, which cannot be\n"
     "                   recognised as a copy\n"
+    "      --archive LOCATION  warns if this archive has acknowledged records that DIR lacks\n"
+    "      --archive-credentials FILE  as for replogd\n"
     "\n"
     "JSON:\n"
     "  member               the number of the member\n"
@@ -71,18 +76,54 @@ static bool has_hard_links(const char *log_dir) {
     return stat(path, &st) == 0 && st.st_nlink > 1;
 }
 
+/* Returns true if replogd has compared the log with the archive (server/archive_list.c). */
+static bool compare_archive(char *archive, char *credentials, uint64_t cluster_id, char *log_dir) {
+    char replogd[PATH_MAX], id[24];
+    char *args[] = {replogd, "archive-compare", archive, credentials ? credentials : "",
+                    id,      log_dir,           NULL};
+    pid_t pid;
+    int status;
+    cli_find_replogd(replogd);
+    snprintf(id, sizeof id, "%" PRIu64, cluster_id);
+    int errnum = posix_spawnp(&pid, replogd, NULL, NULL, args, environ);
+    if (errnum) fprintf(stderr, "replog recover: cannot run %s: %s\n", replogd, strerror(errnum));
+    return !errnum && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+static void warn_of_archive(const struct wal_adoption *a, char *archive, char *credentials,
+                            char *log_dir) {
+    (void)cli_flush();
+    if (archive ? compare_archive(archive, credentials, a->old_cluster_id, log_dir)
+                : a->level < LEVEL_ARCHIVE)
+        return;
+    fprintf(
+        stderr,
+        "replog: warning: the archive was not compared, and may have acknowledged records after seq %" PRIu64
+        ": 'replog archive list --archive LOCATION' shows how far "
+        "cluster %016" PRIx64 " reaches\n",
+        a->last.seq, a->old_cluster_id);
+}
+
 int cmd_recover(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {
-        {"supersede", no_argument, NULL, 's'}, {"rehearsal", no_argument, NULL, 'r'}, {0}};
+    static const struct option own[] = {{"supersede", no_argument, NULL, 's'},
+                                        {"rehearsal", no_argument, NULL, 'r'},
+                                        {"archive", required_argument, NULL, 'a'},
+                                        {"archive-credentials", required_argument, NULL, 'c'},
+                                        {0}};
     bool is_forced = false, is_rehearsal = false;
+    char *archive = NULL, *credentials = NULL;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         is_forced |= option == 's';
         is_rehearsal |= option == 'r';
+        if (option == 'a') archive = optarg;
+        if (option == 'c') credentials = optarg;
     }
     if (cli->help) return CLI_DONE;
     if (is_forced && is_rehearsal)
         return cli_usage("recover", "--supersede and --rehearsal exclude each other");
+    if (archive ? !*archive : credentials != NULL)
+        return cli_usage("recover", "missing option: --archive LOCATION");
     cli_offline(cli);
     if (argc - optind != 1) return cli_usage("recover", "expected one directory");
     char path[CLI_PATH_BYTES];
@@ -111,5 +152,6 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
                supersedes ? "true" : "false");
     else
         print_result(argv[optind], &a, cluster_id, supersedes);
+    warn_of_archive(&a, archive, credentials, path);
     return CLI_DONE;
 }

@@ -28,7 +28,7 @@ const char help_restore[] =
     "      --archive LOCATION  restores from the archive. replogd needs the same option\n"
     "                      afterwards\n"
     "      --archive-credentials FILE  as for replogd; default: the variables AWS_*\n"
-    "      --cluster-id ID  chooses among several clusters in the archive\n"
+    "      --cluster-id ID  chooses among the clusters that 'replog archive list' shows\n"
     "\n"
     "FILE may be '-', standard input.\n"
     "\n"

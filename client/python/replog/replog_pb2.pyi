@@ -9,7 +9,9 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 ADD: MemberChange
 ALL: Ack
 ARCHIVE_CHECK: ArchiveAction
+ARCHIVE_COMPARE: ArchiveAction
 ARCHIVE_ENABLE: ArchiveAction
+ARCHIVE_LOGS: ArchiveAction
 ARCHIVE_STATUS: ArchiveAction
 CHECKPOINT: Op
 COMMIT: Op
@@ -83,7 +85,7 @@ class AppendRequest(_message.Message):
     def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
-    __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "problem"]
+    __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "logs", "marker", "problem", "warning"]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     BASE_BYTES_FIELD_NUMBER: _ClassVar[int]
     BASE_TIME_US_FIELD_NUMBER: _ClassVar[int]
@@ -102,7 +104,10 @@ class ArchiveReply(_message.Message):
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
     LOCAL_BYTES_FIELD_NUMBER: _ClassVar[int]
     LOCATION_FIELD_NUMBER: _ClassVar[int]
+    LOGS_FIELD_NUMBER: _ClassVar[int]
+    MARKER_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    WARNING_FIELD_NUMBER: _ClassVar[int]
     archived_bytes: int
     base_bytes: int
     base_time_us: int
@@ -121,16 +126,31 @@ class ArchiveReply(_message.Message):
     last_seq: int
     local_bytes: int
     location: str
+    logs: _containers.RepeatedCompositeFieldContainer[ArchivedLog]
+    marker: str
     problem: str
-    def __init__(self, condition: _Optional[int] = ..., problem: _Optional[str] = ..., location: _Optional[str] = ..., keep_ms: _Optional[int] = ..., first_seq: _Optional[int] = ..., first_time_us: _Optional[int] = ..., last_seq: _Optional[int] = ..., lag_ms: _Optional[int] = ..., base_time_us: _Optional[int] = ..., base_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., local_bytes: _Optional[int] = ..., inherited_clusters: _Optional[int] = ..., check_id: _Optional[int] = ..., checking: bool = ..., checked_objects: _Optional[int] = ..., checked_bytes: _Optional[int] = ..., faults: _Optional[int] = ..., findings: _Optional[str] = ...) -> None: ...
+    warning: str
+    def __init__(self, condition: _Optional[int] = ..., problem: _Optional[str] = ..., location: _Optional[str] = ..., keep_ms: _Optional[int] = ..., first_seq: _Optional[int] = ..., first_time_us: _Optional[int] = ..., last_seq: _Optional[int] = ..., lag_ms: _Optional[int] = ..., base_time_us: _Optional[int] = ..., base_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., local_bytes: _Optional[int] = ..., inherited_clusters: _Optional[int] = ..., check_id: _Optional[int] = ..., checking: bool = ..., checked_objects: _Optional[int] = ..., checked_bytes: _Optional[int] = ..., faults: _Optional[int] = ..., findings: _Optional[str] = ..., marker: _Optional[str] = ..., warning: _Optional[str] = ..., logs: _Optional[_Iterable[_Union[ArchivedLog, _Mapping]]] = ...) -> None: ...
 
 class ArchiveRequest(_message.Message):
-    __slots__ = ["action", "keep_ms"]
+    __slots__ = ["action", "after", "keep_ms"]
     ACTION_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
     KEEP_MS_FIELD_NUMBER: _ClassVar[int]
     action: ArchiveAction
+    after: str
     keep_ms: int
-    def __init__(self, action: _Optional[_Union[ArchiveAction, str]] = ..., keep_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, action: _Optional[_Union[ArchiveAction, str]] = ..., keep_ms: _Optional[int] = ..., after: _Optional[str] = ...) -> None: ...
+
+class ArchivedLog(_message.Message):
+    __slots__ = ["archived_bytes", "archived_seq", "name"]
+    ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVED_SEQ_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    archived_bytes: int
+    archived_seq: int
+    name: str
+    def __init__(self, name: _Optional[str] = ..., archived_seq: _Optional[int] = ..., archived_bytes: _Optional[int] = ...) -> None: ...
 
 class BackupReply(_message.Message):
     __slots__ = ["blocks"]

@@ -1,0 +1,148 @@
+#include "server/archive_list.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "archive/folders.h"
+#include "archive/lacking.h"
+#include "archive/layout.h"
+#include "archive/reach.h"
+#include "base/error.h"
+#include "base/time_text.h"
+#include "server/objects/location.h"
+#include "wire/archive.h"
+
+enum { CHOICES = 5 /* clusters that are shown unasked */ };
+
+typedef void print_fn(FILE *out, const struct cluster_folder *f, const struct reach *r);
+
+static struct archive_path marker_of(const struct cluster_folder *f) {
+    struct archive_name name = {.folder = IN_CLUSTERS, .marker = {f->cluster_id, f->marker}};
+    return f->marker ? archive_path(&name) : (struct archive_path){""};
+}
+
+static void print_text(FILE *out, const struct cluster_folder *f, const struct reach *r) {
+    (void)fprintf(out, "cluster %016" PRIx64 " (%s%s)\n  marker    %s\n", f->cluster_id,
+                  f->base_us ? "last base " : "no base",
+                  f->base_us ? time_format(f->base_us).text : "",
+                  f->marker ? marker_of(f).text : "lost: see 'The marker is lost' in runbooks.md");
+    if (r->n == 0) (void)fprintf(out, "  restores  nothing: no base is whole\n");
+    for (size_t i = 0; i < r->n; i++) {
+        const struct reach_range *range = &r->ranges[i];
+        (void)fprintf(out, "  restores  seq %" PRIu64 " (%s) to %" PRIu64 " (%s)\n",
+                      range->first_seq, time_format(range->first_us).text, range->last_seq,
+                      time_format(range->last_us).text);
+        if (reach_hole_end(r, i))
+            (void)fprintf(out, "  hole      seq %" PRIu64 " to %" PRIu64 "\n", range->last_seq + 1,
+                          reach_hole_end(r, i));
+    }
+}
+
+static void print_json(FILE *out, const struct cluster_folder *f, const struct reach *r) {
+    (void)fprintf(out,
+                  "{\"cluster\":\"%016" PRIx64 "\",\"marker\":\"%s\",\"base_time_us\":%" PRIu64
+                  ",\"known_seq\":%" PRIu64 ",\"ranges\":[",
+                  f->cluster_id, marker_of(f).text, f->base_us, r->known_seq);
+    for (size_t i = 0; i < r->n; i++)
+        (void)fprintf(out,
+                      "%s{\"first_seq\":%" PRIu64 ",\"first_time_us\":%" PRIu64
+                      ",\"last_seq\":%" PRIu64 ",\"last_time_us\":%" PRIu64 "}",
+                      i ? "," : "", r->ranges[i].first_seq, r->ranges[i].first_us,
+                      r->ranges[i].last_seq, r->ranges[i].last_us);
+    (void)fprintf(out, "]}\n");
+}
+
+static replog_status show_one(struct objects *o, const struct cluster_folder *f, print_fn *print,
+                              FILE *out, replog_error *err) {
+    struct reach reach = {0};
+    replog_status status = reach_find(o, f->cluster_id, &reach, err);
+    if (status == REPLOG_OK) print(out, f, &reach);
+    free(reach.ranges);
+    if (status != REPLOG_OK)
+        return error_set(err, status,
+                         "cluster %016" PRIx64 ": %.400s. --cluster-id lists another one",
+                         f->cluster_id, err->text);
+    return fflush(out) ? error_errno(err, errno, "writing the list") : status;
+}
+
+/* Prints the latest n_latest clusters, and the one with cluster_id. NOT_FOUND: there is none. */
+static replog_status show(struct objects *o, size_t n_latest, uint64_t cluster_id, print_fn *print,
+                          FILE *out, replog_error *err) {
+    struct cluster_folders all = {0};
+    size_t n_shown = 0;
+    replog_status status = folders_find(o, cluster_id, &all, err);
+    if (all.unlisted.status)
+        (void)fprintf(stderr, "replog: warning: %s: clusters without a marker are not shown\n",
+                      all.unlisted.text);
+    for (size_t i = 0; i < all.n && status == REPLOG_OK; i++) {
+        if (i >= n_latest && all.items[i].cluster_id != cluster_id) continue;
+        status = show_one(o, &all.items[i], print, out, err);
+        n_shown++;
+    }
+    if (status == REPLOG_OK && n_shown < all.n)
+        (void)fprintf(stderr, "'replog archive list' without a cluster id shows all %zu clusters\n",
+                      all.n);
+    free(all.items);
+    if (status != REPLOG_OK || n_shown) return status;
+    return error_set(err, REPLOG_NOT_FOUND,
+                     "%.200s has no %scluster: give the option archive of the members", o->location,
+                     cluster_id ? "such " : "");
+}
+
+void archive_list_choices(struct objects *o, uint64_t cluster_id) {
+    replog_error err;
+    replog_status status = show(o, CHOICES, cluster_id, print_text, stderr, &err);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND)
+        (void)fprintf(stderr, "replog: warning: cannot list the archive: %s\n", err.text);
+}
+
+/* ---- The programs */
+
+static replog_status list(struct objects *o, uint64_t cluster_id, const char *format,
+                          replog_error *err) {
+    return show(o, cluster_id ? 0 : SIZE_MAX, cluster_id,
+                strcmp(format, "json") == 0 ? print_json : print_text, stdout, err);
+}
+
+static replog_status compare(struct objects *o, uint64_t cluster_id, const char *dir,
+                             replog_error *err) {
+    struct wal_options options = {.disk = disk_posix(), .dir = dir, .read_only = true};
+    struct lacking_search search = {.objects = o, .old_cluster_id = cluster_id};
+    char warning[ARCHIVE_WARNING_BYTES];
+    replog_status status = wal_open(&options, &search.wal, err);
+    if (status != REPLOG_OK) return status;
+    search.adopted_seq = wal_adopted_seq(search.wal);
+    lacking_warn(&search, warning, sizeof warning);
+    wal_close(search.wal);
+    if (!warning[0]) return REPLOG_OK;
+    (void)fprintf(stderr, "replog: warning: %s. " ARCHIVE_LACKING_ADVICE "\n", warning);
+    archive_list_choices(o, cluster_id);
+    return REPLOG_OK;
+}
+
+static int run(int argc, char **argv,
+               replog_status (*work)(struct objects *, uint64_t, const char *, replog_error *)) {
+    if (argc != 5) {
+        (void)fprintf(stderr, "replogd %s: use 'replog archive list'\n", argv[0]);
+        return 2;
+    }
+    struct objects *o;
+    replog_error err;
+    replog_status status = location_open(argv[1], argv[2], &o, &err);
+    if (status == REPLOG_OK) {
+        status = work(o, strtoull(argv[3], NULL, 10), argv[4], &err);
+        o->ops->close(o);
+    }
+    if (status) (void)fprintf(stderr, "replog: %s: %s\n", replog_status_name(status), err.text);
+    return status != REPLOG_OK;
+}
+
+int archive_list_main(int argc, char **argv) {
+    return run(argc, argv, list);
+}
+
+int archive_compare_main(int argc, char **argv) {
+    return run(argc, argv, compare);
+}
