@@ -124,6 +124,7 @@ def test_a_lost_archive_costs_no_local_record(t: Test) -> None:
     show, drop, enable = page("runbooks", "The archive is lost")
     ends = dict(printed(shell(c, show).ok(), r"log ?(\S*): up to seq (\d+)"))
     equal(list(ends), ["", "old"], "the logs")
+    c.cli("archive", "enable").fails("The archive is lost", *ends.values())
     c.cli("--log", "old", "read", "--from", int(ends["old"]) - 1, call_ms=1000).fails("archive")
     local = {log: logs.seqs(log, from_seq=int(seq) + 1) for log, seq in ends.items()}
     for log, seq in ends.items():

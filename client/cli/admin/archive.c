@@ -77,7 +77,7 @@ const char help_archive[] =
     "  ranges[].last_time_us   its time\n"
     "  known_seq               the last seq that any object names\n";
 
-enum { ENABLE_MS = 60000, FIRST_POLL_MS = 50, LAST_POLL_MS = 5000 };
+enum { ENABLE_MS = 60000, FIRST_POLL_MS = 50, LAST_POLL_MS = 5000, FEW_LOGS = 5 };
 
 static void print_json(const struct archive_status *s, bool with_check) {
     struct buffer b = {0};
@@ -209,6 +209,25 @@ static replog_status warn_of_lacking(struct cli *cli, uint32_t timeout_ms, replo
     return REPLOG_OK;
 }
 
+static void print_log(FILE *out, const struct archived_log *log, bool json) {
+    if (json)
+        fprintf(out,
+                "{\"name\":\"%s\",\"archived_seq\":%" PRIu64 ",\"archived_bytes\":%" PRIu64 "}\n",
+                log->name, log->seq, log->bytes);
+    else
+        fprintf(out, "%s%s: up to seq %" PRIu64 ", %.1f MiB\n",
+                log->name[0] ? "log " : "default log", log->name, log->seq, mib(log->bytes));
+}
+
+/* Follows the refusal of an archive with the first logs that depend on it. */
+static void show_dependents(struct cli *cli) {
+    struct archived_logs page;
+    replog_error ignored;
+    if (client_archived_logs(cli->client, "", cli->timeout_ms, &page, &ignored) || !page.n) return;
+    fprintf(stderr, "These records are only in the archive; 'replog archive logs' shows all:\n");
+    for (size_t i = 0; i < page.n && i < FEW_LOGS; i++) print_log(stderr, &page.items[i], false);
+}
+
 static int run(struct cli *cli, const struct archive_request *request) {
     struct archive_status s;
     replog_error err;
@@ -217,7 +236,11 @@ static int run(struct cli *cli, const struct archive_request *request) {
     replog_status status = enables ? warn_of_lacking(cli, timeout_ms, &err) : REPLOG_OK;
     if (status == REPLOG_OK) status = client_archive(cli->client, request, timeout_ms, &s, &err);
     if (status == REPLOG_OK && checks) status = await_check(cli, &s, &err);
-    if (status != REPLOG_OK) return cli_failed(status, err.text);
+    if (status != REPLOG_OK) {
+        int exit_status = cli_failed(status, err.text);
+        if (enables && status == REPLOG_FAILED_PRECONDITION) show_dependents(cli);
+        return exit_status;
+    }
     if (cli->json)
         print_json(&s, checks);
     else if (checks)
@@ -226,15 +249,6 @@ static int run(struct cli *cli, const struct archive_request *request) {
         print_text(&s);
     bool is_good = checks ? !s.check.findings[0] : enables || s.figures.condition == ARCHIVE_IS_OK;
     return is_good ? CLI_DONE : CLI_FAILED;
-}
-
-static void print_log(const struct archived_log *log, bool json) {
-    if (json)
-        printf("{\"name\":\"%s\",\"archived_seq\":%" PRIu64 ",\"archived_bytes\":%" PRIu64 "}\n",
-               log->name, log->seq, log->bytes);
-    else
-        printf("%s%s: up to seq %" PRIu64 ", %.1f MiB\n", log->name[0] ? "log " : "default log",
-               log->name, log->seq, mib(log->bytes));
 }
 
 static int list_logs(struct cli *cli) {
@@ -246,7 +260,7 @@ static int list_logs(struct cli *cli) {
             return cli_failed(err.status, err.status == REPLOG_INVALID_ARGUMENT
                                               ? "this needs a leader of version 0.6 or later"
                                               : err.text);
-        for (size_t i = 0; i < page.n; i++) print_log(&page.items[i], cli->json);
+        for (size_t i = 0; i < page.n; i++) print_log(stdout, &page.items[i], cli->json);
         if (!page.n && !after[0] && !cli->json) printf("all records are local\n");
         if (page.n < ARCHIVED_LOGS_PAGE) return CLI_DONE;
         memcpy(after, page.items[page.n - 1].name, sizeof after);
