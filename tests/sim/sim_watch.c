@@ -538,10 +538,12 @@ void sim_watch_effect(struct sim_member *m, const struct core_effect *fx) {
 }
 
 /* Checks that a flush is not delayed until a lagging store has caught up: the log waits for it.
- * With a full disk, flushes may fail. */
+ * With a full disk, flushes may fail. A flush of runs is another worker's, and takes its time. */
 static void check_flush(struct sim_member *m) {
     struct record *r = watch_record(m);
     if (m->disk.full) r->slices = 0;
+    for (const struct worker *w = m->workers; w < m->workers + SIM_MAX_WORKERS; w++)
+        if (r->flushes && w->used && w->kind == WORKER_RUNS && w->is_due) return;
     if (r->flushes && ++r->slices > MOST_SLICES)
         sim_fail(m->sim,
                  "[flush] member %" PRIu64 " has applied %u steps since a flush of its store was "
