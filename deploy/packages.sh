@@ -14,7 +14,7 @@ usage() {
     echo "  --ci-tests     also what tests/run.sh --ci needs"
     echo "  --tests        all of these, and what tests/run.sh --long needs;"
     echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests;"
-    echo "                 so are MinIO and SeaweedFS from conda-forge, if there is micromamba"
+    echo "                 so are moto and, if there is micromamba, MinIO, SeaweedFS and rclone"
     echo "  --bench        also what tests/bench/run.sh needs"
     echo "  --list         print the names and install nothing"
 }

@@ -17,7 +17,8 @@ add_library(replog_server STATIC ${server_sources} ${page_table})
 target_include_directories(replog_server PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(replog_server
   PUBLIC replog_backup replog_replica replog_rpc replog_store replog_wal replog_base replog_proto
-         PkgConfig::CURL PkgConfig::EXPAT PkgConfig::MICROHTTPD ZLIB::ZLIB OpenSSL::Crypto Threads::Threads
+         PkgConfig::CURL PkgConfig::EXPAT PkgConfig::JANSSON PkgConfig::MICROHTTPD ZLIB::ZLIB
+         OpenSSL::Crypto Threads::Threads
   PRIVATE replog_options)
 
 add_executable(replogd main.c)

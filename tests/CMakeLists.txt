@@ -65,6 +65,11 @@ if(TARGET replog_rpc AND SYSTEM_PYTHON3)
   set_tests_properties(rpc_stock PROPERTIES LABELS unit TIMEOUT 300)
 endif()
 
+# Lets cluster tests call an object store directly.
+add_executable(objects_driver unit/objects_driver_main.c)
+target_link_libraries(objects_driver PRIVATE replog_server replog_options)
+set_target_properties(objects_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+
 # Folders with their own programs and labels.
 foreach(kind sim fuzz torture bench conformance)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${kind}/CMakeLists.txt)

@@ -14,7 +14,8 @@ static const char mark[] = "\xef\xbb\xbf", no_break[] = "\xc2\xa0", spaces[] = "
 struct reader {
     const struct ini_format *format;
     void *user;
-    char section[64];
+    char section[INI_LINE_BYTES];
+    unsigned n_sections;
 };
 
 /* ---- One line */
@@ -84,6 +85,7 @@ static replog_status take_section(struct reader *r, const char *text, replog_err
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "name = value needs a line of its own, after that of the section");
     copy_trimmed(r->section, sizeof r->section, text + 1, end);
+    r->n_sections++;
     return REPLOG_OK;
 }
 
@@ -99,15 +101,17 @@ static replog_status take_line(struct reader *r, const char *line, bool was_skip
     if (separator) copy_trimmed(name, sizeof name, text, separator);
     if (!r->format->has_free_names) trim_no_break(name);
     bool is_section = *text == '[' && text[strcspn(text, "]:")] != ':'; /* not an IPv6 address */
-    if (is_section) return take_section(r, text, err);
+    if (is_section || (*text == '[' && r->format->has_free_sections))
+        return take_section(r, text, err);
     bool continues = text > line && r->format->continues && r->format->continues(r->user, name);
     if (!continues && !separator)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "neither a [section] nor name = value");
     if (!continues) text = separator + 1;
     copy_value(value, sizeof value, text);
     copy_trimmed(literal, sizeof literal, text, find_comment(text, ";"));
-    const struct ini_entry entry = {r->section, continues ? NULL : name, value, literal,
-                                    was_skipped};
+    const struct ini_entry entry = {
+        r->section,  continues ? NULL : name,        value,        literal,
+        was_skipped, (unsigned)strspn(line, spaces), r->n_sections};
     return r->format->take(r->user, &entry, err);
 }
 

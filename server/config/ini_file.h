@@ -18,6 +18,8 @@ struct ini_entry {
     const char *value;   /* without quotes and comment */
     const char *literal; /* as version 0.3 read it: with quotes, and with a comment after '#' */
     bool was_skipped;    /* follows a CR that version 0.3 accepted, but not as the end of a line */
+    unsigned indent;     /* bytes of white space before it */
+    unsigned section_number; /* counts the headings, also repeated ones */
 };
 
 /* What a kind of file contains. */
@@ -25,6 +27,7 @@ struct ini_format {
     const char *kind; /* for messages: "configuration file" */
     /* A name may contain ':' if '=' follows. In quotes, it may have any character. */
     bool has_free_names;
+    bool has_free_sections; /* the name of a section may contain ':' */
     /* Returns true if an indented line continues the previous entry. `name` is the name that it has
      * otherwise, or "". May be NULL. */
     bool (*continues)(void *user, const char *name);

@@ -106,7 +106,7 @@ static const struct spec specs[] = {
      "                              'replog archive enable'"},
     {"archive_credentials", KIND_PATH, TEXT(archive_credentials), 0, 0, "FILE", NULL,
      "credentials for S3 in the format of AWS; read again when the file changes.\n"
-     "                              Default: the variables AWS_*, else ~/.aws/credentials"},
+     "                              Default: the variables AWS_*, ~/.aws, or the role of the container"},
     {"local_bytes", KIND_SIZE, AT(local_bytes), 0, MIB, UINT64_MAX, "SIZE", "16G",
      "move the oldest records to the archive while all logs together are larger"},
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,

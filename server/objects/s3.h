@@ -3,10 +3,10 @@
 #ifndef SERVER_OBJECTS_S3_H
 #define SERVER_OBJECTS_S3_H
 
-#include "server/objects/s3_credentials.h"
-#include "server/objects/s3_request.h"
+#include "archive/objects.h"
+#include "server/objects/s3_place.h"
 
-/* Makes no request. Borrows `location`, and `credentials` for s3_credentials_load. Not
+/* Makes no request. Borrows `location`, and `credentials` for s3_settings_load. Not
  * thread-safe. */
 replog_status s3_open(const char *location, const struct s3_place *place, const char *credentials,
                       struct objects **objects, replog_error *err);

@@ -1,90 +1,92 @@
 #include "server/objects/s3_credentials.h"
 
-#include <limits.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <strings.h>
-
+#include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
+#include "server/objects/s3_sources.h"
 
-struct reading {
-    struct s3_credentials *credentials;
-    const char *profile;
-};
+enum { AHEAD_MS = 15 * 60 * 1000, REST_MS = 1000, RETRY_MS = 60000 };
 
-const char *s3_variable(const char *name) {
-    const char *value = getenv(name);
-    return value && *value ? value : NULL;
+void s3_credentials_init(struct s3_credentials *c) {
+    *c = (struct s3_credentials){0};
+    mutex_init(&c->lock);
+    cond_init(&c->fetched);
 }
 
-/* The values become parts of headers. NULL changes nothing. */
-static replog_status set(char *field, size_t size_bytes, const char *name, const char *value,
-                         replog_error *err) {
-    size_t n = 0;
-    if (!value) return REPLOG_OK;
-    while (value[n] > ' ' && value[n] < 127) n++;
-    if (value[n] || n >= size_bytes)
-        return error_set(err, REPLOG_UNAVAILABLE,
-                         "%s may have up to %zu visible ASCII characters, and no spaces", name,
-                         size_bytes - 1);
-    memcpy(field, value, n + 1);
-    return REPLOG_OK;
-}
-#define SET(field, name, value) set(c->field, sizeof c->field, name, value, err)
-
-static replog_status take_entry(void *user, const struct ini_entry *e, replog_error *err) {
-    const struct reading *r = user;
-    struct s3_credentials *c = r->credentials;
-    const char *section = strncmp(e->section, "profile ", 8) == 0 ? e->section + 8 : e->section;
-    if (!e->name || strcmp(section, r->profile) != 0) return REPLOG_OK;
-    c->names_endpoint |= !strcasecmp(e->name, "endpoint_url");
-    if (!strcasecmp(e->name, "aws_access_key_id")) return SET(key_id, e->name, e->value);
-    if (!strcasecmp(e->name, "aws_secret_access_key")) return SET(secret, e->name, e->value);
-    if (!strcasecmp(e->name, "aws_session_token")) return SET(token, e->name, e->value);
-    return strcasecmp(e->name, "region") ? REPLOG_OK : SET(region, e->name, e->value);
+void s3_credentials_destroy(struct s3_credentials *c) {
+    cond_destroy(&c->fetched);
+    mutex_destroy(&c->lock);
 }
 
-static replog_status read_file(const char *path, struct s3_credentials *c, replog_error *err) {
-    static const struct ini_format format = {.kind = "file of credentials", .take = take_entry};
-    const char *profile = s3_variable("AWS_PROFILE");
-    struct reading r = {c, profile ? profile : "default"};
-    replog_status status = ini_file_read(path, &format, &r, err);
-    if (status != REPLOG_OK || (c->key_id[0] && c->secret[0])) return status;
-    return error_set(
-        err, REPLOG_UNAVAILABLE,
-        "%.200s lacks aws_access_key_id or aws_secret_access_key in the section [%.100s]; AWS_PROFILE names another one",
-        path, r.profile);
-}
-
-static replog_status read_default(struct s3_credentials *c, replog_error *err) {
-    const char *file = s3_variable("AWS_SHARED_CREDENTIALS_FILE"), *home = s3_variable("HOME");
-    char path[PATH_MAX];
-    replog_status status = REPLOG_NOT_FOUND;
-    if (s3_variable("AWS_ACCESS_KEY_ID") && s3_variable("AWS_SECRET_ACCESS_KEY")) {
-        status = SET(key_id, "AWS_ACCESS_KEY_ID", s3_variable("AWS_ACCESS_KEY_ID"));
-        if (!status)
-            status = SET(secret, "AWS_SECRET_ACCESS_KEY", s3_variable("AWS_SECRET_ACCESS_KEY"));
-        return status ? status : SET(token, "AWS_SESSION_TOKEN", s3_variable("AWS_SESSION_TOKEN"));
+/* Only the files can change, not the variables. */
+static uint64_t hash_source(const struct s3_settings *s) {
+    uint64_t hashes[S3_MAX_PROFILES][S3_N_FIELDS];
+    for (unsigned i = 0; i < S3_MAX_PROFILES; i++) {
+        char *const *v = s->profiles[i].values;
+        for (unsigned k = 0; k < S3_N_FIELDS; k++)
+            hashes[i][k] = v[k] ? hash64(v[k], strlen(v[k])) : 0;
     }
-    if (file) return read_file(file, c, err);
-    (void)snprintf(path, sizeof path, "%s/.aws/credentials", home ? home : "");
-    if (home) status = read_file(path, c, err);
-    if (status != REPLOG_NOT_FOUND) return status;
-    return error_set(err, REPLOG_UNAVAILABLE,
-                     "there are no credentials for S3: set AWS_ACCESS_KEY_ID and "
-                     "AWS_SECRET_ACCESS_KEY, or name a file with archive_credentials");
+    return hash64(hashes, sizeof hashes);
 }
 
-replog_status s3_credentials_load(const char *path, struct s3_credentials *c, replog_error *err) {
-    const char *name = s3_variable("AWS_REGION") ? "AWS_REGION" : "AWS_DEFAULT_REGION";
-    *c = (struct s3_credentials){.region = "us-east-1"};
-    replog_status status = *path ? read_file(path, c, err) : read_default(c, err);
-    if (status == REPLOG_OK) status = SET(region, name, s3_variable(name));
-    if (status == REPLOG_OK &&
-        (!c->region[0] || c->region[strspn(c->region, "abcdefghijklmnopqrstuvwxyz0123456789-_")]))
-        status = error_set(err, REPLOG_UNAVAILABLE, "the region must be a name such as eu-west-1");
-    if (status == REPLOG_OK) return REPLOG_OK;
-    err->status = REPLOG_UNAVAILABLE;
-    return REPLOG_UNAVAILABLE;
+static uint64_t wall_ms(void) {
+    return clock_wall_us() / 1000;
+}
+
+/* Returns the remaining life of the keys. */
+static uint64_t life_ms_locked(const struct s3_credentials *c) {
+    uint64_t now_ms = wall_ms(), expiry_ms = c->keys.expiry_ms ? c->keys.expiry_ms : UINT64_MAX / 2;
+    return c->keys.id[0] && expiry_ms > now_ms ? expiry_ms - now_ms : 0;
+}
+
+/* Releases the lock while it waits for the source. */
+static void renew_locked(struct s3_credentials *c, const struct s3_settings *settings,
+                         const atomic_bool *is_stopping) {
+    struct s3_keys keys;
+    replog_error result = {0};
+    c->is_fetching = true;
+    mutex_unlock(&c->lock);
+    replog_status status = s3_sources_fetch(settings, is_stopping, &keys, &result);
+    mutex_lock(&c->lock);
+    if (status == REPLOG_OK) c->keys = keys;
+    uint64_t life_ms = life_ms_locked(c);
+    c->renew_ms = wall_ms() + (status ? min_u64(life_ms / 4, RETRY_MS)
+                                      : life_ms - min_u64(life_ms / 2, AHEAD_MS));
+    c->rest_ms = clock_mono_ms() + REST_MS;
+    c->result = result;
+    c->is_fetching = false;
+    cond_broadcast(&c->fetched);
+}
+
+replog_status s3_credentials_get(struct s3_credentials *c, const struct s3_settings *settings,
+                                 const atomic_bool *is_stopping, struct s3_keys *keys,
+                                 replog_error *err) {
+    if (settings->source == S3_FROM_KEYS && settings->n_roles == 0) {
+        *keys = settings->keys;
+        return REPLOG_OK;
+    }
+    uint64_t hash = hash_source(settings);
+    mutex_lock(&c->lock);
+    while (c->is_fetching && (c->source_hash != hash || !life_ms_locked(c)))
+        cond_wait(&c->fetched, &c->lock);
+    if (c->source_hash != hash) {
+        c->source_hash = hash;
+        c->keys.id[0] = '\0';
+        c->renew_ms = c->rest_ms = 0;
+    }
+    if (!c->is_fetching && (wall_ms() >= c->renew_ms || !life_ms_locked(c)) &&
+        clock_mono_ms() >= c->rest_ms)
+        renew_locked(c, settings, is_stopping);
+    /* If new keys seem to have expired, this clock may be wrong. The service decides. */
+    replog_status status =
+        c->result.status && !life_ms_locked(c) ? error_copy(err, &c->result) : REPLOG_OK;
+    *keys = c->keys;
+    mutex_unlock(&c->lock);
+    return status;
+}
+
+void s3_credentials_doubt(struct s3_credentials *c) {
+    mutex_lock(&c->lock);
+    c->renew_ms = 0;
+    mutex_unlock(&c->lock);
 }

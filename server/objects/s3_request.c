@@ -1,40 +1,35 @@
 #include "server/objects/s3_request.h"
 
-#include <curl/curl.h>
-#include <openssl/sha.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
-#include "base/cause.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "server/objects/s3_credentials.h"
-#include "server/objects/s3_xml.h"
+#include "server/objects/s3_http.h"
+#include "server/objects/s3_sign.h"
 
 enum {
     TRIES = 5,
     FIRST_PAUSE_MS = 50,     /* doubles with each try, and has a random part */
-    RETRY_WITHIN_MS = 15000, /* permits a second try after a stall */
-    REDIRECTS = 3,
-    CONNECT_S = 5,
-    STALL_S = 10, /* a request ends if it transfers less than STALL_BYTES a second for this time */
-    STALL_BYTES = 1024,
-    SKEW_S = 600,
-    URL_BYTES = 16384
+    RETRY_WITHIN_MS = 20000, /* permits a second try after a stall */
+    CHANGES = 5,             /* of a request: redirects and corrections */
+    FIRST_STALL_S = 10, /* for the first try at an object, because a kept connection may be dead */
+    STALL_S = 60,
+    SKEW_S = 600
 };
 
 /* One request with its tries. */
 struct exchange {
     struct s3 *s3;
-    const struct s3_request *request;
-    CURL *curl;
-    struct curl_slist *headers;
-    struct s3_credentials credentials;
-    char url[URL_BYTES], curl_error[CURL_ERROR_SIZE];
-    /* Of the last try. The message of S3 is not used, because it may repeat credentials. */
-    long http_status;
-    char code[64], region[64];
+    struct s3_request *request;
+    struct s3_settings settings;
+    struct s3_keys keys;
+    struct s3_http http;
+    struct buffer url;
+    bool has_md5, has_default_region;
+    struct s3_error error; /* of the last try */
+    char why[300];
 };
 
 /* ---- Preparing */
@@ -60,228 +55,188 @@ void s3_request_close(struct s3 *s3) {
     while (s3->n_idle) curl_easy_cleanup(s3->idle[--s3->n_idle]);
 }
 
-/* The certificates of AWS do not cover a host with the name of a bucket that has dots. */
+static const char *region_of(const struct exchange *x) {
+    return x->has_default_region ? S3_DEFAULT_REGION : x->settings.region;
+}
+
 static void make_url(struct exchange *x) {
-    const struct s3_place *p = &x->s3->place;
+    buffer_clear(&x->url);
+    s3_place_url(&x->settings.place, region_of(x), x->request->name, &x->url);
+    if (x->request->query) buffer_printf(&x->url, "?%s", x->request->query);
+    buffer_u8(&x->url, 0);
+}
+
+/* OpenSSL has no MD5 in FIPS mode. */
+static void add_md5(struct buffer *headers, struct slice content) {
+    uint8_t hash[EVP_MAX_MD_SIZE], text[2 * EVP_MAX_MD_SIZE];
+    size_t n;
+    if (!EVP_Q_digest(NULL, "MD5", "-fips", content.data, content.size_bytes, hash, &n)) return;
+    (void)EVP_EncodeBlock(text, hash, (int)n);
+    buffer_printf(headers, "content-md5:%s%c", (const char *)text, 0);
+}
+
+/* The range is not signed, because a proxy may change it. */
+static void prepare(struct exchange *x) {
     const struct s3_request *r = x->request;
-    const char *region = x->credentials.region;
-    const char *domain = strncmp(region, "cn-", 3) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
-    size_t n = (size_t)(p->endpoint[0] ? sprintf(x->url, "%s/%s", p->endpoint, p->bucket)
-                        : strchr(p->bucket, '.')
-                            ? sprintf(x->url, "https://s3.%s.%s/%s", region, domain, p->bucket)
-                            : sprintf(x->url, "https://%s.s3.%s.%s", p->bucket, region, domain));
-    (void)snprintf(x->url + n, sizeof x->url - n, "/%s%s%s%s", r->name ? p->prefix : "",
-                   r->name ? r->name : "", r->query ? "?" : "", r->query ? r->query : "");
-}
-
-static bool add_header(struct exchange *x, const char *name, const char *value) {
-    char line[sizeof x->credentials.token + 32];
-    (void)snprintf(line, sizeof line, "%s: %s", name, value);
-    struct curl_slist *longer = curl_slist_append(x->headers, line);
-    if (longer) x->headers = longer;
-    return longer != NULL;
-}
-
-/* libcurl 7.88 does not send the hash of the content by itself. */
-static bool make_headers(struct exchange *x) {
-    const struct slice *content = &x->request->content;
-    uint8_t hash[SHA256_DIGEST_LENGTH];
-    char hex[2 * sizeof hash + 1];
-    if (!SHA256(content->data, content->size_bytes, hash)) return false;
-    for (size_t i = 0; i < sizeof hash; i++) (void)sprintf(hex + 2 * i, "%02x", hash[i]);
-    return add_header(x, "x-amz-content-sha256", hex) &&
-           (!content->data || add_header(x, "Content-Type", "application/octet-stream")) &&
-           (!x->credentials.token[0] ||
-            add_header(x, "x-amz-security-token", x->credentials.token));
-}
-
-static size_t on_body(char *bytes, size_t one, size_t n, void *user) {
-    struct buffer *reply = user;
-    (void)one;
-    if (reply->size_bytes + n > OBJECTS_MAX_BYTES) return 0;
-    buffer_append(reply, bytes, n);
-    return reply->failed ? 0 : n;
-}
-
-static int on_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d) {
-    const struct s3 *s3 = user;
-    (void)a, (void)b, (void)c, (void)d;
-    return atomic_load(&s3->objects.is_stopping);
-}
-
-static bool set_options(struct exchange *x) {
-    const struct s3_request *r = x->request;
-    const char *authorities = s3_variable("AWS_CA_BUNDLE");
-    char scope[sizeof x->credentials.region + 16];
-    (void)snprintf(scope, sizeof scope, "aws:amz:%s:s3", x->credentials.region);
-#define SET(option, value) (curl_easy_setopt(x->curl, CURLOPT_##option, value) == CURLE_OK)
-    return SET(AWS_SIGV4, scope) && SET(USERNAME, x->credentials.key_id) &&
-           SET(PASSWORD, x->credentials.secret) && SET(HTTPHEADER, x->headers) &&
-           SET(CUSTOMREQUEST, r->method) && SET(RANGE, r->range) &&
-           (!r->content.data || (SET(POSTFIELDSIZE, (long)r->content.size_bytes) &&
-                                 SET(POSTFIELDS, (const char *)r->content.data))) &&
-           (!authorities || SET(CAINFO, authorities)) && SET(PROTOCOLS_STR, "http,https") &&
-           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(NOSIGNAL, 1L) &&
-           SET(USERAGENT, "replog/" REPLOG_VERSION) && SET(ERRORBUFFER, x->curl_error) &&
-           SET(CONNECTTIMEOUT, (long)CONNECT_S) && SET(LOW_SPEED_TIME, (long)STALL_S) &&
-           SET(LOW_SPEED_LIMIT, (long)STALL_BYTES) && SET(BUFFERSIZE, 512L << 10) &&
-           SET(UPLOAD_BUFFERSIZE, 512L << 10) && SET(WRITEFUNCTION, on_body) &&
-           SET(WRITEDATA, r->reply) && SET(XFERINFOFUNCTION, on_progress) &&
-           SET(XFERINFODATA, x->s3) && SET(NOPROGRESS, 0L);
-#undef SET
+    struct buffer *headers = &x->http.headers;
+    struct s3_signer signer = {&x->keys, region_of(x), "s3", time(NULL)};
+    x->http.url = x->url.failed ? "" : (const char *)x->url.data;
+    if (x->has_md5) add_md5(headers, r->content);
+    if (r->content.data) buffer_printf(headers, "content-type:application/octet-stream%c", 0);
+    if (!s3_sign(&signer, r->method, x->http.url, r->content, headers)) headers->failed = true;
+    if (r->range) buffer_printf(headers, "Range: bytes=%s%c", r->range, 0);
 }
 
 /* ---- Errors */
 
-/* Copies a word of the server, unless it could be anything else. */
-static void copy_word(char word[64], const char *text) {
-    size_t n = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.:_");
-    if (n < 64 && !text[n]) memcpy(word, text, n + 1);
+static bool has_wrong_region(const struct exchange *x) {
+    return x->error.region[0] && strcmp(x->error.region, region_of(x)) != 0 && x->http.status < 403;
 }
 
-static void take_error(void *user, const char *name, const char *text) {
-    struct exchange *x = user;
-    if (strcmp(name, "Code") == 0) copy_word(x->code, text);
-    if (strcmp(name, "Region") == 0) copy_word(x->region, text);
-}
-
-static const char *header_of(const struct exchange *x, const char *name) {
-    struct curl_header *header;
-    return curl_easy_header(x->curl, name, 0, CURLH_HEADER, -1, &header) ? "" : header->value;
-}
-
-static void advise(const struct exchange *x, char *text, size_t size) {
-    static const struct {
-        const char *codes, *advice;
-    } known[] = {
-        {" NoSuchBucket ", "create the bucket, or correct the option archive"},
-        {" ExpiredToken TokenRefreshRequired ", "the credentials have expired: renew them"},
-        {" InvalidAccessKeyId InvalidToken InvalidTokenId SignatureDoesNotMatch ",
-         "check the credentials, and whether they have expired"},
-        {" AccessDenied ", "the credentials need the rights to get, put, delete and list objects"},
-        {" SlowDown ", "the service limits the rate of requests"}};
-    char code[sizeof x->code + 2];
-    time_t server_s = curl_getdate(header_of(x, "Date"), NULL);
+static void explain(struct exchange *x) {
+    const struct s3_error *e = &x->error;
+    long status = x->http.status;
+    size_t n = (size_t)snprintf(x->why, sizeof x->why, "HTTP %ld%s%s", status,
+                                e->code[0] ? " " : "", e->code);
+    char *text = x->why + n;
+    size_t size = sizeof x->why - n;
+    time_t server_s = curl_getdate(s3_http_header(&x->http, "Date"), NULL);
     long long skew_s = server_s > 0 ? (long long)(time(NULL) - server_s) : 0;
-    (void)snprintf(code, sizeof code, " %s ", x->code);
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
-        if (strstr(known[i].codes, code)) (void)snprintf(text, size, ": %s", known[i].advice);
-    if (x->http_status / 100 == 3)
-        (void)snprintf(text, size, ": use the endpoint and the region of the bucket");
-    if (x->region[0] && strcmp(x->region, x->credentials.region) != 0 && x->http_status < 403)
-        (void)snprintf(text, size, ": the bucket is in another region: set AWS_REGION=%s",
-                       x->region);
-    if (strcmp(x->code, "RequestTimeTooSkewed") == 0 ||
-        (x->http_status == 403 && llabs(skew_s) > SKEW_S))
+    if (strcmp(e->code, "RequestTimeTooSkewed") == 0 || (status == 403 && llabs(skew_s) > SKEW_S))
         (void)snprintf(text, size, ": this machine's clock is %lld s %s the service: set it",
                        llabs(skew_s), skew_s < 0 ? "behind" : "ahead of");
-}
-
-static bool is_transient(const struct exchange *x) {
-    return (x->http_status >= 500 && x->http_status != 501) || x->http_status == 408 ||
-           x->http_status == 429 || strcmp(x->code, "RequestTimeout") == 0 ||
-           strcmp(x->code, "OperationAborted") == 0;
-}
-
-static bool has_code(const struct exchange *x, const char *codes) {
-    char code[sizeof x->code + 2];
-    (void)snprintf(code, sizeof code, " %s ", x->code);
-    return strstr(codes, code) != NULL;
-}
-
-static bool refuses_object(const struct exchange *x) {
-    return x->request->name && strcmp(x->request->method, "GET") == 0 &&
-           x->http_status / 100 == 4 && !is_transient(x) &&
-           has_code(x, " AccessDenied InvalidObjectState KMS.NotFoundException "
-                       "KMS.DisabledException KMS.KMSInvalidStateException "
-                       "KMS.AccessDeniedException kms:KeyNotFound ");
+    else if (has_wrong_region(x))
+        (void)snprintf(text, size, ": the bucket is in another region: set AWS_REGION=%s",
+                       e->region);
+    else if (status / 100 == 3)
+        (void)snprintf(text, size, ": use the endpoint and the region of the bucket");
+    else if (e->fault == S3_MISSING && !x->request->name)
+        (void)snprintf(text, size, ": " S3_ADVICE_ON_STYLE);
+    else if (e->advice)
+        (void)snprintf(text, size, ": %s", e->advice);
+    if (!e->code[0]) s3_http_mention_proxy(&x->http, x->why, sizeof x->why);
 }
 
 /* ---- Trying */
 
-enum outcome { SUCCEEDED, IS_MISSING, REDIRECTED, MAY_PASS, FAILED };
+static bool fail(struct exchange *x, enum s3_fault fault, const char *why) {
+    x->error = (struct s3_error){.fault = fault};
+    (void)snprintf(x->why, sizeof x->why, "%s", why);
+    return false;
+}
 
-/* Follows a temporary redirect, unless it would give up TLS. Each request is signed again. */
+/* Without a length, a broken connection looks like the end of an object. */
+static bool has_length(const struct s3_http *h) {
+    return *s3_http_header(h, "Content-Length") || *s3_http_header(h, "Transfer-Encoding") ||
+           *s3_http_header(h, "Content-Range");
+}
+
+static bool try_once(struct exchange *x) {
+    struct s3_request *r = x->request;
+    struct s3_http *h = &x->http;
+    atomic_fetch_add(&x->s3->objects.n_requests, 1);
+    prepare(x);
+    if (!s3_http_send(h)) return fail(x, h->is_untrusted ? S3_NO_SERVICE : S3_BUSY, h->problem);
+    struct slice body = {r->reply->data, r->reply->size_bytes};
+    (void)snprintf(r->content_range, sizeof r->content_range, "%s",
+                   s3_http_header(h, "Content-Range"));
+    bool is_success = h->status / 100 == 2;
+    if (h->status == 416 && r->range) return true;
+    if (is_success && (r->accepts ? r->accepts(r->user, body) : r->content_range[0] != '\0'))
+        return true;
+    x->error = s3_reply_error(h->status, body);
+    if (is_success && !x->error.code[0]) /* no object is a document with a code */
+        return (!r->accepts && has_length(h)) || fail(x, S3_BUSY, "the reply is not that of S3");
+    if (!x->error.region[0])
+        s3_reply_word(x->error.region, s3_http_header(h, "x-amz-bucket-region"));
+    explain(x);
+    return false;
+}
+
+/* Follows a temporary redirect, unless it would give up TLS. */
 static bool follow(struct exchange *x) {
     const char *url = NULL;
-    if (x->http_status != 307 || curl_easy_getinfo(x->curl, CURLINFO_REDIRECT_URL, &url) || !url ||
-        strlen(url) >= sizeof x->url ||
-        (strncmp(x->url, "https:", 6) == 0 && strncmp(url, "https:", 6) != 0))
+    if (curl_easy_getinfo(x->http.curl, CURLINFO_REDIRECT_URL, &url) || !url ||
+        (strncmp(x->http.url, "https:", 6) == 0 && strncmp(url, "https:", 6) != 0))
         return false;
-    memcpy(x->url, url, strlen(url) + 1);
+    buffer_clear(&x->url);
+    buffer_append(&x->url, url, strlen(url) + 1);
     return true;
 }
 
-static enum outcome try_once(struct exchange *x, char *why, size_t size) {
-    const struct s3_request *r = x->request;
-    if (r->reply->failed) buffer_free(r->reply);
-    buffer_clear(r->reply);
-    x->code[0] = x->region[0] = x->curl_error[0] = '\0';
-    atomic_fetch_add(&x->s3->objects.n_requests, 1);
-    CURLcode result = curl_easy_setopt(x->curl, CURLOPT_URL, x->url);
-    if (result == CURLE_OK) result = curl_easy_perform(x->curl);
-    if (result == CURLE_OK)
-        result = curl_easy_getinfo(x->curl, CURLINFO_RESPONSE_CODE, &x->http_status);
-    if (result != CURLE_OK) {
-        bool is_untrusted = result == CURLE_PEER_FAILED_VERIFICATION;
-        (void)snprintf(why, size, "%.150s%s",
-                       x->curl_error[0] ? x->curl_error : curl_easy_strerror(result),
-                       is_untrusted ? "; AWS_CA_BUNDLE names a file with other authorities"
-                                    : "; check the service, and the way to it");
-        return is_untrusted ? FAILED : MAY_PASS;
+/* Returns true if it has changed the request so that it may succeed. */
+static bool correct(struct exchange *x) {
+    if (x->http.status == 307) return follow(x);
+    if (x->settings.has_region_of_config && has_wrong_region(x) &&
+        strcmp(x->error.region, S3_DEFAULT_REGION) == 0) {
+        x->has_default_region = true;
+        make_url(x);
+        return true;
     }
-    struct slice body = {r->reply->data, r->reply->size_bytes};
-    if (x->http_status / 100 == 2 || (x->http_status == 416 && r->range)) {
-        (void)snprintf(why, size, "the reply is not that of S3");
-        return !r->accepts || r->accepts(r->user, body) ? SUCCEEDED : MAY_PASS;
-    }
-    copy_word(x->region, header_of(x, "x-amz-bucket-region"));
-    (void)s3_xml_read(body, "Error", take_error, x);
-    size_t n =
-        (size_t)snprintf(why, size, "HTTP %ld%s%s", x->http_status, x->code[0] ? " " : "", x->code);
-    advise(x, why + n, size - n);
-    if (x->http_status == 404 && strcmp(x->code, "NoSuchKey") == 0) return IS_MISSING;
-    return follow(x) ? REDIRECTED : is_transient(x) ? MAY_PASS : FAILED;
+    if (x->has_md5 || !x->request->content.data || x->http.status != 400 ||
+        x->error.fault != S3_UNKNOWN)
+        return false;
+    x->has_md5 = true;
+    return true;
 }
 
-static replog_status run(struct exchange *x, replog_error *err) {
-    const struct s3_request *r = x->request;
-    const struct objects *o = &x->s3->objects;
+static bool run(struct exchange *x) {
     uint64_t until_ms = clock_mono_ms() + RETRY_WITHIN_MS;
-    char why[240] = "this member is stopping";
-    enum outcome outcome = FAILED;
-    for (unsigned tries = 0, redirects = 0; !atomic_load(&o->is_stopping);) {
-        outcome = try_once(x, why, sizeof why);
-        if (outcome == REDIRECTED && ++redirects <= REDIRECTS) continue;
-        if (outcome != MAY_PASS || ++tries == TRIES || clock_mono_ms() >= until_ms) break;
+    make_url(x);
+    for (unsigned tries = 0, changes = 0; !atomic_load(x->http.is_stopping);) {
+        x->http.stall_s = tries == 0 && x->request->name ? FIRST_STALL_S : STALL_S;
+        if (try_once(x)) return true;
+        if (correct(x) && ++changes <= CHANGES) continue;
+        if (x->error.fault != S3_BUSY || ++tries == TRIES || clock_mono_ms() >= until_ms)
+            return false;
         uint64_t pause_ms = (uint64_t)FIRST_PAUSE_MS << (tries - 1);
         thread_sleep_ms(pause_ms + random_u64() % pause_ms);
     }
-    if (outcome == SUCCEEDED) return REPLOG_OK;
-    return error_caused(err, outcome == IS_MISSING ? REPLOG_NOT_FOUND : REPLOG_UNAVAILABLE,
-                        refuses_object(x) ? CAUSE_OBJECT_REFUSED : REPLOG_CAUSE_NONE,
-                        "%s at %.150s: %s", r->name ? r->method : "LIST", o->location, why);
+    return fail(x, S3_NO_SERVICE, "this member is stopping");
 }
 
-replog_status s3_request(struct s3 *s3, const struct s3_request *request, long *http_status,
-                         replog_error *err) {
-    replog_error ignored;
-    struct exchange *x = malloc(sizeof *x);
+static replog_status exchange(struct exchange *x, replog_error *err) {
+    struct s3 *s3 = x->s3;
+    struct s3_request *r = x->request;
+    x->http = (struct s3_http){.curl = take_handle(s3),
+                               .is_stopping = &s3->objects.is_stopping,
+                               .method = r->method,
+                               .content = r->content,
+                               .authorities = x->settings.authorities,
+                               .max_bytes = OBJECTS_MAX_BYTES,
+                               .reply = r->reply};
+    x->has_md5 = r->content.data && atomic_load(&s3->needs_md5);
+    x->has_default_region =
+        x->settings.has_region_of_config && atomic_load(&s3->needs_default_region);
+    bool is_done = run(x);
+    return_handle(s3, x->http.curl);
+    r->http_status = x->http.status;
+    r->fault = x->error.fault;
+    atomic_store(&s3->needs_default_region, is_done && x->has_default_region);
+    if (is_done && x->has_md5) atomic_store(&s3->needs_md5, true);
+    if (is_done) return REPLOG_OK;
+    if (r->fault == S3_BAD_KEYS || (r->fault == S3_DENIED && !r->name))
+        s3_credentials_doubt(&s3->credentials);
+    const char *endpoint = s3->place.endpoint[0] ? "" : x->settings.place.endpoint;
+    return error_set(err, REPLOG_UNAVAILABLE, "%s at %.150s%s%.80s: %s",
+                     r->name ? r->method : "LIST", s3->objects.location,
+                     *endpoint ? " with endpoint_url " : "", endpoint, x->why);
+}
+
+replog_status s3_request(struct s3 *s3, struct s3_request *request, replog_error *err) {
+    request->http_status = 0;
+    request->fault = S3_NO_SERVICE;
+    struct exchange *x = calloc(1, sizeof *x);
     if (!x) return error_set(err, REPLOG_UNAVAILABLE, "out of memory for a request to S3");
-    *x = (struct exchange){.s3 = s3, .request = request, .curl = take_handle(s3)};
-    replog_status status =
-        s3_credentials_load(s3->credentials, &x->credentials, err ? err : &ignored);
-    if (status == REPLOG_OK && x->credentials.names_endpoint && !s3->place.endpoint[0])
-        status = error_set(err, REPLOG_UNAVAILABLE,
-                           "endpoint_url in the file of credentials is not supported: write the "
-                           "archive as https://HOST/BUCKET/PREFIX, or set AWS_ENDPOINT_URL");
-    if (status == REPLOG_OK && !(x->curl && make_headers(x) && set_options(x)))
-        status = error_set(err, REPLOG_UNAVAILABLE, "libcurl cannot prepare a request to S3");
-    if (status == REPLOG_OK) make_url(x);
-    if (status == REPLOG_OK) status = run(x, err);
-    *http_status = x->http_status;
-    return_handle(s3, x->curl);
-    curl_slist_free_all(x->headers);
+    x->s3 = s3;
+    x->request = request;
+    replog_status status = s3_settings_load(&x->settings, &s3->place, s3->file, err);
+    if (status == REPLOG_OK)
+        status = s3_credentials_get(&s3->credentials, &x->settings, &s3->objects.is_stopping,
+                                    &x->keys, err);
+    if (status == REPLOG_OK) status = exchange(x, err);
+    s3_settings_free(&x->settings);
+    buffer_free(&x->url);
     free(x);
     return status;
 }

@@ -5,7 +5,7 @@
 
 struct reading {
     XML_Parser parser;
-    const char *root; /* NULL: it has begun */
+    const char *root; /* NULL: any, or it has begun */
     void (*take)(void *user, const char *name, const char *text);
     void *user;
     bool is_leaf;

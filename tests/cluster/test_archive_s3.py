@@ -1,11 +1,10 @@
-"""Tests the archive in S3: real servers, and a mock for the replies that they do not give."""
+"""Tests the archive in S3 with a mock, for the replies that real servers do not give."""
 
 import collections
 import itertools
 import os
 import random
 import re
-import shutil
 import threading
 import time
 
@@ -13,44 +12,16 @@ import pytest
 
 from archives import (archiving, await_backup, await_moves, await_status, check_is_sound,
                       first_in_use, load, place, restore, restored, write_credentials)
-from certificates import Certificates
-from harness import check, equal, sound, wait
+from harness import Test, check, equal, sound, wait
 from http_port import fetch
 from many_logs import check_content, content
 from named_logs import Logs
-from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error
-from s3_servers import S3Server
+from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error, isolate
 
 
-@pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.parametrize("name", ["minio", "weed"])
-def test_a_real_server_restores_the_cluster(t, name, scheme):
-    keys = Certificates(t).for_cluster() if scheme == "https" else None
-    server = S3Server(t.dir, name, keys)
-    where = place(t, server.location)
-    if keys:
-        restore(t, where, "untrusted")[0].fails("certificate", "AWS_CA_BUNDLE")
-        os.environ["AWS_CA_BUNDLE"] = keys.path("ca.crt")
-    restore(t, place(t, f"{server.endpoint}/wrong/replog"), "wrong")[0].fails("NoSuchBucket")
-    write_credentials(t, secret="WRONG_SECRET")
-    restore(t, where, "refused")[0].fails("check the credentials")
-    write_credentials(t)
-    c = archiving(t, where, 3, keep_ms=3000)
-    logs = load(t, c, 4000)
-    logs.create("gone")
-    logs.fill("gone", 2000)
-    await_moves(c, logs)
-    logs("DeleteLog", log="gone")
-    wanted, first_seq = content(logs), await_backup(c)["first_seq"]
-    await_status(c, "a base expires", lambda s: s["first_seq"] > first_seq)
-    check_is_sound(c)
-    for node in c.nodes:
-        node.kill()
-        shutil.rmtree(node.dir)
-    r = restored(t, where, "restored")
-    check_content(t, r[1], wanted)
-    r.cli("archive", "enable").ok()
-    check_is_sound(r)
+@pytest.fixture(autouse=True)
+def clean_environment(t):
+    isolate(t)
 
 
 def test_the_variables_of_aws_name_the_service_and_the_credentials(t):
@@ -225,3 +196,18 @@ def test_the_success_of_a_proxy_is_no_upload(t, methods, page):
     mock.fault = lambda request: None
     await_backup(c)
     equal(restored(t, where, "restored").lines(), c.lines(), "the records")
+
+
+def test_a_restored_cluster_adopts_old_records_although_missing_keys_are_denied(t: Test) -> None:
+    mock = MockS3()
+    mock.fault = lambda r: (r.command == "GET" and r.key and r.key not in mock.objects
+                            and error(403, "AccessDenied"))
+    c = archiving(t, where := place(t, mock.location))
+    wanted = content(load(t, c))
+    await_backup(c)
+    c[1].kill()
+    r = restored(t, where, "restored")
+    r.cli("archive", "enable").ok()
+    check_content(t, r[1], wanted)
+    await_status(r, "the copy", lambda s: s["condition"] == "ok" and not s["inherited_clusters"])
+    check_is_sound(r)

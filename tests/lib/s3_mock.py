@@ -5,14 +5,23 @@ import email.utils
 import hashlib
 import hmac
 import http.server
+import os
 import re
 import threading
 import time
 import urllib.parse
 
-from harness import free_port
+from harness import Test, free_port
 
 KEY_ID, SECRET, REGION, BUCKET = "KEY_ID", "SECRET_KEY", "eu-west-1", "acme"
+
+
+def isolate(t: Test) -> None:
+    """Hides the credentials, settings and proxies of the user from the programs of a test."""
+    for name in list(os.environ):
+        if name.startswith("AWS_") or name.lower().endswith("_proxy"):
+            del os.environ[name]
+    os.environ.update(HOME=t.dir, AWS_EC2_METADATA_DISABLED="true")
 
 
 def error(status, code, **headers):
@@ -47,16 +56,20 @@ class Request(http.server.BaseHTTPRequestHandler):
         self.place, _, query = self.path.partition("?")
         self.query = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        host = re.match(r"(\w+)\.s3\.localhost", self.headers["Host"])
+        path = host[1] + self.place if host else self.place[1:]
+        self.bucket, _, self.key = urllib.parse.unquote(path).partition("/")
         mock.requests.append(copy.copy(self))  # the handler serves a whole connection
         status, body, headers = mock.fault(self) or mock.refusal(self) or mock.reply(self)
         self.send_response_only(status)
         for name, value in {"Content-Length": len(body), **headers,
                             "Date": email.utils.formatdate(time.time() + mock.ahead_s)}.items():
-            self.send_header(name, value)
+            if value is not None:
+                self.send_header(name, value)
         self.end_headers()
         self.wfile.write(body)
 
-    do_GET = do_PUT = do_DELETE = serve
+    do_GET = do_PUT = do_DELETE = do_POST = serve
 
 
 class Server(http.server.ThreadingHTTPServer):
@@ -74,6 +87,7 @@ class MockS3:
         self.requests = []
         self.fault = lambda request: None
         self.secret, self.token, self.ahead_s, self.page_keys = SECRET, None, 0, 1000
+        self.key_id, self.region = KEY_ID, REGION
         self.port = free_port()
         self.endpoint = f"http://127.0.0.1:{self.port}"
         self.location = f"{self.endpoint}/{BUCKET}/replog"
@@ -86,22 +100,22 @@ class MockS3:
 
     def refusal(self, request):
         key_id, scope, names, got = re.fullmatch(
-            r"AWS4-HMAC-SHA256 Credential=(\w+)/(\S+), SignedHeaders=(\S+), Signature=(\w+)",
+            r"AWS4-HMAC-SHA256 Credential=([^/]+)/(\S+), SignedHeaders=(\S+), Signature=(\w+)",
             request.headers["Authorization"]).groups()
-        if scope.split("/")[1] != REGION:
-            return error(400, "AuthorizationHeaderMalformed", x_amz_bucket_region=REGION)
+        if scope.split("/")[1] != self.region:
+            return error(400, "AuthorizationHeaderMalformed", x_amz_bucket_region=self.region)
         if abs(self.ahead_s) > 900:
             return error(403, "RequestTimeTooSkewed")
-        if (key_id, got) != (KEY_ID, signature(request, self.secret, scope, names)):
+        if (key_id, got) != (self.key_id, signature(request, self.secret, scope, names)):
             return error(403, "SignatureDoesNotMatch")
         if request.headers["x-amz-security-token"] != self.token:
             return error(400, "ExpiredToken")
-        return None if request.place.split("/")[1] == BUCKET else error(404, "NoSuchBucket")
+        return None if request.bucket == BUCKET else error(404, "NoSuchBucket")
 
     def page(self, query):
         """A listing with several pages begins with an empty one."""
         token = query.get("continuation-token")
-        after = bytes.fromhex(token[2:]).decode() if token else query["start-after"]
+        after = bytes.fromhex(token[2:]).decode() if token else query.get("start-after", "")
         keys = [k for k in self.keys() if k.startswith(query["prefix"]) and k > after]
         shown = keys[:self.page_keys] if token or len(keys) <= self.page_keys else []
         more = (f"<IsTruncated>true</IsTruncated><NextContinuationToken>+/"
@@ -110,7 +124,7 @@ class MockS3:
         return f"<ListBucketResult>{more * (shown != keys)}{contents}</ListBucketResult>".encode()
 
     def reply(self, request):
-        key = request.place[len(BUCKET) + 2:]
+        key = request.key
         if request.command == "PUT":
             self.objects[key] = request.body
             return 200, b"", {}
