@@ -11,7 +11,7 @@
 #include "server/objects/s3_sign.h"
 #include "server/objects/s3_xml.h"
 
-enum { MAX_EMPTY_PAGES = 1000 };
+enum { MAX_EMPTY_PAGES = 1000, MAX_SORTED_PAGES = 1000 };
 
 static struct s3 *s3_of(struct objects *o) {
     return (struct s3 *)(void *)o;
@@ -22,6 +22,7 @@ static struct s3 *s3_of(struct objects *o) {
 struct listing {
     char prefix[S3_MAX_PATH_BYTES + 256];
     const char *after; /* NULL: also the key that equals the prefix */
+    bool takes_any_order;
     struct buffer *names;
     size_t last_at; /* in `names` */
     unsigned n;
@@ -37,9 +38,9 @@ static void take_element(void *user, const char *name, const char *text) {
     if (strcmp(name, "Key") != 0 || l->names->failed) return;
     const char *last = l->n ? (const char *)l->names->data + l->last_at : l->after;
     if (strncmp(text, l->prefix, prefix_bytes) != 0 ||
-        (last && strcmp(text + prefix_bytes, last) <= 0)) {
+        (last && !l->takes_any_order && strcmp(text + prefix_bytes, last) <= 0)) {
         l->is_unordered = true;
-    } else if (l->n++ < OBJECTS_PAGE) {
+    } else if (l->n++ < OBJECTS_PAGE || l->takes_any_order) {
         l->last_at = l->names->size_bytes;
         buffer_append(l->names, text + prefix_bytes, strlen(text + prefix_bytes) + 1);
     } else {
@@ -91,7 +92,8 @@ static replog_status list_keys(struct objects *o, struct listing *l, replog_erro
             return error_set(
                 err, REPLOG_UNAVAILABLE,
                 "%.200s does not list its keys in order, or ignores prefix or start-after: "
-                "use a general purpose bucket",
+                "use a general purpose bucket, or add replog_sort_listings = true to the "
+                "file of credentials",
                 o->location);
         if (status != REPLOG_OK || l->n > 0 || !l->is_truncated) return status;
     }
@@ -101,12 +103,62 @@ static replog_status list_keys(struct objects *o, struct listing *l, replog_erro
                      o->location, MAX_EMPTY_PAGES);
 }
 
+static int compare_names(const void *a, const void *b) {
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Sorts the names, and keeps the first page of different ones that follow `after`. */
+static void keep_page(struct buffer *names, size_t max_names, const char *after, bool *has_more) {
+    const char **all = names->failed ? NULL : calloc(max_names, sizeof *all);
+    struct buffer page = {.failed = !all};
+    size_t n = 0, n_kept = 0;
+    for (size_t at = 0; all && at < names->size_bytes; at += strlen(all[n++]) + 1)
+        all[n] = (const char *)names->data + at;
+    if (all) qsort(all, n, sizeof *all, compare_names);
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(all[i], after) <= 0) continue;
+        after = all[i];
+        if (n_kept++ < OBJECTS_PAGE) buffer_append(&page, after, strlen(after) + 1);
+    }
+    *has_more |= n_kept > OBJECTS_PAGE;
+    free(all);
+    buffer_free(names);
+    *names = page;
+}
+
+/* Reads the whole folder for each page of the result. */
+static replog_status list_and_sort(struct objects *o, struct listing *l, const char *after,
+                                   struct buffer *names, bool *has_more, replog_error *err) {
+    buffer_free(names);
+    *has_more = false;
+    for (unsigned i = 0; i < MAX_SORTED_PAGES && (i == 0 || l->token[0]); i++) {
+        replog_status status = list_keys(o, l, err);
+        if (status != REPLOG_OK) return status;
+        if (l->n) buffer_append(names, l->names->data, l->names->size_bytes);
+        keep_page(names, (size_t)OBJECTS_PAGE + l->n, after, has_more);
+        if (names->failed) return error_set(err, REPLOG_UNAVAILABLE, "out of memory for a listing");
+        if (!l->is_truncated) return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_UNAVAILABLE,
+                     "%.200s lists a page without a continuation, or more than the %d that "
+                     "replog_sort_listings permits: use a service that lists in order",
+                     o->location, MAX_SORTED_PAGES);
+}
+
 static replog_status list(struct objects *o, const char *folder, const char *after,
                           struct buffer *names, bool *has_more, replog_error *err) {
-    struct listing l = {.after = after, .names = names};
+    struct s3_settings settings;
+    replog_status status = s3_settings_load(&settings, &s3_of(o)->place, s3_of(o)->file, err);
+    bool sorts = settings.sorts_listings;
+    s3_settings_free(&settings);
+    if (status != REPLOG_OK) return status;
+    struct buffer page = {0};
+    struct listing l = {
+        .after = sorts ? NULL : after, .takes_any_order = sorts, .names = sorts ? &page : names};
     (void)snprintf(l.prefix, sizeof l.prefix, "%s%s/", s3_of(o)->place.prefix, folder);
-    replog_status status = list_keys(o, &l, err);
-    *has_more = l.is_truncated;
+    status = sorts ? list_and_sort(o, &l, after, names, has_more, err) : list_keys(o, &l, err);
+    if (!sorts) *has_more = l.is_truncated;
+    buffer_free(&page);
     return status;
 }
 

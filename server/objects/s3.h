@@ -1,5 +1,5 @@
-/* s3.h: an object store in a bucket of S3, or of a service with the same interface. It must list
- * keys in order, and show each write at once. */
+/* s3.h: an object store in a bucket of S3, or of a service with the same interface. It must show
+ * each write at once. */
 #ifndef SERVER_OBJECTS_S3_H
 #define SERVER_OBJECTS_S3_H
 

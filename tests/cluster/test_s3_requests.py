@@ -90,7 +90,7 @@ def test_a_listing_is_in_order_or_fails(t: Test) -> None:
     mock, store = start(t)
     store.ok("put f/b x")
     mock.page_keys = 1
-    store.ok("list f", "a,")
+    store.ok("list f", "a,...")
     equal(mock.requests[-1].query["continuation-token"][0], "+", "the token")
     for keys, words in (("f/d f/c", "in order"), ("f/a f/c", "start-after"), ("g/c", "prefix"),
                         ("f/c f/c", "in order"), ("", "without a continuation")):
@@ -98,6 +98,23 @@ def test_a_listing_is_in_order_or_fails(t: Test) -> None:
         page = f"<ListBucketResult><IsTruncated>true</IsTruncated>{page}</ListBucketResult>"
         mock.fault = lambda _, page=page: (200, page.encode(), {})
         store.fails(words, "list f b")
+
+
+def test_a_setting_sorts_the_listings_of_a_service_without_order(t: Test) -> None:
+    def page(r: Request) -> Any:
+        at = int(r.query.get("continuation-token", 0))
+        keys = "".join(f"<Key>replog/f/{i * 7 % 2500:04}</Key>" for i in range(at, at + 1000))
+        more = f"<IsTruncated>true</IsTruncated><NextContinuationToken>{at + 1000}" \
+            "</NextContinuationToken>"
+        return 200, f"<ListBucketResult>{more * (at < 2000)}{keys}</ListBucketResult>".encode(), {}
+
+    mock, store = start(t)
+    mock.fault = page
+    store.fails("replog_sort_listings = true", "list f")
+    with open(write_credentials(t), "a") as file:
+        file.write("replog_sort_listings = true\n")
+    store.ok("list f 0099", "".join(f"{i:04}," for i in range(100, 1100)) + "...")
+    store.ok("list f 1499", "".join(f"{i:04}," for i in range(1500, 2500)))
 
 
 def test_a_bucket_with_object_lock_gets_checksums(t: Test) -> None:

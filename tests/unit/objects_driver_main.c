@@ -21,7 +21,7 @@ static void *run(void *line) {
     char verb[200] = "", name[200] = "", a[200] = "", b[200] = "";
     struct buffer out = {0};
     replog_error err;
-    bool has_more;
+    bool has_more = false;
     (void)sscanf(line, "%199s %199s %199s %199s", verb, name, a, b);
     replog_status status = *verb == 'p'   ? o->ops->put(o, name, slice_of_text(a), &err)
                            : *verb == 'g' ? o->ops->get(o, name, strtoull(a, NULL, 10),
@@ -30,6 +30,7 @@ static void *run(void *line) {
                                           : o->ops->remove(o, name, &err);
     for (size_t i = 0; i < out.size_bytes; i++)
         if (!out.data[i]) out.data[i] = ',';
+    if (has_more) buffer_printf(&out, "...");
     buffer_u8(&out, 0);
     printf("%s %d %s\n", replog_status_name(status),
            status && replog_error_cause(&err) == CAUSE_OBJECT_REFUSED,
