@@ -80,9 +80,10 @@ static replog_status use_keys(const struct search *f, const struct s3_profile *p
     if (!v[S3_KEY_ID] || !v[S3_SECRET])
         return error_set(
             f->err, REPLOG_UNAVAILABLE,
-            "%.200s lacks aws_access_key_id or aws_secret_access_key in the section [%.100s]; "
-            "%s names another one",
-            f->credentials, f->name, f->settings->n_roles ? "source_profile" : "AWS_PROFILE");
+            "%.130s lacks aws_access_key_id or aws_secret_access_key in the section [%.80s]"
+            "%s%.130s; %s names another one",
+            f->credentials, f->name, f->is_named ? "" : ", and so does ",
+            f->is_named ? "" : f->config, f->settings->n_roles ? "source_profile" : "AWS_PROFILE");
     return s3_keys_set(&f->settings->keys, v[S3_KEY_ID], v[S3_SECRET],
                        either(v[S3_SESSION_TOKEN], v[S3_SECURITY_TOKEN]), f->err);
 }

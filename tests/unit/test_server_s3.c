@@ -1,4 +1,4 @@
-/* Tests signatures, URLs and settings for S3. These functions only compute texts, and send nothing. */
+/* Tests signatures, URLs and settings for S3. These functions send nothing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
