@@ -17,6 +17,7 @@
 #include "base/error.h"
 
 enum { NAME_BYTES = 200, ABANDONED_S = 24 * 3600 };
+enum { PAGE = 32 * OBJECTS_PAGE }; /* large, because each page reads the whole folder */
 
 static replog_status failed(const struct objects *o, const char *verb, const char *name,
                             replog_error *err) {
@@ -126,26 +127,30 @@ static replog_status get(struct objects *o, const char *name, uint64_t offset, s
     return finish(root, status);
 }
 
+static int compare_names(const void *a, const void *b) {
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static void keep_lowest(char **page, size_t *n) {
+    qsort(page, *n, sizeof *page, compare_names);
+    while (*n > PAGE) free(page[--*n]);
+}
+
 /* Keeps the lowest names in order, so that the memory does not depend on the size of the folder. */
-static bool collect(DIR *dir, const char *after, char *page[OBJECTS_PAGE], size_t *n) {
+static bool collect(DIR *dir, const char *after, char *page[2 * PAGE], size_t *n) {
+    const char *highest = NULL;
     for (const struct dirent *e; (errno = 0, e = readdir(dir));) {
-        size_t low = 0, high = *n;
         if (e->d_name[0] == '.' || strcmp(e->d_name, after) <= 0) continue;
-        while (low < high) {
-            size_t middle = (low + high) / 2;
-            if (strcmp(page[middle], e->d_name) < 0)
-                low = middle + 1;
-            else
-                high = middle;
-        }
-        if (low == OBJECTS_PAGE) continue;
-        char *copy = strdup(e->d_name);
-        if (!copy) return false;
-        if (*n == OBJECTS_PAGE) free(page[--*n]);
-        for (size_t i = (*n)++; i > low; i--) page[i] = page[i - 1];
-        page[low] = copy;
+        if (highest && strcmp(e->d_name, highest) > 0) continue;
+        page[*n] = strdup(e->d_name);
+        if (!page[*n]) return false;
+        if (++*n < 2 * (size_t)PAGE) continue;
+        keep_lowest(page, n);
+        highest = page[PAGE - 1];
     }
-    return errno == 0;
+    if (errno) return false;
+    keep_lowest(page, n);
+    return true;
 }
 
 static DIR *open_folder(int root, const char *folder) {
@@ -168,19 +173,21 @@ static void remove_abandoned(int root) {
 
 static replog_status list(struct objects *o, const char *folder, const char *after,
                           struct buffer *names, bool *has_more, replog_error *err) {
-    char *page[OBJECTS_PAGE];
     size_t n = 0;
     int root = begin(o, err);
     if (root < 0) return REPLOG_UNAVAILABLE;
+    char **page = malloc(sizeof *page * 2 * PAGE);
+    if (!page) return finish(root, failed(o, "list", folder, err));
     DIR *dir = open_folder(root, folder);
     bool is_listed = dir ? collect(dir, after, page, &n) : errno == ENOENT;
     replog_status status = is_listed ? REPLOG_OK : failed(o, "list", folder, err);
     buffer_clear(names);
-    *has_more = n == OBJECTS_PAGE;
+    *has_more = n == PAGE;
     for (size_t i = 0; i < n; i++) {
         buffer_append(names, page[i], strlen(page[i]) + 1);
         free(page[i]);
     }
+    free(page);
     if (dir) (void)closedir(dir);
     return finish(root, status);
 }

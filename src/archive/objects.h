@@ -13,6 +13,8 @@
 #include "base/bytes.h"
 #include "replog/status.h"
 
+/* A directory has larger pages. The folder "." is the top level: its list has the names of the
+ * folders, or those of all objects in them. */
 enum { OBJECTS_PAGE = 1000 /* names */, OBJECTS_MAX_BYTES = 32 << 20 };
 
 struct objects;

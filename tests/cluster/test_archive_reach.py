@@ -9,6 +9,7 @@ from archives import archiving, await_backup, await_status, options, place, rest
 from harness import Cluster, Result, Test, check, equal, wait
 from named_logs import Logs
 from operations import change, waits_at
+from s3_mock import MockS3
 
 HOUR_MS = 3600000
 LACKS = "warning: the archive has acknowledged records"
@@ -182,9 +183,11 @@ def test_many_clusters_and_objects_are_listed(t: Test) -> None:
     last = objects(t, "wal")[-1]
     for i in range(1, 1101):
         shutil.copytree(last.parents[1], f"{where[1]}/{i:016x}", copy_function=os.link)
-    end = number(last, 0) + 30000
+    end = number(last, 0) + 100000
     for seq in range(number(last, 0) + 1, end + 1):
-        os.link(last, last.with_name(f"{seq:016x}-{seq:016x}{last.name[33:]}"))
+        path = last.with_name(f"{seq:016x}-{seq:016x}{last.name[33:]}")
+        (os.link if seq % 10000 else shutil.copy)(last, path)  # the links of a file have a limit
+        last = path
     shutil.rmtree(Path(where[1], "clusters"))
     equal(len(listed(t, *where)), 1101, "the clusters")
     (one,) = listed(t, *where, "--cluster-id", last.parents[1].name)
@@ -212,3 +215,17 @@ def test_a_list_needs_an_archive(t: Test) -> None:
     for wrong in (["archive", "list"], ["recover", t.dir, "--archive-credentials", "file"]):
         result = t.run(t.replog, *wrong)
         check(result.rc == 2 and "--archive LOCATION" in result.text, str(result))
+
+
+def test_a_bucket_without_markers_is_listed_without_walking_its_folders(t: Test) -> None:
+    mock = MockS3()
+    archiving(t, where := place(t, mock.location))[1].kill()
+    (wanted,) = listed(t, *where)
+    del mock.objects[f"replog/{wanted['marker']}"]
+    for folder in (f"{1:016x}", wanted["cluster"], "other"):
+        mock.objects.update({f"replog/{folder}/logs/{i}": b"x" for i in range(1000)})
+    mock.page_keys = 10
+    mock.requests.clear()
+    equal(listed(t, *where), [{**wanted, "marker": ""}], "the list")
+    check(len(mock.requests) < 30, f"{len(mock.requests)} requests")
+    warns(restore(t, where, "restored")[0], "The marker is lost")
