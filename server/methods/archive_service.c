@@ -67,7 +67,7 @@ static void finish(struct task *task) {
         read_workers_push_later(workers_of(e->s), task, VIEW_MS);
         return;
     }
-    trial_end(e->s->io.archive, e->record.enable.cluster_id, &e->probe);
+    (void)trial_end(e->s->io.archive, e->record.enable.cluster_id, &e->probe, NULL);
     if (e->error.status && e->is_new) (void)archive_remove(e->s->io.archive, &e->marker, NULL);
     if (e->error.status)
         server_refuse(e->s, e->call, &e->error, 0);

@@ -97,15 +97,18 @@ replog_status trial_run(struct objects *o, uint64_t cluster_id, uint64_t marker,
     return status ? status : try_list(o, &name, false, err);
 }
 
-void trial_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe) {
+replog_status trial_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe,
+                        replog_error *err) {
     const struct archive_name own = name_of(cluster_id, probe);
     struct archive_walk w = {.objects = o, .last = {.folder = IN_PROBES, .cluster_id = cluster_id}};
     replog_error ignored;
-    bool goes_on = own.history.id && archive_remove(o, &own, &ignored) == REPLOG_OK;
+    replog_status status = own.history.id ? archive_remove(o, &own, err) : REPLOG_OK;
+    bool goes_on = own.history.id && status == REPLOG_OK;
     for (unsigned i = 0; goes_on && i < MAX_LEFTOVERS; i++)
         goes_on = archive_walk_next(&w, &ignored) == REPLOG_OK &&
                   w.last.history.id + LEFTOVER_US < own.history.id &&
                   archive_remove(o, &w.last, &ignored) == REPLOG_OK;
     archive_walk_end(&w);
     *probe = (struct archive_sample){0};
+    return status;
 }

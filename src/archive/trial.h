@@ -12,8 +12,10 @@
  * any case, for trial_end. */
 replog_status trial_run(struct objects *o, uint64_t cluster_id, uint64_t marker,
                         struct archive_sample *probe, replog_error *err);
-/* Deletes the probe, if there is one, and some that earlier trials have left. Ignores errors. */
-void trial_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe);
+/* Deletes the probe, if there is one, and some that earlier trials have left. Only the former
+ * can fail. */
+replog_status trial_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe,
+                        replog_error *err);
 
 /* Returns a sample from the middle of an object, which has at least 16 bytes. */
 struct archive_sample trial_sample(const struct archive_name *name, struct slice content);

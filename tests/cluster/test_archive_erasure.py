@@ -4,11 +4,12 @@ import time
 
 import pytest
 
-from archives import await_backup, await_status, check_is_sound, place, restored
+from archives import archiving, await_backup, await_status, check_is_sound, place, restored
 from harness import check, equal, sound, wait
 from http_port import metric
 from many_logs import check_content, content
 from named_logs import SMALL_WAL, Logs
+from s3_mock import MockS3, error
 
 SECRET = b"PERSONAL" * 125
 
@@ -75,11 +76,10 @@ def archive_secrets(c, logs, log, pause_s=0):
 def test_an_object_loses_truncated_records(t, log):
     c, logs = start(t, "--local-bytes", "1M", *SMALL_WAL)
     seq, kept = archive_secrets(c, logs, log)
-    logs("Truncate", log=log, upto=seq if log else kept[100])
+    logs("Truncate", log=log, upto=seq)
     wait(lambda: metric(c[1], "feature_level") == 8, 20, "the level rises")
-    if log:
-        wait(lambda: c.cli("log", "list", log).json[0]["first_seq"] > seq, 20, "an exact trim", 0.2)
-        equal(logs.seqs(log), kept, "the records")
+    read = ["--log", log, "read"] if log else ["read"]
+    wait(lambda: [r["seq"] for r in c.cli(*read).json] == kept, 20, "an exact trim", 0.2)
     check_erasure(t, c, logs)
 
 
@@ -99,3 +99,10 @@ def test_a_held_level_keeps_dropped_records_with_a_warning(t):
     wait(lambda: "archive_keeps_dropped_records" in c[1].log(), 20, "a warning")
     equal(metric(c[1], "feature_level"), 7, "the level")
     await_backup(c)
+
+
+def test_a_missing_right_to_delete_causes_a_warning_at_once(t):
+    mock = MockS3()
+    mock.fault = lambda request: request.command == "DELETE" and error(403, "AccessDenied")
+    c = archiving(t, place(t, mock.location), keep_ms=3600000)
+    wait(lambda: "archive_keeps_dropped_records" in c[1].log(), 10, "a warning")

@@ -1,8 +1,9 @@
 """Tests that this version and a release can use each other's archives."""
 
-from archives import await_backup, check_is_sound, place, status
+from archives import archiving, await_backup, check_is_sound, load, place, status
 from content import Content, options_of
-from harness import Cluster, Test, equal
+from harness import Cluster, Test, equal, wait
+from http_port import metric
 from versions import Version, current, for_releases, install, missing, types_of
 
 
@@ -39,3 +40,20 @@ def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
     check_is_sound(old.client_of(c))
     c[1].kill()
     content.check_data(restored_by(old, options_of(old)))
+
+
+@for_releases(min_level=7)
+def rewritten_objects_are_no_damage_for(t: Test, old: Version) -> None:
+    """Its backup goes on working. Its restore names the version that is necessary."""
+    c = archiving(t, where := place(t), keep_ms=6000)
+    logs = load(t, c)
+    seq = logs.seqs("old")[100]
+    logs("Truncate", log="old", upto=seq)
+    wait(lambda: metric(c[1], "feature_level") > 7 and logs.info("old").first_seq > seq, 30,
+         "a trim within a piece", 0.2)
+    await_backup(c)
+    old.client_of(c).cli("backup", file := f"{t.dir}/backup").ok()
+    c.cli("backup", "verify", file).ok()
+    c.stop()
+    t.run(old.replog, "restore", *where, "--dir", f"{t.dir}/old", "--id", "1").fails(
+        "FAILED_PRECONDITION", "feature level 8")

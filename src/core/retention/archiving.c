@@ -14,7 +14,7 @@ enum {
     WANTS_MS = 30000, /* a request for a move is repeated within this time */
     STUCK_MS = 10000, /* a full disk waits so long for an upload */
     OBJECT_BYTES = 16 << 20,
-    LEAST_LOCAL_BYTES = 1 << 20 /* stay even on a full disk, or each append would be an object */
+    LEAST_MOVE_BYTES = 256 << 10 /* for a full disk, or each append would become an object */
 };
 
 void archiving_tick(struct core *c) {
@@ -72,16 +72,15 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *
     out->log = *log;
 }
 
-/* Returns the size that the local blocks may have. Each disk keeps as much space free, for the
- * appends while moves lag. */
-static uint64_t local_limit(const struct core *c) {
+/* Returns the lowest space of any member's disk until it is low. */
+static uint64_t least_spare_bytes(const struct core *c) {
     const struct config *config = &c->members.current.config;
     uint64_t spare_bytes = c->room.spare_bytes ? c->room.spare_bytes : UINT64_MAX;
     for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
         if (p->report.spare_bytes && core_peer_online(c, p) &&
             config_find_directory(config, p->incarnation))
             spare_bytes = min_u64(spare_bytes, p->report.spare_bytes);
-    return min_u64(c->options.local_bytes, max_u64(spare_bytes, LEAST_LOCAL_BYTES));
+    return spare_bytes;
 }
 
 /* The newest segment of the WAL does not count, because moving its blocks would free nothing. */
@@ -108,5 +107,7 @@ void archiving_view(const struct core *c, struct archive_view *out) {
              &most_bytes, out);
     for (size_t i = 0; (log = log_table_at(table, i)); i++)
         consider(&log->state, 0, &most_bytes, out);
-    out->must_move = out->local_bytes > local_limit(c);
+    /* Each disk keeps as much space free as the blocks take, for the appends while moves lag. */
+    out->must_move = out->local_bytes > c->options.local_bytes ||
+                     (out->local_bytes > least_spare_bytes(c) && most_bytes >= LEAST_MOVE_BYTES);
 }

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-enum { APPLY_MS = 10, FIRST_WITNESS_MS = 2000 };
+enum { APPLY_MS = 10, FIRST_WITNESS_MS = 2000, DAY_MS = 24 * 3600 * 1000 };
 
 static void resume(void *user) {
     struct duty *d = user;
@@ -58,6 +58,10 @@ replog_status duty_take_answers(struct duty *d, replog_error *err) {
     *err = d->witnesses.result;
     if (err->status != REPLOG_DEADLINE_EXCEEDED) d->silent_ms = 0;
     return err->status;
+}
+
+uint64_t duty_day_ms(const struct duty *d) {
+    return min_u64(DAY_MS, d->view.state.keep_ms);
 }
 
 struct archive_progress duty_progress(struct duty *d) {

@@ -27,10 +27,9 @@ void uploader_log_missing(struct duty *d, const char *reason);
 
 /* Requests from one worker to another. */
 struct duty_signals {
-    atomic_bool wants_base;     /* the uploader has found no backup that it could continue */
-    atomic_bool has_swept;      /* it is worth looking again */
-    atomic_bool lacks_backup;   /* the watcher has found that a restore would fail */
-    atomic_bool wants_rewrites; /* the mover should look at the first object of each log */
+    atomic_bool wants_base;   /* the uploader has found no backup that it could continue */
+    atomic_bool has_swept;    /* it is worth looking again */
+    atomic_bool lacks_backup; /* the watcher has found that a restore would fail */
     atomic_uint wanted_trial, ended_trial;    /* a check waits until these numbers are equal */
     atomic_bool is_stopping, has_last_upload; /* the second one: it has ended, or failed */
 };
@@ -67,6 +66,8 @@ bool duty_is_applied(struct duty *d);
 void duty_ask_members(struct duty *d, enum witness_group group, struct archive_sample sample);
 /* Returns their result, as in witnesses.h. */
 replog_status duty_take_answers(struct duty *d, replog_error *err);
+/* Returns the interval of the daily work: a day, or keep_ms if that is shorter. */
+uint64_t duty_day_ms(const struct duty *d);
 /* Returns a copy of the progress. */
 struct archive_progress duty_progress(struct duty *d);
 /* Sets is_proven in the progress. While that is false, the watcher repeats its trial. */

@@ -7,7 +7,7 @@
  *
  * Whatever interrupts this leaves at most an object that the PLAN has marked as garbage.
  *
- * In each round of the sweeper, it also rewrites objects in these steps (rewrite.h). */
+ * Twice a day, it also rewrites objects in these steps (rewrite.h). */
 #include <stdio.h>
 
 #include "archive/trial.h"
@@ -32,6 +32,7 @@ struct mover {
     enum { PASS_HAS_ENDED, PASS_BEGINS, PASS_GOES_ON } pass;
     char passed[REPLOG_MAX_NAME_BYTES + 1];
     bool has_moved;
+    uint64_t pass_ms; /* when the next pass is due */
 };
 
 static void end(struct duty *d) {
@@ -135,7 +136,7 @@ static replog_status read_wal(struct mover *m, replog_error *err) {
     return part.upto_seq < m->job.upto_seq ? REPLOG_OK : divide(m, err);
 }
 
-/* Looks at the next log. After an error, another pass follows this one. */
+/* Looks at the next log. After an error, that log waits for the next pass. */
 static replog_status rewrite_next(struct mover *m, replog_error *err) {
     struct duty *d = &m->duty;
     struct store *store = replica_store(d->replica);
@@ -148,10 +149,7 @@ static replog_status rewrite_next(struct mover *m, replog_error *err) {
     if (status == REPLOG_OK) status = rewrite_prepare(d, store, &m->log, &m->add, &m->blocks, err);
     if (status == REPLOG_NOT_FOUND) return REPLOG_OK;
     m->has_moved = false;
-    if (status == REPLOG_OK)
-        prepare_plan(m);
-    else
-        atomic_store(&d->signals->wants_rewrites, true);
+    if (status == REPLOG_OK) prepare_plan(m);
     return status ? REPLOG_UNAVAILABLE : REPLOG_OK;
 }
 
@@ -169,8 +167,12 @@ static replog_status abandon_plan(struct mover *m) {
 
 static replog_status choose(struct mover *m, replog_error *err) {
     const struct archive_view *v = &m->duty.view;
-    if (m->pass == PASS_HAS_ENDED && atomic_exchange(&m->duty.signals->wants_rewrites, false))
+    /* The inventory shows that the store of a new leader has caught up. */
+    if (m->pass == PASS_HAS_ENDED && clock_mono_ms() >= m->pass_ms &&
+        duty_progress(&m->duty).has_inventory) {
         m->pass = PASS_BEGINS;
+        m->pass_ms = clock_mono_ms() + duty_day_ms(&m->duty) / 2;
+    }
     bool rewrites = m->pass != PASS_HAS_ENDED && !v->state.n_inherited;
     if (!v->must_move && !rewrites && v->state.planned_id) return abandon_plan(m);
     if (!(v->must_move || rewrites) || !duty_progress(&m->duty).is_proven) {

@@ -30,21 +30,34 @@ static replog_status find_object(struct rewriting *w, struct archive_range *rang
     }
 }
 
-static replog_status read_piece(struct rewriting *w, const struct archived_piece *p,
-                                replog_error *err) {
+static replog_status read_once(struct rewriting *w, const struct archived_piece *p,
+                               replog_error *err) {
     replog_status status = archive_link_get(w->duty->link, p->object, p->offset,
                                             p->piece.part.bytes, &w->piece, &(unsigned){0}, err);
-    if (status != REPLOG_OK) return status == REPLOG_DATA_LOSS ? REPLOG_NOT_FOUND : status;
-    return hash64(w->piece.data, w->piece.size_bytes) == p->piece.hash ? REPLOG_OK
-                                                                       : REPLOG_NOT_FOUND;
+    if (status != REPLOG_OK || hash64(w->piece.data, w->piece.size_bytes) == p->piece.hash)
+        return status;
+    struct archive_name name = duty_name(w->duty, IN_LOGS);
+    name.history = p->object;
+    return error_set(err, REPLOG_DATA_LOSS, "%s is damaged in the archive",
+                     archive_path(&name).text);
+}
+
+static replog_status read_piece(struct rewriting *w, const struct archived_piece *p,
+                                replog_error *err) {
+    replog_status status = read_once(w, p, err);
+    if (status == REPLOG_DATA_LOSS) status = read_once(w, p, err); /* a proxy may have failed */
+    if (status != REPLOG_DATA_LOSS) return status;
+    archive_link_report(w->duty->link, WORK_OF_READS, err);
+    return REPLOG_NOT_FOUND;
 }
 
 /* Only chooses the end of a piece. The keeper decides what is dropped, and by safer clocks. */
 static bool should_go(const struct rewriting *w, const struct block_header *h) {
     uint64_t now_us = archive_view_now_us(&w->duty->view);
     uint64_t age_ms = now_us > h->timestamp_us ? (now_us - h->timestamp_us) / 1000 : 0;
-    return w->log->id && (log_mark_of(h).data_seq <= w->log->drop_upto ||
-                          (w->log->retain_ms && age_ms >= w->log->retain_ms));
+    if (!w->log->id) return block_last_seq(h) <= w->duty->view.dropping_seq;
+    return log_mark_of(h).data_seq <= w->log->drop_upto ||
+           (w->log->retain_ms && age_ms >= w->log->retain_ms);
 }
 
 /* Takes over the blocks of an old piece that are not dropped. They become two pieces if the log
@@ -74,7 +87,8 @@ static replog_status add_piece(struct rewriting *w, const struct archived_piece 
 static replog_status add_pieces(struct rewriting *w, const struct archive_range *range,
                                 replog_error *err) {
     const struct log_state *log = w->log;
-    bool may_divide = log->id && (log->retain_ms || log->drop_upto >= log->first_seq);
+    uint64_t drop_upto = log->id ? log->drop_upto : w->duty->view.dropping_seq;
+    bool may_divide = log->retain_ms || drop_upto >= log->first_seq;
     struct archived_piece p;
     for (uint64_t seq = log->first_seq; seq <= range->last_seq; seq = p.piece.last_seq + 1) {
         replog_status status = from_store(w, archived_find(w->store, log->id, seq, &p, err), err);

@@ -1,5 +1,5 @@
 /* rewrite.h: prepares a new first object for a log, for the mover. It lacks the blocks that were
- * dropped. If the retention of a named log ends within a piece, that piece is divided there, so
+ * dropped. If the retention of the log ends within a piece, that piece is divided there, so
  * that a TRIM can follow. */
 #ifndef REPLICA_ARCHIVE_REWRITE_H
 #define REPLICA_ARCHIVE_REWRITE_H

@@ -21,8 +21,6 @@
 #include "replica/archive/stale_wal.h"
 #include "state/archived.h"
 
-enum { DAY_MS = 24 * 3600 * 1000 };
-
 struct sweeper {
     struct duty duty;
     enum {
@@ -48,6 +46,7 @@ struct sweeper {
     uint64_t check_id;              /* that was requested before this round; 0: none */
     struct log_table *table;        /* of the store, during a round */
     uint64_t table_seq;             /* the store had applied at least this */
+    uint64_t listed_ms;             /* the end of an inventory whose round has not ended; 0: none */
     bool repeats_soon;              /* objects are missing, and somebody may be copying them */
     bool awaits_proof;              /* that of the last checker */
     uint64_t log_id, seq;           /* where it searches the next object */
@@ -80,7 +79,7 @@ static void end(struct duty *d) {
 }
 
 static uint64_t interval_us(const struct sweeper *s) {
-    return 1000 * min_u64(DAY_MS, s->duty.view.state.keep_ms);
+    return 1000 * duty_day_ms(&s->duty);
 }
 
 static const struct archive_name *newest_base(const struct sweeper *s) {
@@ -184,14 +183,19 @@ static replog_status retire(struct sweeper *s, replog_error *err) {
 
 /* ---- The rest of a round */
 
+/* A round that fails later is repeated every few seconds, without another long listing. */
 static replog_status take_inventory(struct sweeper *s, replog_error *err) {
-    replog_status status = inventory_step(&s->inventory, &s->duty, s->table, s->table_seq, err);
-    if (!s->inventory.is_done) return status;
+    struct duty *d = &s->duty;
+    uint64_t valid_ms = s->repeats_soon ? archive_view_look_ms(&d->view) : duty_day_ms(d);
+    if (!s->listed_ms || clock_mono_ms() - s->listed_ms >= valid_ms) {
+        replog_status status = inventory_step(&s->inventory, d, s->table, s->table_seq, err);
+        if (!s->inventory.is_done) return status;
+        s->listed_ms = clock_mono_ms();
+        s->repeats_soon = s->inventory.n_missing > 0;
+        s->expiry.orphans = s->inventory.orphans;
+    }
     log_table_free(s->table);
     s->table = NULL;
-    s->repeats_soon = s->inventory.n_missing > 0;
-    s->expiry.orphans = s->inventory.orphans;
-    atomic_store(&s->duty.signals->wants_rewrites, true);
     s->phase = is_base_due(s) ? WRITES_BASE : SEARCHES;
     return REPLOG_OK;
 }
@@ -308,6 +312,7 @@ static replog_status report(struct sweeper *s) {
     archive_link_unlock(d->link);
     s->must_write_base = c->lacks_backup || s->expiry.lacks_newest;
     s->awaits_proof = c->awaits_proof;
+    s->listed_ms = 0;
     end_round(s);
     duty_succeeded(d);
     s->rested_ms = clock_mono_ms();

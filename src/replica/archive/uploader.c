@@ -195,7 +195,9 @@ static void follow(struct duty *d, bool is_stopping) {
     bool has_failed = is_enabled && d->uploaded_seq < seq && upload_rest(u, seq, &err) != REPLOG_OK;
     if (has_failed) d->retry_ms = clock_mono_ms() + archive_view_look_ms(&d->view);
     if (has_failed && !atomic_load(&d->signals->has_last_upload)) uploader_log_missing(d, err.text);
-    if (is_stopping) atomic_store(&d->signals->has_last_upload, true);
+    /* The others may have committed blocks that this member's disk is still writing. */
+    bool has_ended = has_failed || !is_enabled || d->uploaded_seq >= d->view.commit_seq;
+    if (is_stopping && has_ended) atomic_store(&d->signals->has_last_upload, true);
 }
 
 const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end,

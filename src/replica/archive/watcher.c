@@ -107,7 +107,12 @@ static bool is_trial_due(struct watcher *w, const struct archive_progress *p) {
 
 static replog_status end_trial(struct watcher *w, replog_status status) {
     struct duty *d = &w->duty;
-    trial_end(d->objects, d->view.cluster_id, &w->probe);
+    replog_error why;
+    /* No restore needs a deletion. The expiry fails without it, but only after keep_ms. */
+    if (trial_end(d->objects, d->view.cluster_id, &w->probe, &why) && status == REPLOG_OK &&
+        !atomic_load(&d->must_stop))
+        log_problem(d->io->log, LOG_WARN, "archive_keeps_dropped_records",
+                    log_text("error", why.text));
     w->phase = RESTS;
     if (status == REPLOG_OK) duty_succeeded(d);
     duty_set_proven(d, status == REPLOG_OK);
