@@ -156,6 +156,7 @@ static replog_status list(struct objects *o, const char *folder, const char *aft
     struct listing l = {
         .after = sorts ? NULL : after, .takes_any_order = sorts, .names = sorts ? &page : names};
     (void)snprintf(l.prefix, sizeof l.prefix, "%s%s/", s3_of(o)->place.prefix, folder);
+    if (strcmp(folder, ".") == 0) l.prefix[strlen(s3_of(o)->place.prefix)] = '\0';
     status = sorts ? list_and_sort(o, &l, after, names, has_more, err) : list_keys(o, &l, err);
     if (!sorts) *has_more = l.is_truncated;
     buffer_free(&page);

@@ -29,7 +29,8 @@ struct objects_ops {
     /* Replaces *names with up to OBJECTS_PAGE names of a folder that follow `after`, in the order
      * of their bytes. They lack the folder, like `after`, and each ends with a NUL. Sets *has_more
      * if there may be further ones; *names is not empty then. A missing folder is empty. Fails if
-     * the store breaks that order. */
+     * the store breaks that order. The folder "." is the top level. A folder within the listed one
+     * appears by its name, or by the paths of its objects. */
     replog_status (*list)(struct objects *o, const char *folder, const char *after,
                           struct buffer *names, bool *has_more, replog_error *err);
     /* Deletes an object. Succeeds if there is none. */

@@ -89,6 +89,7 @@ def test_a_directory_refuses_only_an_unreadable_file(t: Test) -> None:
 def test_a_listing_is_in_order_or_fails(t: Test) -> None:
     mock, store = start(t)
     store.ok("put f/b x")
+    store.ok("list . f/a", "f/b,")
     mock.page_keys = 1
     store.ok("list f", "a,...")
     equal(mock.requests[-1].query["continuation-token"][0], "+", "the token")
