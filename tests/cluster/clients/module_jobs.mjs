@@ -291,7 +291,9 @@ const scenarios = {
     const now = performance.now.bind(performance);
     for (let aheadMs = 0; !warnings.length; await sleep(100)) {
       aheadMs += 2000;
-      performance.now = () => now() + aheadMs;
+      // Node 18 refuses an assignment.
+      const value = () => now() + aheadMs;
+      Object.defineProperty(performance, "now", { value, configurable: true });
     }
     await sleep(600); // for further refusals
     console.log("ready");
