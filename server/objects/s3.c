@@ -91,9 +91,7 @@ static replog_status list_keys(struct objects *o, struct listing *l, replog_erro
         if (status == REPLOG_OK && l->is_unordered)
             return error_set(
                 err, REPLOG_UNAVAILABLE,
-                "%.200s does not list its keys in order, or ignores prefix or start-after: "
-                "use a general purpose bucket, or add replog_sort_listings = true to the "
-                "file of credentials",
+                "%.200s lists keys without the requested prefix: check the service and its proxies",
                 o->location);
         if (status != REPLOG_OK || l->n > 0 || !l->is_truncated) return status;
     }
@@ -141,24 +139,27 @@ static replog_status list_and_sort(struct objects *o, struct listing *l, const c
     }
     return error_set(err, REPLOG_UNAVAILABLE,
                      "%.200s lists a page without a continuation, or more than the %d that "
-                     "replog_sort_listings permits: use a service that lists in order",
+                     "replog sorts: use a service that lists in order",
                      o->location, MAX_SORTED_PAGES);
 }
 
+/* Sorts all listings once the service has broken the order, or has ignored start-after. */
 static replog_status list(struct objects *o, const char *folder, const char *after,
                           struct buffer *names, bool *has_more, replog_error *err) {
-    struct s3_settings settings;
-    replog_status status = s3_settings_load(&settings, &s3_of(o)->place, s3_of(o)->file, err);
-    bool sorts = settings.sorts_listings;
-    s3_settings_free(&settings);
-    if (status != REPLOG_OK) return status;
+    struct s3 *s3 = s3_of(o);
+    struct listing l = {.after = after, .names = names};
+    (void)snprintf(l.prefix, sizeof l.prefix, "%s%s/", s3->place.prefix, folder);
+    if (strcmp(folder, ".") == 0) l.prefix[strlen(s3->place.prefix)] = '\0';
+    if (!atomic_load(&s3->needs_sorting)) {
+        replog_status status = list_keys(o, &l, err);
+        *has_more = l.is_truncated;
+        if (!l.is_unordered) return status;
+    }
     struct buffer page = {0};
-    struct listing l = {
-        .after = sorts ? NULL : after, .takes_any_order = sorts, .names = sorts ? &page : names};
-    (void)snprintf(l.prefix, sizeof l.prefix, "%s%s/", s3_of(o)->place.prefix, folder);
-    if (strcmp(folder, ".") == 0) l.prefix[strlen(s3_of(o)->place.prefix)] = '\0';
-    status = sorts ? list_and_sort(o, &l, after, names, has_more, err) : list_keys(o, &l, err);
-    if (!sorts) *has_more = l.is_truncated;
+    struct listing whole = {.takes_any_order = true, .names = &page};
+    memcpy(whole.prefix, l.prefix, sizeof whole.prefix);
+    replog_status status = list_and_sort(o, &whole, after, names, has_more, err);
+    if (status == REPLOG_OK) atomic_store(&s3->needs_sorting, true);
     buffer_free(&page);
     return status;
 }

@@ -23,7 +23,6 @@ static const char *const names[S3_N_FIELDS] = {
     [S3_STYLE] = "addressing_style",
     [S3_STYLE_OF_S3] = "s3.addressing_style",
     [S3_CA_BUNDLE] = "ca_bundle",
-    [S3_SORTS] = "replog_sort_listings",
     [S3_ROLE_ARN] = "role_arn",
     [S3_SESSION_NAME] = "role_session_name",
     [S3_EXTERNAL_ID] = "external_id",

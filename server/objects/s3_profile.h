@@ -22,7 +22,6 @@ enum s3_field {
     S3_STYLE,
     S3_STYLE_OF_S3,
     S3_CA_BUNDLE,
-    S3_SORTS,
     S3_METADATA_ENDPOINT,
     /* Other sources of credentials */
     S3_ROLE_ARN,

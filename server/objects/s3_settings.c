@@ -236,9 +236,6 @@ static replog_status find_service(struct s3_settings *s, replog_error *err) {
         strspn(s->region, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
     if (n > 63 || s->region[n])
         return error_set(err, REPLOG_UNAVAILABLE, "the region must be a name such as eu-west-1");
-    s->sorts_listings = equals(v[S3_SORTS], "true");
-    if (v[S3_SORTS] && !s->sorts_listings && !equals(v[S3_SORTS], "false"))
-        return error_set(err, REPLOG_UNAVAILABLE, "replog_sort_listings must be true or false");
     const char *style = either(v[S3_STYLE_OF_S3], v[S3_STYLE]);
     if (s->place.style == S3_STYLE_AUTO && style && !equals(style, "auto")) {
         if (!equals(style, "path") && !equals(style, "virtual"))

@@ -29,7 +29,6 @@ struct s3_settings {
     const char *region;
     const char *authorities;   /* a file; NULL: those of the system */
     bool has_region_of_config; /* version 0.5 did not read it, and used the default */
-    bool sorts_listings;
     char sts_url[S3_ENDPOINT_BYTES];
 
     enum s3_source source;

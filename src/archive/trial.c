@@ -67,7 +67,7 @@ static replog_status try_missing(struct objects *o, struct archive_name name, re
 static replog_status try_list(struct objects *o, const struct archive_name *probe, bool is_before,
                               replog_error *err) {
     struct archive_walk w = {.objects = o, .last = *probe};
-    w.last.history.hash -= is_before;
+    w.last.history.hash = is_before ? probe->history.hash - 1 : probe->history.hash + 1;
     replog_status status = archive_walk_next(&w, err);
     int order = status == REPLOG_OK ? archive_compare_bases(&w.last, probe) : 1;
     archive_walk_end(&w);

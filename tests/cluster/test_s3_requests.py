@@ -93,7 +93,7 @@ def test_a_listing_is_in_order_or_fails(t: Test) -> None:
     mock.page_keys = 1
     store.ok("list f", "a,...")
     equal(mock.requests[-1].query["continuation-token"][0], "+", "the token")
-    for keys, words in (("f/d f/c", "in order"), ("f/a f/c", "start-after"), ("g/c", "prefix"),
+    for keys, words in (("f/d f/c", "in order"), ("f/a f/c", "in order"), ("g/c", "prefix"),
                         ("f/c f/c", "in order"), ("", "without a continuation")):
         page = "".join(f"<Contents><Key>replog/{key}</Key></Contents>" for key in keys.split())
         page = f"<ListBucketResult><IsTruncated>true</IsTruncated>{page}</ListBucketResult>"
@@ -101,7 +101,7 @@ def test_a_listing_is_in_order_or_fails(t: Test) -> None:
         store.fails(words, "list f b")
 
 
-def test_a_setting_sorts_the_listings_of_a_service_without_order(t: Test) -> None:
+def test_the_listings_of_a_service_without_order_are_sorted(t: Test) -> None:
     def page(r: Request) -> Any:
         at = int(r.query.get("continuation-token", 0))
         keys = "".join(f"<Key>replog/f/{i * 7 % 2500:04}</Key>" for i in range(at, at + 1000))
@@ -111,9 +111,6 @@ def test_a_setting_sorts_the_listings_of_a_service_without_order(t: Test) -> Non
 
     mock, store = start(t)
     mock.fault = page
-    store.fails("replog_sort_listings = true", "list f")
-    with open(write_credentials(t), "a") as file:
-        file.write("replog_sort_listings = true\n")
     store.ok("list f 0099", "".join(f"{i:04}," for i in range(100, 1100)) + "...")
     store.ok("list f 1499", "".join(f"{i:04}," for i in range(1500, 2500)))
 

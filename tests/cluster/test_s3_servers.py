@@ -1,7 +1,6 @@
 """Tests the whole life of an archive with real servers."""
 
 import os
-import pathlib
 import shutil
 
 import pytest
@@ -27,9 +26,6 @@ def start(t: Test, name: str, has_tls: bool) -> list[str]:
     """Returns the options for a new server. With TLS, it also has Object Lock if it can."""
     program(name)  # its installation needs the user's settings
     isolate(t)
-    if name == "rclone":
-        os.environ["AWS_CONFIG_FILE"] = path = f"{t.dir}/config"
-        pathlib.Path(path).write_text("[default]\nreplog_sort_listings = true\n")
     keys = Certificates(t).for_cluster() if has_tls else None
     server = S3Server(t.dir, name, keys, locks=has_tls and name in ("minio", "moto"))
     where = place(t, server.location + "/env=prod" * has_tls)
