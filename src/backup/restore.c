@@ -104,6 +104,22 @@ static bool is_too_late(const struct restore *r, const struct block_header *h) {
     return block_last_seq(h) > r->to_seq || h->timestamp_us > r->to_us;
 }
 
+/* The feature level may rise after BEGIN, without a block that the reader would refuse. */
+static replog_status check_config(const struct backup_item *item, replog_error *err) {
+    struct block_walk walk = {0};
+    struct config config;
+    replog_record r;
+    replog_error why;
+    while ((item->header.flags & BLOCK_CONTROL) &&
+           block_next(item->bytes.data, &item->header, &walk, &r))
+        if (r.op == REPLOG_OP_CONFIG &&
+            config_decode((struct slice){r.value, r.value_bytes}, &config, &why))
+            return error_set(err, REPLOG_FAILED_PRECONDITION,
+                             "at seq %" PRIu64 ", %.300s: restore with a later version of replog",
+                             r.seq, why.text);
+    return REPLOG_OK;
+}
+
 static replog_status add_block(struct run *x, const struct backup_item *item, replog_error *err) {
     x->r->last =
         (struct wal_pos){block_last_seq(&item->header), item->header.term, item->header.hash};
@@ -149,7 +165,7 @@ static replog_status take_item(struct run *x, const struct backup_item *item, re
     case BACKUP_BEGIN:
         return begin_log(x, err);
     case BACKUP_BLOCK:
-        return add_block(x, item, err);
+        return check_config(item, err) ? REPLOG_FAILED_PRECONDITION : add_block(x, item, err);
     case BACKUP_ENTRIES:
         return add_entries(x, item->bytes, err);
     case BACKUP_STORE:

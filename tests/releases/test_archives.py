@@ -4,6 +4,7 @@ from archives import archiving, await_backup, check_is_sound, load, place, statu
 from content import Content, options_of
 from harness import Cluster, Test, equal, wait
 from http_port import metric
+from named_logs import Logs
 from versions import Version, current, for_releases, install, missing, types_of
 
 
@@ -45,12 +46,15 @@ def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
 @for_releases(min_level=7)
 def rewritten_objects_are_no_damage_for(t: Test, old: Version) -> None:
     """Its backup goes on working. Its restore names the version that is necessary."""
-    c = archiving(t, where := place(t), keep_ms=6000)
+    c = archiving(t, where := place(t), keep_ms=3600000)
     logs = load(t, c)
     seq = logs.seqs("old")[100]
     logs("Truncate", log="old", upto=seq)
+    c.stop()  # a new leader rewrites at once
+    logs = Logs(t, c.start().leader())
     wait(lambda: metric(c[1], "feature_level") > 7 and logs.info("old").first_seq > seq, 30,
          "a trim within a piece", 0.2)
+    wait(lambda: c[1].log().count("archive_base_written") == 2, 20, "a base of that level")
     await_backup(c)
     old.client_of(c).cli("backup", file := f"{t.dir}/backup").ok()
     c.cli("backup", "verify", file).ok()

@@ -116,6 +116,7 @@ struct archive_view {
     bool must_move;                       /* they exceed the option local_bytes, or a disk */
     struct log_state log;                 /* the one with the largest local part */
     uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
+    uint32_t level;                       /* the feature level */
 };
 
 /* ---- Events */
