@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "archive/restoring.h"
@@ -14,6 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/owner.h"
+#include "base/time_text.h"
 #include "record/config.h"
 #include "server/archive_list.h"
 #include "server/objects/location.h"
@@ -43,16 +43,12 @@ static void print_result(const struct restore *r, bool json, const char *archive
                r->member_id, r->cluster_id, r->last.seq, r->last_us);
         return;
     }
-    char text[32];
-    time_t seconds = (time_t)(r->last_us / 1000000);
-    struct tm utc;
-    gmtime_r(&seconds, &utc);
-    (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc);
     printf("restored up to seq %" PRIu64 ", of %s%s\n"
            "Next: start the service. Without one, run as the owner of the directory:\n"
            "replogd --id %" PRIu64 " --dir %s --cluster %" PRIu64 "=HOST:PORT%s%s%s%s\n",
-           r->last.seq, text, r->is_cut_off ? ". The backup was cut off there" : "", r->member_id,
-           r->dir, r->member_id, archive ? " --archive " : "", archive ? archive : "",
+           r->last.seq, time_format(r->last_us).text,
+           r->is_cut_off ? ". The backup was cut off there" : "", r->member_id, r->dir,
+           r->member_id, archive ? " --archive " : "", archive ? archive : "",
            *credentials ? " --archive-credentials " : "", credentials);
     if (archive)
         printf("Unless this is a trial, 'replog archive enable' then continues the backup.\n"

@@ -40,10 +40,11 @@ replog_status trial_read(struct objects *o, uint64_t cluster_id,
     bool is_equal = got.size_bytes == sizeof sample->value && get_u64(got.data) == sample->value;
     buffer_free(&got);
     if (status == REPLOG_NOT_FOUND)
-        return error_set(err, REPLOG_UNAVAILABLE,
-                         "%.150s lacks an object that the leader has just written: all members "
-                         "need the same archive, and no copy of it",
-                         o->location);
+        return error_set(
+            err, REPLOG_UNAVAILABLE,
+            "%.150s lacks an object that the leader has just written to its own location: all "
+            "members need the same archive, so compare their options and mounts",
+            o->location);
     if (status != REPLOG_OK)
         return error_set(err, REPLOG_UNAVAILABLE, "a read of a range fails: %.400s", err->text);
     return is_equal ? REPLOG_OK : unfit(o, "returns other bytes for a range of an object", err);

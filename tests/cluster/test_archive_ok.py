@@ -139,7 +139,7 @@ def shifts_ranges(mock, request):
 
 def hides_missing_keys(mock, request):
     if request.command == "GET" and mock.reply(request)[0] == 404:
-        return error(400, "InvalidArgument")
+        return 200, b"<html>Not here</html>", {}
 
 
 def lists_late(mock, request):
@@ -147,7 +147,7 @@ def lists_late(mock, request):
         return 200, b"<ListBucketResult></ListBucketResult>", {}
 
 
-@pytest.mark.parametrize("fault, text", [(shifts_ranges, "range"), (hides_missing_keys, "missing"),
+@pytest.mark.parametrize("fault, text", [(shifts_ranges, "range"), (hides_missing_keys, "exist"),
                                          (lists_late, "list")])
 def test_no_record_moves_to_an_unfit_service(t, fault, text):
     mock, is_unfit = MockS3(), True

@@ -254,6 +254,17 @@ static void a_new_leader_writes_a_damaged_copy_again(void **state) {
     await_adoption();
 }
 
+/* ---- Moves */
+
+static void a_damaged_object_replaces_no_local_blocks(void **state) {
+    (void)state;
+    script = damage_first_copy;
+    world_fill(w, RECORDS, VALUE_BYTES);
+    world_run(w, ROUND_MS);
+    assert_int_equal(n_faults, 1);
+    assert_int_equal(check(), 0);
+}
+
 /* ---- Expiry */
 
 static void a_damaged_base_does_not_replace_an_earlier_one(void **state) {
@@ -297,6 +308,19 @@ static void a_base_follows_a_gap(void **state) {
     AWAIT(status().first_seq >= seq);
     world_fill(w, 1, VALUE_BYTES);
     AWAIT(object(IN_WAL, cluster_id, LAST).wal.first_seq > seq);
+}
+
+static void a_new_leader_holds_the_wal_until_it_finds_the_end(void **state) {
+    (void)state;
+    uint64_t uploaded_seq = status().last_seq;
+    script = outage;
+    world_fill(w, RECORDS, VALUE_BYTES);
+    restart();
+    uint64_t seq = world_snapshot(w, 1).last_seq;
+    succeeds((struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = seq});
+    assert_true(wal_base(member->wal).seq <= uploaded_seq);
+    script = NULL;
+    AWAIT(wal_base(member->wal).seq > uploaded_seq);
 }
 
 static void assert_new_leader_changes_nothing(void) {
@@ -547,6 +571,8 @@ int main(void) {
         TEST(a_damaged_base_does_not_replace_an_earlier_one),
         TEST(a_base_is_deleted_before_its_parts),
         TEST(a_base_follows_a_gap),
+        TEST(a_new_leader_holds_the_wal_until_it_finds_the_end),
+        TEST(a_damaged_object_replaces_no_local_blocks),
         TEST(the_wal_of_a_copy_is_not_continued),
         TEST(the_base_of_a_copy_is_not_continued),
         TEST(a_check_finds_each_kind_of_damaged_object),
