@@ -67,6 +67,12 @@ static replog_status show_one(struct objects *o, const struct cluster_folder *f,
     return fflush(out) ? error_errno(err, errno, "writing the list") : status;
 }
 
+static replog_status no_cluster(const struct objects *o, uint64_t cluster_id, replog_error *err) {
+    return error_set(err, REPLOG_NOT_FOUND,
+                     "%.200s has no %scluster: give the option archive of the members", o->location,
+                     cluster_id ? "such " : "");
+}
+
 /* Prints the latest n_latest clusters, and the one with cluster_id. NOT_FOUND: there is none. */
 static replog_status show(struct objects *o, size_t n_latest, uint64_t cluster_id, print_fn *print,
                           FILE *out, replog_error *err) {
@@ -86,9 +92,7 @@ static replog_status show(struct objects *o, size_t n_latest, uint64_t cluster_i
                       all.n);
     free(all.items);
     if (status != REPLOG_OK || n_shown) return status;
-    return error_set(err, REPLOG_NOT_FOUND,
-                     "%.200s has no %scluster: give the option archive of the members", o->location,
-                     cluster_id ? "such " : "");
+    return no_cluster(o, cluster_id, err);
 }
 
 void archive_list_choices(struct objects *o, uint64_t cluster_id) {
@@ -106,11 +110,19 @@ static replog_status list(struct objects *o, uint64_t cluster_id, const char *fo
                 strcmp(format, "json") == 0 ? print_json : print_text, stdout, err);
 }
 
+static replog_status find_any(struct objects *o, replog_error *err) {
+    struct cluster_folders all = {0};
+    replog_status status = folders_find(o, 0, &all, err);
+    free(all.items);
+    return status || all.n ? status : no_cluster(o, 0, err);
+}
+
 static replog_status compare(struct objects *o, uint64_t cluster_id, const char *dir,
                              replog_error *err) {
     struct wal_options options = {.disk = disk_posix(), .dir = dir, .read_only = true};
     struct lacking_search search = {.objects = o, .old_cluster_id = cluster_id};
     char warning[ARCHIVE_WARNING_BYTES];
+    if (!cluster_id) return find_any(o, err);
     replog_status status = wal_open(&options, &search.wal, err);
     if (status != REPLOG_OK) return status;
     search.adopted_seq = wal_adopted_seq(search.wal);

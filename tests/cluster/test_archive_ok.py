@@ -119,6 +119,15 @@ def test_a_stop_uploads_what_is_committed(t, order):
     equal([n.id for n in c.nodes if "archive_incomplete" in n.log()], [], "members that warn")
 
 
+def test_a_stop_outlasts_a_busy_service(t):
+    mock = MockS3()
+    c = archiving(t, where := place(t, mock.location), keep_ms=HOUR_MS)
+    seq, until = c.append("k", "v")["last_seq"], time.monotonic() + 3
+    mock.fault = lambda request: time.monotonic() < until and error(503, "SlowDown")
+    c.stop()
+    equal(restore(t, where, "restored")[0].ok().json[0]["last_seq"], seq, "the last seq")
+
+
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
 def test_a_stop_logs_what_is_missing_if_the_service(t, fault):
     mock = MockS3()

@@ -74,7 +74,9 @@ def test_recover_and_enable_warn_only_of_lacking_records(t: Test) -> None:
     old = listed(t, *where)[0]["cluster"]
     equal(t.run(t.replog, "recover", whole, *where).ok().text, "", "warnings")
     warns(t.run(t.replog, "recover", blind), "replog archive list", old)
-    warns(t.run(t.replog, "recover", astray, "--archive", f"{t.dir}/none"), "may have", "/none")
+    for wrong in (f"{t.dir}/none", t.dir, "s3://"):
+        t.run(t.replog, "recover", astray, "--archive", wrong).fails("the directory is unchanged")
+    warns(t.run(t.replog, "recover", astray, *where), LACKS, old)
     warns(t.run(t.replog, "recover", early, *where), LACKS, f"{old} from seq {seq} ", "restores")
     c[1].dir = early
     c.start().append_lines(["beyond the old end"] * 50)

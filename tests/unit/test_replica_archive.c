@@ -295,6 +295,37 @@ static void a_base_is_deleted_before_its_parts(void **state) {
     assert_int_not_equal(n_faults, 0);
 }
 
+static bool has_text(enum archive_folder folder, const char *text) {
+    for (int i = 0; i < (int)count(folder, cluster_id); i++) {
+        struct buffer b = content(object(folder, cluster_id, i));
+        if (memmem(b.data, b.size_bytes, text, strlen(text))) return true;
+    }
+    return false;
+}
+
+static void change_log(const char *name, const struct log_record *record) {
+    succeeds((struct core_event){.type = CORE_EV_LOG, .log = {.name = name, .record = record}});
+}
+
+static void a_deleted_log_leaves_the_bases_of_an_idle_cluster(void **state) {
+    (void)state;
+    struct core_event event = {.type = CORE_EV_APPEND};
+    struct block_builder b;
+    change_log("people", &(struct log_record){.change = LOG_CREATE});
+    block_begin(&b);
+    assert_int_equal(block_add(&b, REPLOG_OP_PUT, (struct slice){0}, slice_of_text("SECRET"), NULL),
+                     0);
+    block_set_log(&b, slice_of_text("people"));
+    event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+    block_builder_free(&b);
+    succeeds(event);
+    blob_unref(event.append.block);
+    AWAIT(has_text(IN_PARTS, "SECRET"));
+    change_log("people", &(struct log_record){.change = LOG_DELETE});
+    world_run(w, KEEP_MS);
+    AWAIT(!has_text(IN_PARTS, "SECRET") && !has_text(IN_WAL, "SECRET"));
+}
+
 /* ---- The end of the backup */
 
 static void a_base_follows_a_gap(void **state) {
@@ -570,6 +601,7 @@ int main(void) {
         TEST(a_new_leader_writes_a_damaged_copy_again),
         TEST(a_damaged_base_does_not_replace_an_earlier_one),
         TEST(a_base_is_deleted_before_its_parts),
+        TEST(a_deleted_log_leaves_the_bases_of_an_idle_cluster),
         TEST(a_base_follows_a_gap),
         TEST(a_new_leader_holds_the_wal_until_it_finds_the_end),
         TEST(a_damaged_object_replaces_no_local_blocks),

@@ -137,6 +137,9 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     cli_log_dir(argv[optind], path);
     uint64_t cluster_id = config_new_cluster_id(random_u64());
     replog_status status = owner_become(argv[optind], &err);
+    if (status == REPLOG_OK && archive && !compare_archive(archive, credentials, 0, path))
+        return cli_failed(REPLOG_FAILED_PRECONDITION,
+                          "the directory is unchanged: correct --archive, or recover without it");
     if (status == REPLOG_OK) status = wal_adopt_dir(disk_posix(), path, cluster_id, &a, &err);
     if (status) return cli_failed(status, err.text);
     bool supersedes = is_forced || (!is_rehearsal && !a.is_copy && !has_hard_links(path));

@@ -10,7 +10,10 @@
 #include "replica/archive/backup_end.h"
 #include "replica/backup_source.h"
 
-enum { LOOK_MS = 20 /* while blocks are waiting */ };
+enum {
+    LOOK_MS = 20,        /* while blocks are waiting */
+    STOP_TRIES_MS = 6000 /* a stop repeats a failed upload for this time */
+};
 
 struct uploader {
     struct duty duty;
@@ -22,6 +25,7 @@ struct uploader {
     bool has_reported;           /* the age of the oldest block that the backup lacked at first */
     bool is_sealed;              /* an upload has failed, and is repeated with the same name */
     uint64_t led_ms;             /* without a term: the last time at which a leader was known */
+    uint64_t stop_ms;            /* when the stop began; 0: it has not */
 };
 
 /* Shows the end of the backup, and the time up to which it is complete; 0: that is not known. */
@@ -169,7 +173,8 @@ static replog_status upload_rest(struct uploader *u, uint64_t seq, replog_error 
     free(bases.items);
     if (status != REPLOG_OK) return status;
     report(u, 0);
-    if (!u->last_seq) return error_set(err, REPLOG_UNAVAILABLE, "the backup needs a new base");
+    if (!u->last_seq)
+        return error_set(err, REPLOG_FAILED_PRECONDITION, "the backup needs a new base");
     u->source =
         (struct backup_source){.replica = d->replica, .pos.seq = u->last_seq, .limit_seq = seq};
     while (!status && u->last_seq < seq &&
@@ -193,6 +198,10 @@ static void follow(struct duty *d, bool is_stopping) {
     if (!is_due) return;
     d->has_seen_marker = false;
     bool has_failed = is_enabled && d->uploaded_seq < seq && upload_rest(u, seq, &err) != REPLOG_OK;
+    if (is_stopping && !u->stop_ms) u->stop_ms = now_ms;
+    if (is_stopping && has_failed && err.status == REPLOG_UNAVAILABLE &&
+        clock_mono_ms() - u->stop_ms < STOP_TRIES_MS)
+        return;
     if (has_failed) d->retry_ms = clock_mono_ms() + archive_view_look_ms(&d->view);
     if (has_failed && !atomic_load(&d->signals->has_last_upload)) uploader_log_missing(d, err.text);
     /* The others may have committed blocks that this member's disk is still writing. */

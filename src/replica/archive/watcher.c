@@ -16,7 +16,8 @@
 enum {
     IDLE_LOOKS = 60,   /* an unchanged WAL is listed so many times less often */
     SILENT_MS = 10000, /* a member that is online, and does not answer for so long, is a problem */
-    ASK_AGAIN_MS = 200
+    ASK_AGAIN_MS = 200,
+    IDLE_TRIAL_MS = 24 * 3600 * 1000 /* its deletion also removes what crashes have left */
 };
 
 struct watcher {
@@ -100,7 +101,8 @@ static void look(struct watcher *w, uint64_t end_seq) {
 static bool is_trial_due(struct watcher *w, const struct archive_progress *p) {
     const struct duty *d = &w->duty;
     uint64_t now_ms = clock_mono_ms();
-    return !p->is_proven || w->links != witnesses_links(d->replica) ||
+    return !p->is_proven || now_ms - w->tried_ms >= IDLE_TRIAL_MS ||
+           w->links != witnesses_links(d->replica) ||
            w->number != atomic_load(&d->signals->wanted_trial) ||
            (p->last_seq > w->tried_seq && now_ms - w->tried_ms >= archive_view_look_ms(&d->view));
 }
