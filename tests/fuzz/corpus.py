@@ -532,6 +532,10 @@ def programs(corpus):
     corpus.add("service", "sessions", program(
         ("OpenSession", [b"\x0a\x03pay"]), ("OpenSession", [b"\x0a\x03pay"]), ("ListSessions", [b""]),
         ("CloseSession", [b"\x12\x03pay"])))
+    corpus.add("s3", "profiles", b"[default]\nrole_arn = r\nsource_profile = a b\nservices = s\n"
+               b's3 =\n  addressing_style = virtual\n[profile "a b"]\naws_access_key_id = i\n'
+               b"aws_secret_access_key = s\n[services s]\nsts =\n"
+               b"  endpoint_url = http://localhost\n")
     corpus.add("service", "conditions", program(("AppendStream", [
         b"\x32\x03\x12\x01k\x3a\x03\x0a\x01k", b"\x32\x03\x12\x01k\x3a\x03\x0a\x01k"])))
 
