@@ -503,7 +503,7 @@ struct space {
 /* ---- room.c */
 
 struct room {
-    enum room_step request; /* this and the next two: of the last CORE_EV_ROOM */
+    enum room_step request; /* this and the next three: of the last CORE_EV_ROOM */
     uint64_t store_bytes, free_bytes, spare_bytes;
     uint64_t looked_ms;
 };

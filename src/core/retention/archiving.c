@@ -73,7 +73,7 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *
     out->log = *log;
 }
 
-/* Returns the lowest space of any member's disk until it is low. */
+/* Returns the free space above the reserve, on the fullest disk of the members that are online. */
 static uint64_t least_spare_bytes(const struct core *c) {
     const struct config *config = &c->members.current.config;
     uint64_t spare_bytes = c->room.spare_bytes ? c->room.spare_bytes : UINT64_MAX;

@@ -6,7 +6,7 @@
  *   3. It makes sure that the other objects exist.
  *   4. It writes a base, if one is due and the log has changed. It searches that for dropped
  *      records.
- *   5. It deletes what has expired.
+ *   5. It deletes expired objects.
  *   6. It runs a requested check, or copies the objects of earlier clusters. */
 #include <inttypes.h>
 #include <stdlib.h>

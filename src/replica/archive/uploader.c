@@ -1,7 +1,7 @@
 /* The uploader writes the committed blocks of the WAL to the archive: when they fill an object,
  * when the oldest one has waited for some seconds, or when a truncation waits for them.
  *
- * A member that stops, or has no leader, uploads what the backup lacks: nobody else may do it. */
+ * A member that stops, or has no leader, uploads the missing blocks: it may be the last member. */
 #include <stdlib.h>
 
 #include "base/clock.h"
