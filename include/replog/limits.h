@@ -14,6 +14,9 @@
 #define REPLOG_MAX_NAME_BYTES  128u  /* of a log, a consumer or a session */
 #define REPLOG_MAX_NAMES       1024u /* consumers of one log, and sessions with a name */
 
+#define REPLOG_MAX_GET_KEYS  10000u                 /* of one get of many keys */
+#define REPLOG_MAX_GET_BYTES REPLOG_MAX_BATCH_BYTES /* of its keys, and likewise of its values */
+
 #define REPLOG_MAX_LOGS          16384u /* named logs of a cluster */
 #define REPLOG_MAX_LOG_CONSUMERS 32768u /* of all named logs together */
 

@@ -37,11 +37,13 @@ SESSION: Op
 TERM: Op
 
 class AppendReply(_message.Message):
-    __slots__ = ["actual_seq", "durable_on", "failed_condition", "first_seq", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
+    __slots__ = ["actual_seq", "bundle_bytes", "durable_on", "failed_condition", "first_seq", "further_seqs", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     DURABLE_ON_FIELD_NUMBER: _ClassVar[int]
     FAILED_CONDITION_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    FURTHER_SEQS_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     NO_LEASE_FIELD_NUMBER: _ClassVar[int]
@@ -49,22 +51,25 @@ class AppendReply(_message.Message):
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     actual_seq: int
+    bundle_bytes: int
     durable_on: _containers.RepeatedScalarFieldContainer[int]
     failed_condition: int
     first_seq: int
+    further_seqs: _containers.RepeatedScalarFieldContainer[int]
     last_seq: int
     no_kv: bool
     no_lease: bool
     no_log: bool
     sequence: int
     term: int
-    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ...) -> None: ...
+    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ..., bundle_bytes: _Optional[int] = ..., further_seqs: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ["ack", "acked_below", "batch", "cluster_id", "conditions", "job", "log", "records", "sequence", "session"]
+    __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "job", "log", "records", "sequence", "session"]
     ACKED_BELOW_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     JOB_FIELD_NUMBER: _ClassVar[int]
@@ -75,6 +80,7 @@ class AppendRequest(_message.Message):
     ack: Ack
     acked_below: int
     batch: bool
+    bundle: _containers.RepeatedScalarFieldContainer[bytes]
     cluster_id: int
     conditions: _containers.RepeatedCompositeFieldContainer[Condition]
     job: JobLease
@@ -82,7 +88,7 @@ class AppendRequest(_message.Message):
     records: _containers.RepeatedCompositeFieldContainer[WriteRecord]
     sequence: int
     session: int
-    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., bundle: _Optional[_Iterable[bytes]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
     __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "logs", "marker", "problem", "warning"]
@@ -359,6 +365,26 @@ class DeleteLogRequest(_message.Message):
     id: int
     log: str
     def __init__(self, id: _Optional[int] = ..., force: bool = ..., log: _Optional[str] = ...) -> None: ...
+
+class GetManyReply(_message.Message):
+    __slots__ = ["as_of_seq", "seqs", "values"]
+    AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
+    SEQS_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    as_of_seq: int
+    seqs: _containers.RepeatedScalarFieldContainer[int]
+    values: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, values: _Optional[_Iterable[bytes]] = ..., seqs: _Optional[_Iterable[int]] = ..., as_of_seq: _Optional[int] = ...) -> None: ...
+
+class GetManyRequest(_message.Message):
+    __slots__ = ["keys", "log", "stale"]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    STALE_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    log: str
+    stale: bool
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., stale: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class GetReply(_message.Message):
     __slots__ = ["key", "seq", "value"]
