@@ -392,7 +392,7 @@ void access_decide(const struct access_rules *rules, const struct access_request
     replog_error err;
     char what[96];
     permission->is_public = method && method->role == ROLE_NONE;
-    if (method && method->role <= ROLE_READ)
+    if (method && method->role <= ROLE_READ && !(method->flags & METHOD_ASKS_MUCH))
         permission->max_message_bytes = permission->is_public ? PUBLIC_BYTES : QUESTION_BYTES;
     if (permission->is_public) return;
     replog_status status = access_identify(rules, r, &caller, &err);

@@ -59,6 +59,7 @@ void server_fail(struct rpc_call *call, const struct failure *why, bool writes) 
     if (writes && why->outcome != REPLOG_OUTCOME_NOT_APPLIED)
         trailers[n++] = (struct rpc_trailer){"grpc-retry-pushback-ms", "-1"};
     n = rpc_add_cause(trailers, n, why->status, why->cause, cause);
+    forward_flush_replies(call);
     rpc_finish_with(call, why->status, why->text, trailers, n);
 }
 

@@ -88,7 +88,10 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     const char *choice = rpc_call_metadata(call, "replog-forward");
     bool stores =
         may_forward(e, call, choice) && !(is_here && e->is_stream) && take_bytes(f, size_bytes);
-    struct passage *p = malloc(sizeof *p + (stores ? size_bytes : 0));
+    bool has_bundles = e->is_stream && e->is_append && bundles_offer(call) > 0;
+    size_t end = sizeof(struct passage) + (stores ? size_bytes : 0);
+    end += -end % _Alignof(struct bundles);
+    struct passage *p = malloc(end + (has_bundles ? sizeof(struct bundles) : 0));
     if (!p) {
         if (stores) (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
         return NULL;
@@ -104,6 +107,10 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     p->text[0] = '\0';
     p->size_bytes = stores ? size_bytes : 0;
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
+    if (has_bundles) {
+        p->bundles = (struct bundles *)(void *)((char *)p + end);
+        bundles_init(p->bundles, call);
+    }
     return p;
 }
 
@@ -160,14 +167,22 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
 
 /* ---- Handlers */
 
+static void pass_request(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct passage *p = rpc_call_attached(call);
+    if (p->is_relayed)
+        relay_request(p, bytes, size_bytes);
+    else if (!p->is_refused)
+        p->entry->handlers.message(call, bytes, size_bytes);
+}
+
 static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct passage *p = rpc_call_attached(call);
     if (!p)
         begin(call, bytes, size_bytes);
-    else if (p->is_relayed)
-        relay_request(p, bytes, size_bytes);
-    else if (!p->is_refused)
-        p->entry->handlers.message(call, bytes, size_bytes);
+    else if (p->bundles)
+        bundles_receive(p->bundles, (struct slice){bytes, size_bytes}, pass_request);
+    else
+        pass_request(call, bytes, size_bytes);
 }
 
 static void on_end(struct rpc_call *call) {
@@ -224,6 +239,17 @@ struct rpc_method forward_register(struct server *s, const struct method *method
                                .server_stream = method->flags & METHOD_STREAM_OUT,
                                .handlers = handlers,
                                .user = e};
+}
+
+replog_status forward_reply(struct rpc_call *call, struct slice reply) {
+    const struct passage *p = rpc_call_attached(call);
+    return p->bundles ? bundles_reply(p->bundles, reply)
+                      : rpc_send(call, &(struct rpc_piece){reply.data, reply.size_bytes, NULL}, 1);
+}
+
+void forward_flush_replies(const struct rpc_call *call) {
+    const struct passage *p = rpc_call_attached(call);
+    if (p && p->bundles) bundles_flush(p->bundles);
 }
 
 bool forward_needs_leader(const struct rpc_call *call) {

@@ -29,6 +29,10 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
 /* Lets the leader serve a stream with METHOD_READS that has sent nothing yet. Returns false if that
  * is not possible. After true, the handlers must not use the call. They still get its `closed`. */
 bool forward_instead(struct rpc_call *call, const replog_error *why);
+/* Sends a reply like rpc_send. That to an append of a bundle may wait for later ones (bundles.h),
+ * or for forward_flush_replies, which accepts any call. */
+replog_status forward_reply(struct rpc_call *call, struct slice reply);
+void forward_flush_replies(const struct rpc_call *call);
 /* Returns true if only the leader can process the call. Such calls write, and their failures have
  * an outcome. */
 bool forward_needs_leader(const struct rpc_call *call);

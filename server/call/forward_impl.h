@@ -8,6 +8,7 @@
 #define SERVER_CALL_FORWARD_IMPL_H
 
 #include "server/call/access.h"
+#include "server/call/bundles.h"
 #include "server/call/forward.h"
 
 enum {
@@ -92,6 +93,7 @@ struct passage {
     uint64_t replaced_at_ms; /* since when another member leads; 0: none does */
     struct relay relay;
     struct detour detour;
+    struct bundles *bundles;     /* in the memory of this object; NULL: the call sends none */
     struct access_ticket ticket; /* only with METHOD_OF_LOGS or METHOD_OF_SESSIONS */
     replog_cause cause;          /* of the last refusal */
     char text[400];              /* likewise */

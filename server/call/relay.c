@@ -87,8 +87,7 @@ void relay_end(struct passage *p) {
 void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     struct relay *r = &p->relay;
     r->n_replied++;
-    if (rpc_send(p->call, &(struct rpc_piece){bytes, size_bytes, NULL}, 1) ==
-            REPLOG_RESOURCE_EXHAUSTED &&
+    if (forward_reply(p->call, (struct slice){bytes, size_bytes}) == REPLOG_RESOURCE_EXHAUSTED &&
         !r->replies_wait) {
         r->replies_wait = true;
         rpc_pause(p->out);

@@ -40,18 +40,30 @@ struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_
     return u;
 }
 
-void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
-    u->task.run = run;
-    u->counted_bytes = u->items.size_bytes;
-    bool fits =
-        !u->counted_bytes || atomic_fetch_add(&u->s->item_bytes, u->counted_bytes) < MAX_ITEM_BYTES;
-    struct read_workers *workers =
-        replica_read_workers(u->s->replica, u->counted_bytes ? READ_BULK : READ_KEYS);
+static void refuse_as_busy(struct unary *u) {
+    unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
+                 "too many reads are waiting on this member; try again later");
+}
+
+bool unary_count_items(struct unary *u) {
+    size_t more = u->items.size_bytes - u->counted_bytes;
+    u->counted_bytes += more;
+    bool fits = !more || atomic_fetch_add(&u->s->item_bytes, more) < MAX_ITEM_BYTES;
     if (u->items.failed)
         unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-    else if (!fits || !read_workers_offer(workers, &u->task))
-        unary_refuse(u, REPLOG_RESOURCE_EXHAUSTED,
-                     "too many reads are waiting on this member; try again later");
+    else if (!fits)
+        refuse_as_busy(u);
+    else
+        return true;
+    return false;
+}
+
+void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
+    u->task.run = run;
+    if (!unary_count_items(u)) return;
+    struct read_workers *workers =
+        replica_read_workers(u->s->replica, u->counted_bytes ? READ_BULK : READ_KEYS);
+    if (!read_workers_offer(workers, &u->task)) refuse_as_busy(u);
 }
 
 void unary_ask(struct unary *u, const struct core_event *question) {

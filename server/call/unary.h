@@ -26,6 +26,9 @@ struct unary *unary_new(struct rpc_call *call, struct slice key,
 struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes);
 /* Sends a request to the replica. If that fails, ends the call and frees `u`. */
 void unary_ask(struct unary *u, const struct core_event *question);
+/* Counts `items` for the limit of all calls, if they are kept before unary_read_store. Returns
+ * false, after ending the call and freeing `u`, if they exceed it or have failed. */
+bool unary_count_items(struct unary *u);
 /* Runs a function on a read worker. Calls with `items` may take long, and do not delay gets. If too
  * many wait, or `items` has failed, ends the call and frees `u`. */
 void unary_read_store(struct unary *u, void (*run)(struct task *task));

@@ -6,7 +6,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "server/call/bundles.h"
 #include "server/call/calls.h"
+#include "server/call/forward.h"
 #include "server/call/scope.h"
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
@@ -21,6 +23,8 @@ enum {
     SWEEP_MS = 15,       /* interval between two checks of the calls of parked appends */
     PARKED_UNTIL_MS = 50 /* a parked append is refused this long before its deadline */
 };
+_Static_assert(+STREAM_MAX_INFLIGHT < +BUNDLES_MAX_UNANSWERED,
+               "the ring of bundles.h is too small");
 
 /* Reasons to pause a stream; one is enough. GATE: a gate has too many bytes. COUNT: this stream has
  * STREAM_MAX_INFLIGHT requests. REPLIES: its send queue is full. PACE: an append is parked. */
@@ -148,8 +152,7 @@ static void append_free(struct append *a) {
 static replog_status send_reply(struct rpc_call *call, const struct append *a, struct buffer *out) {
     buffer_clear(out);
     append_encode_reply(out, &a->reply);
-    if (!out->failed)
-        return rpc_send(call, &(struct rpc_piece){out->data, out->size_bytes, NULL}, 1);
+    if (!out->failed) return forward_reply(call, (struct slice){out->data, out->size_bytes});
     rpc_cancel(call);
     return REPLOG_CANCELLED;
 }

@@ -20,6 +20,10 @@ replog_status services_list(struct server *s, struct service_list *list, replog_
 /* Frees the objects of the functions ..._start below, for tests. No call may be open. */
 void services_free(struct server *s);
 
+/* ---- get_many_service.c */
+
+extern const struct rpc_handlers get_many_handlers;
+
 /* ---- basic_service.c, append.c */
 
 replog_status appends_start(struct server *s, replog_error *err);

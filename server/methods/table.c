@@ -40,6 +40,8 @@ static const struct method table[] = {
          &append_stream_handlers, append_is_repeatable),
     {LOGS "Work", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_WORKS,
      &work_handlers, NULL},
+    {LOGS "GetMany", ROLE_READ, METHOD_READS | METHOD_OF_LOGS | METHOD_ASKS_MUCH,
+     &get_many_handlers, NULL},
     BOTH("Read", ROLE_READ, METHOD_STREAM_OUT | METHOD_FOLLOWS | METHOD_READS, &read_handlers,
          NULL),
     BOTH("Scan", ROLE_READ, METHOD_STREAM_OUT | METHOD_READS | METHOD_SCANS, &scan_handlers, NULL),

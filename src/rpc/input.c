@@ -233,6 +233,11 @@ static void deliver_message(struct rpc_call *call, const uint8_t *prefix, size_t
         call->handlers.message(call, prefix + MESSAGE_PREFIX_BYTES, size);
 }
 
+bool rpc_keep_if_paused(struct rpc_call *call) {
+    call->keeps_message = atomic_load(&call->paused) > 0;
+    return call->keeps_message;
+}
+
 /* Delivers the whole messages at the front of [data, data + n). Returns their size in bytes. */
 static size_t deliver_from(struct rpc_call *call, const uint8_t *data, size_t n) {
     size_t at = 0, size;
@@ -244,8 +249,9 @@ static size_t deliver_from(struct rpc_call *call, const uint8_t *data, size_t n)
         if (!next_message(call, data + at, n - at, &size)) break;
         size_t next = at + MESSAGE_PREFIX_BYTES + size;
         if (!one_message_rule(call, n - next)) break;
+        call->keeps_message = false;
         deliver_message(call, data + at, size);
-        at = next;
+        if (!call->keeps_message) at = next;
     }
     return at;
 }

@@ -331,7 +331,8 @@ struct rpc_call {
     size_t held_bytes;   /* received, and not returned to the stream's flow-control window */
     size_t credit_bytes; /* delivered, and to be returned to that window */
     uint32_t n_messages;
-    bool blocked; /* delivery has stopped; see `stalled` */
+    bool keeps_message; /* see rpc_keep_if_paused */
+    bool blocked;       /* delivery has stopped; see `stalled` */
     bool end_seen, end_called;
     bool user_called; /* a handler has run */
 };

@@ -16,6 +16,11 @@ static replog_status get(struct store *s, struct slice key, struct buffer *value
     return index_of(s)->ops->get(index_of(s), key, value, seq, err);
 }
 
+static replog_status get_logs(struct store *s, const struct store_lookup *lookup,
+                              uint64_t *applied_seq, replog_error *err) {
+    return index_of(s)->ops->get_logs(index_of(s), lookup, applied_seq, err);
+}
+
 static replog_status meta_each(struct store *s,
                                void (*fn)(struct slice key, struct slice value, void *user),
                                void *user, replog_error *err) {
@@ -105,6 +110,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
     return (struct store_ops){.write = runs_write,
                               .get = get,
                               .get_log = runs_get_log,
+                              .get_logs = get_logs,
                               .meta_each = meta_each,
                               .flush = runs_flush,
                               .poll_flush = index->poll_flush ? runs_poll_flush : NULL,

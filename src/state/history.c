@@ -245,6 +245,20 @@ replog_status history_get_named(struct store *store, struct slice name, struct s
                                  "the key is not in the store");
 }
 
+replog_status history_get_many(struct store *store, struct slice name, struct store_lookup lookup,
+                               uint64_t *applied_seq, replog_error *err) {
+    struct buffer prefix = {0};
+    struct log_state log = {0};
+    replog_status status = find_keyed(store, name, &log, err);
+    if (status != REPLOG_OK) return status;
+    history_put_prefix(&prefix, HISTORY_KEYS, log.id);
+    lookup.prefix = slice_of(&prefix);
+    status = prefix.failed ? error_no_memory(err, "a key")
+                           : store->ops->get_logs(store, &lookup, applied_seq, err);
+    buffer_free(&prefix);
+    return status ? status : history_refresh(store, &log, err);
+}
+
 replog_status history_scan_keys(struct store *store, struct slice name,
                                 const struct store_range *range, struct store_scan **scan,
                                 uint64_t *applied_seq, replog_error *err) {

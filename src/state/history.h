@@ -59,6 +59,10 @@ replog_status history_get(struct store *store, uint64_t id, struct slice key, st
  * the key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
 replog_status history_get_named(struct store *store, struct slice name, struct slice key,
                                 struct buffer *value, uint64_t *seq, replog_error *err);
+/* Reads keys of a named log like `get_logs` of store.h, and provides their prefix. Has the errors
+ * of history_get_named, except that a key may be missing. */
+replog_status history_get_many(struct store *store, struct slice name, struct store_lookup lookup,
+                               uint64_t *applied_seq, replog_error *err);
 /* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The
  * key of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
 replog_status history_scan_keys(struct store *store, struct slice name,

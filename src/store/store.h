@@ -49,6 +49,16 @@ struct store_range {
     bool may_skip_damage;
 };
 
+/* The keys of `get_logs`, and the receiver of their values. */
+struct store_lookup {
+    struct slice prefix; /* of each key in the store */
+    /* Sets the next key, without the prefix. Returns false after the last one. */
+    bool (*next)(void *user, struct slice *key);
+    /* Receives the entry of that key; seq 0: there is none. An error ends the lookup. */
+    replog_status (*take)(void *user, struct slice value, uint64_t seq, replog_error *err);
+    void *user;
+};
+
 struct store_ops {
     /* Carries out the operations in order and sets the applied seq, all as one atomic change, which
      * is durable after the next flush. */
@@ -61,6 +71,10 @@ struct store_ops {
     /* Does the same for an entry of the named logs. */
     replog_status (*get_log)(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                              replog_error *err);
+    /* Reads keys of named logs as of one moment, and sets *applied_seq to its applied seq. Not for
+     * their blocks or states, which src/runs may keep elsewhere. */
+    replog_status (*get_logs)(struct store *s, const struct store_lookup *lookup,
+                              uint64_t *applied_seq, replog_error *err);
     /* Calls fn for each meta entry, in key order. */
     replog_status (*meta_each)(struct store *s,
                                void (*fn)(struct slice key, struct slice value, void *user),

@@ -171,8 +171,8 @@ static replog_status read_value(const char *bytes, size_t size_bytes, struct buf
     return REPLOG_OK;
 }
 
-static replog_status get(struct store_rocksdb *r, char prefix, struct slice key,
-                         struct buffer *value, uint64_t *seq, replog_error *err) {
+static replog_status get(struct store_rocksdb *r, const rocksdb_readoptions_t *options, char prefix,
+                         struct slice key, struct buffer *value, uint64_t *seq, replog_error *err) {
     char small[SMALL_KEY_BYTES], *prefixed = small;
     if (key.size_bytes >= sizeof small) prefixed = malloc(key.size_bytes + 1);
     if (!prefixed) return error_no_memory(err, "a key of %zu bytes", key.size_bytes);
@@ -180,7 +180,7 @@ static replog_status get(struct store_rocksdb *r, char prefix, struct slice key,
     if (key.size_bytes) memcpy(prefixed + 1, key.data, key.size_bytes);
     char *text = NULL;
     rocksdb_pinnableslice_t *found =
-        rocksdb_get_pinned(r->db, r->read_options, prefixed, key.size_bytes + 1, &text);
+        rocksdb_get_pinned(r->db, options, prefixed, key.size_bytes + 1, &text);
     if (prefixed != small) free(prefixed);
     if (text) return rocks_fail(r, err, text, "get");
     if (!found) return error_set(err, REPLOG_NOT_FOUND, "no such key");
@@ -193,12 +193,40 @@ static replog_status get(struct store_rocksdb *r, char prefix, struct slice key,
 
 static replog_status rocks_get(struct store *s, struct slice key, struct buffer *value,
                                uint64_t *seq, replog_error *err) {
-    return get(rocks_of(s), PREFIX_USER, key, value, seq, err);
+    return get(rocks_of(s), rocks_of(s)->read_options, PREFIX_USER, key, value, seq, err);
 }
 
 static replog_status rocks_get_log(struct store *s, struct slice key, struct buffer *value,
                                    uint64_t *seq, replog_error *err) {
-    return get(rocks_of(s), PREFIX_LOG, key, value, seq, err);
+    return get(rocks_of(s), rocks_of(s)->read_options, PREFIX_LOG, key, value, seq, err);
+}
+
+static replog_status rocks_get_logs(struct store *s, const struct store_lookup *lookup,
+                                    uint64_t *applied_seq, replog_error *err) {
+    struct store_rocksdb *r = rocks_of(s);
+    const rocksdb_snapshot_t *snapshot = rocksdb_create_snapshot(r->db);
+    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+    rocksdb_readoptions_set_snapshot(options, snapshot);
+    struct buffer whole = {0}, value = {0};
+    replog_status status = read_applied(r, options, applied_seq, err);
+    for (struct slice key; status == REPLOG_OK && lookup->next(lookup->user, &key);) {
+        uint64_t seq = 0;
+        buffer_clear(&whole);
+        buffer_clear(&value);
+        buffer_append(&whole, lookup->prefix.data, lookup->prefix.size_bytes);
+        buffer_append(&whole, key.data, key.size_bytes);
+        key = (struct slice){whole.data, whole.size_bytes};
+        status = whole.failed ? error_no_memory(err, "a key")
+                              : get(r, options, PREFIX_LOG, key, &value, &seq, err);
+        if (status == REPLOG_OK || status == REPLOG_NOT_FOUND)
+            status =
+                lookup->take(lookup->user, (struct slice){value.data, value.size_bytes}, seq, err);
+    }
+    buffer_free(&whole);
+    buffer_free(&value);
+    rocksdb_readoptions_destroy(options);
+    rocksdb_release_snapshot(r->db, snapshot);
+    return status;
 }
 
 typedef replog_status (*entry_fn)(struct slice key, struct slice value, void *user,
@@ -533,6 +561,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .write = rocks_write,
         .get = rocks_get,
         .get_log = rocks_get_log,
+        .get_logs = rocks_get_logs,
         .meta_each = rocks_meta_each,
         .flush = rocks_flush,
         .poll_flush = rocks_poll_flush,

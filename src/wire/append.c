@@ -228,6 +228,15 @@ static replog_status check(const struct append_request *request, const struct bl
     return REPLOG_OK;
 }
 
+/* A valid bundle is taken apart before it reaches the decoder (bundle.h). */
+static replog_status refuse_bundle(struct slice request, replog_error *err) {
+    if (!request_find(request, PB_APPEND_REQUEST_BUNDLE, &(struct pb_field){0})) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "invalid bundle: send one only after a reply with bundle_bytes, with at most "
+                     "that size and %u appends, and with all records and logs inside these",
+                     REPLOG_MAX_INFLIGHT);
+}
+
 replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, struct blob *spare,
                                     struct append_request *request, struct append_block *block,
                                     replog_error *err) {
@@ -250,6 +259,8 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     if (status == REPLOG_OK && !log && (request->has_later_field || request->n_conditions > 0))
         status = frozen_check(&replog__v1__append_request__descriptor,
                               (struct slice){bytes, size_bytes}, err);
+    if (status == REPLOG_OK && request->has_later_field)
+        status = refuse_bundle((struct slice){bytes, size_bytes}, err);
     if (status == REPLOG_OK) status = check(request, &b, err);
     if (status == REPLOG_OK && request->has_job)
         status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)

@@ -131,6 +131,7 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     call = Caller(t, c.others(c.leader())[0], "orders")
     call("CreateLog")
     seq = use_records(call)
+    equal(list(call("GetMany", keys=[b"b", b"c"]).seqs), [seq, 0], "GetMany")
     use_consumers(call, seq)
     use_jobs(call)
     call("PreviewSetLog", retain_bytes=1)

@@ -4,6 +4,7 @@ import hashlib
 import os
 import queue
 
+from bundles import Bundles
 from certificates import Certificates
 from harness import check, equal, needs, sound, wait
 from jobs import Jobs
@@ -26,7 +27,7 @@ REQUESTS = {
     "CommitPosition": {"name": "mailer", "next_seq": 1, "seek": True},
     "DeleteConsumer": {"name": "mailer"}, "Truncate": {"upto": 1}, "Checkpoint": {},
     "CreateLog": {}, "SetLog": {"retain_ms": 1 << 40}, "DeleteLog": {"force": True},
-    "PreviewSetLog": {"retain_ms": 1},
+    "PreviewSetLog": {"retain_ms": 1}, "GetMany": {"keys": [b"k"]},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
@@ -170,6 +171,19 @@ def test_no_method_reaches_another_log(t):
         check(not log or shop.admin.info(log).retain_ms == 0, f"the retention of {log}")
 
 
+def test_each_append_of_a_bundle_needs_its_right(t):
+    shop = Shop(t)
+    shop.fill("ann/1", "bob/1")
+    for node in (shop.leader, shop.follower):
+        stream = Bundles(shop.caller("ann", node), "ann/1")
+        stream.send([stream.entry(b"x", log=log) for log in ("ann/1", "ann/1", "bob/1", "ann/1")])
+        seqs = stream.seqs(2)
+        error = fails(lambda s=stream: s.seqs(1), DENIED)
+        equal(trailers_of(error).get("replog-outcome"), "not-applied", "the outcome")
+        equal(shop.admin.seqs("ann/1")[-2:], seqs, "the end of the own log")
+    equal(len(shop.admin.seqs("bob/1")), 1, "the records of the other log")
+
+
 def test_a_grant_permits_the_methods_of_its_level(t):
     shop = Shop(t)
     shop.fill("", "shared")
@@ -179,7 +193,7 @@ def test_a_grant_permits_the_methods_of_its_level(t):
     for node in (shop.leader, shop.follower):
         ann, bob, writer = (shop.caller(name, node) for name in ("ann", "bob", "writer"))
         check(ann.status().leader and "mailer" not in str(ann.status()), "the status of a tenant")
-        for name in ("CreateLog", "Append", "Read", "Get", "Scan", "CreateConsumer",
+        for name in ("CreateLog", "Append", "Read", "Get", "GetMany", "Scan", "CreateConsumer",
                      "ListConsumers", "Truncate", "SetLog", "DeleteLog"):
             check(list(ann.open(name, log="ann/new", **REQUESTS[name])), f"the reply to {name}")
         equal(ann("Get", log="shared", key=b"k").value, b"shared", "a key with the grant read")

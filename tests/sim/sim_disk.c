@@ -76,6 +76,10 @@ static replog_status store_get_log(struct store *s, struct slice key, struct buf
                                    uint64_t *seq, replog_error *err) {
     return inner(s)->ops->get_log(inner(s), key, value, seq, err);
 }
+static replog_status store_get_logs(struct store *s, const struct store_lookup *lookup,
+                                    uint64_t *applied_seq, replog_error *err) {
+    return inner(s)->ops->get_logs(inner(s), lookup, applied_seq, err);
+}
 static replog_status store_meta_each(struct store *s,
                                      void (*fn)(struct slice key, struct slice value, void *user),
                                      void *user, replog_error *err) {
@@ -189,6 +193,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
     static struct store_ops ops = {.write = store_write,
                                    .get = store_get,
                                    .get_log = store_get_log,
+                                   .get_logs = store_get_logs,
                                    .meta_each = store_meta_each,
                                    .flush = store_flush,
                                    .poll_flush = store_poll_flush,

@@ -192,6 +192,29 @@ static replog_status mem_get_log(struct store *s, struct slice key, struct buffe
     return get(mem_of(s), &mem_of(s)->logs, key, value, seq, err);
 }
 
+static replog_status mem_get_logs(struct store *s, const struct store_lookup *lookup,
+                                  uint64_t *applied_seq, replog_error *err) {
+    struct store_mem *m = mem_of(s);
+    struct buffer whole = {0};
+    replog_status status = REPLOG_OK;
+    mutex_lock(&m->mutex);
+    *applied_seq = m->applied;
+    for (struct slice key; status == REPLOG_OK && lookup->next(lookup->user, &key);) {
+        bool there;
+        buffer_clear(&whole);
+        buffer_append(&whole, lookup->prefix.data, lookup->prefix.size_bytes);
+        buffer_append(&whole, key.data, key.size_bytes);
+        size_t at = find(&m->logs, (struct slice){whole.data, whole.size_bytes}, &there);
+        const struct entry *entry = there ? m->logs.entries[at] : NULL;
+        status = whole.failed ? error_no_memory(err, "a key")
+                 : entry      ? lookup->take(lookup->user, value_of(entry), entry->seq, err)
+                              : lookup->take(lookup->user, (struct slice){0}, 0, err);
+    }
+    mutex_unlock(&m->mutex);
+    buffer_free(&whole);
+    return status;
+}
+
 static replog_status mem_meta_each(struct store *s,
                                    void (*fn)(struct slice key, struct slice value, void *user),
                                    void *user, replog_error *err) {
@@ -345,6 +368,7 @@ struct store *store_mem_new(void) {
         .write = mem_write,
         .get = mem_get,
         .get_log = mem_get_log,
+        .get_logs = mem_get_logs,
         .meta_each = mem_meta_each,
         .flush = mem_flush,
         .applied = mem_applied,

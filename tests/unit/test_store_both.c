@@ -363,6 +363,44 @@ static void writes_do_not_change_an_open_scan(void **state) {
     assert_range(f, "a", "c", 5, "a=2@3 aa=2@4 ");
 }
 
+/* Looks up one key for each letter. On RocksDB, which permits it, each step changes the store. */
+struct letters {
+    struct fixture *f;
+    const char *rest;
+    char found[64];
+};
+
+static bool next_letter(void *user, struct slice *key) {
+    struct letters *l = user;
+    struct store_op later[] = {op(STORE_LOG_DELETE, "ka", "", 8),
+                               op(STORE_LOG_PUT, "kb", "new", 9)};
+    if (l->f->rocks) write_ops(l->f, later, 2, 9);
+    *key = (struct slice){(const uint8_t *)l->rest, 1};
+    return *l->rest++ != 0;
+}
+
+static replog_status note_value(void *user, struct slice value, uint64_t seq, replog_error *err) {
+    struct letters *l = user;
+    size_t n = strlen(l->found);
+    (void)err;
+    snprintf(l->found + n, sizeof l->found - n, "%.*s@%d ", (int)value.size_bytes,
+             value.size_bytes ? (const char *)value.data : "", (int)seq);
+    return REPLOG_OK;
+}
+
+static void a_lookup_sees_one_moment(void **state) {
+    struct fixture *f = *state;
+    struct store_op ops[] = {op(STORE_LOG_PUT, "ka", "1", 1), op(STORE_LOG_PUT, "kc", "", 2),
+                             op(STORE_PUT, "kb", "other", 3)};
+    write_ops(f, ops, 3, 4);
+    struct letters l = {.f = f, .rest = "caba"};
+    const struct store_lookup lookup = {text("k"), next_letter, note_value, &l};
+    uint64_t applied_seq = 0;
+    assert_int_equal(f->store->ops->get_logs(f->store, &lookup, &applied_seq, NULL), REPLOG_OK);
+    assert_int_equal(applied_seq, 4);
+    assert_string_equal(l.found, "@2 1@1 @0 1@1 ");
+}
+
 static void a_crash_keeps_what_was_flushed(void **state) {
     struct fixture *f = *state;
     struct store_op first[] = {op(STORE_PUT, "a", "1", 1), op(STORE_PUT, "b", "1", 2),
@@ -692,6 +730,7 @@ int main(void) {
         ON_BOTH(keys_of_any_bytes_and_length),
         ON_BOTH(a_scan_returns_a_range),
         ON_BOTH(writes_do_not_change_an_open_scan),
+        ON_BOTH(a_lookup_sees_one_moment),
         ON_BOTH(a_crash_keeps_what_was_flushed),
         ON_BOTH(a_crash_before_any_flush_leaves_nothing),
         ON_BOTH(a_crash_never_halves_a_batch),
