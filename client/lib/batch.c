@@ -39,21 +39,33 @@ size_t replog_batch_bytes(const replog_batch *batch) {
     return batch->payload_bytes;
 }
 
-static replog_status check_limits(const replog_batch *b, size_t key_bytes, size_t value_bytes,
+replog_status client_check_record(replog_op op, struct slice key, struct slice value,
                                   replog_error *err) {
-    if (key_bytes > REPLOG_MAX_KEY_BYTES) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "key has %zu bytes, limit %u", key_bytes,
-                         REPLOG_MAX_KEY_BYTES);
+    if (op == REPLOG_OP_DELETE && key.size_bytes == 0) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "DELETE needs a key");
     }
-    if (value_bytes > REPLOG_MAX_VALUE_BYTES) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "value has %zu bytes, limit %u", value_bytes,
-                         REPLOG_MAX_VALUE_BYTES);
+    if (key.size_bytes > REPLOG_MAX_KEY_BYTES) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "key has %zu bytes, limit %u",
+                         key.size_bytes, REPLOG_MAX_KEY_BYTES);
     }
+    if (value.size_bytes > REPLOG_MAX_VALUE_BYTES) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "value has %zu bytes, limit %u",
+                         value.size_bytes, REPLOG_MAX_VALUE_BYTES);
+    }
+    return REPLOG_OK;
+}
+
+bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes) {
+    return b->count < REPLOG_MAX_BATCH_RECORDS &&
+           b->payload_bytes + size_bytes + RECORD_OVERHEAD_BYTES <= limit_bytes;
+}
+
+static replog_status check_limits(const replog_batch *b, size_t size_bytes, replog_error *err) {
     if (b->count >= REPLOG_MAX_BATCH_RECORDS) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "batch is full, limit %u records: split it",
                          REPLOG_MAX_BATCH_RECORDS);
     }
-    size_t bytes = b->payload_bytes + key_bytes + value_bytes + RECORD_OVERHEAD_BYTES;
+    size_t bytes = b->payload_bytes + size_bytes + RECORD_OVERHEAD_BYTES;
     if (bytes > REPLOG_MAX_BATCH_BYTES) {
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,
@@ -63,34 +75,33 @@ static replog_status check_limits(const replog_batch *b, size_t key_bytes, size_
     return REPLOG_OK;
 }
 
-static replog_status add(replog_batch *b, replog_op op, const void *key, size_t key_bytes,
-                         const void *value, size_t value_bytes, replog_error *err) {
-    replog_status status = check_limits(b, key_bytes, value_bytes, err);
+replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
+                               replog_error *err) {
+    size_t size_bytes = key.size_bytes + value.size_bytes, before = b->bytes.size_bytes;
+    replog_status status = client_check_record(op, key, value, err);
+    if (!status) status = check_limits(b, size_bytes, err);
     if (status) return status;
-    size_t before = b->bytes.size_bytes;
-    append_encode_record(&b->bytes, op, (struct slice){key, key_bytes},
-                         (struct slice){value, value_bytes});
+    append_encode_record(&b->bytes, op, key, value);
     if (b->bytes.failed) {
         b->bytes.failed = false;
         b->bytes.size_bytes = before;
-        return error_no_memory(err, "a batch of %zu bytes", before + key_bytes + value_bytes);
+        return error_no_memory(err, "a batch of %zu bytes", before + size_bytes);
     }
     b->count++;
-    b->payload_bytes += key_bytes + value_bytes + RECORD_OVERHEAD_BYTES;
+    b->payload_bytes += size_bytes + RECORD_OVERHEAD_BYTES;
     return REPLOG_OK;
 }
 
 replog_status replog_batch_put(replog_batch *batch, const void *key, size_t key_bytes,
                                const void *value, size_t value_bytes, replog_error *err) {
-    return add(batch, REPLOG_OP_PUT, key, key_bytes, value, value_bytes, err);
+    return client_batch_add(batch, REPLOG_OP_PUT, (struct slice){key, key_bytes},
+                            (struct slice){value, value_bytes}, err);
 }
 
 replog_status replog_batch_delete(replog_batch *batch, const void *key, size_t key_bytes,
                                   replog_error *err) {
-    if (key_bytes == 0) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "DELETE needs a key");
-    }
-    return add(batch, REPLOG_OP_DELETE, key, key_bytes, NULL, 0, err);
+    return client_batch_add(batch, REPLOG_OP_DELETE, (struct slice){key, key_bytes},
+                            (struct slice){0}, err);
 }
 
 struct blob *client_batch_encode(const replog_batch *batch, const char *log,

@@ -253,16 +253,37 @@ static replog_status explain_locked(const replog_client *c, const struct client_
                         has_failed ? c->last_failure : asked);
 }
 
-replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
-                           uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
+/* Returns the endpoint for the next attempt, without those that have a bit in `skipped`; -1 if none
+ * is left. */
+static int pick_locked(replog_client *c, uint64_t skipped) {
+    int first = client_endpoint_pick_locked(c),
+        n = c->fixed_endpoints ? c->n_given : c->n_endpoints;
+    if (!(skipped >> first & 1)) return first;
+    for (int i = 1; i <= n; i++)
+        if (!(skipped >> (first + i) % n & 1)) return (first + i) % n;
+    return -1;
+}
+
+/* Adds the endpoint of a call to *skipped, and returns true, if it lacks the method. After the
+ * first such one, does the same for endpoints that are unreachable. */
+static bool skips(const struct client_call *call, uint64_t *skipped) {
+    if (call->status != REPLOG_UNIMPLEMENTED && !(*skipped && call->is_unreached)) return false;
+    *skipped |= UINT64_C(1) << call->endpoint;
+    return true;
+}
+
+enum server { LEADER, ANY_MEMBER, RECENT_MEMBER }; /* that can process a method */
+
+static replog_status unary(replog_client *c, const char *method, const struct buffer *request,
+                           uint32_t timeout_ms, enum server server, struct client_reply *reply,
                            replog_error *err) {
-    replog_client *c = client_of(client);
+    bool anywhere = server != LEADER;
     if (client_is_inherited(c)) return client_inherited_error(c, err);
     if (request->failed) {
         return error_no_memory(err, "a call");
     }
     if (timeout_ms == 0) timeout_ms = c->timeout_ms;
-    uint64_t deadline = clock_mono_ms() + timeout_ms, at = 0;
+    uint64_t deadline = clock_mono_ms() + timeout_ms, at = 0, skipped = 0;
     struct client_backoff backoff = {0};
     unsigned redirects = 0;
     bool is_in_doubt = false; /* an attempt may have changed something */
@@ -278,7 +299,11 @@ replog_status client_unary(replog_client *client, const char *method, const stru
                          "no answer to %s within %u ms; last failure: %s", method, timeout_ms,
                          c->last_failure);
         if (status) break;
-        int endpoint = client_endpoint_pick_locked(c);
+        int endpoint = pick_locked(c, skipped);
+        if (endpoint < 0) {
+            status = error_set(err, REPLOG_UNIMPLEMENTED, "no reachable member has %s", method);
+            break;
+        }
         mutex_unlock(&c->mu);
         struct client_call *call =
             client_call_start(c, NULL, CALL_UNARY, endpoint, method, left_ms, request);
@@ -289,6 +314,7 @@ replog_status client_unary(replog_client *client, const char *method, const stru
         }
         wait_closed_locked(c, call);
         bool again = retry_at_locked(c, call, anywhere, &backoff, &redirects, &at);
+        again |= server == RECENT_MEMBER && skips(call, &skipped);
         if (!again && call->status) {
             status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, is_in_doubt, err);
             reply->is_in_doubt = is_in_doubt;
@@ -303,6 +329,19 @@ replog_status client_unary(replog_client *client, const char *method, const stru
     client_leave_locked(c);
     mutex_unlock(&c->mu);
     return status;
+}
+
+replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
+                           uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
+                           replog_error *err) {
+    return unary(client_of(client), method, request, timeout_ms, anywhere ? ANY_MEMBER : LEADER,
+                 reply, err);
+}
+
+replog_status client_unary_recent(replog_client *client, const char *method,
+                                  const struct buffer *request, uint32_t timeout_ms,
+                                  struct client_reply *reply, replog_error *err) {
+    return unary(client_of(client), method, request, timeout_ms, RECENT_MEMBER, reply, err);
 }
 
 replog_status client_unary_in(replog_client *client, const char *log, const char *method,

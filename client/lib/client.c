@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/backlog.h"
 #include "client/lib/probe.h"
 #include "rpc/tls.h"
 #include "wire/consumer.h"
@@ -32,7 +32,7 @@ static void *worker_main(void *arg) {
         bool again = client_deliver_locked(c);
         uint64_t now = clock_mono_ms();
         if (client_expire_locked(c, now)) again = true;
-        uint64_t wake = UINT64_MAX;
+        uint64_t wake = backlog_step_locked(c, now);
         for (int i = 0; i < 2; i++) {
             uint64_t at = client_lane_step_locked(&c->lanes[i], now);
             if (at < wake) wake = at;
@@ -56,6 +56,7 @@ static void *worker_main(void *arg) {
     client_positions_stop_locked(c);
     client_scouts_stop_locked(c);
     client_cancel_all_locked(c);
+    while (c->backlog.first) (void)backlog_step_locked(c, clock_mono_ms());
     mutex_unlock(&c->mu);
     return NULL;
 }
@@ -235,7 +236,7 @@ static replog_status check_append(const replog_batch *batch, const replog_append
     return REPLOG_OK;
 }
 
-static bool has_room(const replog_client *c, size_t size_bytes) {
+bool client_has_room_locked(const replog_client *c, size_t size_bytes) {
     return c->in_flight < c->window &&
            (c->in_flight == 0 || c->in_flight_bytes + size_bytes <= c->window_bytes);
 }
@@ -251,7 +252,7 @@ static replog_status wait_room_locked(replog_client *c, struct client_append *a,
     size_t size_bytes = a->records->size_bytes;
     bool in_callback = client_may_wait_locked(c, "", NULL) != REPLOG_OK;
     bool in_time = true;
-    while (!c->stopping && !has_room(c, size_bytes)) {
+    while (!c->stopping && !client_has_room_locked(c, size_bytes)) {
         if (in_callback || !in_time) {
             const char *cause = client_delay_text_locked(c);
             return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
@@ -269,7 +270,7 @@ static replog_status wait_room_locked(replog_client *c, struct client_append *a,
     return REPLOG_OK;
 }
 
-static replog_status push_locked(replog_client *c, const struct client_append *model,
+replog_status client_push_locked(replog_client *c, const struct client_append *model,
                                  replog_error *err) {
     struct client_lane *lane = &c->lanes[model->ack == REPLOG_ACK_ALL && !c->session_name[0]];
     struct client_append *a = client_lane_push_locked(lane);
@@ -316,7 +317,7 @@ static replog_status submit(replog_client *client, const replog_batch *batch,
     if (c->is_fenced) status = client_fenced_locked(c, err);
     if (!status) status = wait_room_locked(c, model, err);
     if (!status && c->is_halted) status = error_set(err, REPLOG_CANCELLED, "client has halted");
-    if (!status) status = push_locked(c, model, err);
+    if (!status) status = client_push_locked(c, model, err);
     if (status || !model->wait) {
         client_leave_locked(c);
         mutex_unlock(&c->mu);
@@ -431,7 +432,8 @@ replog_status replog_flush(replog_client *client, uint32_t timeout_ms, replog_er
     c->callers++;
     /* Other threads may keep the window full, so only as many replies count as are due now. */
     const struct client_lane *lanes = c->lanes;
-    uint64_t patient_until = timeout_ms || c->has_timeout ? 0 : lanes[0].tail + lanes[1].tail;
+    uint64_t n_due = lanes[0].tail + lanes[1].tail + c->backlog.n_announced;
+    uint64_t patient_until = timeout_ms || c->has_timeout ? 0 : n_due;
     while (c->pending && in_time) {
         in_time = cond_wait_until(&c->changed, &c->mu, deadline);
         if (in_time || lanes[0].reply + lanes[1].reply >= patient_until) continue;

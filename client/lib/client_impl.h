@@ -233,6 +233,13 @@ struct client_lane {
     uint64_t tried; /* a bit for each endpoint that has failed since an older member replied */
 };
 
+/* See backlog.h. */
+struct client_backlog {
+    struct backlog_item *first, **end;
+    uint32_t n_announced; /* items in the list, and those that will be added */
+    uint64_t due_ms;      /* no item expires before this time */
+};
+
 /* ---- Positions of consumers (position.c) */
 
 /* The position that a reader has committed last. Sent by the worker. */
@@ -260,7 +267,7 @@ struct client_scope {
 
 struct replog_client {
     struct client_scope scope; /* must be the first field */
-    atomic_uint refs;    /* one until it is closed, and one for each handle, receiver and worker */
+    atomic_uint refs;    /* one until it is closed, and one for each object that may outlive it */
     pid_t pid;           /* of the process that opened it; constant */
     unsigned generation; /* thread_generation() of that process; constant */
     struct mutex mu;
@@ -323,9 +330,10 @@ struct replog_client {
     uint32_t n_job_workers;
     uint64_t renewals_due_ms; /* no lease needs a step before this time */
 
+    struct client_backlog backlog;
     struct client_lane lanes[2];
     uint32_t in_flight; /* number of appends in the window */
-    uint32_t pending;   /* appends whose callback has not returned */
+    uint32_t pending;   /* appends and announced items whose callback has not returned */
     uint64_t in_flight_bytes;
     uint64_t refused_above_bytes; /* max_message_bytes, from the last refusal; 0: unknown */
     uint64_t next_expiry_ms;      /* no append expires before this time */
@@ -382,6 +390,8 @@ bool client_is_foreign(replog_cause cause);
 void client_exit_count(int change);
 /* Does the same for committed positions that are neither stored nor reported. */
 void client_exit_count_positions(int change);
+/* Does the same for producers with a failure that no function has returned. */
+void client_exit_count_failures(int change);
 
 /* ---- halt.c */
 
@@ -458,7 +468,12 @@ struct client_reply {
 replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
                            uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
                            replog_error *err);
-/* Does the same for a method that concerns `log`; "" is the default log. Adds the name to the
+/* Does the same for a recent method that any member can process. Returns UNIMPLEMENTED only if all
+ * endpoints lack it or are unreachable. */
+replog_status client_unary_recent(replog_client *client, const char *method,
+                                  const struct buffer *request, uint32_t timeout_ms,
+                                  struct client_reply *reply, replog_error *err);
+/* Calls client_unary for a method that concerns `log`; "" is the default log. Adds the name to the
  * request, and chooses the service. */
 replog_status client_unary_in(replog_client *client, const char *log, const char *method,
                               struct buffer *request, uint32_t timeout_ms, bool anywhere,
@@ -515,6 +530,14 @@ uint64_t client_renewals_step_locked(replog_client *c, uint64_t now_ms);
 
 /* ---- batch.c */
 
+/* Returns INVALID_ARGUMENT unless a batch may have this record. */
+replog_status client_check_record(replog_op op, struct slice key, struct slice value,
+                                  replog_error *err);
+/* Returns true if a batch stays within limit_bytes with one more key and value of this size. */
+bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes);
+/* Implements replog_batch_put and replog_batch_delete. */
+replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
+                               replog_error *err);
 /* Returns the encoded records, with the name of the log ("": none), the conditions of the options
  * and the job (both may be NULL). Returns NULL if out of memory. */
 struct blob *client_batch_encode(const replog_batch *batch, const char *log,
@@ -551,6 +574,10 @@ bool client_expire_locked(replog_client *c, uint64_t now_ms);
 /* Delivers the outcomes of completed appends on the calling thread of rpc/, unless another thread
  * is doing so. That saves a thread switch for each append. */
 void client_deliver_here_locked(replog_client *c);
+/* Runs the callback of an append that has entered no lane. Releases the lock meanwhile. Only for
+ * the worker, while `delivering` is false. */
+void client_report_unsent_locked(replog_client *c, replog_append_fn fn, void *user,
+                                 const replog_error *why);
 /* Returns FAILED_PRECONDITION if called in a callback of this client. A callback must not wait,
  * because it may run on the thread that has to receive the awaited reply. */
 replog_status client_may_wait_locked(replog_client *c, const char *what, replog_error *err);
@@ -570,6 +597,11 @@ void client_stream_message_locked(struct client_call *call, const uint8_t *bytes
 
 /* ---- client.c */
 
+/* Returns true if the window has space for an append of this size. */
+bool client_has_room_locked(const replog_client *c, size_t size_bytes);
+/* Adds an append to the window, and takes over its records. Fails only if out of memory. */
+replog_status client_push_locked(replog_client *c, const struct client_append *model,
+                                 replog_error *err);
 /* Does the same as replog_append, and finishes `job` unless that is NULL. */
 replog_status client_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, const struct block_job *job,

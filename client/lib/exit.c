@@ -6,7 +6,7 @@
 
 #include "client/lib/client_impl.h"
 
-static atomic_int n_unreported, n_positions;
+static atomic_int n_unreported, n_positions, n_failures;
 
 void client_exit_count(int change) {
     atomic_fetch_add_explicit(&n_unreported, change, memory_order_relaxed);
@@ -16,7 +16,12 @@ void client_exit_count_positions(int change) {
     atomic_fetch_add_explicit(&n_positions, change, memory_order_relaxed);
 }
 
+void client_exit_count_failures(int change) {
+    atomic_fetch_add_explicit(&n_failures, change, memory_order_relaxed);
+}
+
 static void forget_parent(void) {
+    atomic_store(&n_failures, 0);
     atomic_store(&n_positions, 0);
     atomic_store(&n_unreported, 0);
 }
@@ -39,4 +44,8 @@ __attribute__((destructor(101))) static void report_loss(void) {
                       "replog: warning: %d committed %s not stored at exit, so records may be read "
                       "again: call replog_reader_close before the process ends\n",
                       n, n == 1 ? "position is" : "positions are");
+    if (atomic_load(&n_failures) > 0)
+        (void)dprintf(STDERR_FILENO,
+                      "replog: warning: records of a producer have failed, and may be lost: call "
+                      "replog_producer_close before the process ends, to get the error\n");
 }

@@ -18,26 +18,33 @@ enum {
     TRANSIT_MS = (REPLOG_MAX_KEY_BYTES + REPLOG_MAX_VALUE_BYTES) / WORK_MIN_BYTES_PER_MS
 };
 
+_Static_assert(REPLOG_MAX_BATCH_JOBS == WORK_MAX_TAKE, "a batch is the jobs of one reply");
+
+uint32_t job_set_count_alive(const struct job_set *set) {
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < set->n; i++) n += lease_is_alive(&set->leases[i]);
+    return n;
+}
+
 /* ---- One call */
 
 struct client_call *worker_call_locked(replog_worker *w, enum client_call_kind kind,
-                                       const struct work_lease *lease, uint32_t take,
-                                       uint32_t wait_ms, uint32_t timeout_ms) {
+                                       struct work_ask *ask, const struct work_lease *leases,
+                                       uint32_t timeout_ms) {
     replog_client *c = w->client;
-    struct work_ask ask = {
-        .take = take, .wait_ms = wait_ms, .cluster_id = w->cluster_id, .n_leases = lease != NULL};
+    ask->cluster_id = w->cluster_id;
     struct buffer request = {0};
     int endpoint = client_endpoint_pick_locked(c);
     mutex_unlock(&c->mu);
-    memcpy(ask.consumer, w->consumer, sizeof ask.consumer);
-    work_encode_request(&request, &ask, lease);
+    memcpy(ask->consumer, w->consumer, sizeof ask->consumer);
+    work_encode_request(&request, ask, leases);
     request_encode_log(&request, slice_of_text(w->log));
     struct client_call *call =
         request.failed
             ? NULL
             : client_call_start(c, NULL, kind, endpoint, "Logs/Work", timeout_ms, &request);
     buffer_free(&request);
-    if (call && wait_ms) rpc_allow_silence(call->rpc, CLIENT_READ_SILENCE_MS);
+    if (call && ask->wait_ms) rpc_allow_silence(call->rpc, CLIENT_READ_SILENCE_MS);
     mutex_lock(&c->mu);
     return call;
 }
@@ -55,40 +62,68 @@ uint32_t worker_failed_locked(const struct client_call *call, struct client_back
 bool worker_decode(const struct client_call *call, struct work_answer *answer) {
     if (!call->reply) return false;
     struct work_reply reply = {.at = pb_read(call->reply->data, call->reply->size_bytes)};
-    *answer = (struct work_answer){0};
-    while (work_decode_part(&reply, &answer->job, &answer->lost) != WORK_PART_END) continue;
+    replog_job job;
+    struct work_lease lost;
+    answer->n_jobs = answer->n_lost = 0;
+    for (enum work_part part; (part = work_decode_part(&reply, &job, &lost)) != WORK_PART_END;) {
+        if (part == WORK_PART_JOB)
+            answer->n_jobs++;
+        else if (answer->n_lost < WORK_MAX_TAKE)
+            answer->lost[answer->n_lost++] = lost;
+        else
+            return false;
+    }
     answer->lease_ms = reply.lease_ms;
     answer->cluster_id = reply.cluster_id;
     return !reply.at.failed;
 }
 
+const struct work_lease *worker_find_lost(const struct work_answer *answer,
+                                          const struct job_lease *lease) {
+    for (const struct work_lease *l = answer->lost; l < answer->lost + answer->n_lost; l++)
+        if (l->seq == lease->seq && l->token == lease->token) return l;
+    return NULL;
+}
+
+/* Returns the next job of a reply in which worker_decode has counted it. */
+static replog_job next_job(struct work_reply *reply) {
+    replog_job job = {0};
+    struct work_lease lost;
+    while (work_decode_part(reply, &job, &lost) == WORK_PART_LOST) continue;
+    return job;
+}
+
 /* ---- A request, with its retries */
 
 struct request {
-    struct work_lease lease; /* that it ends, with the result; seq 0: it only asks for a job */
-    bool waits;              /* for a job, until the deadline */
+    const struct work_lease *leases; /* that it ends */
+    uint32_t n_leases;               /* 0: it only asks for jobs */
+    uint32_t take;
+    bool waits; /* for a job, until the deadline */
     uint64_t deadline_ms;
     bool is_for_next; /* the deadline does not limit a reply, as in replog_worker_next */
     bool is_patient;  /* the application has set no timeout for the reply */
-    bool is_in_doubt; /* an attempt may have ended the lease */
+    bool is_in_doubt; /* an attempt may have ended the leases */
+    struct work_answer *answer;
 };
 
 static bool is_abandoned(const replog_worker *w, const struct request *r) {
-    return w->client->stopping || (w->is_stopped && !r->lease.seq);
+    return w->client->stopping || (w->is_stopped && !r->n_leases);
 }
 
 /* Makes one attempt, and returns its call after its end; NULL if out of memory. */
 static struct client_call *attempt_locked(replog_worker *w, const struct request *r) {
     replog_client *c = w->client;
-    const struct work_lease *lease = r->lease.seq ? &r->lease : NULL;
     uint32_t left_ms = client_left_ms(r->deadline_ms);
-    uint32_t wait_ms = r->waits ? (uint32_t)MIN(left_ms, WAIT_MS) : 0;
-    uint64_t timeout_ms = lease && !r->is_for_next ? left_ms : (uint64_t)wait_ms + c->timeout_ms;
+    struct work_ask ask = {.wait_ms = r->waits ? (uint32_t)MIN(left_ms, WAIT_MS) : 0,
+                           .n_leases = r->n_leases};
+    uint64_t timeout_ms =
+        r->n_leases && !r->is_for_next ? left_ms : (uint64_t)ask.wait_ms + c->timeout_ms;
     /* If the reply with the next job was too slow, another job would delay this one, too. */
-    bool takes = !lease || (lease->use == LEASE_DONE && !w->is_stopped && !r->is_in_doubt);
-    if (takes && r->is_patient) timeout_ms += TRANSIT_MS;
-    struct client_call *call = worker_call_locked(w, CALL_WORK, lease, takes, wait_ms,
-                                                  (uint32_t)MIN(timeout_ms, UINT32_MAX));
+    if (!r->n_leases || (!w->is_stopped && !r->is_in_doubt)) ask.take = r->take;
+    if (ask.take && r->is_patient) timeout_ms += TRANSIT_MS;
+    struct client_call *call =
+        worker_call_locked(w, CALL_WORK, &ask, r->leases, (uint32_t)MIN(timeout_ms, UINT32_MAX));
     if (!call) return NULL;
     uint64_t cancel_ms = clock_mono_ms() + LAST_REPLY_MS;
     call->waiter = &w->waiter;
@@ -101,25 +136,26 @@ static struct client_call *attempt_locked(replog_worker *w, const struct request
     return call;
 }
 
-/* Takes the result for the request's lease from a reply, and its job. */
+/* Decodes the reply to a request, and keeps its jobs. */
 static replog_status accept_locked(replog_worker *w, struct request *r, struct client_call *call,
                                    replog_error *err) {
-    struct work_answer answer;
     if (call->no_memory) return error_no_memory(err, "a job");
-    if (!worker_decode(call, &answer))
+    if (!worker_decode(call, r->answer) || r->answer->n_jobs > r->take)
         return error_set(err, REPLOG_INTERNAL, "%s sent a malformed reply to Work",
                          w->client->endpoints[call->endpoint].address);
     client_leader_found_locked(w->client, call->endpoint);
-    r->lease.is_lost = answer.lost.is_lost;
-    r->lease.has_ended = answer.lost.has_ended;
-    w->holds = answer.job.entry.seq ? HOLDS_AHEAD : HOLDS_NOTHING;
-    if (w->holds == HOLDS_NOTHING) return REPLOG_OK;
-    blob_unref(w->ahead);
-    w->ahead = call->reply;
+    if (!r->answer->n_jobs) return REPLOG_OK;
+    struct work_reply reply = {.at = pb_read(call->reply->data, call->reply->size_bytes)};
+    for (w->ahead.n = 0; w->ahead.n < r->answer->n_jobs; w->ahead.n++) {
+        const replog_job job = next_job(&reply);
+        w->ahead.leases[w->ahead.n] =
+            (struct job_lease){.seq = job.entry.seq, .token = job.token, .is_held = true};
+    }
+    blob_unref(w->ahead.reply);
+    w->ahead.reply = call->reply;
     call->reply = NULL;
-    w->job = answer.job;
-    w->lease_ms = answer.lease_ms;
-    w->cluster_id = answer.cluster_id;
+    w->lease_ms = r->answer->lease_ms;
+    w->cluster_id = r->answer->cluster_id;
     renewal_begin_locked(w);
     return REPLOG_OK;
 }
@@ -175,42 +211,67 @@ static replog_status request_locked(replog_worker *w, struct request *r, replog_
     return status;
 }
 
-/* ---- Ending a lease */
+/* ---- Ending leases */
 
-static replog_status lost(uint64_t seq, replog_error *err) {
-    (void)error_caused(err, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
-                       "the lease of job %" PRIu64 " has ended, and another worker may have it",
-                       seq);
-    if (err) err->outcome = REPLOG_OUTCOME_NOT_APPLIED;
-    return REPLOG_ABORTED;
+/* Returns ABORTED if a lease of the set was lost. */
+static replog_status check_lost(const struct job_set *set, replog_error *err) {
+    for (uint32_t i = 0; i < set->n; i++) {
+        if (!set->leases[i].is_lost) continue;
+        (void)error_caused(err, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
+                           "the lease of job %" PRIu64 " has ended, and another worker may have it",
+                           set->leases[i].seq);
+        if (err) err->outcome = REPLOG_OUTCOME_NOT_APPLIED;
+        return REPLOG_ABORTED;
+    }
+    return REPLOG_OK;
 }
 
-static replog_status check_present_locked(const replog_worker *w, replog_error *err) {
-    if (w->holds == HOLDS_PRESENT) return REPLOG_OK;
-    if (w->is_lost) return lost(w->present_seq, err);
+/* Selects the present job with that index, or all of them for NULL. Fails if they cannot be ended. */
+static replog_status select_locked(const replog_worker *w, const size_t *index, struct job_set *set,
+                                   replog_error *err) {
+    *set = w->present;
+    if (index && *index >= set->n)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "index is %zu, but the batch has %u jobs",
+                         *index, set->n);
+    if (index) *set = (struct job_set){.leases = &w->present.leases[*index], .n = 1};
+    if ((w->is_batch && !index) || (set->n && set->leases->is_held)) return REPLOG_OK;
+    if (check_lost(set, err)) return REPLOG_ABORTED;
+    if (index)
+        return error_set(err, REPLOG_FAILED_PRECONDITION, "job %" PRIu64 " has ended already",
+                         set->leases->seq);
     return error_set(err, REPLOG_FAILED_PRECONDITION,
                      "the worker has no job: call replog_worker_next");
 }
 
-static replog_status end_lease_locked(replog_worker *w, enum lease_use use, uint32_t timeout_ms,
-                                      replog_error *err) {
-    struct request r = {.lease = {.seq = w->job.entry.seq, .token = w->job.token, .use = use},
-                        .deadline_ms = client_deadline_ms(w->client, timeout_ms),
-                        .is_patient = !timeout_ms && !w->client->has_timeout,
-                        .is_in_doubt = use == LEASE_DONE && w->is_in_doubt};
-    if (w->holds == HOLDS_PRESENT && w->is_lost && !r.is_in_doubt) {
-        w->holds = HOLDS_NOTHING;
-        return lost(r.lease.seq, err);
+/* Ends the held leases of a set in one request. Only LEASE_DONE keeps them after an error. */
+static replog_status end_leases_locked(replog_worker *w, const struct job_set *set,
+                                       enum lease_use use, struct request r, replog_error *err) {
+    struct work_lease leases[WORK_MAX_TAKE];
+    struct work_answer answer;
+    for (uint32_t i = 0; i < set->n; i++) {
+        struct job_lease *l = &set->leases[i];
+        l->is_in_doubt &= use == LEASE_DONE;
+        l->is_ending = l->is_held && (!l->is_lost || l->is_in_doubt);
+        l->is_held = l->is_ending && use == LEASE_DONE;
+        if (!l->is_ending) continue;
+        leases[r.n_leases++] = (struct work_lease){.seq = l->seq, .token = l->token, .use = use};
+        if (l->is_in_doubt) r.take = 0; /* as in attempt_locked */
     }
-    if (use != LEASE_DONE) w->holds = HOLDS_NOTHING;
-    w->is_ending = true;
+    if (!r.n_leases) return check_lost(set, err);
+    r.leases = leases;
+    r.answer = &answer;
     replog_status status = request_locked(w, &r, err);
-    w->is_ending = false;
-    w->is_in_doubt = r.is_in_doubt;
-    if (status) return status;
-    bool is_repetition = r.is_in_doubt && (use != LEASE_DONE || r.lease.has_ended);
-    w->is_lost = r.lease.is_lost && !is_repetition;
-    return w->is_lost ? lost(r.lease.seq, err) : REPLOG_OK;
+    for (struct job_lease *l = set->leases; l < set->leases + set->n; l++) {
+        if (!l->is_ending) continue;
+        l->is_ending = false;
+        l->is_in_doubt |= r.is_in_doubt;
+        if (status) continue;
+        const struct work_lease *lost = worker_find_lost(&answer, l);
+        bool is_repetition = lost && l->is_in_doubt && (use != LEASE_DONE || lost->has_ended);
+        l->is_lost = lost && !is_repetition;
+        l->is_held = false;
+    }
+    return status ? status : check_lost(set, err);
 }
 
 /* Takes the lock for a function that waits for the cluster, unless it returns an error. */
@@ -224,92 +285,137 @@ static replog_status enter(replog_worker *w, const char *function, replog_error 
     return status;
 }
 
-static replog_status end_present(replog_worker *w, const char *function, enum lease_use use,
-                                 uint32_t timeout_ms, replog_error *err) {
+static replog_status end_present(replog_worker *w, const char *function, const size_t *index,
+                                 enum lease_use use, uint32_t timeout_ms, replog_error *err) {
     replog_status status = enter(w, function, err);
     if (status) return status;
-    status = check_present_locked(w, err);
-    if (!status) status = end_lease_locked(w, use, timeout_ms, err);
+    const struct request r = {.take = use == LEASE_DONE && !index ? w->take : 0,
+                              .deadline_ms = client_deadline_ms(w->client, timeout_ms),
+                              .is_patient = !timeout_ms && !w->client->has_timeout};
+    struct job_set set;
+    status = select_locked(w, index, &set, err);
+    if (!status) status = end_leases_locked(w, &set, use, r, err);
     mutex_unlock(&w->client->mu);
     return status;
 }
 
 replog_status replog_worker_done(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, LEASE_DONE, timeout_ms, err);
+    return end_present(w, __func__, NULL, LEASE_DONE, timeout_ms, err);
+}
+
+replog_status replog_worker_done_at(replog_worker *w, size_t index, uint32_t timeout_ms,
+                                    replog_error *err) {
+    return end_present(w, __func__, &index, LEASE_DONE, timeout_ms, err);
 }
 
 replog_status replog_worker_release(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, LEASE_RELEASE, timeout_ms, err);
+    return end_present(w, __func__, NULL, LEASE_RELEASE, timeout_ms, err);
+}
+
+replog_status replog_worker_release_at(replog_worker *w, size_t index, uint32_t timeout_ms,
+                                       replog_error *err) {
+    return end_present(w, __func__, &index, LEASE_RELEASE, timeout_ms, err);
 }
 
 replog_status client_worker_give_back(replog_worker *w, replog_error *err) {
-    return end_present(w, __func__, LEASE_UNUSED, 0, err);
+    return end_present(w, __func__, NULL, LEASE_UNUSED, 0, err);
 }
 
 /* ---- Finishing with results */
 
-static replog_status begin_append(replog_worker *w, replog_client *log,
-                                  const replog_append_options *options, struct block_job *job,
-                                  replog_error *err) {
-    replog_status status = enter(w, "replog_worker_append", err);
-    if (status) return status;
+/* Returns the lease that the append ends, or NULL after an error. */
+static struct job_lease *begin_append(replog_worker *w, const size_t *index, replog_client *log,
+                                      const replog_append_options *options, replog_error *err) {
+    struct job_set set;
+    struct job_lease *lease = NULL;
+    if (enter(w, "replog_worker_append", err)) return NULL;
     if (!log || client_of(log) != w->client)
-        status = error_set(err, REPLOG_INVALID_ARGUMENT,
-                           "the log of the results must be the worker's client, or its handle");
+        (void)error_set(err, REPLOG_INVALID_ARGUMENT,
+                        "the log of the results must be the worker's client, or its handle");
     else if (options && options->ack == REPLOG_ACK_LEADER)
-        status = error_set(err, REPLOG_INVALID_ARGUMENT,
-                           "the results of a job need REPLOG_ACK_QUORUM or REPLOG_ACK_ALL");
-    else
-        status = check_present_locked(w, err);
-    *job = (struct block_job){w->job.entry.seq, w->job.token, slice_of_text(w->consumer),
-                              slice_of_text(w->log)};
-    w->is_ending = !status;
+        (void)error_set(err, REPLOG_INVALID_ARGUMENT,
+                        "the results of a job need REPLOG_ACK_QUORUM or REPLOG_ACK_ALL");
+    else if (w->is_batch && !index)
+        (void)error_set(err, REPLOG_INVALID_ARGUMENT,
+                        "results belong to one job of a batch: call replog_worker_append_at");
+    else if (!select_locked(w, index, &set, err))
+        lease = set.leases;
+    if (lease) lease->is_ending = true;
     mutex_unlock(&w->client->mu);
-    return status;
+    return lease;
 }
 
-replog_status replog_worker_append(replog_worker *w, replog_client *log, const replog_batch *batch,
-                                   const replog_append_options *options,
-                                   replog_append_result *result, replog_error *err) {
-    struct block_job job;
+static replog_status append_results(replog_worker *w, const size_t *index, replog_client *log,
+                                    const replog_batch *batch, const replog_append_options *options,
+                                    replog_append_result *result, replog_error *err) {
     replog_error why = {0};
-    replog_status status = begin_append(w, log, options, &job, err);
-    if (status && err) err->outcome = REPLOG_OUTCOME_NOT_APPLIED;
-    if (status) return status;
-    status = client_append(log, batch, options, &job, result, &why);
+    struct job_lease *lease = begin_append(w, index, log, options, &why);
+    if (!lease) {
+        why.outcome = REPLOG_OUTCOME_NOT_APPLIED;
+        return error_copy(err, &why);
+    }
+    const struct block_job job = {lease->seq, lease->token, slice_of_text(w->consumer),
+                                  slice_of_text(w->log)};
+    replog_status status = client_append(log, batch, options, &job, result, &why);
     bool is_applied = !status || why.outcome == REPLOG_OUTCOME_APPLIED;
     bool is_lost = replog_error_cause(&why) == REPLOG_CAUSE_LEASE_LOST;
     mutex_lock(&w->client->mu);
-    w->is_ending = false;
-    w->is_in_doubt |= status && why.outcome == REPLOG_OUTCOME_UNKNOWN;
+    lease->is_ending = false;
+    lease->is_in_doubt |= status && why.outcome == REPLOG_OUTCOME_UNKNOWN;
     if (is_applied || is_lost) {
-        w->holds = HOLDS_NOTHING;
-        w->is_lost = is_lost;
+        lease->is_held = false;
+        lease->is_lost = is_lost;
     }
     mutex_unlock(&w->client->mu);
     if (status && err) *err = why;
     return status;
 }
 
-/* ---- Taking a job */
-
-/* Releases a job that the application has left. If that fails, the job returns after its lease. */
-static void leave_job_locked(replog_worker *w, uint64_t deadline_ms) {
-    struct request r = {
-        .lease = {.seq = w->job.entry.seq, .token = w->job.token, .use = LEASE_RELEASE},
-        .deadline_ms = deadline_ms,
-        .is_for_next = true};
-    w->holds = HOLDS_NOTHING;
-    if (!w->is_lost && !request_locked(w, &r, NULL)) w->is_lost = r.lease.is_lost && !r.is_in_doubt;
+replog_status replog_worker_append(replog_worker *w, replog_client *log, const replog_batch *batch,
+                                   const replog_append_options *options,
+                                   replog_append_result *result, replog_error *err) {
+    return append_results(w, NULL, log, batch, options, result, err);
 }
 
-static replog_status take_locked(replog_worker *w, bool waits, uint64_t deadline_ms,
+replog_status replog_worker_append_at(replog_worker *w, size_t index, replog_client *log,
+                                      const replog_batch *batch,
+                                      const replog_append_options *options,
+                                      replog_append_result *result, replog_error *err) {
+    return append_results(w, &index, log, batch, options, result, err);
+}
+
+/* ---- Taking jobs */
+
+/* Releases the jobs that the application has left. Returns those that were leased ahead, if they are
+ * more than n_wanted. If that fails, the jobs return after their leases. */
+static void leave_jobs_locked(replog_worker *w, uint32_t n_wanted, uint64_t deadline_ms) {
+    const struct request r = {.deadline_ms = deadline_ms, .is_for_next = n_wanted > 0};
+    (void)end_leases_locked(w, &w->present, LEASE_RELEASE, r, NULL);
+    if (job_set_count_alive(&w->ahead) > n_wanted)
+        (void)end_leases_locked(w, &w->ahead, LEASE_UNUSED, r, NULL);
+}
+
+static bool grow_set(struct job_set *set, uint32_t capacity) {
+    struct job_lease *leases = realloc(set->leases, capacity * sizeof *leases);
+    if (leases) set->leases = leases;
+    return leases != NULL;
+}
+
+static replog_status take_locked(replog_worker *w, uint32_t take, bool waits, uint64_t deadline_ms,
                                  replog_error *err) {
-    struct request r = {
-        .waits = waits, .deadline_ms = deadline_ms, .is_patient = !w->client->has_timeout};
-    while (w->holds == HOLDS_NOTHING) {
+    struct work_answer answer;
+    struct request r = {.take = take,
+                        .waits = waits,
+                        .deadline_ms = deadline_ms,
+                        .is_patient = !w->client->has_timeout,
+                        .answer = &answer};
+    if (take > w->capacity && !(grow_set(&w->present, take) && grow_set(&w->ahead, take)))
+        return error_no_memory(err, "jobs");
+    w->capacity = MAX(w->capacity, take);
+    w->take = take;
+    while (!job_set_count_alive(&w->ahead)) {
         replog_status status = request_locked(w, &r, err);
-        if (status || w->holds != HOLDS_NOTHING || w->is_stopped) return status;
+        if (status || job_set_count_alive(&w->ahead) || w->is_stopped) return status;
         if (!waits) return error_set(err, REPLOG_NOT_FOUND, "no job is available");
         if (clock_mono_ms() >= r.deadline_ms)
             return error_set(err, REPLOG_DEADLINE_EXCEEDED, "no job arrived in time");
@@ -317,26 +423,53 @@ static replog_status take_locked(replog_worker *w, bool waits, uint64_t deadline
     return REPLOG_OK;
 }
 
-replog_status replog_worker_next(replog_worker *w, bool wait, uint32_t timeout_ms, replog_job *job,
-                                 replog_error *err) {
-    replog_status status = enter(w, __func__, err);
+/* Makes the jobs that were leased ahead the present ones, except for those that are lost. */
+static void hand_over_locked(replog_worker *w, replog_job *jobs) {
+    struct work_reply reply = {.at = pb_read(w->ahead.reply->data, w->ahead.reply->size_bytes)};
+    w->present.n = 0;
+    for (uint32_t i = 0; i < w->ahead.n; i++) {
+        const replog_job job = next_job(&reply);
+        if (!lease_is_alive(&w->ahead.leases[i])) continue;
+        jobs[w->present.n] = job;
+        w->present.leases[w->present.n++] = w->ahead.leases[i];
+    }
+    w->present.reply = w->ahead.reply;
+    w->ahead.reply = NULL;
+    w->ahead.n = 0;
+}
+
+/* n_jobs is NULL for a single job. */
+static replog_status next_jobs(replog_worker *w, bool waits, uint32_t timeout_ms, replog_job *jobs,
+                               uint32_t max_jobs, size_t *n_jobs, replog_error *err) {
+    replog_status status =
+        enter(w, n_jobs ? "replog_worker_next_batch" : "replog_worker_next", err);
     if (status) return status;
     uint64_t deadline_ms = client_deadline_ms(w->client, timeout_ms);
-    if (w->holds == HOLDS_PRESENT) leave_job_locked(w, deadline_ms);
-    blob_unref(w->present);
-    w->present = NULL;
-    status = take_locked(w, wait, deadline_ms, err);
+    leave_jobs_locked(w, max_jobs, deadline_ms);
+    blob_unref(w->present.reply);
+    w->present.reply = NULL;
+    status = take_locked(w, max_jobs, waits, deadline_ms, err);
     if (!status && w->is_stopped) status = stopped(err);
-    if (!status) {
-        w->holds = HOLDS_PRESENT;
-        w->present = w->ahead;
-        w->present_seq = w->job.entry.seq;
-        w->ahead = NULL;
-        w->is_lost = w->is_in_doubt = false;
-        *job = w->job;
-    }
+    if (!status) hand_over_locked(w, jobs);
+    w->is_batch = !status && n_jobs;
+    if (w->is_batch) *n_jobs = w->present.n;
     mutex_unlock(&w->client->mu);
     return status;
+}
+
+replog_status replog_worker_next(replog_worker *w, bool wait, uint32_t timeout_ms, replog_job *job,
+                                 replog_error *err) {
+    return next_jobs(w, wait, timeout_ms, job, 1, NULL, err);
+}
+
+replog_status replog_worker_next_batch(replog_worker *w, bool wait, uint32_t timeout_ms,
+                                       replog_job *jobs, size_t max_jobs, size_t *n_jobs,
+                                       replog_error *err) {
+    *n_jobs = 0;
+    if (max_jobs == 0 || max_jobs > REPLOG_MAX_BATCH_JOBS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "max_jobs is %zu, allowed are 1 to %u",
+                         max_jobs, REPLOG_MAX_BATCH_JOBS);
+    return next_jobs(w, wait, timeout_ms, jobs, (uint32_t)max_jobs, n_jobs, err);
 }
 
 /* ---- The life of a worker */
@@ -372,7 +505,15 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
 bool replog_worker_is_lost(replog_worker *w) {
     if (client_is_inherited(w->client)) return true;
     mutex_lock(&w->client->mu);
-    bool is_lost = w->is_lost;
+    bool is_lost = check_lost(&w->present, NULL) != REPLOG_OK;
+    mutex_unlock(&w->client->mu);
+    return is_lost;
+}
+
+bool replog_worker_is_lost_at(replog_worker *w, size_t index) {
+    if (client_is_inherited(w->client)) return true;
+    mutex_lock(&w->client->mu);
+    bool is_lost = index < w->present.n && w->present.leases[index].is_lost;
     mutex_unlock(&w->client->mu);
     return is_lost;
 }
@@ -389,13 +530,15 @@ void replog_worker_close(replog_worker *w) {
     if (!w || client_keep_inherited(w->client, w)) return;
     replog_client *c = w->client;
     mutex_lock(&c->mu);
-    if (w->holds != HOLDS_NOTHING && client_may_wait_locked(c, "", NULL) == REPLOG_OK)
-        (void)end_lease_locked(w, w->holds == HOLDS_AHEAD ? LEASE_UNUSED : LEASE_RELEASE, 0, NULL);
+    if (client_may_wait_locked(c, "", NULL) == REPLOG_OK)
+        leave_jobs_locked(w, 0, client_deadline_ms(c, 0));
     renewal_end_locked(w);
     client_waiter_remove_locked(&w->waiter);
     mutex_unlock(&c->mu);
     client_unref(c);
-    blob_unref(w->ahead);
-    blob_unref(w->present);
+    blob_unref(w->ahead.reply);
+    blob_unref(w->present.reply);
+    free(w->ahead.leases);
+    free(w->present.leases);
     free(w);
 }

@@ -111,6 +111,18 @@ static void run_callbacks(replog_client *c, struct completion *done, size_t n) {
     if (c->pending == 0 || c->stopping) cond_broadcast(&c->changed);
 }
 
+void client_report_unsent_locked(replog_client *c, replog_append_fn fn, void *user,
+                                 const replog_error *why) {
+    struct completion done = {.fn = fn,
+                              .user = user,
+                              .status = why->status,
+                              .outcome = REPLOG_OUTCOME_NOT_APPLIED,
+                              .cause = replog_error_cause(why),
+                              .text = strdup(why->text)};
+    c->pending++;
+    run_callbacks(c, &done, 1);
+}
+
 replog_status client_may_wait_locked(replog_client *c, const char *what, replog_error *err) {
     if (!c->delivering || !thread_is_self(c->deliverer)) return REPLOG_OK;
     return error_set(err, REPLOG_FAILED_PRECONDITION,
@@ -119,6 +131,7 @@ replog_status client_may_wait_locked(replog_client *c, const char *what, replog_
 
 static void room_locked(replog_client *c) {
     if (c->room_waiters) cond_broadcast(&c->room);
+    if (c->backlog.first) client_wake_locked(c);
 }
 
 /* Removes the first append, whose outcome is known. Returns the number of completions in *out. */

@@ -11,38 +11,45 @@ static uint32_t period_ms(const replog_worker *w) {
 }
 
 static bool has_lease(const replog_worker *w) {
-    return w->holds == HOLDS_AHEAD || (w->holds == HOLDS_PRESENT && !w->is_lost);
+    return job_set_count_alive(&w->ahead) || job_set_count_alive(&w->present);
+}
+
+static struct job_set *newest_set(replog_worker *w) {
+    return w->ahead.n ? &w->ahead : &w->present;
 }
 
 void renewal_begin_locked(replog_worker *w) {
     replog_client *c = w->client;
+    w->is_renewal_current = false;
     w->renew_at_ms = clock_mono_ms() + period_ms(w);
     if (w->renew_at_ms >= c->renewals_due_ms) return;
     c->renewals_due_ms = w->renew_at_ms;
     client_wake_locked(c);
 }
 
-static void lose_locked(replog_worker *w) {
-    if (w->holds == HOLDS_PRESENT)
-        w->is_lost = true;
-    else
-        w->holds = HOLDS_NOTHING;
+/* Marks the held leases that an answer reports as lost; all of them without an answer. */
+static void lose_locked(struct job_set *set, const struct work_answer *answer) {
+    for (uint32_t i = 0; i < set->n; i++) {
+        struct job_lease *lease = &set->leases[i];
+        const struct work_lease *lost = answer ? worker_find_lost(answer, lease) : NULL;
+        /* The renewal may have arrived just after the request that finishes the job. */
+        if (answer && (!lost || (lost->has_ended && lease->is_ending))) continue;
+        lease->is_lost |= lease->is_held;
+    }
 }
 
 static void ended_locked(replog_worker *w, uint64_t now_ms) {
     struct client_call *call = w->renewal;
     struct work_answer answer;
-    bool is_current = w->renewed.seq == w->job.entry.seq && w->renewed.token == w->job.token;
+    bool is_current = w->is_renewal_current;
     w->renewal = NULL;
     if (call->status == REPLOG_OK && worker_decode(call, &answer)) {
         client_leader_found_locked(w->client, call->endpoint);
         w->backoff.ms = w->redirects = 0;
-        /* The renewal may have arrived just after the request that finishes the job. */
-        bool is_own_end = answer.lost.has_ended && w->is_ending;
-        if (is_current && answer.lost.is_lost && !is_own_end) lose_locked(w);
+        lose_locked(newest_set(w), &answer);
     } else if (call->status == REPLOG_NOT_FOUND || call->status == REPLOG_FAILED_PRECONDITION ||
                call->status == REPLOG_PERMISSION_DENIED) {
-        if (is_current) lose_locked(w);
+        if (is_current) lose_locked(newest_set(w), NULL);
     } else {
         uint32_t pause_ms = worker_failed_locked(call, &w->backoff, &w->redirects);
         if (is_current) w->renew_at_ms = now_ms + MIN(pause_ms, period_ms(w) / 2);
@@ -54,11 +61,17 @@ static void ended_locked(replog_worker *w, uint64_t now_ms) {
 static void start_locked(replog_worker *w, uint64_t now_ms) {
     replog_client *c = w->client;
     uint64_t timeout_ms = MIN(MAX(period_ms(w), MIN_TIMEOUT_MS), MAX_TIMEOUT_MS);
-    w->renewed =
-        (struct work_lease){.seq = w->job.entry.seq, .token = w->job.token, .use = LEASE_RENEW};
+    const struct job_set *set = newest_set(w);
+    struct work_lease leases[WORK_MAX_TAKE];
+    struct work_ask ask = {0};
+    for (const struct job_lease *l = set->leases; l < set->leases + set->n; l++)
+        if (lease_is_alive(l))
+            leases[ask.n_leases++] =
+                (struct work_lease){.seq = l->seq, .token = l->token, .use = LEASE_RENEW};
+    w->is_renewal_current = true;
     w->renew_at_ms = now_ms + period_ms(w);
     c->busy_worker = w;
-    w->renewal = worker_call_locked(w, CALL_RENEW, &w->renewed, 0, 0, (uint32_t)timeout_ms);
+    w->renewal = worker_call_locked(w, CALL_RENEW, &ask, leases, (uint32_t)timeout_ms);
     c->busy_worker = NULL;
     cond_broadcast(&c->changed);
 }

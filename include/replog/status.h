@@ -91,8 +91,8 @@ const char *replog_status_name(replog_status status);
 /* Returns the meaning of a status, as a short phrase. */
 const char *replog_status_text(replog_status status);
 
-/* Returns the cause of an error of replog/client.h or replog/worker.h. Many errors have none, and
- * neither has NULL. The cause is stored after the NUL of `text`: copy the whole struct. */
+/* Returns the cause of an error of the client library. Many errors have none, and neither has
+ * NULL. The cause is stored after the NUL of `text`: copy the whole struct. */
 replog_cause replog_error_cause(const replog_error *err);
 
 /* Returns the text of a cause, such as "no-log"; "" for any other number. */

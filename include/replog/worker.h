@@ -14,13 +14,14 @@
  *     }
  *     replog_worker_close(w);
  *
- * Leases: a worker has one job at a time, and the thread of its client renews the lease. Open
- * several workers to process jobs concurrently. A job is never finished silently:
+ * Leases: a worker has one job or batch at a time, and the thread of its client renews the leases.
+ * Open several workers to process jobs concurrently. A job is never finished silently:
  * replog_worker_next and replog_worker_close release one that the application still has. The
  * workers of a client have a connection of their own, so that its appends do not delay renewals.
  *
  * Threads: a worker is used by one thread at a time, and not in a callback. Any thread may call
- * replog_worker_stop and replog_worker_is_lost, until replog_worker_close begins.
+ * replog_worker_stop, replog_worker_is_lost and replog_worker_is_lost_at, until
+ * replog_worker_close begins.
  *
  * Processes: a child of fork() neither renews nor ends the leases of its parent. Functions for an
  * inherited worker return FAILED_PRECONDITION, or have no effect. */
@@ -33,7 +34,8 @@
 extern "C" {
 #endif
 
-#define REPLOG_MAX_WORKERS 1000u /* of one client */
+#define REPLOG_MAX_WORKERS    1000u /* of one client */
+#define REPLOG_MAX_BATCH_JOBS 256u
 
 typedef struct replog_worker replog_worker;
 
@@ -92,6 +94,37 @@ void replog_worker_stop(replog_worker *worker);
  * ahead without using up an attempt. Waits for that up to the timeout of the client. Ignores
  * NULL. */
 void replog_worker_close(replog_worker *worker);
+
+/* ---- Batches of jobs: one call and one commit for many jobs. A crash costs each an attempt */
+
+/* Returns a batch of 1 to max_jobs jobs in the array `jobs`, and their number in *n_jobs. Waits
+ * only for the first job. INVALID_ARGUMENT: max_jobs is 0, or above REPLOG_MAX_BATCH_JOBS.
+ * Otherwise like replog_worker_next.
+ *
+ * replog_worker_done and replog_worker_release then end all of its jobs that have not ended singly,
+ * if there are any. The first one also leases the next batch. If any lease of the batch was lost,
+ * they still end the other jobs, and return ABORTED. replog_worker_is_lost is then true.
+ * replog_worker_append refuses a batch: use replog_worker_append_at. */
+replog_status replog_worker_next_batch(replog_worker *worker, bool wait, uint32_t timeout_ms,
+                                       replog_job *jobs, size_t max_jobs, size_t *n_jobs,
+                                       replog_error *err);
+/* Finishes one job of the present batch, and leases no other. INVALID_ARGUMENT: the batch has no
+ * such index. Otherwise like replog_worker_done. */
+replog_status replog_worker_done_at(replog_worker *worker, size_t index, uint32_t timeout_ms,
+                                    replog_error *err);
+/* Finishes one job of the present batch and appends its results. INVALID_ARGUMENT: the batch has no
+ * such index. Otherwise like replog_worker_append. */
+replog_status replog_worker_append_at(replog_worker *worker, size_t index, replog_client *log,
+                                      const replog_batch *batch,
+                                      const replog_append_options *options,
+                                      replog_append_result *result, replog_error *err);
+/* Reports that one job of the present batch has failed. INVALID_ARGUMENT: the batch has no such
+ * index. Otherwise like replog_worker_release. */
+replog_status replog_worker_release_at(replog_worker *worker, size_t index, uint32_t timeout_ms,
+                                       replog_error *err);
+/* Returns true if the cluster has refused the lease of one job of the last batch. False if that has
+ * no such index. Otherwise like replog_worker_is_lost. */
+bool replog_worker_is_lost_at(replog_worker *worker, size_t index);
 
 #ifdef __cplusplus
 }

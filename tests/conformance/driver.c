@@ -6,10 +6,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
-#include "replog/client.h"
+#include "replog/get_many.h"
+#include "replog/producer.h"
+#include "replog/worker.h"
 
-enum { MAX_WORDS = 128, MAX_APPENDS = 20000, FLUSH_MS = 600000, N_THREADS = 64 };
+enum {
+    MAX_WORDS = 2 * REPLOG_MAX_GET_KEYS,
+    MAX_APPENDS = 20000,
+    FLUSH_MS = 600000,
+    N_THREADS = 64
+};
 
 struct append {
     replog_error error;
@@ -19,6 +27,11 @@ struct append {
 static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
 static replog_client *owner, *client; /* `client` is `owner`, or a handle of it */
 static replog_reader *reader;
+static replog_producer *producer;
+static struct buffer sent; /* the lines of its callbacks */
+static replog_worker *worker;
+static replog_job jobs[REPLOG_MAX_BATCH_JOBS];
+static size_t n_jobs;
 static replog_error err;
 static struct append appends[MAX_APPENDS];
 static size_t n_appends;
@@ -70,7 +83,7 @@ static void on_result(void *user, replog_status status, const replog_append_resu
 }
 
 static void submit(char **items) {
-    replog_condition conditions[MAX_WORDS];
+    static replog_condition conditions[MAX_WORDS];
     replog_append_options options = {.conditions = conditions};
     replog_batch *batch = replog_batch_new();
     CHECK(batch && n_appends < MAX_APPENDS);
@@ -127,6 +140,106 @@ static void get(char **words) {
     print_bytes(value, n);
     printf(" %" PRIu64, seq);
     free(value);
+}
+
+static void get_many(char **words) {
+    static replog_key keys[MAX_WORDS];
+    replog_value *values = NULL;
+    size_t n = 0;
+    uint64_t as_of_seq = 0;
+    for (; words[n]; n++) keys[n] = (replog_key){words[n], decode(words[n])};
+    replog_status status = replog_get_many(client, keys, n, false, 0, &values, &as_of_seq, &err);
+    for (size_t i = 0; !status && i < n; i++) {
+        printf(values[i].value ? "value" : "absent\n");
+        if (!values[i].value) continue;
+        print_bytes(values[i].value, values[i].value_bytes);
+        printf(" %" PRIu64 "\n", values[i].seq);
+    }
+    if (answer(status)) printf(" %" PRIu64, as_of_seq);
+    free(values);
+}
+
+static void open_producer(char **words) {
+    const replog_producer_options options = {
+        .max_bytes = number(option(words, "max_bytes")),
+        .timeout_ms = (uint32_t)number(option(words, "timeout_ms")),
+        .batch_bytes = (uint32_t)number(option(words, "batch_bytes"))};
+    answer(replog_producer_open(client, &options, &producer, &err));
+}
+
+static void on_sent(void *lines, replog_status status, const replog_send_result *result,
+                    const replog_error *error) {
+    if (status)
+        buffer_printf(lines, "failed %s %s 0 %s\n", replog_status_name(status),
+                      outcomes[error->outcome], error->text);
+    else
+        buffer_printf(lines, "sent %" PRIu64 "\n", result->seq);
+}
+
+static void send_records(char **items) {
+    const char *count = option(items, "count");
+    replog_send_fn fn = number(option(items, "silent")) ? NULL : on_sent;
+    replog_status status = REPLOG_OK;
+    for (; *items && !strchr(*items, '='); items++) {
+        char *value = *items, *kind = strsep(&value, ":"), *prefix = strsep(&value, ":");
+        size_t prefix_bytes = decode(prefix), value_bytes = decode(value);
+        struct buffer key = {0};
+        buffer_append(&key, prefix, prefix_bytes);
+        for (uint64_t i = 0, n = count ? number(count) : 1; i < n && !status; i++) {
+            key.size_bytes = prefix_bytes;
+            if (count) buffer_printf(&key, "%" PRIu64, i);
+            if (strcmp(kind, "put") == 0)
+                status = replog_producer_send(producer, key.data, key.size_bytes, value,
+                                              value_bytes, fn, &sent, &err);
+            else
+                status =
+                    replog_producer_delete(producer, key.data, key.size_bytes, fn, &sent, &err);
+        }
+        buffer_free(&key);
+    }
+    answer(status);
+}
+
+static void flush_producer(char **words) {
+    bool closes = number(option(words, "close"));
+    replog_status status = (closes ? replog_producer_close : replog_producer_flush)(producer, &err);
+    if (closes) producer = NULL;
+    if (sent.size_bytes) fwrite(sent.data, 1, sent.size_bytes, stdout);
+    buffer_free(&sent);
+    answer(status);
+}
+
+static void close_worker(void) {
+    replog_worker_close(worker);
+    worker = NULL;
+}
+
+static void open_worker(const char *name) {
+    close_worker();
+    answer(replog_worker_open(client, name, &worker, &err));
+}
+
+static void take(char **words) {
+    uint32_t ms = (uint32_t)number(words[1]);
+    replog_status status =
+        replog_worker_next_batch(worker, ms > 0, ms, jobs, number(words[0]), &n_jobs, &err);
+    for (const replog_job *job = jobs; job < jobs + n_jobs; job++) {
+        printf("job %" PRIu64, job->entry.seq);
+        print_bytes(job->entry.key, job->entry.key_bytes);
+        print_bytes(job->entry.value, job->entry.value_bytes);
+        printf(" %u\n", job->attempt);
+    }
+    answer(status == REPLOG_NOT_FOUND || status == REPLOG_DEADLINE_EXCEEDED ? REPLOG_OK : status);
+}
+
+static void finish(char **words) {
+    replog_status status = REPLOG_OK;
+    for (char *list = option(words, "release"); list && (!status || status == REPLOG_ABORTED);)
+        status = replog_worker_release_at(worker, number(strsep(&list, ",")), 0, &err);
+    if (!status || status == REPLOG_ABORTED) status = replog_worker_done(worker, 0, &err);
+    for (size_t i = 0; i < n_jobs; i++)
+        if (replog_worker_is_lost_at(worker, i)) printf("lost %" PRIu64 "\n", jobs[i].entry.seq);
+    answer(status);
 }
 
 static void scan(char **words) {
@@ -199,6 +312,16 @@ static void poll_record(char **words) {
     answer(status == REPLOG_NOT_FOUND || is_timeout(status) ? REPLOG_OK : status);
 }
 
+/* A lasting error after the first record is left to the next command. */
+static void next_batch(char **words) {
+    replog_status status = REPLOG_OK;
+    replog_entry e;
+    uint64_t n = 0;
+    for (; n < number(*words) && !(status = replog_reader_next(reader, n ? 1 : 0, &e, &err)); n++)
+        print_record(&e);
+    answer(n || status == REPLOG_NOT_FOUND ? REPLOG_OK : status);
+}
+
 static void position(char **words) {
     replog_position p = replog_reader_position(reader);
     char text[REPLOG_POSITION_BYTES];
@@ -215,6 +338,8 @@ static void commit(char **words) {
 }
 
 static void close_client(void) {
+    close_worker();
+    if (owner && producer) replog_flush(owner, FLUSH_MS, NULL);
     if (client != owner) replog_client_close(client);
     replog_client_close(owner);
     client = owner = NULL;
@@ -222,7 +347,8 @@ static void close_client(void) {
 
 static void close_before_reader(void) {
     close_client();
-    answer(reader ? replog_reader_flush(reader, 0, &err) : REPLOG_OK);
+    replog_status status = producer ? replog_producer_flush(producer, &err) : REPLOG_OK;
+    answer(reader && !status ? replog_reader_flush(reader, 0, &err) : status);
 }
 
 static const char *cause(void) {
@@ -343,13 +469,23 @@ static void logs(const char *prefix) {
 }
 
 static void run(char *line) {
-    char *name = strtok(line, " \n"), *words[MAX_WORDS + 1] = {0};
+    static char *words[MAX_WORDS + 1];
+    char *name = strtok(line, " \n");
+    words[1] = NULL;
     for (size_t n = 0; (words[n] = strtok(NULL, " \n")); n++) CHECK(n < MAX_WORDS);
     if (strcmp(name, "submit") == 0) submit(words);
     if (strcmp(name, "results") == 0) results();
     if (strcmp(name, "outcome") == 0) printf("ok %s", outcomes[err.outcome]);
     if (strcmp(name, "session") == 0) session();
     if (strcmp(name, "get") == 0) get(words);
+    if (strcmp(name, "get-many") == 0) get_many(words);
+    if (strcmp(name, "producer") == 0) open_producer(words);
+    if (strcmp(name, "send") == 0) send_records(words);
+    if (strcmp(name, "flush") == 0) flush_producer(words);
+    if (strcmp(name, "worker") == 0) open_worker(words[0]);
+    if (strcmp(name, "take") == 0) take(words);
+    if (strcmp(name, "finish") == 0) finish(words);
+    if (strcmp(name, "next-batch") == 0) next_batch(words);
     if (strcmp(name, "scan") == 0) scan(words);
     if (strcmp(name, "open") == 0) open_reader(words);
     if (strcmp(name, "next") == 0) next(words);
@@ -405,5 +541,6 @@ int main(int argc, char **argv) {
     close_reader();
     while (n_followers) replog_reader_close(followers[--n_followers]);
     close_client();
+    if (replog_producer_close(producer, &err)) fprintf(stderr, "%s\n", err.text);
     return 0;
 }
