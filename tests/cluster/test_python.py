@@ -44,7 +44,8 @@ def programs_of(t, document):
 
 
 def readme_programs(t):
-    return programs_of(t, "client/python/README.md") + programs_of(t, "README.md")
+    documents = "client/python/README.md", "README.md", "docs/use/throughput.md"
+    return [path for document in documents for path in programs_of(t, document)]
 
 
 def test_the_programs_of_the_readme_run(t):
