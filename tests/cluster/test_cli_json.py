@@ -72,6 +72,7 @@ def records(c, run):
     for line in ("create a", "set a --retain-ms 1d", "list", "delete a"):
         run("log", *line.split())
     run("log copy", "b", "--from", c.endpoints, "--from-default-log")
+    run("get", "k", "k", "--log", "b")
     run("consumer", "create", "w", "--shared", "--attempts", "1")
     c.cli("work", "w", "--until-empty", "--", "false").ok()
     seq = c.cli("consumer", "jobs", "w").ok().json[0]["seq"]

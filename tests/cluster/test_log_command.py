@@ -71,6 +71,11 @@ def test_the_option_and_the_variable_select_a_log(t: Test) -> None:
     for env, wanted in (({}, b"default"), ({"REPLOG_LOG": "a"}, b"a"), ({"REPLOG_LOG": "b"}, b"b")):
         equal(run(c, "get k", **env).ok().out, wanted + b"\n", "the value")
         equal(run(c, "scan --prefix k", **env).ok().out, b"k\t%s\n" % wanted, "the scan")
+    equal(run(c, "--log b get k k --stale").ok().out, b"k\tb\n" * 2, "several keys")
+    equal(run(c, "--log a get x k y").fails("NOT_FOUND", "2 of 3 keys, first 'x'").out, b"k\ta\n",
+          "the keys that exist")
+    for line in ("get k last", "--log a get k k --raw"):
+        check_usage(run(c, line), "several keys need --log, and exclude --raw")
     run(c, "--log a append --delete k").ok()
     equal([(r["op"], r["key"]) for r in c.read("--log", "a", "--markers")],
           [("PUT", "k"), ("DELETE", "k")], "the records of a log whose seqs have gaps")

@@ -367,6 +367,18 @@ void cli_json_pair(struct buffer *b, const replog_pair *pair) {
     buffer_u8(b, '}');
 }
 
+bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair) {
+    buffer_clear(line);
+    if (cli->json) {
+        cli_json_pair(line, pair);
+    } else {
+        terminal_field(line, pair->key, pair->key_bytes);
+        buffer_u8(line, '\t');
+        terminal_field(line, pair->value, pair->value_bytes);
+    }
+    return cli_print(line);
+}
+
 bool cli_is_in_memory(const char *dir) {
     struct statfs fs;
     return statfs(dir, &fs) == 0 && fs.f_type == TMPFS_MAGIC;

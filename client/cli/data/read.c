@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/terminal.h"
+#include "replog/get_many.h"
 
 const char help_read[] =
     "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"
@@ -51,9 +52,13 @@ const char help_read[] =
 
 const char help_get[] =
     "usage: replog get KEY [--stale] [--raw]\n"
+    "       replog get KEY KEY... [--stale]\n"
     "\n"
     "Prints the value of KEY in the store. NOT_FOUND, with exit status 1, if there is\n"
     "none. If the log of --log is missing, the error is FAILED_PRECONDITION.\n"
+    "\n"
+    "Several keys need a named log. They are read as of one seq, and printed as\n"
+    "KEY<TAB>VALUE. Missing keys are left out, and cause NOT_FOUND at the end.\n"
     "\n"
     "      --stale  reads from the store of the member that is asked, which may lag,\n"
     "               without asking the leader\n"
@@ -62,11 +67,13 @@ const char help_get[] =
     "      --json   prints an object\n"
     "\n"
     "JSON:\n"
+    "One object for each key that exists. After several keys, a last one has only as_of_seq.\n"
     "  key        the key, if it is UTF-8\n"
     "  key_b64    otherwise the key in base64\n"
     "  value      the value, if it is UTF-8\n"
     "  value_b64  otherwise the value in base64\n"
-    "  seq        the record that wrote the value\n";
+    "  seq        the record that wrote the value\n"
+    "  as_of_seq  the seq of the state\n";
 
 enum {
     FOLLOW_FLUSH_MS = 1,  /* flush the output after this time without a record */
@@ -263,6 +270,44 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     return read_records(cli, &(replog_read_options_v2){o, count});
 }
 
+static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,
+                        uint64_t as_of_seq) {
+    struct buffer line = {0};
+    size_t n_missing = 0, first_missing = 0;
+    for (size_t i = 0; i < n; i++) {
+        const replog_value *v = &values[i];
+        if (v->value)
+            cli_print_pair(
+                cli, &line,
+                &(replog_pair){keys[i], strlen(keys[i]), v->value, v->value_bytes, v->seq});
+        else if (n_missing++ == 0)
+            first_missing = i;
+    }
+    buffer_clear(&line);
+    buffer_printf(&line, "{\"as_of_seq\":%" PRIu64 "}", as_of_seq);
+    if (cli->json) cli_print(&line);
+    buffer_free(&line);
+    if (!n_missing || !cli_flush()) return CLI_DONE; /* cli_finish_output reports a failure */
+    return cli_failedf(REPLOG_NOT_FOUND, "the store lacks %zu of %zu keys, first '%.100s'",
+                       n_missing, n, keys[first_missing]);
+}
+
+static int get_many(const struct cli *cli, char **names, size_t n, bool stale) {
+    replog_key *keys = calloc(n, sizeof *keys);
+    replog_value *values = NULL;
+    uint64_t as_of_seq;
+    replog_error err;
+    if (!keys) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory for the keys");
+    for (size_t i = 0; i < n; i++) keys[i] = (replog_key){names[i], strlen(names[i])};
+    int result =
+        replog_get_many(cli->client, keys, n, stale, cli->timeout_ms, &values, &as_of_seq, &err)
+            ? cli_failed(err.status, err.text)
+            : print_values(cli, names, values, n, as_of_seq);
+    free(keys);
+    free(values);
+    return result;
+}
+
 int cmd_get(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {
         {"stale", no_argument, NULL, 's'}, {"raw", no_argument, NULL, 'r'}, {0}};
@@ -274,10 +319,13 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     if (raw && cli->json) return cli_usage("get", "--raw and --json exclude each other");
-    if (argc - optind != 1)
-        return cli_usage("get", "expected one KEY, got %d arguments", argc - optind);
+    int n = argc - optind;
+    if (n == 0 || (n > 1 && (raw || !cli->log)))
+        return cli_usage("get", "expected one KEY, got %d arguments%s", n,
+                         n ? ": several keys need --log, and exclude --raw" : "");
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
+    if (n > 1) return get_many(cli, argv + optind, (size_t)n, stale);
     const char *key = argv[optind];
     void *value;
     size_t value_bytes;

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include "client/cli/common/cli.h"
-#include "client/cli/common/terminal.h"
 
 const char help_scan[] =
     "usage: replog scan [--prefix P] [--from KEY] [--to KEY] [--limit N] [--reverse] [--stale]\n"
@@ -39,17 +38,6 @@ static void print_end(const struct cli *cli, struct buffer *line, uint64_t as_of
     cli_print(line);
 }
 
-static void put_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair) {
-    buffer_clear(line);
-    if (cli->json) {
-        cli_json_pair(line, pair);
-        return;
-    }
-    terminal_field(line, pair->key, pair->key_bytes);
-    buffer_u8(line, '\t');
-    terminal_field(line, pair->value, pair->value_bytes);
-}
-
 static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
     replog_scan *scan;
     replog_pair pair;
@@ -63,8 +51,7 @@ static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
     progress_start(&progress);
     if (isatty(STDOUT_FILENO)) progress.on = false; /* the printed keys already show the progress */
     while (printed && (status = replog_scan_next(scan, &pair, &err)) == REPLOG_OK) {
-        put_pair(cli, &line, &pair);
-        printed = cli_print(&line);
+        printed = cli_print_pair(cli, &line, &pair);
         keys++;
         if (progress_due(&progress)) progress_line("%" PRIu64 " keys", keys);
     }
