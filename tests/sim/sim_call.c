@@ -57,7 +57,8 @@ void sim_call_begin(struct sim_caller *c, uint64_t member, const char *path, uin
     c->is_over = false;
     c->path = path;
     c->member = member;
-    c->call = rpc_start(c->channels[member], path, timeout_ms, &handlers, c);
+    c->call = rpc_start_with(c->channels[member], path, timeout_ms, &handlers, c,
+                             &(struct rpc_header){"replog-bundles", "131072"}, c->asks_for_bundles);
 }
 
 void sim_call_send(struct sim_caller *c, struct buffer *request, const char *log) {
@@ -67,7 +68,7 @@ void sim_call_send(struct sim_caller *c, struct buffer *request, const char *log
     buffer_free(request);
 }
 
-static void wait_for(struct sim_caller *c, size_t n_replies) {
+void sim_call_wait_open(struct sim_caller *c, size_t n_replies) {
     mutex_lock(&c->lock);
     while (!c->is_over && c->n_replies < n_replies) cond_wait(&c->changed, &c->lock);
     mutex_unlock(&c->lock);
@@ -75,12 +76,12 @@ static void wait_for(struct sim_caller *c, size_t n_replies) {
 
 void sim_call_wait(struct sim_caller *c, size_t n_replies) {
     if (!c->is_over) rpc_end(c->call);
-    wait_for(c, n_replies);
+    sim_call_wait_open(c, n_replies);
 }
 
 replog_status sim_call_finish(struct sim_caller *c) {
     if (!c->is_over) rpc_cancel(c->call);
-    wait_for(c, SIZE_MAX);
+    sim_call_wait_open(c, SIZE_MAX);
     rpc_call_unref(c->call);
     sim_trace(c->sim, c->who, "%s at %" PRIu64 ": %zu replies, %s %s", c->path, c->member,
               c->n_replies, replog_status_name(c->status), c->text);

@@ -16,6 +16,7 @@ struct sim_caller {
     struct cond changed;
     const char *path;
     uint64_t member;
+    bool asks_for_bundles; /* in the metadata of each call */
     /* Results */
     struct blob **replies;
     size_t n_replies, capacity;
@@ -31,7 +32,9 @@ void sim_caller_free(struct sim_caller *c);
 void sim_call_begin(struct sim_caller *c, uint64_t member, const char *path, uint32_t timeout_ms);
 /* Sends a request with the name of a log, and frees it. */
 void sim_call_send(struct sim_caller *c, struct buffer *request, const char *log);
-/* Ends the requests, and waits until the call has ended or has n_replies. */
+/* Waits until the call has ended or has n_replies. */
+void sim_call_wait_open(struct sim_caller *c, size_t n_replies);
+/* Ends the requests, and does the same. */
 void sim_call_wait(struct sim_caller *c, size_t n_replies);
 /* Cancels the call unless it has ended. Returns its status. */
 replog_status sim_call_finish(struct sim_caller *c);

@@ -69,6 +69,7 @@ struct sim {
     bool has_versions;     /* members may have an older or a newer program */
     bool has_logs;         /* a client uses named logs */
     bool has_jobs;         /* another one uses shared consumers */
+    bool has_bulk;         /* both also use bundles, a producer, batches of jobs, and GetMany */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

@@ -187,7 +187,7 @@ void sim_jobs_main(void *arg) {
         sim_thread_sleep(rng_between(&c->rng, 0, sim->quiet_us - sim->now_us));
     sim_tenant_start(c, manage, 300000);
     for (unsigned i = 0; i < N_WORKERS; i++) {
-        bool uses_library = sim->options.seed % 2 == 0 && i % 2 == 0;
+        bool uses_library = (sim->options.seed % 2 == 0 || sim->has_bulk) && i % 2 == 0;
         sim_tenant_start(c, uses_library ? sim_jobs_use_library : sim_jobs_work, 200000);
     }
     sim_thread_sleep(sim->last_call_us - sim->now_us);

@@ -1,73 +1,80 @@
 /* sim_jobs_library.c: workers of the client library. The oracle sees their calls, and not their
  * requests. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/check.h"
 #include "replog/worker.h"
 #include "sim_impl.h"
 #include "sim_jobs.h"
 
-enum { MOST_JOBS = 40, LONG_JOB_US = 1500000 /* more than any lease */ };
+enum { MOST_JOBS = 40, MOST_IN_BATCH = 6, LONG_JOB_US = 1500000 /* more than any lease */ };
 
 struct library_worker {
     struct sim_tenant *tenant;
     unsigned log;
     replog_client *logs[SIM_N_LOGS + 1]; /* the client, and its handles */
     replog_worker *worker;
-    struct work_lease lease; /* of the last job; seq 0: it has ended */
+    bool has_batch;
+    struct work_lease leases[MOST_IN_BATCH]; /* of the last job or batch; seq 0: it has ended */
+    size_t n;
 };
 
 static void open_worker(struct library_worker *w) {
     struct sim_tenant *t = w->tenant;
     const replog_client_options options = {.timeout_ms = (uint32_t)sim_tenant_pick(t, 200, 2000)};
-    char list[200];
-    int n = 0;
-    for (uint64_t id = 1; id <= sim_n_nodes(t->sim); id++)
-        n += snprintf(list + n, sizeof list - (size_t)n, "%s%s", n ? "," : "",
-                      sim_rpc_client_address(id));
-    CHECK(!replog_client_open(list, &options, &w->logs[0], NULL));
+    w->logs[0] = sim_tenant_open(t, &options);
     for (unsigned log = 1; log <= SIM_N_LOGS; log++)
         CHECK(!replog_client_log(w->logs[0], sim_log_name(log), &w->logs[log], NULL));
     CHECK(!replog_worker_open(w->logs[w->log], SIM_SHARED_NAME, &w->worker, NULL));
-    t->n_sessions++;
 }
 
-/* Notes in the oracle that the library may send this use of the lease, from now on. The oracle
+/* Notes in the oracle that the library may send this use of a lease, from now on. The oracle
  * accepts the end of a lease only after such a request, or after its time. */
-static struct sim_work announce(struct library_worker *w, enum lease_use use) {
+static struct sim_work announce(struct library_worker *w, size_t i, enum lease_use use) {
     struct sim *sim = w->tenant->sim;
     const struct sim_work work = {.before = sim_oracle_queue(sim, w->log),
                                   .is_of_library = true,
-                                  .leases = &w->lease,
-                                  .n_leases = w->lease.seq != 0};
-    w->lease.use = use;
+                                  .leases = &w->leases[i],
+                                  .n_leases = w->leases[i].seq != 0};
+    w->leases[i].use = use;
     sim_oracle_work_asked(sim, &work);
     return work;
 }
 
+static void leave_jobs(struct library_worker *w) {
+    while (w->n > 0) (void)announce(w, --w->n, LEASE_RELEASE);
+}
+
 /* Returns false if there is no job, or if the oracle cannot know it. */
-static bool take_job(struct library_worker *w) {
+static bool take_jobs(struct library_worker *w) {
     struct sim_tenant *t = w->tenant;
-    replog_job job;
+    replog_job jobs[MOST_IN_BATCH];
     replog_error err = {.text = ""};
-    (void)announce(w, LEASE_RELEASE);
-    w->lease.seq = 0;
-    replog_status status = replog_worker_next(w->worker, !sim_tenant_one_in(t, 4), 0, &job, &err);
+    size_t n = 1;
+    leave_jobs(w);
+    w->has_batch = t->sim->has_bulk && !sim_tenant_one_in(t, 6);
+    uint32_t take = w->has_batch ? (uint32_t)sim_tenant_pick(t, 1, MOST_IN_BATCH) : 1;
+    bool waits = !sim_tenant_one_in(t, 4);
+    replog_status status = w->has_batch
+                               ? replog_worker_next_batch(w->worker, waits, 0, jobs, take, &n, &err)
+                               : replog_worker_next(w->worker, waits, 0, jobs, &err);
     sim_trace(t->sim, t->caller.who, "next job: %s %s", replog_status_name(status), err.text);
     if (status != REPLOG_OK) return false;
-    sim_note(t->sim, t->caller.who, "library gets job, token", job.entry.seq, job.token);
-    w->lease = (struct work_lease){.seq = job.entry.seq, .token = job.token};
+    for (const replog_job *job = jobs; job < jobs + n; job++) {
+        sim_note(t->sim, t->caller.who, "library gets job, token", job->entry.seq, job->token);
+        w->leases[w->n++] = (struct work_lease){.seq = job->entry.seq, .token = job->token};
+    }
     if (!sim_jobs_catch_up(t->sim)) return false;
     sim_oracle_work_answered(
-        t->sim, &(struct sim_work){.before.log = w->log, .take = 1, .jobs = &job, .n_jobs = 1});
+        t->sim, &(struct sim_work){
+                    .before.log = w->log, .take = take, .jobs = jobs, .n_jobs = (uint32_t)n});
     return true;
 }
 
 /* Checks that renewals keep the lease of a long job, unless there are faults or a new leader. */
 static void work_long(struct library_worker *w) {
     struct sim *sim = w->tenant->sim;
-    const struct sim_job lease = {w->log, w->lease.seq, w->lease.token};
+    const struct sim_job lease = {w->log, w->leases[w->n - 1].seq, w->leases[w->n - 1].token};
     bool must_hold = sim->now_us >= sim->healed_us && sim_oracle_is_leased(sim, lease);
     uint64_t id = sim_oracle_queue(sim, w->log).id, n_leaders = sim_counters(sim)->leaders;
     sim_thread_sleep(LONG_JOB_US);
@@ -77,28 +84,41 @@ static void work_long(struct library_worker *w) {
                  lease.seq);
 }
 
-static void end_job(struct library_worker *w, enum lease_use use) {
+/* Ends the jobs from `first` up to before `end`, which are one or all. */
+static void end_jobs(struct library_worker *w, size_t first, size_t end, enum lease_use use) {
     struct sim_tenant *t = w->tenant;
-    const struct sim_work work = announce(w, use);
+    struct sim_work works[MOST_IN_BATCH];
     replog_error err = {.text = ""};
-    replog_status status = use == LEASE_DONE ? replog_worker_done(w->worker, 0, &err)
-                                             : replog_worker_release(w->worker, 0, &err);
-    sim_trace(t->sim, t->caller.who, "ends job %" PRIu64 " with use %d: %s %s", w->lease.seq, use,
-              replog_status_name(status), err.text);
-    if (status != REPLOG_OK && status != REPLOG_ABORTED) return;
-    w->lease.is_lost = status == REPLOG_ABORTED;
-    if (sim_jobs_catch_up(t->sim)) sim_oracle_work_answered(t->sim, &work);
-    w->lease.seq = 0;
+    replog_status status;
+    bool is_done = use == LEASE_DONE, has_lost = false;
+    for (size_t i = first; i < end; i++) works[i] = announce(w, i, use);
+    if (end - first == w->n)
+        status = (is_done ? replog_worker_done : replog_worker_release)(w->worker, 0, &err);
+    else
+        status =
+            (is_done ? replog_worker_done_at : replog_worker_release_at)(w->worker, first, 0, &err);
+    sim_trace(t->sim, t->caller.who, "ends job %" PRIu64 " with use %d: %s %s",
+              w->leases[first].seq, use, replog_status_name(status), err.text);
+    bool has_result = status == REPLOG_OK || status == REPLOG_ABORTED;
+    bool is_known = has_result && sim_jobs_catch_up(t->sim);
+    for (size_t i = first; i < end; i++) {
+        has_lost |= w->leases[i].is_lost = replog_worker_is_lost_at(w->worker, i);
+        if (is_known) sim_oracle_work_answered(t->sim, &works[i]);
+        if (has_result || !is_done) w->leases[i].seq = 0;
+    }
+    if (has_result && has_lost != (status == REPLOG_ABORTED))
+        sim_fail(t->sim, "[job-batch] the lost leases contradict the result %s",
+                 replog_status_name(status));
 }
 
-static void append_results(struct library_worker *w) {
+static void append_results(struct library_worker *w, size_t i) {
     struct sim_tenant *t = w->tenant;
     const struct sim_append a = {
         .lane = {.who = t->caller.who, .life = t->n_sessions << 8 | t->number},
         .ack = REPLOG_ACK_QUORUM,
         .numbered = true,
         .log = t->sim->has_logs ? (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS) : 0,
-        .job = {w->log, w->lease.seq, w->lease.token},
+        .job = {w->log, w->leases[i].seq, w->leases[i].token},
         .n_records = 1,
         .value_max = 100,
         .percent_keyed = 50};
@@ -110,7 +130,9 @@ static void append_results(struct library_worker *w) {
     sim_oracle_fill(t->sim, append, batch);
     sim_oracle_results_sent(t->sim, a.job);
     replog_status status =
-        replog_worker_append(w->worker, w->logs[a.log], batch, NULL, &result, &err);
+        w->has_batch
+            ? replog_worker_append_at(w->worker, i, w->logs[a.log], batch, NULL, &result, &err)
+            : replog_worker_append(w->worker, w->logs[a.log], batch, NULL, &result, &err);
     replog_batch_free(batch);
     sim_trace(t->sim, t->caller.who, "append %" PRIu32 " for job %" PRIu64 ": %s %s", append,
               a.job.seq, replog_status_name(status), err.text);
@@ -123,7 +145,7 @@ void sim_jobs_use_library(struct sim_tenant *t) {
     if (!sim_oracle_queue(t->sim, w.log).id) return;
     open_worker(&w);
     for (uint64_t n = sim_tenant_pick(t, 1, MOST_JOBS);
-         n > 0 && sim_client_goes_on(t->client) && take_job(&w); n--) {
+         n > 0 && sim_client_goes_on(t->client) && take_jobs(&w); n--) {
         uint64_t kind = sim_tenant_pick(t, 0, 9);
         if (sim_tenant_one_in(t, 12))
             work_long(&w);
@@ -131,12 +153,14 @@ void sim_jobs_use_library(struct sim_tenant *t) {
             sim_thread_sleep(sim_tenant_pick(t, 0, 40000));
         if (sim_tenant_one_in(t, 40)) replog_worker_stop(w.worker);
         if (kind == 0 || !sim_client_goes_on(t->client)) continue; /* the next call releases it */
+        size_t i = w.n > 1 ? sim_tenant_pick(t, 0, w.n - 1) : 0;
+        if (w.n > 1 && kind >= 8) end_jobs(&w, i, i + 1, kind == 8 ? LEASE_RELEASE : LEASE_DONE);
         if (kind <= 3)
-            append_results(&w);
+            append_results(&w, i);
         else
-            end_job(&w, kind == 4 ? LEASE_RELEASE : LEASE_DONE);
+            end_jobs(&w, 0, w.n, kind == 4 ? LEASE_RELEASE : LEASE_DONE);
     }
-    (void)announce(&w, LEASE_RELEASE);
+    leave_jobs(&w);
     replog_worker_close(w.worker);
     for (unsigned log = SIM_N_LOGS + 1; log-- > 0;) replog_client_close(w.logs[log]);
 }

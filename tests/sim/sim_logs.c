@@ -1,6 +1,7 @@
 #include "sim_logs.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,6 +31,18 @@ uint64_t sim_tenant_pick(struct sim_tenant *t, uint64_t low, uint64_t high) {
 
 bool sim_tenant_one_in(struct sim_tenant *t, uint64_t n) {
     return sim_tenant_pick(t, 1, n) == 1;
+}
+
+replog_client *sim_tenant_open(struct sim_tenant *t, const replog_client_options *options) {
+    replog_client *client;
+    char list[200];
+    int n = 0;
+    for (uint64_t id = 1; id <= sim_n_nodes(t->sim); id++)
+        n += snprintf(list + n, sizeof list - (size_t)n, "%s%s", n ? "," : "",
+                      sim_rpc_client_address(id));
+    CHECK(!replog_client_open(list, options, &client, NULL));
+    t->n_sessions++;
+    return client;
 }
 
 void sim_tenant_begin(struct sim_tenant *t, const char *path) {
@@ -222,6 +235,7 @@ void sim_logs_main(void *arg) {
     sim_tenant_start(c, sim_logs_append, 400000);
     sim_tenant_start(c, sim_logs_read, 200000);
     sim_tenant_start(c, sim_logs_consume, 400000);
+    if (sim->has_bulk) sim_tenant_start(c, sim_logs_produce, 400000);
     sim_thread_sleep(sim->healed_us - sim->now_us);
     struct sim_tenant t;
     sim_tenant_init(&t, c);

@@ -1,6 +1,6 @@
 /* sim_logs.h: the client that uses named logs, through the service Logs. Each of its threads has
- * one task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c appends, and
- * sim_logs_read.c reads. */
+ * one task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c and
+ * sim_logs_produce.c append, and sim_logs_read.c reads. */
 #ifndef SIM_LOGS_H
 #define SIM_LOGS_H
 
@@ -36,13 +36,16 @@ void sim_tenant_init(struct sim_tenant *t, struct sim_client *c);
 void sim_tenant_start(struct sim_client *c, void (*step)(struct sim_tenant *t), uint64_t pause_us);
 uint64_t sim_tenant_pick(struct sim_tenant *t, uint64_t low, uint64_t high);
 bool sim_tenant_one_in(struct sim_tenant *t, uint64_t n);
+/* Opens a client of the library with all members, and counts it as a new session. */
+replog_client *sim_tenant_open(struct sim_tenant *t, const replog_client_options *options);
 /* Begins a call at any member. */
 void sim_tenant_begin(struct sim_tenant *t, const char *path);
 /* Makes a whole call with one request, which it frees. */
 replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buffer *request,
                               unsigned log);
 
-/* Runs one step of a thread, like the next two. */
+/* Runs one step of a thread, like the next three. */
+void sim_logs_produce(struct sim_tenant *t);
 void sim_logs_append(struct sim_tenant *t);
 void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);

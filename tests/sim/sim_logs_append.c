@@ -3,8 +3,11 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "replog.fields.h"
+#include "sim_impl.h"
 #include "sim_logs.h"
-#include "wire/append.h"
+#include "wire/bundle.h"
+#include "wire/request.h"
 #include "wire/unary.h"
 
 enum { MOST_IN_BURST = 6, MOST_ATTEMPTS = 8, APPEND_BYTES = 16000, RETRY_US = 100000 };
@@ -35,14 +38,18 @@ static struct sim_append draw_append(struct sim_tenant *t, unsigned log) {
     return a;
 }
 
-static void send_append(struct sim_tenant *t, const struct sim_append *a, uint32_t append,
-                        uint64_t acked_below) {
+static struct append_request numbers_of(const struct sim_append *a, uint64_t acked_below) {
+    return (struct append_request){
+        .session = a->session, .sequence = a->number, .acked_below = acked_below};
+}
+
+/* Returns the request of an append, with the numbers of `header`. */
+static struct buffer encode_append(struct sim_tenant *t, const struct sim_append *a,
+                                   uint32_t append, struct append_request header) {
     struct buffer request = {0};
-    append_encode_request(&request, &(struct append_request){.session = a->session,
-                                                             .sequence = a->number,
-                                                             .acked_below = acked_below,
-                                                             .ack = a->ack,
-                                                             .batch = !a->single});
+    header.ack = a->ack;
+    header.batch = !a->single;
+    append_encode_request(&request, &header);
     for (uint32_t i = 0; i < a->n_records; i++) {
         struct slice key, value;
         replog_op op = sim_oracle_record(t->sim, append, i, &key, &value);
@@ -58,9 +65,16 @@ static void send_append(struct sim_tenant *t, const struct sim_append *a, uint32
         append_encode_job(&request, &(struct block_job){a->job.seq, a->job.token,
                                                         slice_of_text(SIM_SHARED_NAME),
                                                         slice_of_text(sim_log_name(a->job.log))});
+    request_encode_log(&request, slice_of_text(sim_log_name(a->log)));
+    return request;
+}
+
+static void send_append(struct sim_tenant *t, const struct sim_append *a, uint32_t append,
+                        uint64_t acked_below) {
+    struct buffer request = encode_append(t, a, append, numbers_of(a, acked_below));
     sim_trace(t->sim, t->caller.who, "append %" PRIu32 " to log '%s', number %" PRIu64, append,
               sim_log_name(a->log), a->number);
-    sim_call_send(&t->caller, &request, sim_log_name(a->log));
+    sim_call_send(&t->caller, &request, "");
 }
 
 static struct append_reply report_reply(struct sim_tenant *t, uint32_t append,
@@ -138,21 +152,79 @@ static void check_repeat(const struct sim_tenant *t, const struct burst *b, unsi
                  r->failed_condition);
 }
 
+/* Sends as many appends from number `from` on as one bundle takes, after the first reply of the
+ * stream. Returns their number. */
+static unsigned send_bundle(struct sim_tenant *t, const struct burst *b, unsigned from) {
+    enum { FRAME_BYTES = 4 };
+    const struct append_request numbers = numbers_of(&b->plans[from], b->plans[0].number);
+    struct buffer bundle = {0};
+    struct pb_field offer;
+    uint64_t limit_bytes = 0;
+    unsigned n = 0;
+    sim_call_wait_open(&t->caller, 1);
+    if (!t->caller.n_replies) return 0;
+    const struct slice first = {t->caller.replies[0]->data, t->caller.replies[0]->size_bytes};
+    if (!request_find(first, PB_APPEND_REPLY_BUNDLE_BYTES, &offer) ||
+        !pb_get_u64(&offer, &limit_bytes))
+        sim_fail(t->sim, "[bundle] the first reply of a stream offers no bundles");
+    append_encode_request(&bundle, &numbers);
+    for (bool fits = true; fits && from + n < b->n; n += fits) {
+        struct buffer one =
+            encode_append(t, &b->plans[from + n], b->appends[from + n], (struct append_request){0});
+        fits = bundle.size_bytes + FRAME_BYTES + one.size_bytes <= limit_bytes;
+        if (fits) bundle_encode_append(&bundle, (struct slice){one.data, one.size_bytes});
+        buffer_free(&one);
+    }
+    sim_trace(t->sim, t->caller.who, "bundles %u appends from %" PRIu32, n, b->appends[from]);
+    if (n) sim_call_send(&t->caller, &bundle, "");
+    buffer_free(&bundle);
+    return n;
+}
+
+static void take_answer(struct sim_tenant *t, struct burst *b, unsigned i,
+                        const struct append_reply *r) {
+    if (i >= b->n || r->sequence != b->plans[i].number)
+        sim_fail(t->sim, "[reply] a stream answers number %" PRIu64 " out of order", r->sequence);
+    if (i < b->n_answered)
+        check_repeat(t, b, i, r);
+    else
+        b->replies[b->n_answered++] = report_reply(t, b->appends[i], r);
+}
+
+/* Takes the replies of a stream that began with append i of the burst. */
+static void take_replies(struct sim_tenant *t, struct burst *b, unsigned i) {
+    for (size_t k = 0; k < t->caller.n_replies; k++) {
+        const struct slice reply = {t->caller.replies[k]->data, t->caller.replies[k]->size_bytes};
+        struct append_reply r = reply_at(t, k);
+        struct pb_field further;
+        uint64_t seqs[2 * MOST_IN_BURST];
+        uint32_t n = 0;
+        take_answer(t, b, i++, &r);
+        if (!request_find(reply, PB_APPEND_REPLY_FURTHER_SEQS, &further)) continue;
+        CHECK(pb_get_u64_list(&further, seqs, 2 * MOST_IN_BURST, &n) && n % 2 == 0);
+        for (uint32_t at = 0; at < n; at += 2) {
+            r = (struct append_reply){
+                .sequence = r.sequence + 1,
+                .result = {.first_seq = seqs[at], .last_seq = seqs[at + 1], .term = SIM_NO_TERM}};
+            take_answer(t, b, i++, &r);
+        }
+    }
+    if (t->caller.status == REPLOG_OK && i < b->n)
+        sim_fail(t->sim, "[reply] a stream ends without a reply to append %" PRIu32, b->appends[i]);
+}
+
 /* Sends the appends from number `from` of the burst on. Returns false if a retry cannot succeed. */
 static bool attempt(struct sim_tenant *t, struct burst *b, unsigned from) {
+    t->caller.asks_for_bundles = t->sim->has_bulk && !sim_tenant_one_in(t, 4);
     sim_tenant_begin(t, SIM_LOGS("AppendStream"));
-    for (unsigned i = from; i < b->n; i++)
-        send_append(t, &b->plans[i], b->appends[i], b->plans[0].number);
+    for (unsigned i = from; i < b->n;) {
+        unsigned n = i > from && t->caller.asks_for_bundles ? send_bundle(t, b, i) : 0;
+        if (!n) send_append(t, &b->plans[i], b->appends[i], b->plans[0].number);
+        i += n ? n : 1;
+    }
     sim_call_wait(&t->caller, SIZE_MAX);
     replog_status status = sim_call_finish(&t->caller);
-    for (unsigned i = from; i < from + t->caller.n_replies; i++) {
-        struct append_reply r = reply_at(t, i - from);
-        CHECK(i < b->n && r.sequence == b->plans[i].number);
-        if (i < b->n_answered)
-            check_repeat(t, b, i, &r);
-        else
-            b->replies[b->n_answered++] = report_reply(t, b->appends[i], &r);
-    }
+    take_replies(t, b, from);
     if (status == REPLOG_ALREADY_EXISTS && !sim_has_lost(t->sim))
         sim_fail(t->sim, "[repeat] a retry is taken for another append: %s", t->caller.text);
     return status != REPLOG_FAILED_PRECONDITION && status != REPLOG_NOT_FOUND;

@@ -6,9 +6,11 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "sim_impl.h"
 #include "sim_logs.h"
 #include "sim_rpc.h"
 #include "wire/consumer.h"
+#include "wire/get_many.h"
 #include "wire/read.h"
 #include "wire/scan.h"
 
@@ -240,6 +242,26 @@ static void get_key(struct sim_tenant *t) {
     sim_oracle_log_get(t->sim, log, &get);
 }
 
+static void get_many(struct sim_tenant *t) {
+    struct sim_get_many get = {.log = draw_log(t)};
+    struct buffer request = {0};
+    bool is_stale = sim_tenant_one_in(t, 4);
+    get.floor = is_stale ? 0 : sim_oracle_log_end(t->sim);
+    get.n = (unsigned)sim_tenant_pick(t, 0, SIM_MOST_KEYS);
+    for (unsigned i = 0; i < get.n; i++) {
+        get.keys[i] = (unsigned)sim_tenant_pick(t, 0, sim_oracle_n_keys(t->sim) - 1);
+        get_many_encode_key(&request, sim_oracle_key(t->sim, get.keys[i]));
+    }
+    get_many_encode_stale(&request, is_stale);
+    if (sim_tenant_call(t, SIM_LOGS("GetMany"), &request, get.log) != REPLOG_OK) {
+        (void)sim_oracle_log_error(t->sim, get.log, get.floor, t->caller.status, t->caller.text);
+        return;
+    }
+    const struct slice reply = {t->caller.replies[0]->data, t->caller.replies[0]->size_bytes};
+    CHECK(get_many_decode_reply(reply, get.n, get.values, get.seqs, &get.as_of_seq));
+    sim_oracle_log_get_many(t->sim, &get);
+}
+
 static void scan_keys(struct sim_tenant *t) {
     unsigned log = draw_log(t);
     struct scan_request ask = {.stale = sim_tenant_one_in(t, 4)};
@@ -272,6 +294,8 @@ void sim_logs_read(struct sim_tenant *t) {
         read_default(t);
     else if (kind == 1 && t->scans)
         scan_keys(t);
+    else if (kind <= 3 && t->sim->has_bulk)
+        get_many(t);
     else if (kind <= 4)
         get_key(t);
     else

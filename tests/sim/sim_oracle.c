@@ -104,7 +104,7 @@ void sim_oracle_append_lost(struct sim *sim, uint32_t append) {
 static void check_place(struct oracle *o, uint32_t number) {
     const struct oracle_append *a = &o->appends[number];
     if (a->log_first_seq != a->first_seq || a->log_last_seq != a->last_seq ||
-        a->log_term != a->term)
+        (a->log_term != a->term && a->term != SIM_NO_TERM))
         sim_fail(o->sim,
                  "[acked] append %" PRIu32 " was acknowledged (%s) at %" PRIu64 "..%" PRIu64 " "
                  "of term %" PRIu64 ", but is at %" PRIu64 "..%" PRIu64 " of term %" PRIu64,
@@ -142,7 +142,7 @@ static void acked(struct oracle *o, uint32_t number, const replog_append_result 
     a->first_seq = r->first_seq;
     a->last_seq = r->last_seq;
     a->term = r->term;
-    if (r->last_seq - r->first_seq + 1 != p->n_records + (p->single ? 0 : 1))
+    if (!p->is_produced && r->last_seq - r->first_seq + 1 != p->n_records + (p->single ? 0 : 1))
         sim_fail(o->sim,
                  "[acked] append %" PRIu32 " has %u records, but was acknowledged at %" PRIu64
                  "..%" PRIu64,
@@ -158,7 +158,7 @@ static void acked(struct oracle *o, uint32_t number, const replog_append_result 
                  number, r->n_durable_on, sim_n_nodes(o->sim));
     if (p->ack != REPLOG_ACK_LEADER && !p->log && r->last_seq > o->floor) o->floor = r->last_seq;
     sim_counters(o->sim)->appends_acked++;
-    sim_counters(o->sim)->records_acked += p->n_records;
+    sim_counters(o->sim)->records_acked += p->is_produced ? 1 : p->n_records;
     if (sim_has_lost(o->sim)) return;
     if (a->log_first_seq) {
         check_place(o, number);
@@ -380,6 +380,18 @@ uint64_t sim_oracle_last_write(struct sim *sim, unsigned key) {
     return k->n > 0 && !k->writes[k->n - 1].deleted ? k->writes[k->n - 1].seq : 0;
 }
 
+/* Gives each record in the batch of a producer its own place. */
+static void place_produced(struct oracle *o, const struct oracle_block *b) {
+    for (uint32_t i = b->append; i < b->append + o->appends[b->append].plan.n_records; i++) {
+        struct oracle_append *a = &o->appends[i];
+        if (a->log_first_seq)
+            sim_fail(o->sim, "[exactly-once] a producer has logged append %" PRIu32 " twice", i);
+        a->log_first_seq = a->log_last_seq = b->first_seq + (i - b->append);
+        if (a->state == APPEND_NOT_TAKEN) not_taken(o, i, "it was logged later");
+        if (a->state == APPEND_ACKED) check_place(o, i);
+    }
+}
+
 static void add_append(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
                        const replog_record *first, struct oracle_log *log, struct oracle_block *b) {
     b->append = oracle_append_number(o, first->value, first->value_bytes);
@@ -397,6 +409,8 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
     if (a->plan.log != (log ? log->name : 0))
         sim_fail(o->sim, "[log-name] append %" PRIu32 " to log '%s' is in another log, at %" PRIu64,
                  b->append, sim_log_name(a->plan.log), h->first_seq);
+    if (a->plan.is_produced)
+        a->plan.n_records = (uint32_t)min_u64(h->n_records - 1, o->n_appends - b->append);
     check_content(o, h, bytes, b->append, log ? log->keys : o->keys);
     check_session(o, h, b->append);
     check_condition(o, h, b->append, log);
@@ -405,6 +419,10 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
                  "[exactly-once] append %" PRIu32 " is at %" PRIu64 ", but was submitted after "
                  "somebody knew %" PRIu64,
                  b->append, b->first_seq, a->after_seq);
+    if (a->plan.is_produced) {
+        place_produced(o, b);
+        return;
+    }
     a->log_first_seq = b->first_seq;
     a->log_last_seq = b->last_seq;
     a->log_term = b->term;

@@ -40,6 +40,9 @@ struct sim_append {
     enum replog_ack ack;
     bool numbered; /* appended exactly once: in a session, and not with ACK LEADER */
     bool single;
+    /* One record of a producer. Its batch may also have the appends with the next numbers: the
+     * oracle then raises n_records of the first one. */
+    bool is_produced;
     unsigned log;             /* see sim_oracle_logs.h */
     uint64_t session, number; /* 0: the client library chooses them */
     /* Its condition: the last record that wrote this key has this seq. For SIM_ANY_KEY: the last
@@ -62,6 +65,7 @@ replog_op sim_oracle_record(struct sim *sim, uint32_t append, uint32_t index, st
                             struct slice *value);
 /* Notes that replog_append_async returned an error. */
 void sim_oracle_append_refused(struct sim *sim, uint32_t append);
+#define SIM_NO_TERM UINT64_MAX /* for an answer that does not report the term */
 void sim_oracle_append_answered(struct sim *sim, uint32_t append, replog_status status,
                                 const replog_append_result *result, const char *text,
                                 replog_outcome outcome);

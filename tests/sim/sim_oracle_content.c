@@ -43,8 +43,13 @@ static void make_value(uint32_t append, uint32_t index, uint32_t n_records, uint
 }
 
 void oracle_record(struct oracle *o, uint32_t append, uint32_t index, struct oracle_record *out) {
+    if (o->appends[append].plan.is_produced) {
+        append += index;
+        index = 0;
+    }
     const struct oracle_append *a = &o->appends[append];
     const struct sim_append *p = &a->plan;
+    uint32_t n_records = p->is_produced ? 1 : p->n_records;
     uint64_t state = a->seed + index * 0x9e3779b97f4a7c15ull, r = rng_next(&state);
     bool keyed = rng_between(&state, 1, 100) <= p->percent_keyed;
     bool delete = index > 0 && keyed && rng_between(&state, 1, 100) <= p->percent_deletes;
@@ -55,13 +60,13 @@ void oracle_record(struct oracle *o, uint32_t append, uint32_t index, struct ora
     if (keyed) {
         out->key_number = (unsigned)rng_between(&state, 0, o->n_keys - 1);
         /* a batch of long keys would be too large */
-        if (p->n_records > 16 && out->key_number % 8 == 7) out->key_number--;
+        if (n_records > 16 && out->key_number % 8 == 7) out->key_number--;
         out->key.size_bytes = make_key(o, out->key_number);
     }
     if (delete) return;
     size_t n = rng_between(&state, p->value_min, p->value_max);
     if (index == 0 && n < ORACLE_ID_BYTES) n = ORACLE_ID_BYTES;
-    make_value(append, index, p->n_records, r, n);
+    make_value(append, index, n_records, r, n);
     out->value.size_bytes = n;
 }
 

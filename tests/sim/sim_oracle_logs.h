@@ -77,6 +77,14 @@ bool sim_oracle_log_error(struct sim *sim, unsigned log, uint64_t floor, replog_
 void sim_oracle_log_described(struct sim *sim, unsigned log, uint64_t floor,
                               const replog_log_info *info);
 void sim_oracle_log_get(struct sim *sim, unsigned log, const struct sim_get *get);
+enum { SIM_MOST_KEYS = 8 };
+/* One call of GetMany. */
+struct sim_get_many {
+    unsigned log, n, keys[SIM_MOST_KEYS];
+    uint64_t floor, as_of_seq, seqs[SIM_MOST_KEYS];
+    struct slice values[SIM_MOST_KEYS];
+};
+void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *get);
 /* Checks a complete scan of all keys. */
 void sim_oracle_log_scan(struct sim *sim, unsigned log, uint64_t floor, uint64_t as_of_seq,
                          const replog_pair *pairs, size_t n);

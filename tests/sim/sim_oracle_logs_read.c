@@ -131,6 +131,23 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
              g->key, sim_log_name(name), g->found ? "found" : "not found", g->seq, g->floor, why);
 }
 
+void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
+    struct oracle *o = oracle_of(sim);
+    const struct oracle_log *log = candidate(o->logs, g->log, g->as_of_seq);
+    if (!is_known(o, g->as_of_seq)) return;
+    while (log && log->id > g->as_of_seq) log = candidate(log->earlier, g->log, g->as_of_seq);
+    bool is_right = log && !log->no_kv && g->as_of_seq >= g->floor;
+    for (unsigned i = 0; is_right && i < g->n; i++) {
+        const struct oracle_write *w = oracle_value_at(&log->keys[g->keys[i]], g->as_of_seq);
+        is_right = w ? g->seqs[i] == w->seq && has_value(o, w, g->values[i]) : g->seqs[i] == 0;
+    }
+    if (!is_right)
+        sim_fail(sim,
+                 "[get-many] a get in log '%s' after seq %" PRIu64 " returns values as of %" PRIu64
+                 ", which are too old or wrong",
+                 sim_log_name(g->log), g->floor, g->as_of_seq);
+}
+
 void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_t as_of_seq,
                          const replog_pair *pairs, size_t n) {
     struct oracle *o = oracle_of(sim);

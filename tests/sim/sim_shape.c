@@ -133,4 +133,5 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_jobs(sim);
     draw_logs(sim);
     draw_archive(sim);
+    sim->has_bulk = sim->options.seed % 5 == 3;
 }
