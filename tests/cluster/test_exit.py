@@ -31,4 +31,6 @@ def test_an_exit_reports_the_appends_in_flight(t: Test) -> None:
         check_exit("close", [b"failed"] * 3, "")
         for scenario in ("return", "dlclose", "fork"):
             check_exit(scenario, [], "replog: warning: 3 appends .* lost: call replog_flush .*")
+        check_exit("gathered", [], "replog: warning: 5 appends .*")
+        check_exit("unreported", [b"failed"] * 3, "replog: warning: records of a producer .*")
         check_exit("thread", [], r"replog: warning: \d+ appends .*")

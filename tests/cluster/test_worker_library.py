@@ -14,7 +14,8 @@ def build(t: Test) -> str:
 
 def test_workers_finish_release_lose_and_return_jobs(t: Test) -> None:
     c = t.cluster(1)
-    t.run(build(t), c.endpoints, "lost", "results", "parked", "pages", "stop", "forked",
+    program = build(t)
+    t.run(program, c.endpoints, "lost", "results", "parked", "pages", "stop", "forked",
           timeout=100).ok()
     dump = c.cli("wal", "dump", c[1].dir).ok().json
     first, second = (r for r in dump if "job_seq" in r)
@@ -26,6 +27,7 @@ def test_workers_finish_release_lose_and_return_jobs(t: Test) -> None:
     text = t.run(t.replog, "wal", "dump", c[1].dir).ok().out.decode()
     check(f"\tCOMMIT\t\t\tjob_seq={first['job_seq']} job_token={lease['seq']} job_consumer=w "
           "job_log=results\tlog=results/out\n" in text, "the text of a job")
+    t.run(program, c.endpoints, "batches", timeout=100).ok()
 
 
 def test_leases_are_renewed(t: Test) -> None:

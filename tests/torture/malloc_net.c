@@ -21,7 +21,9 @@
 #include "malloc_fail.h"
 #include "malloc_server.h"
 #include "replog.pb-c.h"
-#include "replog/client.h"
+#include "replog/get_many.h"
+#include "replog/producer.h"
+#include "replog/worker.h"
 #include "rpc/rpc.h"
 #include "rpc_certs.h"
 
@@ -134,6 +136,56 @@ static void calls(replog_client *c) {
     if (!status) EXPECT(cut.requested == 5 && cut.first_seq == 3, "truncate");
 }
 
+static void on_sent(void *user, replog_status status, const replog_send_result *result,
+                    const replog_error *error) {
+    note_answer(user, status, &(replog_append_result){.first_seq = result ? result->seq : 0},
+                error->text);
+}
+
+static void produce(replog_client *c) {
+    replog_producer *p = NULL;
+    replog_error err = {0};
+    const replog_producer_options options = {.timeout_ms = TIMEOUT_MS, .batch_bytes = 40};
+    fair("open a producer", replog_producer_open(c, &options, &p, &err), err.text);
+    for (int i = 0; p && i < SERVED_BATCH_RECORDS; i++) {
+        struct told *a = &told[n_told++];
+        *a = (struct told){.value = {'p', (char)('0' + i)}};
+        if (replog_producer_send(p, "k", 1, a->value, 2, on_sent, a, &err))
+            note_answer(a, err.status, NULL, err.text);
+    }
+    if (p) fair("delete", replog_producer_delete(p, "k", 1, NULL, NULL, &err), err.text);
+    fair("close a producer", replog_producer_close(p, &err), err.text);
+}
+
+static void get_many(replog_client *c) {
+    static const replog_key keys[] = {{"a", 1}, {"bc", 2}};
+    replog_client *log = NULL;
+    replog_value *values = NULL;
+    replog_error err = {0};
+    replog_status status = replog_client_log(c, "log", &log, &err);
+    if (!status) status = replog_get_many(log, keys, 2, false, 0, &values, NULL, &err);
+    fair("get many", status, err.text);
+    EXPECT(status || (values[1].value_bytes == 2 && !memcmp(values[1].value, "bc", 2)), "values");
+    free(values);
+    replog_client_close(log);
+}
+
+static void work(replog_client *c) {
+    replog_worker *w = NULL;
+    replog_job jobs[4];
+    replog_error err = {0};
+    fair("open a worker", replog_worker_open(c, "w", &w, &err), err.text);
+    for (size_t max = 3, n; w && max <= 4; max++) {
+        replog_status status = replog_worker_next_batch(w, true, 0, jobs, max, &n, &err);
+        EXPECT(status || (n >= 3 && jobs[n - 1].entry.seq == n), "a batch of %zu jobs", n);
+        if (!status)
+            status = (max == 3 ? replog_worker_release_at : replog_worker_done_at)(w, 1, 0, &err);
+        if (!status) status = replog_worker_done(w, 0, &err);
+        fair("jobs", status, err.text);
+    }
+    replog_worker_close(w);
+}
+
 static void check_entry(const replog_entry *e, uint64_t want) {
     EXPECT(e->seq == want && e->term == 7, "read %" PRIu64 " instead of %" PRIu64, e->seq, want);
     if (e->op == REPLOG_OP_CONFIG) {
@@ -200,6 +252,9 @@ static void client_run(void) {
     }
     append(c, "all", REPLOG_ACK_ALL, true);
     append(c, "one", REPLOG_ACK_QUORUM, true);
+    produce(c);
+    get_many(c);
+    work(c);
     calls(c);
     read_all(c);
     status = replog_flush(c, 2 * TIMEOUT_MS, &err);

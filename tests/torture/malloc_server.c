@@ -15,9 +15,11 @@
 #include "rpc/rpc.h"
 #include "record/block.h"
 #include "wire/append.h"
+#include "wire/get_many.h"
 #include "wire/read.h"
 #include "wire/status.h"
 #include "wire/unary.h"
+#include "wire/work.h"
 
 enum { LOG = 4096, WAITING = 256, ANSWER_US = 300 };
 
@@ -97,7 +99,8 @@ static void *answer_main(void *arg) {
 
 struct append {
     uint64_t session, sequence;
-    char value[32];
+    char values[SERVED_BATCH_RECORDS][32];
+    unsigned n;
 };
 
 static bool decode(const uint8_t *bytes, size_t size_bytes, struct append *a) {
@@ -111,8 +114,9 @@ static bool decode(const uint8_t *bytes, size_t size_bytes, struct append *a) {
                                   .n_records = block.n_records};
     a->session = request.session;
     a->sequence = request.sequence;
-    if (block_next(block.blob->data, &header, &at, &r))
-        memcpy(a->value, r.value, r.value_bytes < 31 ? r.value_bytes : 31);
+    while (a->n < SERVED_BATCH_RECORDS && block_next(block.blob->data, &header, &at, &r) &&
+           r.op != REPLOG_OP_COMMIT)
+        memcpy(a->values[a->n++], r.value, r.value_bytes < 31 ? r.value_bytes : 31);
     blob_unref(block.blob);
     return true;
 }
@@ -129,12 +133,14 @@ static uint64_t admit(const struct append *a, const char **why) {
     }
     if (a->session && a->sequence != last + 1) *why = "numbers are missing";
     if (*why) return 0;
-    CHECK(last_seq < LOG);
-    struct record *r = &log_[last_seq++];
-    r->session = a->session;
-    r->sequence = a->sequence;
-    snprintf(r->value, sizeof r->value, "%s", a->value);
-    return last_seq;
+    for (unsigned i = 0; i < a->n; i++) {
+        CHECK(last_seq < LOG);
+        struct record *r = &log_[last_seq++];
+        r->session = a->session;
+        r->sequence = a->sequence;
+        memcpy(r->value, a->values[i], sizeof r->value);
+    }
+    return last_seq - a->n + 1;
 }
 
 static void take_append(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
@@ -210,6 +216,29 @@ static void on_get(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     send_built(call, &out, true);
 }
 
+static void on_get_many(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct pb_reader keys = pb_read(bytes, size_bytes);
+    struct buffer out = {0};
+    for (struct slice key; get_many_next_key(&keys, &key);) get_many_encode_value(&out, key, 9);
+    get_many_encode_end(&out, 10);
+    send_built(call, &out, true);
+}
+
+/* Leases as many jobs as are asked for, with the seqs from 1 on. */
+static void on_work(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct work_ask ask;
+    struct buffer out = {0};
+    if (node_of(call) != 0) {
+        refuse(call);
+        return;
+    }
+    CHECK(work_decode_request(bytes, size_bytes, &ask, NULL, NULL) == REPLOG_OK);
+    for (uint64_t seq = 1; seq <= ask.take; seq++)
+        work_encode_job(&out, &(replog_record){.seq = seq, .op = REPLOG_OP_PUT}, 1, 1, 99);
+    work_encode_end(&out, 30000, 0);
+    send_built(call, &out, true);
+}
+
 static void on_truncate(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct buffer out = {0};
     (void)bytes;
@@ -282,16 +311,24 @@ static void serve(int node) {
         {"Checkpoint", false, false, {.message = on_checkpoint}, NULL},
         {"Read", false, true, {.message = on_read}, NULL},
     };
-    static struct rpc_service services[2];
+    static const struct rpc_method of_logs[] = {
+        {"GetMany", false, false, {.message = on_get_many}, NULL},
+        {"Work", false, false, {.message = on_work}, NULL},
+    };
+    static struct rpc_service services[2][2];
     static const struct slice files[] = {{replog_descriptor_set, sizeof replog_descriptor_set}};
-    services[node] = (struct rpc_service){.descriptor = &replog__v1__log__descriptor,
-                                          .methods = methods,
-                                          .n_methods = sizeof methods / sizeof methods[0],
-                                          .user = &nodes[node]};
+    services[node][1] = (struct rpc_service){.descriptor = &replog__v1__logs__descriptor,
+                                             .methods = of_logs,
+                                             .n_methods = sizeof of_logs / sizeof of_logs[0],
+                                             .user = &nodes[node]};
+    services[node][0] = (struct rpc_service){.descriptor = &replog__v1__log__descriptor,
+                                             .methods = methods,
+                                             .n_methods = sizeof methods / sizeof methods[0],
+                                             .user = &nodes[node]};
     struct rpc_server_options options = {
         .listen = "127.0.0.1:0", .descriptor_files = files, .n_descriptor_files = 1};
     replog_error err;
-    if (rpc_server_start(&options, &services[node], 1, &servers[node], &err)) {
+    if (rpc_server_start(&options, services[node], 2, &servers[node], &err)) {
         fprintf(stderr, "malloc_fail: node %d: %s\n", node, err.text);
         abort();
     }

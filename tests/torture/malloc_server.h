@@ -9,9 +9,10 @@
 #include <stdint.h>
 
 enum {
-    SERVED_RECORDS = 60,     /* readers see a log of seqs 1 to 60 */
-    SERVED_CONFIG = 7,       /* the seq of a CONFIG record with two members */
-    SERVED_VALUE_BYTES = 300 /* of each record */
+    SERVED_RECORDS = 60,      /* readers see a log of seqs 1 to 60 */
+    SERVED_BATCH_RECORDS = 8, /* further records of an append are ignored */
+    SERVED_CONFIG = 7,        /* the seq of a CONFIG record with two members */
+    SERVED_VALUE_BYTES = 300  /* of each record */
 };
 
 extern char server_endpoints[2][32];

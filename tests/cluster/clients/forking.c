@@ -4,7 +4,8 @@
  * Prints the key of each acknowledged append. Exits with status 1 if a check fails. */
 #include <dirent.h>
 #include <pthread.h>
-#include <replog/client.h>
+#include <replog/get_many.h>
+#include <replog/producer.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -101,6 +102,9 @@ static void use_inherited(replog_client *c, replog_client *log, replog_reader *r
     REFUSED(replog_set_log(c, "a", NULL, NULL, 0, NULL, &err));
     REFUSED(replog_delete_log(c, "a", false, 0, &err));
     REFUSED(replog_list_logs(log, NULL, 0, &(replog_log_info *){0}, &(size_t){0}, &err));
+    REFUSED(
+        replog_get_many(log, &(replog_key){"k", 1}, 1, false, 0, &(replog_value *){0}, NULL, &err));
+    REFUSED(replog_producer_open(log, NULL, &(replog_producer *){0}, &err));
     replog_client_close(log);
     REFUSED(replog_reader_flush(reader, 0, &err));
     replog_reader_wake(reader);
@@ -125,13 +129,23 @@ static void inherited(void) {
     REQUIRE(!replog_reader_next(reader, 0, &entry, &err));
     REQUIRE(!replog_scan_open(c, NULL, &scan, &err) && !replog_scan_next(scan, &pair, &err));
     REQUIRE(!replog_client_log(c, "a", &log, &err));
+    replog_producer *p;
+    REQUIRE(!replog_producer_open(c, NULL, &p, &err));
+    for (const char *key = "xyz"; *key; key++)
+        REQUIRE(!replog_producer_send(p, key, 1, "", 0, NULL, NULL, &err));
     if (in_child()) {
         REQUIRE(count_sockets() == 0);
+        REFUSED(replog_producer_send(p, "k", 1, "", 0, NULL, NULL, &err));
+        REFUSED(replog_producer_delete(p, "k", 1, NULL, NULL, &err));
+        REFUSED(replog_producer_flush(p, &err));
+        REQUIRE(replog_producer_failures(p) == 0);
+        REFUSED(replog_producer_close(p, &err));
         use_inherited(c, log, reader, scan);
         exit(0);
     }
+    REQUIRE(!replog_producer_close(p, &err) && write(STDOUT_FILENO, "x y z\n", 6) == 6);
     append(c, "parent", 1);
-    for (int i = 0; i < 2; i++) REQUIRE(!replog_reader_next(reader, 0, &entry, &err));
+    for (int i = 0; i < 5; i++) REQUIRE(!replog_reader_next(reader, 0, &entry, &err));
     REQUIRE(!replog_scan_next(scan, &pair, &err));
     REQUIRE(!replog_create_consumer(c, &wanted, 0, &after, &err));
     REQUIRE(after.next_seq == before.next_seq);
@@ -197,10 +211,21 @@ static void fork_and_return(void *user, replog_status status, const replog_appen
     (void)in_child();
 }
 
+static void fork_after_send(void *parent, replog_status status, const replog_send_result *result,
+                            const replog_error *error) {
+    REQUIRE(!status && result && !error->status && getpid() == *(pid_t *)parent);
+    (void)in_child();
+}
+
 /* The child returns into the library, on a thread that serves the parent's connection. */
 static void callback(void) {
     replog_client *c = open_client();
     REQUIRE(!replog_append_async(c, batch_of("", 1), NULL, fork_and_return, NULL, &err));
+    replog_producer *p;
+    pid_t parent = getpid();
+    REQUIRE(!replog_producer_open(c, NULL, &p, &err));
+    for (int i = 0; i < 3; i++)
+        REQUIRE(!replog_producer_send(p, "", 0, "v", 1, fork_after_send, &parent, &err));
     REQUIRE(!replog_flush(c, 0, &err));
     append(c, "parent", 1);
 }

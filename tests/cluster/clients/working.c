@@ -177,6 +177,34 @@ static void parked(void) {
     free(jobs);
 }
 
+/* With one attempt, only the jobs that were released or left are parked. */
+static void batches(void) {
+    replog_job jobs[5];
+    size_t n;
+    replog_batch *b = replog_batch_new();
+    REQUIRE(!replog_batch_put(b, "k", 1, "v", 1, &err));
+    prepare(9, 0, 1);
+    replog_worker *w = open_worker();
+    FAILS(replog_worker_done_at(w, 0, 0, &err), INVALID_ARGUMENT, "0 jobs");
+    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 5, &n, &err) && n == 5);
+    FAILS(replog_worker_release_at(w, SIZE_MAX, 0, &err), INVALID_ARGUMENT, "5 jobs");
+    FAILS(finish(w, jobs, client, NULL), INVALID_ARGUMENT, "replog_worker_append_at");
+    REQUIRE(!replog_worker_append_at(w, 3, client, b, NULL, NULL, &err));
+    REQUIRE(!replog_worker_done_at(w, 0, 0, &err) && !replog_worker_release_at(w, 1, 0, &err));
+    FAILS(replog_worker_done_at(w, 3, 0, &err), FAILED_PRECONDITION, "ended already");
+    REQUIRE(has_counts(6, 1) && !replog_skip_job(queue, "w", jobs[4].entry.seq, 0, &err));
+    FAILS(replog_worker_done(w, 0, &err), ABORTED, "lease");
+    for (size_t i = 0; i <= n; i++) REQUIRE(replog_worker_is_lost_at(w, i) == (i == 4));
+    REQUIRE(has_counts(4, 1) && !memcmp(jobs[2].entry.key, "2", 1));
+    next(w, '5', 1);
+    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 1, &n, &err));
+    REQUIRE(!replog_worker_done_at(w, 0, 0, &err) && !replog_worker_done(w, 0, &err));
+    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 5, &n, &err) && n == 2);
+    replog_worker_close(w);
+    REQUIRE(has_counts(0, 4));
+    replog_batch_free(b);
+}
+
 /* The jobs of one key take all open places, which are more than one reply lists. */
 static void pages(void) {
     replog_consumer_v3 wanted = {.base.name = "w", .sharing = {.shared = true, .ordered = true}};
@@ -242,6 +270,11 @@ static void forked(void) {
         REFUSED(replog_worker_release(w, 0, &err));
         REFUSED(finish(w, &job, queue, NULL));
         REFUSED(replog_worker_next(w, true, 0, &job, &err));
+        REFUSED(replog_worker_next_batch(w, true, 0, &job, 1, &n, &err));
+        REFUSED(replog_worker_done_at(w, 0, 0, &err));
+        REFUSED(replog_worker_release_at(w, 0, 0, &err));
+        REFUSED(replog_worker_append_at(w, 0, queue, replog_batch_new(), NULL, NULL, &err));
+        REQUIRE(replog_worker_is_lost_at(w, 0));
         REFUSED(replog_worker_open(queue, "w", &w, &err));
         REFUSED(replog_list_jobs(queue, "w", 0, &jobs, &n, &err));
         REFUSED(replog_retry_jobs(queue, "w", 0, 0, NULL, &err));
@@ -337,7 +370,7 @@ int main(int argc, char **argv) {
     } scenarios[] = {{"renewal", renewal}, {"lost", lost},         {"results", results},
                      {"stop", stop},       {"parked", parked},     {"pages", pages},
                      {"forked", forked},   {"failover", failover}, {"upload", upload},
-                     {"crowd", crowd}};
+                     {"crowd", crowd},     {"batches", batches}};
     REQUIRE(
         !replog_client_open(argv[1], &(replog_client_options){.timeout_ms = 30000}, &client, &err));
     for (int i = 2; i < argc; i++) {
