@@ -35,6 +35,7 @@ class Driver:
     """One client. Keys and values are bytes, and items of an append are tuples."""
 
     def __init__(self, t, language, endpoints, **options):
+        self.language = language
         if language == "c":
             argv = [os.path.join(os.path.dirname(t.replog), "..", "tests", "conformance_driver")]
         else:

@@ -21,3 +21,8 @@ class FaultyProxy:
         """Replaces the faults. Returns how many of the earlier ones have not happened."""
         print(json.dumps(faults), file=self.process.stdin, flush=True)
         return int(self.process.stdout.readline())
+
+    def forwarded(self, method):
+        """Returns the number of messages for this method that have gone to the member."""
+        print(json.dumps(method), file=self.process.stdin, flush=True)
+        return int(self.process.stdout.readline())

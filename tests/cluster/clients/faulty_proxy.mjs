@@ -14,11 +14,14 @@
 //     reset     or resets the stream with this code,
 //     grpc      or ends with this status: after the message `reply` (hex), with the trailers
 //               `outcome` and `cause`
+//
+// For a line with a JSON string, it prints how many messages it has forwarded for that method.
 import http2 from "node:http2";
 import { createInterface } from "node:readline";
 
 const [port, member] = process.argv.slice(2);
 const appendStreams = new Set();
+const forwarded = {};
 const ignore = () => {};
 let faults = [];
 
@@ -90,6 +93,7 @@ function forward(stream, headers, first) {
   const send = (message) => {
     if (replace && message.includes(replace[0]))
       message.write(replace[1], message.indexOf(replace[0]));
+    forwarded[method] = (forwarded[method] ?? 0) + 1;
     call.write(message);
   };
   send(first);
@@ -106,6 +110,10 @@ http2.createServer().on("stream", (stream, headers) => {
 }).listen(Number(port), "127.0.0.1", () => console.log("listening"));
 
 for await (const line of createInterface({ input: process.stdin })) {
+  if (line.startsWith('"')) {
+    console.log(forwarded[JSON.parse(line)] ?? 0);
+    continue;
+  }
   for (const stream of appendStreams) answer(stream, { grpc: 14, outcome: "not-applied" });
   console.log(faults.length);
   faults = JSON.parse(line);
