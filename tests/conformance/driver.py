@@ -3,13 +3,15 @@
 import gc
 import sys
 import time
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from typing import Any
 
 import replog
 
 Words = Sequence[object]
+Sent = deque[tuple[replog.ReplogError | None, int]]  # the arguments of each callback
 
 
 def decode(word):
@@ -98,6 +100,47 @@ def write_logs(logs: list[replog.LogInfo]) -> None:
                    log.first_seq, log.last_seq, log.records, log.lag)
 
 
+def write_pairs(pairs: replog.Pairs) -> Words:
+    for pair in pairs:
+        write_line(*("value", pair.value, pair.seq) if pair else ["absent"])
+    return [pairs.as_of_seq]
+
+
+def producer_options(words: Sequence[str]) -> dict[str, Any]:
+    options = log_options(words)
+    if "timeout_ms" in options:
+        options["timeout"] = options.pop("timeout_ms") / 1000
+    return options
+
+
+def records_of(items: Sequence[str]) -> Iterator[tuple[bytes, bytes | None]]:
+    writes, options = append_of(items)
+    if "count" in options:
+        return ((b"%s%d" % (writes[0].key, n), writes[0].value)
+                for n in range(int(options["count"])))
+    return ((write.key, write.value) for write in writes)
+
+
+def write_sent(sent: Sent) -> replog.ReplogError | None:
+    """Empties the queue, and returns its last error."""
+    last = None
+    while sent:
+        e, seq = sent.popleft()
+        write_line(*("failed", e.status, e.outcome, 0, e.text) if e else ("sent", seq))
+        last = e or last
+    return last
+
+
+def released_of(words: Sequence[str]) -> list[int]:
+    return [int(index) for index in options_of(words).get("release", "").split(",") if index]
+
+
+def write_lost(jobs: Sequence[Any]) -> None:
+    for job in jobs:
+        if job.lost:
+            write_line("lost", job.seq)
+
+
 def open_client(kind, endpoints, *words):
     sys.stdout.reconfigure(line_buffering=True)
     o = options_of(words)
@@ -120,6 +163,7 @@ class Commands:
         self.client, self.futures, self.reader = client, [], None
         self.error, self.timeout_s, self.follows = None, timeout_s, False
         self.log, self.followers = client, []
+        self.sent: Sent = deque()
 
     def submit(self, *items):
         writes, options = append_of(items)
@@ -151,6 +195,43 @@ class Commands:
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
 
+    def get_many(self, *keys: str) -> Words:
+        return write_pairs(self.log.get_many(map(decode, keys)))
+
+    def producer(self, *words: str) -> None:
+        self.stream = self.log.producer(**producer_options(words))
+
+    def send(self, *items: str) -> None:
+        on_done = None if "silent=1" in items else lambda *result: self.sent.append(result)
+        for key, value in records_of(items):
+            self.stream.send(key, value, on_done)
+
+    def flush(self, *words: str) -> None:
+        end = self.stream.close if "close=1" in words else self.stream.flush
+        try:
+            end()
+        finally:
+            if error := write_sent(self.sent):
+                self.error = error
+
+    def worker(self, name: str) -> None:
+        if hasattr(self, "jobs"):
+            self.jobs.close()
+        self.jobs = self.log.work(name)
+
+    def take(self, count: str, ms: str) -> None:
+        self.batch = self.jobs.poll_batch(int(count), int(ms) / 1000)
+        for job in self.batch or ():
+            write_line("job", job.seq, job.key, job.value, job.attempt)
+
+    def finish(self, *words: str) -> None:
+        try:
+            for index in released_of(words):
+                self.batch[index].release()
+            self.batch.done()
+        finally:
+            write_lost(self.batch)
+
     def scan(self, prefix, *words):
         with self.log.scan(decode(prefix), **scan_options(words)) as scan:
             for pair in scan:
@@ -170,6 +251,17 @@ class Commands:
             if not record:
                 return check_end(deadline)
             write_record(record)
+
+    def next_batch(self, count: str) -> None:
+        deadline = time.monotonic() + self.timeout_s
+        if self.follows:
+            records = self.reader.poll_batch(int(count), self.timeout_s)
+        else:
+            records = next(self.reader.batches(int(count)), [])
+        for record in records:
+            write_record(record)
+        if not records:
+            check_end(deadline)
 
     def poll(self, ms):
         if record := self.reader.poll(int(ms) / 1000):

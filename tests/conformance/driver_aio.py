@@ -4,6 +4,7 @@ import asyncio
 import gc
 import sys
 import time
+from collections import deque
 
 import driver
 import replog
@@ -27,6 +28,7 @@ class Commands:
         self.log: replog.aio.Log = client
         self.futures: list[asyncio.Future[replog.Appended]] = []
         self.followers: list[asyncio.Task[replog.aio.Reader]] = []
+        self.sent: driver.Sent = deque()
 
     async def submit(self, *items: str) -> None:
         writes, options = driver.append_of(items)
@@ -60,6 +62,43 @@ class Commands:
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
 
+    async def get_many(self, *keys: str) -> Words:
+        return driver.write_pairs(await self.log.get_many(map(decode, keys)))
+
+    async def producer(self, *words: str) -> None:
+        self.stream = self.log.producer(**driver.producer_options(words))
+
+    async def send(self, *items: str) -> None:
+        on_done = None if "silent=1" in items else lambda *result: self.sent.append(result)
+        for key, value in driver.records_of(items):
+            await self.stream.send(key, value, on_done)
+
+    async def flush(self, *words: str) -> None:
+        end = self.stream.close if "close=1" in words else self.stream.flush
+        try:
+            await end()
+        finally:
+            if error := driver.write_sent(self.sent):
+                self.error = error
+
+    async def worker(self, name: str) -> None:
+        if hasattr(self, "jobs"):
+            await self.jobs.close()
+        self.jobs = self.log.work(name)
+
+    async def take(self, count: str, ms: str) -> None:
+        self.batch = await self.jobs.poll_batch(int(count), int(ms) / 1000)
+        for job in self.batch or ():
+            write_line("job", job.seq, job.key, job.value, job.attempt)
+
+    async def finish(self, *words: str) -> None:
+        try:
+            for index in driver.released_of(words):
+                await self.batch[index].release()
+            await self.batch.done()
+        finally:
+            driver.write_lost(self.batch)
+
     async def scan(self, prefix: str, *words: str) -> Words:
         async with await self.log.scan(decode(prefix), **driver.scan_options(words)) as scan:
             async for pair in scan:
@@ -80,6 +119,17 @@ class Commands:
             if not record:
                 return driver.check_end(deadline)
             driver.write_record(record)
+
+    async def next_batch(self, count: str) -> None:
+        deadline = time.monotonic() + self.timeout_s
+        if self.follows:
+            records = await self.reader.poll_batch(int(count), self.timeout_s)
+        else:
+            records = await anext(self.reader.batches(int(count)), [])
+        for record in records:
+            driver.write_record(record)
+        if not records:
+            driver.check_end(deadline)
 
     async def poll(self, ms: str) -> None:
         if record := await self.reader.poll(int(ms) / 1000):

@@ -10,15 +10,17 @@ from ._batch import Ack, Condition, Write, delete, put
 from ._client import Client, Log
 from ._errors import (ConditionFailed, LeaseLost, Outcome, ReplogError, SessionTakenOver, Status,
                       TruncatedWarning)
+from ._producer import Producer
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Position,
-                     Record, Session, Truncation)
-from ._worker import Job, Worker
+from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
+                     Position, Record, Session, Truncation)
+from ._worker import Job, JobBatch, Worker
 
 __all__ = [
     "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Holder", "Job",
-    "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome", "Pair", "Position", "Reader",
-    "Record", "ReplogError", "Scan", "Session", "SessionTakenOver", "Status", "Tls",
-    "TruncatedWarning", "Truncation", "Worker", "Write", "delete", "put",
+    "JobBatch", "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome", "Pair", "Pairs",
+    "Position", "Producer", "Reader", "Record", "ReplogError", "Scan", "Session",
+    "SessionTakenOver", "Status", "Tls", "TruncatedWarning", "Truncation", "Worker", "Write",
+    "delete", "put",
 ]

@@ -10,6 +10,7 @@ from ._errors import ReplogError
 
 Ack = Literal["leader", "quorum", "all"]
 ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
+MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_BATCH_BYTES = 64 << 10, 1 << 20, 3 << 20
 
 
 @dataclass(frozen=True)
@@ -43,11 +44,30 @@ def delete(key: bytes | str) -> Write:
 
 def to_bytes(data: bytes | str, what: str = "a key or value") -> bytes:
     """Encodes text as UTF-8. Raises TypeError for None and numbers."""
+    if type(data) is bytes:
+        return data
     try:
         return data.encode() if isinstance(data, str) else bytes(memoryview(data))
     except TypeError:
         raise TypeError(f"{what} must be str or bytes, not {type(data).__name__}: "
                         "convert it, for example with json.dumps") from None
+
+
+def check_size(name: str, size: int, unit: str, limit: int) -> None:
+    """Raises "INVALID_ARGUMENT" if a limit is exceeded."""
+    if size > limit:
+        raise ReplogError("INVALID_ARGUMENT", f"{name} has {size} {unit}, limit {limit}: split it")
+
+
+def check_record(key: bytes, value: bytes | None) -> int:
+    """Returns the size of a key and its value, or raises "INVALID_ARGUMENT"."""
+    if value is None and not key:
+        raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
+    key_bytes, value_bytes = len(key), len(value or b"")
+    if key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES:
+        check_size("key", key_bytes, "bytes", MAX_KEY_BYTES)
+        check_size("value", value_bytes, "bytes", MAX_VALUE_BYTES)
+    return key_bytes + value_bytes
 
 
 def _guard(condition: Condition) -> pb.Condition:
@@ -65,31 +85,34 @@ def encode(writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack) -
     """
     if not writes:
         raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
-    if not all(isinstance(w, Write) for w in writes):
-        raise TypeError("each argument must be a write: pass put(key, value), or *writes of a list")
+    request, size_bytes = pb.AppendRequest(batch=True), 0
+    add = request.records.add
+    for write in writes:
+        if not isinstance(write, Write):
+            raise TypeError("each argument must be a write: pass put(key, value), or *writes of a "
+                            "list")
+        key, value = write.key, write.value
+        size_bytes += check_record(key, value) + 8
+        add(op=pb.DELETE if value is None else pb.PUT, key=key, value=value)
+    if conditions != () or ack != "quorum":
+        size_bytes += _add_options(request, conditions, ack)
+    check_size("batch", len(writes), "records", 65535)
+    check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
+    return request
+
+
+def _add_options(request: pb.AppendRequest, conditions: Sequence[Condition], ack: Ack) -> int:
+    """Returns the size of the keys of the conditions."""
     if not isinstance(conditions, Iterable):
         raise TypeError(f"conditions must be a list, not {type(conditions).__name__}: pass "
                         "[Condition(key, seq)]")
-    if Write(b"", None) in writes:
-        raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
     guards = [_guard(c) for c in conditions]
     if not isinstance(ack, str) or ack not in ACKS:
         raise ReplogError("INVALID_ARGUMENT",
                           f'ack is {shown(ack, str)}: use "leader", "quorum" or "all"')
     if guards and ack == "leader":
         raise ReplogError("INVALID_ARGUMENT", 'conditions need the ack "quorum" or "all"')
-    key_bytes = [len(w.key) for w in writes] + [len(g.key) for g in guards]
-    value_bytes = [len(w.value or b"") for w in writes]
-    for name, size, unit, limit in (
-        ("key", max(key_bytes), "bytes", 64 << 10),
-        ("value", max(value_bytes), "bytes", 1 << 20),
-        ("batch", len(writes), "records", 65535),
-        ("batch", len(guards), "conditions", 64),
-        ("batch", sum(key_bytes) + sum(value_bytes) + 8 * len(writes), "bytes", 3 << 20),
-    ):
-        if size > limit:
-            raise ReplogError("INVALID_ARGUMENT",
-                              f"{name} has {size} {unit}, limit {limit}: split it")
-    records = [pb.WriteRecord(op=pb.DELETE if w.value is None else pb.PUT, key=w.key, value=w.value)
-               for w in writes]
-    return pb.AppendRequest(batch=True, records=records, conditions=guards, ack=ACKS[ack])
+    check_size("batch", len(guards), "conditions", 64)
+    request.conditions.extend(guards)
+    request.ack = ACKS[ack]
+    return sum(check_record(guard.key, b"") for guard in guards)

@@ -48,6 +48,13 @@ def checked_number(name: str, number: int, lowest: int = 0, bits: int = 64) -> i
     return number
 
 
+def checked_size(name: str, number: int, limit: int) -> int:
+    if isinstance(number, bool) or not (isinstance(number, int) and 1 <= number <= limit):
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"{name} is {shown(number, int)}: use an integer from 1 to {limit}")
+    return number
+
+
 def checked_real(name: str, number: T) -> T:
     if not hasattr(number, "__float__"):
         raise TypeError(f"{name} is {shown(number)}: pass a number")

@@ -1,6 +1,6 @@
 """The synchronous client."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import Future
 from typing import Self
 
@@ -8,9 +8,10 @@ from ._batch import Ack, Condition, Write
 from ._checks import checked_name
 from ._core import Core
 from ._io import Threads, run
+from ._producer import Producer
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import Appended, Consumer, JobInfo, LogInfo, Pair, Position, Session, Truncation
+from ._types import Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Session, Truncation
 from ._worker import Worker
 
 
@@ -56,11 +57,22 @@ class Log:
                                                          timeout))
         return future
 
+    def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
+                 timeout: float = 120) -> Producer:
+        """Returns a `Producer` for a stream of records, without a call to the cluster.
+
+        Args:
+            max_bytes: The limit of the records without a result, with 64 bytes more for each.
+            batch_bytes: The limit of a batch. A record above either limit is sent alone.
+            timeout: The limit in seconds for each batch with its retries, and for a `send`.
+        """
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
+
     def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends of the client, to any log, have succeeded or failed.
 
-        Their futures have the errors. Raises "DEADLINE_EXCEEDED" after the timeout, and the appends
-        continue.
+        That includes the records of its producers. The futures and the producers have the errors.
+        Raises "DEADLINE_EXCEEDED" after the timeout, and the appends continue.
         """
         run(self._core.flush(timeout))
 
@@ -71,6 +83,14 @@ class Log:
         The read is linearizable. With `stale`, any member replies from its store, which may lag.
         """
         return run(self._core.get(self._log_name, key, stale, timeout))
+
+    def get_many(self, keys: Iterable[bytes | str], *, stale: bool = False,
+                 timeout: float | None = None) -> Pairs:
+        """Returns the result of `get` for each key of a named log, all as of one seq.
+
+        Raises "INVALID_ARGUMENT" above 10,000 keys, or 3 MiB of keys or of values.
+        """
+        return run(self._core.get_many(self._log_name, keys, stale, timeout))
 
     def scan(self, prefix: bytes | str = b"", *, from_key: bytes | str = b"",
              to_key: bytes | str = b"", limit: int | None = None, reverse: bool = False,

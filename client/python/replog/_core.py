@@ -5,13 +5,14 @@ import contextlib
 import dataclasses
 import sys
 import threading
-from collections.abc import Sequence
+import weakref
+from collections.abc import Iterable, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
-from ._batch import Ack, Condition, Write, encode, to_bytes
+from ._batch import MAX_BATCH_BYTES, Ack, Condition, Write, check_size, encode, to_bytes
 from ._checks import (checked_count, checked_name, checked_number, checked_real, checked_s, message,
                       shown)
 from ._commits import Commits
@@ -19,18 +20,21 @@ from ._errors import ConditionFailed, LeaseLost, ReplogError, closed_error, no_l
 from ._io import Io, Threads, run
 from ._leases import Slot, Slots
 from ._members import Members
+from ._producer import BaseProducer
 from ._reader import BaseReader, BaseScan
 from ._sender import Sender
 from ._tls import Tls
-from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Position,
-                     Session, Truncation)
+from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
+                     Position, Session, Truncation)
 from ._window import Append, Window
 
+AnyProducer = TypeVar("AnyProducer", bound=BaseProducer)
 AnyReader = TypeVar("AnyReader", bound=BaseReader)
 AnyScan = TypeVar("AnyScan", bound=BaseScan)
 
 # No log has this id. The cluster then reports whether the log or the right to it is missing.
 NO_ID = (1 << 64) - 1
+MAX_KEYS = 10_000
 INTERRUPTED_S = 1.0  # for committed positions, after Ctrl-C
 
 
@@ -59,7 +63,9 @@ class Core:
         self._lanes: dict[bool, _Lane] = {}  # true: the one for ack="all"
         self._slots: Slots | None = None  # from the first worker on
         self._commits: Commits | None = None  # from the first reader of a consumer on
-        self._lock = threading.RLock()  # for creating these three
+        # The window keeps a producer alive while that has records.
+        self._producers: weakref.WeakSet[BaseProducer] = weakref.WeakSet()
+        self._lock = threading.RLock()  # for creating these four
         self._given_up: set[Append] = set()  # were reported as lost
         # This also keeps a client that the program has dropped, so that its appends continue.
         _open_clients[self] = None
@@ -77,12 +83,25 @@ class Core:
             request.log = log
         if job:
             request.job.CopyFrom(job)
-        window = self._lane(ack == "all" and not self._name).window
+        is_for_all = ack == "all" and not self._name
+        window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
         future = await window.add(request, timeout_s, self._is_patient and timeout is None,
-                                  not self._in_callback())
+                                  self._in_callback)
         if self._is_late and not self._in_callback():
             await self.deliver(may_wait=True)
         return future
+
+    def producer(self, kind: type[AnyProducer], log: str, max_bytes: int, batch_bytes: int,
+                 timeout: float) -> AnyProducer:
+        self._members.check()
+        with self._lock:
+            if self._members.closed.is_set():
+                raise closed_error()
+            producer = kind(self._members, self._lane(False).window, log, max_bytes, batch_bytes,
+                            timeout, self._in_callback,
+                            partial(self.deliver, may_wait=True) if self._is_late else None)
+            self._producers.add(producer)
+            return producer
 
     async def flush(self, timeout: float | None) -> None:
         self.check_may_wait("flush")
@@ -102,6 +121,33 @@ class Core:
                 return None
             raise
         return Pair(request.key, reply.value, reply.seq)
+
+    async def get_many(self, log: str, keys: Iterable[bytes | str], stale: bool,
+                       timeout: float | None) -> Pairs:
+        if isinstance(keys, str | bytes) or not isinstance(keys, Iterable):
+            raise TypeError(f"keys is {shown(keys)}: pass a list of keys")
+        if not log:
+            raise ReplogError("INVALID_ARGUMENT", "get_many needs a named log: call it on "
+                                                  "client.log(name)")
+        wanted = list(map(to_bytes, keys))
+        check_size("get_many", len(wanted), "keys", MAX_KEYS)
+        check_size("get_many", sum(map(len, wanted)), "bytes of keys", MAX_BATCH_BYTES)
+        request = message(pb.GetManyRequest, keys=wanted, stale=stale, log=log)
+        try:
+            reply = await self._members.call_new("GetMany", request, pb.GetManyReply,
+                                                 self._limit_s(timeout))
+        except ReplogError as error:
+            if error.status != "UNIMPLEMENTED":
+                raise
+            raise ReplogError(error.status, "get_many needs version 0.6: upgrade all members",
+                              cause="old-members") from error
+        if not len(wanted) == len(reply.values) == len(reply.seqs):
+            raise ReplogError("INTERNAL", f"reply has {len(reply.values)} values and "
+                                          f"{len(reply.seqs)} seqs for {len(wanted)} keys")
+        pairs = Pairs(Pair(key, value, seq) if seq else None
+                      for key, value, seq in zip(wanted, reply.values, reply.seqs))
+        pairs.as_of_seq = reply.as_of_seq
+        return pairs
 
     async def scan(self, kind: type[AnyScan], log: str, prefix: bytes | str, from_key: bytes | str,
                    to_key: bytes | str, limit: int | None, reverse: bool, stale: bool,
@@ -302,6 +348,7 @@ class Core:
         for lane in list(self._lanes.values()):
             await lane.window.worker.join()
             await lane.sender.worker.join()
+        self._warn_of_producers()
 
     async def leave(self, exception_type: type[BaseException] | None) -> None:
         """Ends a `with` block."""
@@ -337,6 +384,7 @@ class Core:
                 if lost := [a for a in appends if _may_be_lost(a)]:
                     self._given_up.update(lost)
                     print(_describe_loss(window, lost), file=sys.stderr, flush=True)
+            self._warn_of_producers()
 
     async def store_positions(self, may_suspend: bool, may_raise: bool = False) -> None:
         """Stores the committed positions of a client that ends, or reports their loss."""
@@ -352,6 +400,8 @@ class Core:
             self._stop()
             for window, appends in self._incomplete().items():
                 window.complete(list(appends))
+                while window.run_posted():
+                    pass
                 for append in appends:
                     if not append.future.cancelled():
                         append.future.exception()  # or asyncio would log each of them again
@@ -407,8 +457,20 @@ class Core:
 
     async def _flush(self, pending: dict[Window, set[Append]], timeout: float | None) -> None:
         began, timeout_s = monotonic(), self._timeout_s if timeout is None else checked_s(timeout)
+        is_patient = self._is_patient and timeout is None
+        ends = [(producer, producer._hurry()) for producer in self._all_producers()]
         for window, appends in pending.items():
-            await window.flush(appends, began, timeout_s, self._is_patient and timeout is None)
+            await window.flush(appends, began, timeout_s, is_patient)
+        for producer, end in ends:
+            await producer._wait_for(end, began, timeout_s, is_patient)
+
+    def _all_producers(self) -> list[BaseProducer]:
+        with self._lock:
+            return list(self._producers)
+
+    def _warn_of_producers(self) -> None:
+        for producer in self._all_producers():
+            producer._warn()
 
     def _in_callback(self) -> bool:
         return any(lane.window.worker.is_current() for lane in list(self._lanes.values()))

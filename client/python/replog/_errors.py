@@ -26,9 +26,11 @@ class ReplogError(Exception):
             may still enter it. "applied" if a batch with ack="all" is committed, but a member
             lacks it.
         cause: A code that distinguishes errors with the same status, such as "no-log", or None.
+        failed_records: The number of earlier records whose failure a `Producer` reports, or 0.
     """
 
     cause: str | None = None
+    failed_records = 0
     _cause_number = 0
 
     def __init__(self, status: Status, text: str, outcome: Outcome = "not-applied",
@@ -62,7 +64,7 @@ class ConditionFailed(ReplogError):
 
 
 class LeaseLost(ReplogError):
-    """The lease of a job had ended, and the call has changed nothing. The status is "ABORTED"."""
+    """The lease of a job had ended, and the call has left that job as it was. Is "ABORTED"."""
 
     cause = "lease-lost"
 

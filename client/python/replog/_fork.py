@@ -55,11 +55,11 @@ class Owner:
     """The process that has created a client."""
 
     def __init__(self) -> None:
-        self._pid = os.getpid()
+        self.pid = os.getpid()
 
     def is_other(self) -> bool:
         """Returns true in a child of that process."""
-        return os.getpid() != self._pid
+        return os.getpid() != self.pid
 
     def check(self) -> None:
         """Raises "FAILED_PRECONDITION" if the client cannot work in this process."""

@@ -138,17 +138,14 @@ class Io(Protocol):
 
 
 class _Monitor:
+    # `with` calls the lock directly. In a method, a KeyboardInterrupt could leave it locked.
+    __slots__ = ("__enter__", "__exit__", "notify_all", "_condition")
+
     def __init__(self) -> None:
-        self._condition = threading.Condition()
-
-    def __enter__(self) -> object:
-        return self._condition.__enter__()
-
-    def __exit__(self, *exception: Any) -> None:
-        self._condition.__exit__(*exception)
-
-    def notify_all(self) -> None:
-        self._condition.notify_all()
+        lock: Any = threading.RLock()
+        self._condition = threading.Condition(lock)
+        self.__enter__, self.__exit__ = lock.__enter__, lock.__exit__
+        self.notify_all = self._condition.notify_all
 
     async def wait(self, timeout_s: float | None = None) -> None:
         self._condition.wait(timeout_s)

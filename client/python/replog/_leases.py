@@ -11,13 +11,14 @@ from time import monotonic
 from typing import Literal
 
 from . import replog_pb2 as pb
-from ._errors import REFUSALS, ReplogError, closed_error, lease_lost_error
+from ._errors import REFUSALS, LeaseLost, ReplogError, closed_error, lease_lost_error
 from ._members import Call, Members, backoff_s
 from ._tasks import Tasks
 
 Use = Literal["done", "release", "renew", "unused"]  # the fields of a WorkRequest
 
 MAX_WORKERS = 1000
+MAX_JOBS = 256  # of a batch
 WAIT_S = 20.0  # of one call that waits for a job
 REPLY_S = 10.0  # for its reply, after that wait
 MOMENT_S = 0.2  # a younger call is not cancelled, because its job may be on the way
@@ -31,10 +32,9 @@ WARN_EVERY_S = 60.0  # for all workers of a client
 class Lease:
     """A job that the cluster has leased to a worker."""
 
-    def __init__(self, reply: pb.WorkReply) -> None:
-        self.job: pb.Job = reply.jobs[0]
-        self.cluster_id: int = reply.cluster_id
-        self.duration_s: float = reply.lease_ms / 1000
+    def __init__(self, job: pb.Job, cluster_id: int) -> None:
+        self.job, self.cluster_id = job, cluster_id
+        self.seq: int = job.record.seq
         self.is_left = False  # the program has gone on without ending it
         self.is_given_back = False  # by the worker, not by the program
         self.is_ended = False  # the worker no longer has it
@@ -48,7 +48,7 @@ class Lease:
 
     def check_open(self) -> None:
         """Raises an error if the lease has ended."""
-        seq = self.job.record.seq
+        seq = self.seq
         if self.is_ended and self.is_lost:
             raise lease_lost_error(seq)
         if self.is_ended:
@@ -56,8 +56,15 @@ class Lease:
                               "a job once, before the worker takes the next one or is closed")
 
 
+def _check_none_lost(leases: list[Lease]) -> None:
+    if seqs := [lease.seq for lease in leases if lease.is_lost]:
+        raise lease_lost_error(seqs[0]) if len(leases) == 1 else LeaseLost(
+            "ABORTED", f"the leases of {len(seqs)} of {len(leases)} jobs had ended, first that of "
+            f"job {seqs[0]}; this call has ended the others: see `lost` of each job")
+
+
 class Slot:
-    """The place for the one lease of a worker.
+    """The place for the leases of a worker, which all come from one reply.
 
     `leave`, `claim` and `stop` are for any thread. The other methods run in `tasks`.
     """
@@ -66,10 +73,11 @@ class Slot:
                  on_close: Callable[["Slot"], object], warn: Callable[[str], None]) -> None:
         self.members, self.tasks, self.log, self.consumer = members, tasks, log, consumer
         self.is_stopped = False
+        self.max_jobs = 1  # of the next call that takes some
         self.error: Exception | None = None  # has ended the worker
         self._on_close, self._warn = on_close, warn
         self._failing_since = inf  # all calls for a job have failed since then
-        self._lease: Lease | None = None
+        self._leases: list[Lease] = []  # is replaced as a whole, because other threads read it
         self._turn = asyncio.Lock()  # for calls that take or end a lease
         self._is_interrupted = False  # the last wait of the program has ended with an exception
         self._must_ask = False  # once, even if `_wait_until` has passed
@@ -81,14 +89,17 @@ class Slot:
         self._waiter: asyncio.Future[None] | None = None
 
     def leave(self) -> None:
-        """Marks the job of the program for its release, unless it has ended."""
-        if (lease := self._lease) and lease.claimed.locked():
-            lease.is_left = True
+        """Marks the jobs of the program for their release, unless they have ended."""
+        for lease in self._leases:
+            if lease.claimed.locked():
+                lease.is_left = True
 
-    def claim(self) -> Lease | None:
-        """Returns the lease for the program, if one has arrived that it has not received yet."""
-        lease = self._lease
-        return lease if lease and not self.is_stopped and lease.claim() else None
+    def claim(self) -> list[Lease]:
+        """Returns leases that the program has not received yet, once its earlier ones are gone."""
+        leases = self._leases
+        if self.is_stopped or any(lease.is_left for lease in leases):
+            return []
+        return [lease for lease in leases[:self.max_jobs] if lease.claim()]
 
     def stop(self) -> None:
         """Ends the wait, and returns an unused job. Does not wait."""
@@ -109,25 +120,28 @@ class Slot:
         self._is_interrupted = True
         self._settle_soon()
 
-    async def end(self, lease: Lease, use: Use, timeout_s: float) -> None:
-        """Finishes or releases a job for the program."""
+    async def end(self, leases: list[Lease], use: Use, timeout_s: float) -> None:
+        """Finishes or releases jobs for the program."""
         async with self._turn:
-            lease.check_open()
+            for lease in leases:
+                lease.check_open()
             try:
-                await self._end(lease, use, timeout_s)
+                await self._end(leases, use, timeout_s)
             finally:
-                if use == "release":  # after a failure, the lease passes
-                    self.forget(lease)
+                if use == "release":  # after a failure, the leases pass
+                    self.forget(leases)
 
-    def forget(self, lease: Lease) -> None:
-        """Stops renewing a lease."""
-        lease.is_ended = True
-        if lease is self._lease and self._renewer:
+    def forget(self, leases: list[Lease]) -> None:
+        """Stops renewing leases."""
+        for lease in leases:
+            lease.is_ended = True
+        self._leases = [lease for lease in self._leases if not lease.is_ended]
+        if self._renewer and not self._leases:
             self._renewer.cancel()
-            self._lease = self._renewer = None
+            self._renewer = None
 
     async def close(self) -> None:
-        """Ends the worker and its lease."""
+        """Ends the worker and its leases."""
         self.is_stopped = True
         self.leave()
         await asyncio.wait([self._settle_soon()])
@@ -152,13 +166,13 @@ class Slot:
         try:
             async with self._turn:
                 while True:
-                    lease, wants_jobs = self._lease, self._wants_jobs()
-                    if lease and lease.is_left:
-                        await self._give_back(lease, "release")
-                    elif lease and not wants_jobs and lease.claim():
-                        await self._give_back(lease, "unused")
-                    elif lease or not wants_jobs or not (self._must_ask
-                                                         or monotonic() < self._wait_until):
+                    leases, wants_jobs = self._leases, self._wants_jobs()
+                    if left := [lease for lease in leases if lease.is_left]:
+                        await self._give_back(left, "release")
+                    elif not wants_jobs and (unused := list(filter(Lease.claim, leases))):
+                        await self._give_back(unused, "unused")
+                    elif leases or not wants_jobs or not (self._must_ask
+                                                          or monotonic() < self._wait_until):
                         return
                     elif await self._take():
                         failures = 0
@@ -173,7 +187,7 @@ class Slot:
     async def _take(self) -> bool:
         """Waits for a job with one call. Returns false after a failure that may pass."""
         wait_s = max(0.0, min(WAIT_S, self._wait_until - monotonic()))
-        request = pb.WorkRequest(log=self.log, consumer=self.consumer, take=1,
+        request = pb.WorkRequest(log=self.log, consumer=self.consumer, take=self.max_jobs,
                                  wait_ms=ceil(wait_s * 1000))
         try:
             self._accept(await self._call(request, wait_s + REPLY_S, is_idle=True))
@@ -196,31 +210,34 @@ class Slot:
 
     def _accept(self, reply: pb.WorkReply) -> None:
         if reply.jobs:
-            lease = Lease(reply)
-            self._renewer = self.tasks.start(self._renew(lease))
-            self._lease = lease
+            self._renewer = self.tasks.start(self._renew(reply.lease_ms / 1000))
+            self._leases = [Lease(job, reply.cluster_id) for job in reply.jobs]
 
-    async def _give_back(self, lease: Lease, use: Use) -> None:
-        lease.is_given_back = not lease.is_ended
-        self.forget(lease)
-        if not lease.is_lost:
+    async def _give_back(self, leases: list[Lease], use: Use) -> None:
+        for lease in leases:
+            lease.is_given_back = not lease.is_ended
+        self.forget(leases)
+        if held := [lease for lease in leases if not lease.is_lost]:
             with contextlib.suppress(ReplogError):
-                await self._end(lease, use, GIVE_BACK_S)
+                await self._end(held, use, GIVE_BACK_S)
 
-    async def _end(self, lease: Lease, use: Use, timeout_s: float) -> None:
+    async def _end(self, leases: list[Lease], use: Use, timeout_s: float) -> None:
         """Repeats a call until a member processes it, or the time is over."""
         deadline, failures, in_doubt = monotonic() + timeout_s, 0, False
         while True:
-            request = self._request(lease, use)
-            # The job in each lost reply stays leased, and loses an attempt.
-            request.take = int(use == "done" and self._wants_jobs() and not lease.may_be_done)
+            request = self._request(leases, use)
+            # The jobs in each lost reply stay leased, and lose an attempt.
+            if (use == "done" and self._wants_jobs() and set(leases).issuperset(self._leases)
+                    and not any(lease.may_be_done for lease in leases)):
+                request.take = self.max_jobs
             try:
                 reply = await self._call(request, deadline - monotonic())
                 break
             except ReplogError as error:
                 failure = error
             in_doubt |= failure.outcome != "not-applied"
-            lease.may_be_done |= in_doubt and use == "done"
+            for lease in leases:
+                lease.may_be_done |= in_doubt and use == "done"
             failures += 1
             if self._is_final(failure):
                 status, text = failure.status, failure.text
@@ -231,38 +248,46 @@ class Slot:
                 status, text = failure.status, (f"no answer to Work within {timeout_s:g} s; last "
                                                 f"failure: {failure.text}")
             raise ReplogError(status, text, "unknown" if in_doubt else "not-applied", failure.cause)
-        lease.is_lost = bool(reply.lost) and not (
-            lease.may_be_done and reply.lost[0].finished if use == "done" else in_doubt)
-        self.forget(lease)
+        finished = {lost.seq: lost.finished for lost in reply.lost}
+        for lease in leases:
+            lease.is_lost = lease.seq in finished and not (
+                lease.may_be_done and finished[lease.seq] if use == "done" else in_doubt)
+        self.forget(leases)
         self._accept(reply)
-        if lease.is_lost:
-            raise lease_lost_error(lease.job.record.seq)
+        _check_none_lost(leases)
 
-    async def _renew(self, lease: Lease) -> None:
+    async def _renew(self, duration_s: float) -> None:
         """Continues through an outage of any length, because a new leader restarts all leases."""
-        period_s, failures = lease.duration_s / 3, 0
+        period_s, failures = duration_s / 3, 0
         due = monotonic() + period_s
         while True:
             await asyncio.sleep(min(backoff_s(failures), period_s / 2) if failures
                                 else due - monotonic())
             due = monotonic() + period_s
+            if not (held := [lease for lease in self._leases if not lease.is_lost]):
+                return
             try:
-                if (await self._call(self._request(lease, "renew"),
-                                     min(max(period_s, MIN_RENEWAL_S), REPLY_S))).lost:
-                    break
-                failures = 0
+                reply = await self._call(self._request(held, "renew"),
+                                         min(max(period_s, MIN_RENEWAL_S), REPLY_S))
+                seqs, failures = {lost.seq for lost in reply.lost}, 0
+                self._lose([lease for lease in held if lease.seq in seqs])
             except ReplogError as error:
                 if self._is_final(error):
-                    break
+                    return self._lose(held)
                 failures += 1
-        if not lease.is_ended:
-            lease.is_lost = True
-        if lease.claim():  # the program never sees it
-            self.forget(lease)
 
-    def _request(self, lease: Lease, use: Use) -> pb.WorkRequest:
-        request = pb.WorkRequest(log=self.log, consumer=self.consumer, cluster_id=lease.cluster_id)
-        getattr(request, use).add(seq=lease.job.record.seq, token=lease.job.token)
+    def _lose(self, leases: list[Lease]) -> None:
+        for lease in leases:
+            if not lease.is_ended:
+                lease.is_lost = True
+        self.forget(list(filter(Lease.claim, leases)))  # the program never sees these
+
+    def _request(self, leases: list[Lease], use: Use) -> pb.WorkRequest:
+        request = pb.WorkRequest(log=self.log, consumer=self.consumer,
+                                 cluster_id=leases[0].cluster_id)
+        add = getattr(request, use).add
+        for lease in leases:
+            add(seq=lease.seq, token=lease.job.token)
         return request
 
     async def _call(self, request: pb.WorkRequest, timeout_s: float,

@@ -34,6 +34,7 @@ AVOID_S = 10.0  # for this time after its failure, a leader is reached through o
 FORWARD_S = 2.0  # after this time of forwarding, the client looks for the leader again
 NEAR_S = 0.025  # the next endpoint is tried after this time
 CHOICE_S = 1.0  # limit of the search for a near member
+BUNDLE_BYTES = 128 << 10
 SERVING = b"\x08\x01"  # a HealthCheckResponse
 # A silent member is detected after two seconds. With a crowd of readers, the answer to a PING
 # waits behind their replies, and a false alarm would make all of them call again.
@@ -213,6 +214,8 @@ class Members:
             await self._choose_near(start + limit_s)
             timeout_s = timeout_s and timeout_s - (monotonic() - start)
         metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
+        if method == "AppendStream":
+            metadata.append(("replog-bundles", str(BUNDLE_BYTES)))
         if is_quiet:
             metadata.append(("replog-quiet", "yes"))
         if self._cluster:
@@ -408,6 +411,28 @@ class Members:
             if monotonic() >= deadline:
                 raise ReplogError("UNAVAILABLE", f"no answer to {method} within {timeout_s:g} s; "
                                   f"last failure: {failure.text}", outcome, failure.cause)
+
+    async def call_new(self, method: str, request: Message, kind: type[Reply],
+                       timeout_s: float) -> Reply:
+        """Is `call` for a read that older members lack. Tries each member before it gives up."""
+        deadline = monotonic() + timeout_s
+        try:
+            return await self.call(method, request, kind, timeout_s)
+        except ReplogError as error:
+            if error.status != "UNIMPLEMENTED":
+                raise
+            refusal = error
+        tried: set[str] = set()
+        while not self.are_all(tried):
+            call = await self.start(method, request.SerializeToString(), True,
+                                    deadline - monotonic(), tried, is_named=True)
+            tried.add(call.member.address)
+            try:
+                return await call.only_reply(kind)
+            except ReplogError as error:
+                if error.status not in ("UNIMPLEMENTED", "UNAVAILABLE"):
+                    raise copy_of(error, "not-applied") from None
+        raise refusal
 
     def close(self) -> None:
         """Cancels all calls, and closes the connections."""

@@ -3,13 +3,16 @@
 import warnings
 import weakref
 from asyncio import CancelledError
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from functools import partial
 from math import inf
+from os import getpid
 from time import monotonic, time
-from typing import Any, NamedTuple, Self
+from typing import Any, Self
 
 from . import replog_pb2 as pb
-from ._checks import checked_real, checked_s
+from ._checks import checked_number, checked_real, checked_s
 from ._commits import Commits, Cursor
 from ._errors import ReplogError, TruncatedWarning, copy_of
 from ._features import filters_of
@@ -25,18 +28,56 @@ HEARTBEAT_S = 3.0  # with `follow`, a member sends an empty reply at this interv
 QUIET_HEARTBEAT_S = 20.0
 
 
-class _Progress(NamedTuple):
-    """The state of a reader. It is replaced as a whole, so no signal or thread sees a mixture."""
+@dataclass(slots=True)
+class _Progress:
+    """The state of a reader. Only `n_returned` changes, so no signal or thread sees a mixture."""
 
-    position: Position  # after the last record that was returned or skipped
-    returned_seq: int  # of the last record that was returned
-    records: Sequence[pb.Record]  # of the last reply
-    n_returned: int  # of these
-    received: Position  # after the last reply
-    n_left: float  # of the count
+    start: Position  # before the records
+    records: list[Record]  # of the last reply
+    received: Position  # after them
+    n_later: float  # the rest of the count, after them
     cursor: Cursor
     consumer_as_of_seq: int = 0  # a commit with it fails if a seek has moved the consumer since
-    is_in_batch: bool = False  # the last record that was returned does not end its batch
+    earlier_seq: int = 0  # of the last record before them
+    starts_in_batch: bool = False  # that record does not end its batch
+    n_returned: int = 0  # of the records
+
+    def place(self) -> tuple[Position, int]:
+        """Returns the position of the reader, and the seq of the last record that it returned."""
+        if not (n_returned := self.n_returned):
+            return self.start, self.earlier_seq
+        seq = self.records[n_returned - 1].seq
+        if n_returned == len(self.records):
+            return self.received, seq
+        return Position(self.received.cluster_id, seq + 1), seq
+
+    @property
+    def n_left(self) -> float:
+        """The rest of the count."""
+        return self.n_later + len(self.records) - self.n_returned
+
+    @property
+    def is_in_batch(self) -> bool:
+        """True if the last record that was returned does not end its batch."""
+        if self.n_returned:
+            return not self.records[self.n_returned - 1].ends_batch
+        return self.starts_in_batch
+
+
+def _decode(found: Iterable[pb.Record]) -> list[Record]:
+    """Avoids the constructor of the frozen class, which would double the cost of reading."""
+    records, new, delete = [], object.__new__, pb.DELETE
+    for r in found:
+        record = new(Record)
+        fields = record.__dict__
+        fields["seq"] = r.seq
+        fields["op"] = "DELETE" if r.op == delete else "PUT"
+        fields["key"] = r.key
+        fields["value"] = r.value
+        fields["time_us"] = r.time_us
+        fields["ends_batch"] = r.ends_batch
+        records.append(record)
+    return records
 
 
 def _on_drop(owner: object, function: Callable[..., None], *arguments: object) -> Any:
@@ -65,9 +106,9 @@ class BaseReader:
         self._waited_s = 0.0  # since the last reply
         start = Position(request.cluster_id, request.from_seq)
         cursor = Cursor(request.log, request.consumer)
-        self._progress = _Progress(start, 0, (), 0, start, count, cursor)
+        self._progress = _Progress(start, [], start, count, cursor)
         self._finalizer = _on_drop(self, _abandon, self._receiver, commits, cursor)
-        self._processed_seq = 0  # `returned_seq` as of the last `commit`
+        self._processed_seq = 0  # of the last record that was returned before a `commit`
         self._is_closed, self._seeks = False, 0
         self._seeks_time = bool(request.since_us)  # it may lie ahead, so each call needs it
         self._truncated_before_us, self._has_warned = 0, False
@@ -80,7 +121,7 @@ class BaseReader:
 
         Save it after a record with `ends_batch`, and pass it to `Log.read` to continue there.
         """
-        return self._progress.position
+        return self._progress.place()[0]
 
     @property
     def truncated_before_us(self) -> int:
@@ -103,18 +144,19 @@ class BaseReader:
         """
         self._members.owner.check()
         progress = self._progress
-        progress.cursor.committed_seq = progress.position.next_seq
-        self._mark(progress)
+        position, returned_seq = progress.place()
+        progress.cursor.committed_seq = position.next_seq
+        self._mark(progress, position, returned_seq)
 
     def _consumer_commits(self) -> Commits:
         if not self._commits:
             raise ReplogError("FAILED_PRECONDITION", "reader has no consumer: pass one to read")
         return self._commits
 
-    def _mark(self, progress: _Progress) -> None:
+    def _mark(self, progress: _Progress, position: Position, returned_seq: int) -> None:
         commits = self._consumer_commits()
-        progress.cursor.wanted = progress.position, progress.consumer_as_of_seq
-        self._processed_seq = progress.returned_seq
+        progress.cursor.wanted = position, progress.consumer_as_of_seq
+        self._processed_seq = returned_seq
         commits.add(progress.cursor)
 
     async def _flush(self, timeout: float | None) -> None:
@@ -199,7 +241,7 @@ class BaseReader:
         cursor = Cursor(self._request.log, self._request.consumer)
         self._finalizer.detach()
         self._finalizer = _on_drop(self, _abandon, self._receiver, self._commits, cursor)
-        self._progress = _Progress(start, 0, (), 0, start, self._progress.n_left, cursor)
+        self._progress = _Progress(start, [], start, self._progress.n_left, cursor)
         self._processed_seq, self._seeks = 0, self._seeks + 1
 
     def _is_complete(self) -> bool:
@@ -260,37 +302,53 @@ class BaseReader:
     def _accept(self, message: bytes) -> None:
         reply, old = pb.ReadReply.FromString(message), self._progress
         before, to_seq = old.received, self._request.to_seq or 1 << 64
-        records = [r for r in reply.records if before.next_seq <= r.seq <= to_seq]
+        records = _decode(reply.records)
+        if records and (records[0].seq < before.next_seq or records[-1].seq > to_seq):
+            records = [r for r in records if before.next_seq <= r.seq <= to_seq]
         # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
         received = Position(reply.cluster_id or before.cluster_id,
                             max(min(reply.next_seq, to_seq + 1), before.next_seq))
-        position = old.position if records else received
+        position, returned_seq = old.place()
+        position = position if records else received
         if self._request.from_end and not position.next_seq and records:
             position = Position(received.cluster_id, records[0].seq)
+        if len(records) > old.n_left:
+            del records[int(old.n_left):]
+            received = Position(received.cluster_id, records[-1].seq + 1) if records else position
         self._log_id = reply.log_id or self._log_id
         self._truncated_before_us = reply.truncated_before_us or self._truncated_before_us
-        self._progress = _Progress(position, old.returned_seq, records, 0, received, old.n_left,
+        self._progress = _Progress(position, records, received, old.n_left - len(records),
                                    old.cursor, reply.consumer_as_of_seq or old.consumer_as_of_seq,
-                                   old.is_in_batch)
+                                   returned_seq, old.is_in_batch)
         if records or (time() - CLOCKS_DIFFER_S) * 1e6 > self._request.since_us:
             self._seeks_time = False
         if received.next_seq > to_seq:
             self._receiver.close()
         # Otherwise a consumer with a rare prefix would hold the whole log.
-        if self._request.consumer and self._processed_seq == old.returned_seq:
-            self._mark(self._progress)
+        if self._request.consumer and self._processed_seq == returned_seq:
+            self._mark(self._progress, position, returned_seq)
+
+    def _has_next(self) -> bool:
+        """Returns true if `_fill` has nothing to do before the next record of the same reply."""
+        progress = self._progress
+        return (0 < progress.n_returned < len(progress.records)
+                and not (self._is_closed or progress.cursor.failure or progress.cursor.is_moved)
+                and getpid() == self._members.owner.pid)
 
     def _take(self) -> Record:
-        _, _, records, index, received, n_left, cursor, as_of_seq, _ = self._progress
-        r, is_last = records[index], index + 1 == len(records)
-        record = Record(r.seq, "DELETE" if r.op == pb.DELETE else "PUT", r.key, r.value, r.time_us,
-                        r.ends_batch)
-        after = _Progress(received if is_last else Position(received.cluster_id, r.seq + 1), r.seq,
-                          records, index + 1, received, n_left - 1, cursor, as_of_seq,
-                          not r.ends_batch)
+        progress = self._progress
+        record = progress.records[progress.n_returned]
         # Python runs signal handlers and other threads only at calls, loops and, with a debugger,
         # at new lines. None of these may lie between this assignment and the program.
-        self._progress = after; return record  # noqa: E702
+        progress.n_returned += 1; return record  # noqa: E702
+
+    def _take_batch(self, max_records: int) -> list[Record]:
+        self._receiver.reads_ahead = True
+        progress = self._progress
+        records = progress.records[progress.n_returned:progress.n_returned + max_records]
+        if progress.cursor.is_moved:  # the seek takes effect after the present atomic batch
+            del records[next((n for n, r in enumerate(records, 1) if r.ends_batch), len(records)):]
+        progress.n_returned += len(records); return records  # noqa: E702 (see _take)
 
 
 class Reader(BaseReader):
@@ -310,7 +368,26 @@ class Reader(BaseReader):
     def poll(self, timeout: float) -> Record | None:
         """Returns the next record, or None after `timeout` seconds and at the end of the read."""
         deadline = monotonic() + checked_real("timeout", timeout)
-        return self._take() if run(self._fill(deadline)) else None
+        return self._take() if self._has_next() or run(self._fill(deadline)) else None
+
+    def poll_batch(self, max_records: int, timeout: float) -> list[Record]:
+        """Returns the next list of `batches`, or [] after `timeout` seconds and at the end."""
+        checked_number("max_records", max_records, 1)
+        deadline = monotonic() + checked_real("timeout", timeout)
+        return self._take_batch(max_records) if run(self._fill(deadline)) else []
+
+    def batches(self, max_records: int = 1000) -> Iterator[list[Record]]:
+        """Iterates over lists of the records that have arrived. Waits only for the first one.
+
+        `position` and `commit` cover the whole list, which may end within an atomic batch.
+        """
+        return iter(partial(self._next_batch, checked_number("max_records", max_records, 1)), [])
+
+    def _next_batch(self, max_records: int) -> list[Record]:
+        if run(self._fill(inf)):
+            return self._take_batch(max_records)
+        self.close()
+        return []
 
     def flush(self, *, timeout: float | None = None) -> None:
         """Waits until the position of the last `commit` is stored, or raises ReplogError.
@@ -327,7 +404,7 @@ class Reader(BaseReader):
         return self
 
     def __next__(self) -> Record:
-        if run(self._fill(inf)):
+        if self._has_next() or run(self._fill(inf)):
             return self._take()
         self.close()
         raise StopIteration

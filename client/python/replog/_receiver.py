@@ -3,6 +3,7 @@
 import queue
 import random
 from asyncio import CancelledError
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from math import inf
@@ -20,6 +21,8 @@ RETRIES_PER_S = 4000  # of all of them
 TURN_S = 0.05  # none of them begins a call for this time after a connection has failed
 QUIET_READERS = 512  # further ones ask for fewer heartbeats
 HEARTBEAT_BYTES = 64  # at most
+AHEAD_BYTES = 256 << 10
+PAUSED = object()  # follows the last reply of `_fetch_ahead`
 MIN_CHOICE_S = 0.1  # for finding a near member, also in a shorter wait
 
 
@@ -44,6 +47,7 @@ class Receiver:
                               cause="too-many-readers")
         self.failure: ReplogError | None = None  # of the last attempt, until a reply arrives
         self.ended = False
+        self.reads_ahead = False  # joins the small replies that a follower gets between two waits
         self.full_s = 0.0  # for this time, all members have had too many readers
         self._members, self._method, self._is_endless = members, method, is_endless
         self._is_named = is_named
@@ -97,16 +101,20 @@ class Receiver:
                 continue
             call = self._call or await self._start(request(), deadline)
             if not self._is_fetching:
-                # gRPC has no timeout for a single reply.
-                self._is_fetching = True
-                start = self._members.tasks().spawn if call.in_task else self._members.io.background
-                start(partial(_fetch, call, self._results, self._is_endless and not self._is_first))
+                self._start_fetching(call)
             try:
                 result = await self._results.get(deadline - monotonic())
             except queue.Empty:
                 return None
-            self._is_fetching = isinstance(result, _Heartbeat)
-            if self._is_fetching:
+            self._is_fetching = isinstance(result, (_Heartbeat, deque))
+            if isinstance(result, deque):
+                if not result:
+                    continue
+                # Protobuf reads this as one reply with all records, and the last of each number.
+                result = b"".join([result.popleft() for _ in range(len(result))])
+            elif result is PAUSED:
+                continue
+            elif self._is_fetching:
                 result.is_taken = True
                 result = result.reply
             if self.ended:
@@ -122,6 +130,13 @@ class Receiver:
                 return result
             self._call_ended(call, result)
         return None
+
+    def _start_fetching(self, call: Call) -> None:
+        """Receives in the background, because gRPC has no timeout for a single reply."""
+        self._is_fetching, is_live = True, self._is_endless and not self._is_first
+        start = self._members.tasks().spawn if call.in_task else self._members.io.background
+        start(partial(_fetch_ahead, call, self._results) if is_live and self.reads_ahead
+              else partial(_fetch, call, self._results, is_live))
 
     async def _start(self, request: bytes, deadline: float) -> Call:
         self._results, self._is_fetching, self._is_first = self._members.io.mailbox(), False, True
@@ -207,3 +222,17 @@ async def _fetch(call: Call, results: Mailbox, passes_heartbeats: bool) -> None:
         results.put(reply)
     except ReplogError as error:
         results.put(copy_of(error, error.outcome))  # its traceback would keep the call
+
+
+async def _fetch_ahead(call: Call, results: Mailbox) -> None:
+    """Collects replies in one queue, and posts that queue for each of them."""
+    replies: deque[bytes] = deque()
+    size_bytes = 0
+    try:
+        while size_bytes < AHEAD_BYTES and (reply := await call.receive()) is not None:
+            size_bytes += max(len(reply), HEARTBEAT_BYTES)
+            replies.append(reply)
+            results.put(replies)
+        results.put(None if reply is None else PAUSED)
+    except ReplogError as error:
+        results.put(copy_of(error, error.outcome))

@@ -2,6 +2,7 @@
 
 import re
 from functools import partial
+from itertools import islice
 from math import inf
 from time import monotonic
 
@@ -10,13 +11,14 @@ from ._errors import (REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTa
                       closed_error, copy_of, lease_lost_error, no_log_error)
 from ._features import NO_SESSION, unsupported
 from ._io import Work
-from ._members import Call, Members, backoff_s
+from ._members import BUNDLE_BYTES, Call, Members, backoff_s
 from ._types import Appended, Session
 from ._window import Append, Window
 
 OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
 MAX_LOGS = 16384
+FRAME_BYTES = 4  # at most, for the tag and the length of an append in a bundle
 HTTP_TOO_LARGE = re.compile(r"status\D{1,8}413\b")
 TAKEN_OVER = "was taken over by another client, or has ended: stop appending"
 
@@ -52,6 +54,7 @@ class Sender:
         self._failures = 0
         self._refused_above_bytes = inf  # a larger append goes alone, to fail alone
         self._has_reply = False  # on the current call
+        self._bundle_bytes = 0.0  # the limit of the current call; 0: no bundles
         self._is_named = False  # the current call uses the service Logs
         self._answered_logs: set[str] = set()  # for unnumbered appends, on the current call
         self.worker = members.io.worker(self._run, "replog-sender")
@@ -152,7 +155,7 @@ class Sender:
         with self._changed:
             appends = self._window.appends
             return (not self._has_conditions and index < len(appends)
-                    and len(appends[index].request.conditions) > 0)
+                    and appends[index].has_conditions)
 
     async def _prove_conditions(self) -> None:
         """Makes one attempt. Fails the appends with conditions if these cannot be used."""
@@ -174,8 +177,7 @@ class Sender:
             raise failure
         self._tried, self._failures = set(), 0
         with self._changed:
-            self._window.fail_locked([a for a in self._window.appends if a.request.conditions],
-                                     failure)
+            self._window.fail_locked([a for a in self._window.appends if a.has_conditions], failure)
 
     async def _stream_unnumbered(self) -> None:
         """Finds a member that replies first, because a failed connection would fail the append."""
@@ -192,7 +194,7 @@ class Sender:
             await self._stream()
 
     def _first_log_locked(self) -> str:
-        return str(self._window.appends[0].request.log) if self._window.appends else ""
+        return self._window.appends[0].log if self._window.appends else ""
 
     def _is_first_named_locked(self) -> bool:
         return bool(self._window.appends) and self._window.appends[0].is_named
@@ -200,7 +202,7 @@ class Sender:
     async def _start_stream(self) -> Call:
         forward, timeout_s = self._members.forwards(), None
         with self._changed:
-            self._has_reply = False
+            self._has_reply, self._bundle_bytes = False, 0
             self._is_named = self._is_first_named_locked()
             self._answered_logs.clear()
             if self._is_timed and self._window.appends:
@@ -239,8 +241,8 @@ class Sender:
         first, append = appends[0], appends[self._in_flight]
         if not (first.is_numbered and append.is_numbered):
             # The refusal of one log ends the call, and would leave appends to others in doubt.
-            previous_log = appends[self._in_flight - 1].request.log
-            if previous_log != append.request.log and previous_log not in self._answered_logs:
+            previous_log = appends[self._in_flight - 1].log
+            if previous_log != append.log and previous_log not in self._answered_logs:
                 return False
             # A member that does not lead proves only of the first one that it was not appended.
             return self._has_reply and not first.is_numbered and not append.is_numbered
@@ -257,44 +259,72 @@ class Sender:
             await self._changed.wait_for(lambda: attempt != self._attempt or self._may_send_locked()
                                          or self._wants_session_locked())
             if (attempt != self._attempt or (forward and not self._members.forwards())
-                    or self._wants_session_locked() or self._needs_proof(self._in_flight)):
+                    or self._wants_session_locked()):
                 return None
-            append = self._window.appends[self._in_flight]
-            if append.is_timed != self._is_timed:  # the call has the deadline of another one
-                return None
-            if append.is_named != self._is_named and not (
-                    self._is_named and (self._in_flight or self._has_reply)):
+            append, request = self._window.appends[self._in_flight], pb.AppendRequest()
+            if not self._suits_call_locked(append):
                 return None
             if append.is_numbered:
                 if not (session := self._session) or self._taken_over:
                     return None
-                append.request.MergeFrom(pb.AppendRequest(
+                request = pb.AppendRequest(
                     session=session.session, cluster_id=session.cluster_id,
-                    sequence=self._acked_below + self._in_flight, acked_below=self._acked_below))
-            append.in_flight = True
+                    sequence=self._acked_below + self._in_flight, acked_below=self._acked_below)
+            bodies = self._take_locked(request.ByteSize())
+        if len(bodies) == 1:
+            return bytes(request.SerializeToString() + bodies[0])
+        request.bundle.extend(bodies)
+        return bytes(request.SerializeToString())
+
+    def _suits_call_locked(self, append: Append) -> bool:
+        """Returns false if an append needs another call."""
+        if append.has_conditions and not self._has_conditions:
+            return False
+        if append.is_timed != self._is_timed:  # the call has the deadline of another one
+            return False
+        return append.is_named == self._is_named or (
+            self._is_named and (self._in_flight > 0 or self._has_reply))
+
+    def _take_locked(self, header_bytes: int) -> list[bytes]:
+        """Puts the next append in flight, and all further ones that may share its message.
+
+        The window has no more appends than a bundle may have.
+        """
+        bodies: list[bytes] = []
+        room_bytes = self._bundle_bytes - header_bytes
+        for append in islice(self._window.appends, self._in_flight, None):
+            room_bytes -= append.size_bytes + FRAME_BYTES
+            if bodies and not (room_bytes >= 0 and self._may_send_locked()
+                               and self._suits_call_locked(append)):
+                break
+            append.in_flight, append.message_bytes = True, header_bytes + append.size_bytes
             self._in_flight += 1
-            return bytes(append.request.SerializeToString())
+            bodies.append(append.body)
+        return bodies
 
     def _answer_locked(self, reply: pb.AppendReply) -> None:
-        if (self._window.closed or not self._in_flight
-                or reply.sequence != self._window.appends[0].request.sequence):
+        appends, seqs = self._window.appends, list(reply.further_seqs)
+        n_appends = 1 + len(seqs) // 2
+        if (self._window.closed or n_appends > self._in_flight or len(seqs) % 2
+                or reply.sequence != (self._acked_below if appends[0].is_numbered else 0)):
             raise ReplogError("INTERNAL", "reply does not belong to an append in flight")
-        append = self._window.appends[0]
-        self._in_flight -= 1
-        self._acked_below += append.is_numbered
-        self._has_reply = True
-        self._failures, self._window.last_failure = 0, None
-        self._window.answered = monotonic()
-        if not append.is_numbered and len(self._answered_logs) <= MAX_LOGS:
-            self._answered_logs.add(append.request.log)
-        self._window.finish_locked(append, _result_of(append.request, reply))
+        self._in_flight -= n_appends
+        self._has_reply, self._failures = True, 0
+        if reply.bundle_bytes:
+            self._bundle_bytes = min(reply.bundle_bytes, BUNDLE_BYTES, self._refused_above_bytes)
+        if appends[0].is_numbered:
+            self._acked_below += n_appends
+        elif len(self._answered_logs) <= MAX_LOGS:
+            self._answered_logs.update(append.log for append in islice(appends, n_appends))
+        self._window.answer_locked([_result_of(appends[0], reply),
+                                    *map(Appended, seqs[::2], seqs[1::2])])
 
     def _find_rejected_locked(self, failure: ReplogError, trailer: str | None) -> Append | None:
         """Returns the append that a member has rejected on this call, if the failure proves it."""
         sent = [append for append in self._window.appends if append.in_flight]
         if failure.cause == "message-too-large":
             self._refused_above_bytes = limit = failure._cause_number
-            return next((a for a in sent if a.request.ByteSize() > limit), None)
+            return next((a for a in sent if a.message_bytes > limit), None)
         is_rejected = _is_lost(failure, trailer) or (
             trailer == "not-applied" and failure.status in REFUSALS | {"RESOURCE_EXHAUSTED"})
         return sent[0] if sent and is_rejected else None
@@ -394,17 +424,18 @@ class Sender:
             "FAILED_PRECONDITION", f"session {self._name} {why} ({cause.text})")
 
 
-def _result_of(request: pb.AppendRequest, reply: pb.AppendReply) -> Appended | ReplogError:
+def _result_of(append: Append, reply: pb.AppendReply) -> Appended | ReplogError:
     if reply.no_log:
-        return no_log_error(request.log)
+        return no_log_error(append.log)
     if reply.no_lease:
-        return lease_lost_error(request.job.seq)
+        return lease_lost_error(pb.AppendRequest.FromString(append.body).job.seq)
     if reply.no_kv:
-        return ReplogError("FAILED_PRECONDITION", f"log {request.log} was created with no_kv, and "
+        return ReplogError("FAILED_PRECONDITION", f"log {append.log} was created with no_kv, and "
                                                   "keeps no keys: use a condition without a key",
                            cause="no-kv")
     if reply.failed_condition:
-        return ConditionFailed(request.conditions[reply.failed_condition - 1].key, reply.actual_seq)
+        conditions = pb.AppendRequest.FromString(append.body).conditions
+        return ConditionFailed(conditions[reply.failed_condition - 1].key, reply.actual_seq)
     return Appended(reply.first_seq, reply.last_seq)
 
 

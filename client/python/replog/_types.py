@@ -45,6 +45,16 @@ class Pair:
     seq: int
 
 
+class Pairs(list[Pair | None]):
+    """The result of `Log.get_many`: for each key, its pair or None.
+
+    Attributes:
+        as_of_seq: The values include all records up to this seq, and no later one.
+    """
+
+    as_of_seq = 0
+
+
 @dataclass(frozen=True)
 class Record:
     """A committed write at `seq` in the log. The value of a "DELETE" is empty.

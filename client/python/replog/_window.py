@@ -3,8 +3,8 @@
 import os
 import weakref
 from collections import OrderedDict, deque
+from collections.abc import Callable
 from concurrent.futures import Future
-from dataclasses import dataclass
 from math import inf
 from time import monotonic
 from typing import Any
@@ -19,31 +19,27 @@ from ._types import Appended
 CALL_GRACE_S = 1.0  # a call with the deadline of its append ends with a more precise error
 
 
-@dataclass(eq=False)
 class Append:
-    """An append, from `submit` until it no longer has to be sent."""
+    """An append, from `submit` or a producer until it no longer has to be sent."""
 
-    request: pb.AppendRequest
-    size_bytes: int
-    timeout_s: float
-    deadline: float
-    is_patient: bool  # the timeout starts again whenever an earlier append is answered
-    future: Any  # of threads, or of asyncio
-    in_flight: bool = False  # sent on the current call
-    in_doubt: bool = False  # an earlier call may have appended it
-    is_timed: bool = False  # the current call has its deadline
-    is_suspect: bool = False  # it was refused, and is repeated only after all earlier appends
-    result: Appended | ReplogError | None = None  # once it is reported
-
-    @property
-    def is_numbered(self) -> bool:
-        """True if it belongs to a session, and so can be repeated."""
-        return bool(self.request.ack != pb.LEADER)
-
-    @property
-    def is_named(self) -> bool:
-        """True if it needs the service Logs."""
-        return bool(self.request.log or self.request.HasField("job"))
+    def __init__(self, request: pb.AppendRequest, timeout_s: float, is_patient: bool, future: Any,
+                 on_result: Callable[[], None] | None = None) -> None:
+        self.body: bytes = request.SerializeToString()  # without the fields of the session
+        self.size_bytes = len(self.body)
+        self.message_bytes = 0  # with those fields, as it was last sent
+        self.log: str = request.log
+        self.is_numbered: bool = request.ack != pb.LEADER  # in a session, so it can be repeated
+        self.is_named = bool(self.log or request.HasField("job"))  # it needs the service Logs
+        self.has_conditions = bool(request.conditions)
+        self.timeout_s, self.deadline = timeout_s, monotonic() + timeout_s
+        self.is_patient = is_patient  # each reply to an earlier append starts the timeout again
+        self.future = future  # of threads, or of asyncio
+        self.on_result = on_result  # a producer has this instead of a future
+        self.in_flight = False  # sent on the current call
+        self.in_doubt = False  # an earlier call may have appended it
+        self.is_timed = False  # the current call has its deadline
+        self.is_suspect = False  # it was refused, and is repeated only after all earlier appends
+        self.result: Appended | ReplogError | None = None  # once it is reported
 
     @property
     def due(self) -> float:
@@ -71,7 +67,8 @@ class Window:
         self.answered = -inf  # the time of the last reply
         self.closed = False
         self._limit, self._free_bytes = limit, limit_bytes
-        self._waiting: OrderedDict[Append, Latch] = OrderedDict()  # for space
+        self._waiting: OrderedDict[Append, Latch | None] = OrderedDict()  # for space
+        self._posted: dict[Callable[[], None], None] = {}
         self._results: list[Append] = []
         self._incomplete: set[Append] = set()
         self._next_deadline = inf
@@ -79,20 +76,19 @@ class Window:
         _windows.add(self)
 
     async def add(self, request: pb.AppendRequest, timeout_s: float, is_patient: bool,
-                  may_wait: bool) -> Any:
+                  in_callback: Callable[[], bool]) -> Any:
         """Waits for space, queues an append, and returns its future."""
         io = self._members.io
-        append = Append(request, request.ByteSize(), timeout_s, monotonic() + timeout_s, is_patient,
-                        io.future())
+        append = Append(request, timeout_s, is_patient, io.future())
         with self.changed:
             if self.closed:
                 raise closed_error()
-            if self._fits_locked(append) and not (self._waiting and may_wait):
+            if self._fits_locked(append) and (not self._waiting or in_callback()):
                 self._queue_locked(append)
                 return append.future
             queued = self._waiting[append] = io.latch()
         try:
-            left_s = timeout_s if may_wait else 0
+            left_s = 0 if in_callback() else timeout_s
             while left_s > 0 and not await queued.wait(left_s):
                 left_s = self.answered + timeout_s - monotonic() if is_patient else 0
         except BaseException:
@@ -107,13 +103,39 @@ class Window:
                 f"window is full with {len(self.appends)} unanswered appends: try later"))
         return append.future
 
+    def add_locked(self, append: Append) -> None:
+        """Queues the batch of a producer, at once or when there is space. Does not wait."""
+        if self.closed:
+            self._report_locked(append, closed_error())
+        else:
+            self._waiting[append] = None
+            self._next_deadline = min(self._next_deadline, append.deadline)
+            self._admit_locked()
+
+    def post_locked(self, function: Callable[[], None]) -> None:
+        """Has the worker call a function, without the lock."""
+        self.changed.notify_all()
+        self._posted[function] = None
+
+    def run_posted(self) -> bool:
+        """Calls the posted functions. Returns false if there were none."""
+        with self.changed:
+            posted, self._posted = self._posted, {}
+        for function in posted:
+            function()
+        return bool(posted)
+
+    def _waiting_batches_locked(self) -> list[Append]:
+        return [append for append in self._waiting if append.on_result]
+
     def _fits_locked(self, append: Append) -> bool:
         return not self.appends or (
             len(self.appends) < self._limit and append.size_bytes <= self._free_bytes)
 
     def _queue_locked(self, append: Append) -> None:
         self.appends.append(append)
-        self._incomplete.add(append)
+        if not append.on_result:
+            self._incomplete.add(append)
         self._free_bytes -= append.size_bytes
         self._next_deadline = min(self._next_deadline, append.deadline)
         self.changed.notify_all()
@@ -122,7 +144,8 @@ class Window:
         while (self._waiting and not self.closed
                and self._fits_locked(first := next(iter(self._waiting)))):
             self._queue_locked(first)
-            self._waiting.pop(first).set()
+            if queued := self._waiting.pop(first):
+                queued.set()
 
     def incomplete(self) -> set[Append]:
         """Returns the appends whose futures or callbacks are not complete."""
@@ -132,12 +155,17 @@ class Window:
     async def flush(self, present: set[Append], began: float, timeout_s: float,
                     is_patient: bool) -> None:
         """Waits until appends are complete, and their callbacks have returned."""
+        await self.wait(lambda: present.isdisjoint(self._incomplete), began, timeout_s,
+                        lambda: is_patient and not present.isdisjoint(self.appends))
+
+    async def wait(self, is_complete: Callable[[], bool], began: float, timeout_s: float,
+                   is_patient: Callable[[], bool]) -> None:
+        """Waits for the end of a flush. While `is_patient`, each reply starts the timeout again."""
         with self.changed:
             left_s = began + timeout_s - monotonic()
-            while not await self.changed.wait_for(lambda: present.isdisjoint(self._incomplete),
-                                                  left_s):
+            while not await self.changed.wait_for(is_complete, left_s):
                 left_s = self.answered + timeout_s - monotonic()
-                if not (is_patient and not present.isdisjoint(self.appends) and left_s > 0):
+                if not (is_patient() and left_s > 0):
                     raise ReplogError("DEADLINE_EXCEEDED", self.explain(
                         f"appends are not complete after {timeout_s:g} s, and continue"), "unknown")
 
@@ -145,8 +173,8 @@ class Window:
         """Fails all appends. The worker ends after their callbacks."""
         with self.changed:
             self.closed = True
-            self.fail_locked(list(self.appends), closed_error())
-            for queued in self._waiting.values():
+            self.fail_locked([*self.appends, *self._waiting_batches_locked()], closed_error())
+            for queued in filter(None, self._waiting.values()):
                 queued.set()
             self.changed.notify_all()
 
@@ -156,15 +184,28 @@ class Window:
 
     def finish_locked(self, append: Append, result: Appended | ReplogError) -> None:
         """Removes an append, and reports its result unless its deadline has passed."""
-        self.appends.remove(append)
-        self._free_bytes += append.size_bytes
+        if append in self._waiting:
+            del self._waiting[append]
+        else:
+            self.appends.remove(append)
+            self._free_bytes += append.size_bytes
         self._report_locked(append, result)
         self._admit_locked()
+
+    def answer_locked(self, results: list[Appended | ReplogError]) -> None:
+        """Finishes the first appends with the results of one reply."""
+        for result in results:
+            append = self.appends.popleft()
+            self._free_bytes += append.size_bytes
+            self._set_result_locked(append, result)
+        self.answered, self.last_failure = monotonic(), None
+        self._admit_locked()
+        self.changed.notify_all()
 
     def fail_locked(self, appends: list[Append], error: ReplogError) -> None:
         """Finishes appends with copies of an error, each with its own outcome."""
         for append in appends:
-            copy, log = copy_of(error, append.outcome), append.request.log
+            copy, log = copy_of(error, append.outcome), append.log
             if log and error.status == "PERMISSION_DENIED":  # OpenSession names no log
                 copy.text += f" (append to log {log})"
             self.finish_locked(append, copy)
@@ -178,10 +219,16 @@ class Window:
                 future.set_exception(inherited_error("unknown"))
 
     def _report_locked(self, append: Append, result: Appended | ReplogError) -> None:
+        self._set_result_locked(append, result)
+        self.changed.notify_all()
+
+    def _set_result_locked(self, append: Append, result: Appended | ReplogError) -> None:
         if not append.result:
             append.result = result
-            self._results.append(append)
-        self.changed.notify_all()
+            if append.on_result:
+                self._posted[append.on_result] = None
+            else:
+                self._results.append(append)
 
     def expire_locked(self) -> None:
         """Reports overdue appends, and removes those that cannot be in the log."""
@@ -190,18 +237,21 @@ class Window:
         for append in self.appends:
             if append.is_patient and not append.result:
                 append.deadline = max(append.deadline, self.answered + append.timeout_s)
-        for append in [a for a in self.appends if a.due <= now]:
+        for append in [a for a in (*self.appends, *self._waiting_batches_locked()) if a.due <= now]:
             text = self.explain(f"append was not answered within {append.timeout_s:g} s")
             if append.outcome == "unknown":
                 self._report_locked(append, ReplogError("DEADLINE_EXCEEDED", text, "unknown"))
             else:
                 self.finish_locked(append, ReplogError(
                     "RESOURCE_EXHAUSTED" if is_full else "DEADLINE_EXCEEDED", text))
-        self._next_deadline = min((a.due for a in self.appends if not a.result), default=inf)
+        self._next_deadline = min((a.due for a in (*self.appends, *self._waiting_batches_locked())
+                                   if not a.result), default=inf)
 
     async def _deliver(self) -> None:
-        while results := await self._wait_for_results():
-            self.complete(results)
+        while (results := await self._wait_for_results()) is not None:
+            if results:
+                self.complete(results)
+            self.run_posted()
 
     def complete(self, appends: list[Append]) -> None:
         """Passes the results of reported appends to their futures."""
@@ -216,14 +266,16 @@ class Window:
             self._incomplete.difference_update(appends)
             self.changed.notify_all()
 
-    async def _wait_for_results(self) -> list[Append]:
+    async def _wait_for_results(self) -> list[Append] | None:
         with self.changed:
             while True:
                 if monotonic() >= self._next_deadline:
                     self.expire_locked()
-                if self._results or self.closed:
+                if self._results or self._posted:
                     results, self._results = self._results, []
                     return results
+                if self.closed:
+                    return None
                 await self.changed.wait(min(self._next_deadline - monotonic(), 3600))
 
 

@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from math import inf
 from time import monotonic
-from typing import TYPE_CHECKING, Literal, Self
+from typing import TYPE_CHECKING, Literal, Self, TypeVar, overload
 
 from . import replog_pb2 as pb
 from ._batch import Condition, Write
-from ._checks import checked_real
+from ._checks import checked_real, checked_size
 from ._core import Core
 from ._errors import LeaseLost, ReplogError
 from ._io import run
-from ._leases import Lease, Slot, Use, close_slots
+from ._leases import MAX_JOBS, Lease, Slot, Use, close_slots
 from ._types import Appended
 
 if TYPE_CHECKING:
@@ -72,22 +72,67 @@ class BaseJob:
     def _forget(self, is_lost: bool) -> None:
         lease = self._lease
         lease.is_ended, lease.is_given_back, lease.is_lost = True, False, is_lost
-        self._slot.tasks.post(partial(self._slot.forget, lease))
+        self._slot.tasks.post(partial(self._slot.forget, [lease]))
 
     async def _end(self, use: Use, timeout: float | None) -> None:
         timeout_s = self._core._limit_s(timeout)
         self._lease.check_open()
-        await self._slot.tasks.run(partial(self._slot.end, self._lease, use, timeout_s))
+        await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s))
+
+    def _is_ended_by_program(self) -> bool:
+        return self._lease.is_ended and not self._lease.is_given_back
 
     async def _leave(self, exception_type: type[BaseException] | None) -> None:
-        lease = self._lease
-        if lease.is_ended and not lease.is_given_back or self._slot.members.owner.is_other():
+        if self._is_ended_by_program() or self._slot.members.owner.is_other():
             return
         if exception_type is None and not self._has_results:
             await self._end("done", None)
         else:
             with contextlib.suppress(ReplogError):  # it would hide the first failure
                 await self._end("release", None)
+
+
+AnyJob = TypeVar("AnyJob", bound=BaseJob)
+
+
+class BaseJobBatch(Sequence[AnyJob]):
+    """The jobs and the protocol of a batch."""
+
+    def __init__(self, jobs: list[AnyJob]) -> None:
+        self._jobs = jobs
+        self._core, self._slot = jobs[0]._core, jobs[0]._slot
+
+    def __repr__(self) -> str:
+        return f"JobBatch({self._jobs})"
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def __iter__(self) -> Iterator[AnyJob]:
+        return iter(self._jobs)
+
+    @overload
+    def __getitem__(self, index: int) -> AnyJob: ...
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[AnyJob]: ...
+
+    def __getitem__(self, index: int | slice) -> AnyJob | Sequence[AnyJob]:
+        return self._jobs[index]
+
+    async def _end(self, jobs: Sequence[AnyJob], use: Use, timeout: float | None) -> None:
+        timeout_s = self._core._limit_s(timeout)
+        if leases := [job._lease for job in jobs if not job._is_ended_by_program()]:
+            leases[0].check_open()
+            await self._slot.tasks.run(partial(self._slot.end, leases, use, timeout_s))
+
+    async def _leave(self, exception_type: type[BaseException] | None) -> None:
+        if self._slot.members.owner.is_other():
+            return
+        with contextlib.suppress(ReplogError):  # it would hide the first failure
+            await self._end([job for job in self if exception_type or job._has_results], "release",
+                            None)
+        if exception_type is None:
+            await self._end([job for job in self if not job._has_results], "done", None)
 
 
 class BaseWorker:
@@ -111,13 +156,14 @@ class BaseWorker:
         """
         self._slot.stop()
 
-    async def _next(self, timeout_s: float) -> Lease | None:
+    async def _next(self, max_jobs: int, timeout_s: float) -> list[Lease]:
         slot, has_waited = self._slot, False
         slot.members.check()
         deadline = monotonic() + max(0.0, checked_real("timeout", timeout_s))
+        slot.max_jobs = checked_size("max_jobs", max_jobs, MAX_JOBS)
         try:
             slot.leave()
-            while not (lease := slot.claim()):
+            while not (leases := slot.claim()):
                 if slot.error:
                     raise slot.error
                 if (has_waited and (slot.is_stopped or monotonic() >= deadline)
@@ -128,7 +174,7 @@ class BaseWorker:
         except BaseException:
             slot.tasks.post(slot.interrupt)
             raise
-        return lease
+        return leases
 
     async def _close(self) -> None:
         if not self._slot.members.owner.is_other():
@@ -181,12 +227,34 @@ class Job(BaseJob):
         run(self._leave(exception_type))
 
 
+class JobBatch(BaseJobBatch[Job]):
+    """A sequence of jobs that were leased together, from `Worker.batches`.
+
+    Each job may also end singly, in any thread. A `with` block treats the others like that of a
+    `Job`. If leases were lost, `done` and `release` end the other jobs, and raise LeaseLost.
+    """
+
+    def done(self, *, timeout: float | None = None) -> None:
+        """Finishes all jobs that have not ended singly, and leases the next batch."""
+        run(self._end(self, "done", timeout))
+
+    def release(self, *, timeout: float | None = None) -> None:
+        """Releases all jobs that have not ended singly."""
+        run(self._end(self, "release", timeout))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        run(self._leave(exception_type))
+
+
 class Worker(BaseWorker):
     """An iterator over the jobs of a shared consumer, from `Log.work`. For one thread at a time.
 
-    It has one job at a time, and waits for the next one through any outage. Asking for that
-    releases a job that is neither done nor released. Outside a `with` block, the end of a `for`
-    loop closes the worker. Iterating raises ReplogError, which ends the worker:
+    It has one job or batch at a time, and waits for the next one through any outage. Asking for
+    that releases jobs that are neither done nor released. Outside a `with` block, the end of a
+    `for` loop closes the worker. Iterating raises ReplogError, which ends the worker:
 
         NOT_FOUND                            the log or the consumer does not exist
         FAILED_PRECONDITION                  the consumer is not shared
@@ -196,8 +264,23 @@ class Worker(BaseWorker):
 
     def poll(self, timeout: float) -> Job | None:
         """Returns the next job, or None after `timeout` seconds and once the worker is stopped."""
-        lease = run(self._next(timeout))
-        return Job(self, lease) if lease else None
+        leases = run(self._next(1, timeout))
+        return Job(self, leases[0]) if leases else None
+
+    def poll_batch(self, max_jobs: int, timeout: float) -> JobBatch | None:
+        """Is `poll` for the next batch of `batches`."""
+        leases = run(self._next(max_jobs, timeout))
+        return JobBatch([Job(self, lease) for lease in leases]) if leases else None
+
+    def batches(self, max_jobs: int) -> Iterator[JobBatch]:
+        """Iterates over batches of up to `max_jobs` jobs, at most 256. Waits only for the first."""
+        checked_size("max_jobs", max_jobs, MAX_JOBS)
+        batches = iter(lambda: self.poll_batch(max_jobs, inf), None)
+        return batches if self._is_entered else self._each_batch(batches)
+
+    def _each_batch(self, batches: Iterator[JobBatch]) -> Iterator[JobBatch]:
+        with self:
+            yield from batches
 
     def close(self) -> None:
         """Stops the worker, releases an unfinished job, and returns one that was taken ahead.

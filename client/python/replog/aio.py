@@ -5,22 +5,70 @@
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from math import inf
 from time import monotonic
-from typing import Self
+from typing import Self, TypeVar
 
 from ._batch import Ack, Condition, Write
-from ._checks import checked_name, checked_real
+from ._checks import checked_name, checked_number, checked_real, checked_size
 from ._core import Core
+from ._leases import MAX_JOBS
 from ._loop import Loop
+from ._producer import BaseProducer, Data, OnDone
 from ._reader import BaseReader, BaseScan
 from ._tls import Tls
-from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Position, Record, Session,
+from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Record, Session,
                      Truncation)
-from ._worker import BaseJob, BaseWorker
+from ._worker import BaseJob, BaseJobBatch, BaseWorker
 
-__all__ = ["Client", "Job", "Log", "Reader", "Scan", "Worker"]
+__all__ = ["Client", "Job", "JobBatch", "Log", "Producer", "Reader", "Scan", "Worker"]
+
+_Batch = TypeVar("_Batch")
+_TURN_S = 0.001  # a task that only sends lets the event loop run at this interval
+
+
+class _Batches(AsyncIterator[_Batch]):
+    """Stays usable after an error or a cancellation, which would end a generator."""
+
+    def __init__(self, take: Callable[[], Awaitable[_Batch | None]]) -> None:
+        self._take = take
+
+    async def __anext__(self) -> _Batch:
+        if batch := await self._take():
+            return batch
+        raise StopAsyncIteration
+
+
+class Producer(BaseProducer):
+    """Is like `replog.Producer`. Tasks may share it, and its callbacks run on the event loop."""
+
+    _turn_at = 0.0
+
+    async def send(self, key: Data, value: Data, on_done: OnDone | None = None) -> None:
+        """Takes a record, and waits only while the producer is full. `on_done` is not async.
+
+        If it is cancelled, it may have taken the record, which then gets its result as usual.
+        """
+        if record := self._offer(key, value, on_done):
+            await self._send(record)
+        if monotonic() > self._turn_at:
+            await asyncio.sleep(0)
+            self._turn_at = monotonic() + _TURN_S
+
+    async def flush(self, *, timeout: float | None = None) -> None:
+        """Waits for the results and the callbacks of all earlier records."""
+        await self._flush(timeout)
+
+    async def close(self) -> None:
+        """Refuses further records, and calls `flush`."""
+        await self._close(None)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        await self._close(exception_type)
 
 
 class Reader(BaseReader):
@@ -32,7 +80,24 @@ class Reader(BaseReader):
     async def poll(self, timeout: float) -> Record | None:
         """Returns the next record, or None after `timeout` seconds and at the end of the read."""
         deadline = monotonic() + checked_real("timeout", timeout)
-        return self._take() if await self._fill(deadline) else None
+        return self._take() if self._has_next() or await self._fill(deadline) else None
+
+    async def poll_batch(self, max_records: int, timeout: float) -> list[Record]:
+        """Returns the next list of `batches`, or [] after `timeout` seconds and at the end."""
+        checked_number("max_records", max_records, 1)
+        deadline = monotonic() + checked_real("timeout", timeout)
+        return self._take_batch(max_records) if await self._fill(deadline) else []
+
+    def batches(self, max_records: int = 1000) -> AsyncIterator[list[Record]]:
+        """Iterates over lists of the records that have arrived. Waits only for the first one."""
+        checked_number("max_records", max_records, 1)
+        return _Batches(lambda: self._next_batch(max_records))
+
+    async def _next_batch(self, max_records: int) -> list[Record] | None:
+        if await self._fill(inf):
+            return self._take_batch(max_records)
+        await self.close()
+        return None
 
     async def flush(self, *, timeout: float | None = None) -> None:
         """Waits until the position of the last `commit` is stored, or raises ReplogError."""
@@ -46,7 +111,7 @@ class Reader(BaseReader):
         return self
 
     async def __anext__(self) -> Record:
-        if await self._fill(inf):
+        if self._has_next() or await self._fill(inf):
             return self._take()
         await self.close()
         raise StopAsyncIteration
@@ -103,13 +168,47 @@ class Job(BaseJob):
         await self._leave(exception_type)
 
 
+class JobBatch(BaseJobBatch[Job]):
+    """Is like `replog.JobBatch`."""
+
+    async def done(self, *, timeout: float | None = None) -> None:
+        """Finishes all jobs that have not ended singly, and leases the next batch."""
+        await self._end(self, "done", timeout)
+
+    async def release(self, *, timeout: float | None = None) -> None:
+        """Releases all jobs that have not ended singly."""
+        await self._end(self, "release", timeout)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
+        await self._leave(exception_type)
+
+
 class Worker(BaseWorker):
     """Is like `replog.Worker`, for one task at a time. A cancelled wait keeps no job."""
 
     async def poll(self, timeout: float) -> Job | None:
         """Returns the next job, or None after `timeout` seconds and once the worker is stopped."""
-        lease = await self._next(timeout)
-        return Job(self, lease) if lease else None
+        leases = await self._next(1, timeout)
+        return Job(self, leases[0]) if leases else None
+
+    async def poll_batch(self, max_jobs: int, timeout: float) -> JobBatch | None:
+        """Is `poll` for the next batch of `batches`."""
+        leases = await self._next(max_jobs, timeout)
+        return JobBatch([Job(self, lease) for lease in leases]) if leases else None
+
+    def batches(self, max_jobs: int) -> AsyncIterator[JobBatch]:
+        """Iterates over batches of up to `max_jobs` jobs, at most 256. Waits only for the first."""
+        checked_size("max_jobs", max_jobs, MAX_JOBS)
+        batches: _Batches[JobBatch] = _Batches(lambda: self.poll_batch(max_jobs, inf))
+        return batches if self._is_entered else self._each_batch(batches)
+
+    async def _each_batch(self, batches: AsyncIterator[JobBatch]) -> AsyncIterator[JobBatch]:
+        async with self:
+            async for batch in batches:
+                yield batch
 
     async def close(self) -> None:
         """Stops the worker, releases an unfinished job, and returns one that was taken ahead."""
@@ -161,6 +260,11 @@ class Log:
                                                                    conditions, ack, timeout)
         return future
 
+    def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
+                 timeout: float = 120) -> Producer:
+        """Returns a `Producer` for a stream of records, without a call to the cluster."""
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
+
     async def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends have succeeded or failed."""
         await self._core.flush(timeout)
@@ -169,6 +273,11 @@ class Log:
                   timeout: float | None = None) -> Pair | None:
         """Returns the value of a key with its seq, or None if the key does not exist."""
         return await self._core.get(self._log_name, key, stale, timeout)
+
+    async def get_many(self, keys: Iterable[bytes | str], *, stale: bool = False,
+                       timeout: float | None = None) -> Pairs:
+        """Returns the result of `get` for each key of a named log, all as of one seq."""
+        return await self._core.get_many(self._log_name, keys, stale, timeout)
 
     async def scan(self, prefix: bytes | str = b"", *, from_key: bytes | str = b"",
                    to_key: bytes | str = b"", limit: int | None = None, reverse: bool = False,
