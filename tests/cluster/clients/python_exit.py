@@ -1,4 +1,7 @@
-"""Submits 100 appends, and ends without waiting for them. Arguments: ENDPOINTS SCENARIO TIMEOUT."""
+"""Submits 100 appends, and ends without waiting for them. Arguments: ENDPOINTS SCENARIO TIMEOUT.
+
+With the further argument "producer", it sends 100 records instead.
+"""
 
 import asyncio
 import atexit
@@ -12,13 +15,18 @@ import replog.aio
 from replog import Client, put
 
 ENDPOINTS, SCENARIO, TIMEOUT_S = sys.argv[1], sys.argv[2], float(sys.argv[3])
+PRODUCES = sys.argv[4:] == ["producer"]
 WRITES = [put(f"{SCENARIO}/{n}", "") for n in range(100)]
 
 
 def submit() -> Client:
     client = Client(ENDPOINTS, timeout=TIMEOUT_S)
+    producer = client.producer() if PRODUCES else None
     for write in WRITES:
-        client.submit(write)
+        if producer:
+            producer.send(write.key, write.value)
+        else:
+            client.submit(write)
     return client
 
 
@@ -55,8 +63,12 @@ def forked() -> None:
 
 async def submit_in_loop() -> None:
     client = replog.aio.Client(ENDPOINTS, timeout=TIMEOUT_S)
+    producer = client.producer() if PRODUCES else None
     for write in WRITES:
-        await client.submit(write)
+        if producer:
+            await producer.send(write.key, write.value)
+        else:
+            await client.submit(write)
 
 
 def cancelled_loop() -> None:

@@ -53,6 +53,10 @@ def inherited():
         before = client.list_consumers()
         pending = down.submit(put("k", ""))
         pending.add_done_callback(lambda _, parent=os.getpid(): os.getpid() == parent or os.abort())
+        producer = down.producer(timeout=600)
+        for _ in range(2):  # the second record leaves a batch open
+            producer.send("k", "", lambda *_, pid=os.getpid(): os.getpid() == pid or os.abort())
+            time.sleep(0.05)
         with client.scan("l") as scan, client.read(consumer="c", prefix="l", follow=True) as reader:
             next(reader)
             reader.commit()
@@ -62,10 +66,12 @@ def inherited():
                              (client.read,), (client.list_consumers,), (next, reader),
                              (client.create_consumer, "d"), (client.delete_consumer, "c"),
                              (client.commit_position, "c", 1), (reader.poll, 1), (reader.commit,),
-                             (next, scan)):
+                             (next, scan), (producer.send, "child", ""), (producer.flush,),
+                             (client.producer,), (reader.poll_batch, 1, 1)):
                     assert refused("after the fork", *call).outcome == "not-applied"
                 assert refused("after the fork", pending.result).outcome == "unknown"
                 refused("spawn", append, "child")
+                producer.close()
                 del scan, reader, call
                 gc.collect()
                 sys.exit(0)

@@ -63,15 +63,15 @@ class Interrupts(unittest.TestCase):
         cls.seqs, cls.end = [first, first + 1, last], client.append(put("other", "")).last_seq
         client.create_consumer("c")
 
-    def consume(self, action, step="line", continues=False):
+    def consume(self, action, step="line", continues=False, in_lists=False):
         """Runs a consumer once for each moment. `action` receives its reader."""
         for moment in itertools.count():
             self.client.commit_position("c", self.seqs[0], seek=True)
             received = []
             with self.client.read(consumer="c", prefix="job/", to_seq=self.end) as reader:
                 with Trap(moment, lambda: action(reader), step) as trap:
-                    for record in reader:
-                        received.append(record.seq)
+                    for records in reader.batches() if in_lists else zip(reader):
+                        received += [record.seq for record in records]
                         reader.commit()
                 if continues:
                     received += [record.seq for record in reader]
@@ -113,6 +113,9 @@ class Interrupts(unittest.TestCase):
 
     def test_a_loop_continues_after_a_keyboard_interrupt(self):
         self.consume(lambda _: interrupt(), "opcode", continues=True)
+
+    def test_a_keyboard_interrupt_skips_no_list(self):
+        self.consume(lambda _: interrupt(), "opcode", continues=True, in_lists=True)
 
     def test_a_signal_handler_closes_the_client(self):
         for moment in itertools.count():

@@ -37,13 +37,17 @@ class Awaited:
 
         def call(*arguments: Any, **options: Any) -> Any:
             result = found(*arguments, **{k: getattr(v, "inner", v) for k, v in options.items()})
-            is_handle = isinstance(result, replog.Log | replog.Worker | replog.Job)
+            is_handle = isinstance(result, replog.Log | replog.Worker | replog.Job
+                                   | replog.JobBatch)
             return Awaited(result) if is_handle else result
 
         async def wait(*arguments: Any, **options: Any) -> Any:
             return await asyncio.to_thread(call, *arguments, **options)
 
         return found if not callable(found) else call if name in ("log", "work", "stop") else wait
+
+    def __getitem__(self, index: int) -> Any:
+        return Awaited(self.inner[index])
 
     async def __aiter__(self) -> AsyncIterator[Any]:
         jobs = iter(self.inner)
@@ -214,6 +218,35 @@ class Both(unittest.IsolatedAsyncioTestCase):
             await waiting
         await self.fails("FAILED_PRECONDITION", "or released", job.done())
 
+    async def test_each_way_to_end_a_batch(self) -> None:
+        seqs = self.start(12, attempts=1)
+        async with self.log.work(self.name) as worker:
+            async with await worker.poll_batch(5, T) as batch:
+                await batch[0].release()
+                await batch[1].done(put(self.name, ""), log=self.client)
+                await batch[2].done()
+                with self.assertRaises(ConditionFailed):
+                    await batch[3].done(put("k", ""), conditions=[Condition("k", 1)])
+            with self.assertRaises(KeyError):
+                async with await worker.poll_batch(2, T) as batch:
+                    await batch[0].done()
+                    raise KeyError
+            left = await worker.poll_batch(1, T)
+            await (await worker.poll(T)).done()
+            await self.fails("FAILED_PRECONDITION", "already done", left.done())
+        self.assertEqual(self.states(), {seqs[n]: ("PARKED", 1) for n in (0, 3, 6, 7)})
+        self.assertEqual([job.seq for job in self.own.work(self.name).poll_batch(9, T)], seqs[9:])
+
+    async def test_a_batch_is_renewed_after_the_loss_of_one_lease(self) -> None:
+        seqs = self.start(3, lease_ms=1500)
+        async with self.log.work(self.name) as worker:
+            batch = await worker.poll_batch(3, T)
+            for n in range(2):
+                self.own.skip_job(self.name, seqs[n])
+                await self.until(lambda n=n: batch[n].lost)
+            await self.fails("ABORTED", "2 of 3 jobs", batch.done())
+        self.assertEqual((batch[2].lost, self.states()), (False, {}))
+
     async def test_calls_without_a_reply_are_repeated(self) -> None:
         seqs = self.start(4, PROXY, attempts=1)
 
@@ -294,6 +327,14 @@ class Both(unittest.IsolatedAsyncioTestCase):
 class Tasks(Both):
     connect = replog.aio.Client
 
+    async def test_a_plain_loop_over_batches_closes_its_worker(self) -> None:
+        seqs, worker = self.start(6, attempts=1), self.log.work(self.name)
+        async for batch in worker.batches(2):
+            if batch[0].seq > seqs[0]:
+                break
+            await batch.done()
+        await self.until(lambda: self.states() == dict.fromkeys(seqs[2:4], ("PARKED", 1)))
+
     async def test_a_plain_loop_and_a_dropped_worker_end_their_leases(self) -> None:
         seqs = self.start(2, attempts=1)
         async for job in self.log.work(self.name):
@@ -356,6 +397,14 @@ class Threads(Both):
         self.assertEqual(self.states(), {job.seq: ("PARKED", 1)})
         self.own.work(self.name).poll(T)
         await self.until(lambda: self.states() == dict.fromkeys(seqs, ("PARKED", 1)))
+
+    async def test_a_plain_loop_over_batches_closes_its_worker(self) -> None:
+        seqs, worker = self.start(6, attempts=1), self.own.work(self.name)
+        for batch in worker.batches(2):
+            if batch[0].seq > seqs[0]:
+                break
+            batch.done()
+        await self.until(lambda: self.states() == dict.fromkeys(seqs[2:4], ("PARKED", 1)))
 
     async def test_signals_leave_no_lease(self) -> None:
         self.start(0, attempts=1, lease_ms=600_000)
