@@ -4,6 +4,8 @@ import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { Client, del, formatPosition, parsePosition, put, ReplogError } from "replog";
 
+const CALL_MS = 500; // for a call that finds jobs without a wait
+
 const bytes = (word) => Buffer.from(word.slice(1), "hex");
 const hex = (data) => `x${data.toString("hex")}`;
 const print = (...words) => console.log(words.join(" ").replaceAll("\n", " "));
@@ -30,21 +32,49 @@ try {
   print("error", error.status, error.message);
   process.exit(1);
 }
-const results = [];
+const results = [], callbacks = [];
 let log = client, reader, records, outcome, cause, follows, waiting, followers = [];
+let listSize; // of the reader's loop; undefined: it returns single records
+let producer, newWorker, jobLoop, batchSize, batch;
+
+/** Returns the value of a promise, or undefined after an optional time limit. */
+function within(limitMs, promise) {
+  if (!limitMs) return promise;
+  let timer;
+  const late = new Promise((resolve) => (timer = setTimeout(resolve, limitMs)));
+  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+}
+
+/** Replaces the loop of the reader. The new one continues at its position. */
+async function replaceLoop(size) {
+  const old = records;
+  records = size === undefined ? loopOf(reader) : reader.batches(size);
+  listSize = size;
+  waiting = undefined;
+  await old?.return();
+}
+
+async function endJobLoop() {
+  await jobLoop?.return();
+  jobLoop = batchSize = undefined;
+}
 
 /** Returns the next step of the reader's loop, or undefined after an optional time limit. */
-async function nextStep(limitMs) {
-  let timer;
-  const late = new Promise((resolve) => (timer = setTimeout(resolve, limitMs ?? 0)));
+async function nextStep(limitMs, size) {
+  if (!waiting && size !== listSize) await replaceLoop(size);
   waiting ??= records.next().catch((error) => ({ error }));
-  const step = await (limitMs ? Promise.race([waiting, late]) : waiting);
-  clearTimeout(timer);
+  const step = await within(limitMs, waiting);
+  if (!step && listSize) await replaceLoop(); // the next command may ask for fewer records
   if (!step) return undefined;
   waiting = undefined;
   if (!step.error) return step;
-  records = reader[Symbol.asyncIterator](); // an error ends the loop, but not the reader
+  await replaceLoop(); // an error ends the loop, but not the reader
   throw step.error;
+}
+
+function printFailure(error) {
+  cause = error.code;
+  print("failed", error.status, error.outcome, error.actualSeq ?? 0, error.message);
 }
 
 const printRecord = (r) =>
@@ -88,12 +118,8 @@ const commands = {
   async results() {
     await client.flush();
     for (const result of await Promise.all(results.splice(0))) {
-      if (Array.isArray(result)) {
-        print(...result);
-      } else {
-        cause = result.code;
-        print("failed", result.status, result.outcome, result.actualSeq ?? 0, result.message);
-      }
+      if (Array.isArray(result)) print(...result);
+      else printFailure(result);
     }
   },
   outcome: () => [outcome],
@@ -106,6 +132,64 @@ const commands = {
     const pair = await log.get(bytes(key));
     if (!pair) throw new ReplogError("NOT_FOUND", "no such key", undefined, { code: "no-key" });
     return [hex(pair.value), pair.seq];
+  },
+  async "get-many"(...keys) {
+    const pairs = await log.getMany(keys.map(bytes));
+    for (const pair of pairs) print(...(pair ? ["value", hex(pair.value), pair.seq] : ["absent"]));
+    return [pairs.asOfSeq];
+  },
+  producer(...words) {
+    const { max_bytes: size, timeout_ms: ms } = settings(words);
+    producer = log.producer({ maxBytes: optional(size), timeoutMs: optional(ms) });
+  },
+  async send(...words) {
+    const { count, silent } = settings(words);
+    const onDone = silent === "1" ? undefined : (error, seq) => callbacks.push(error ?? seq);
+    for (const item of words.filter((word) => !word.includes("="))) {
+      const [kind, first, second] = item.split(":");
+      const key = bytes(first), value = kind === "put" ? bytes(second) : null;
+      for (let i = 0; i < Number(count ?? 1); i++)
+        await producer.send(count ? Buffer.concat([key, Buffer.from(`${i}`)]) : key, value, onDone);
+    }
+  },
+  async flush(...words) {
+    try {
+      await (settings(words).close === "1" ? producer.close() : producer.flush());
+    } finally {
+      for (const result of callbacks.splice(0)) {
+        if (typeof result === "bigint") print("sent", result);
+        else printFailure(result);
+      }
+    }
+  },
+  async worker(name) {
+    await endJobLoop();
+    newWorker = log.work.bind(log, name);
+  },
+  // A worker has one loop with one size, and no time limit. So other sizes get a new worker.
+  async take(size, limitMs) {
+    if (size !== batchSize) await endJobLoop();
+    jobLoop ??= loopOf(newWorker().batches(Number(size)));
+    batchSize = size;
+    batch = undefined;
+    try {
+      batch = (await within(Number(limitMs) + CALL_MS, jobLoop.next()))?.value;
+    } finally {
+      if (!batch) await endJobLoop();
+    }
+    for (const job of batch ?? []) print("job", job.seq, hex(job.key), hex(job.value), job.attempt);
+  },
+  async finish(...words) {
+    try {
+      for (const index of settings(words).release?.split(",") ?? []) {
+        await batch[index].release().catch((error) => {
+          if (!batch[index].lost) throw error;
+        });
+      }
+      await batch.done();
+    } finally {
+      for (const job of batch) if (job.lost) print("lost", job.seq);
+    }
   },
   async scan(prefix, ...words) {
     const { limit, reverse } = settings(words);
@@ -120,14 +204,14 @@ const commands = {
     const { clusterId, nextSeq } =
       at === undefined ? { clusterId: BigInt(cluster), nextSeq: BigInt(from) } : parsePosition(at);
     const old = reader;
-    reader = waiting = undefined;
+    reader = records = waiting = undefined;
     follows = follow === "1";
     await old?.close();
     reader = log.read({ fromSeq: nextSeq, clusterId, consumer,
       prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
       count: optional(count) });
     await reader.ready().catch(() => {}); // `next` tries again, and reports the error
-    records = reader[Symbol.asyncIterator]();
+    await replaceLoop();
   },
   async next(count) {
     for (let i = 0; i < Number(count); i++) {
@@ -136,6 +220,11 @@ const commands = {
       if (step.done) break;
       printRecord(step.value);
     }
+  },
+  async "next-batch"(size) {
+    const step = await nextStep(follows ? given.timeout_ms ?? 10000 : undefined, Number(size));
+    if (!step) throw new ReplogError("DEADLINE_EXCEEDED", "no record within the timeout");
+    if (!step.done) [step.value].flat().forEach(printRecord); // a `poll` may have begun the step
   },
   async poll(limitMs) {
     const step = await nextStep(limitMs);
@@ -152,6 +241,8 @@ const commands = {
     if (!settings(words).keep) await reader.close();
   },
   async close() {
+    await endJobLoop();
+    if (producer) await client.flush();
     if (!(await client.close())) await reader.flush(); // throws the reason
   },
   follow(prefix, count) {
@@ -215,4 +306,5 @@ for await (const line of createInterface({ input: process.stdin })) {
     print("error", error.status, error.message);
   }
 }
+await endJobLoop();
 client.close();

@@ -1,11 +1,13 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "./call.js";
-import type { Cluster } from "./cluster.js";
+import { BUNDLE_BYTES, type Cluster } from "./cluster.js";
 import {
   ConditionFailed, expected, isRefusal, LeaseLost, MemberError, noLog, ReplogError,
   SessionTakenOver,
 } from "./errors.js";
 import { watchExit } from "./exit.js";
 import { ConditionSupport, unsupported } from "./features.js";
+import { encodeMessage, fieldBytes } from "./fields.js";
 import { Backoff } from "./time.js";
 import type { AppendResult } from "./types.js";
 import { Pending, type Submission, type Window } from "./window.js";
@@ -70,6 +72,8 @@ export class Appender {
   #refusedAboveBytes = Infinity; // a larger append goes alone, to fail alone
   #isRunning = false;
   #send?: () => void; // set while a call is open
+  #bundleBytes = 0; // the limit of a bundle on that call; 0: it takes none
+  #isGathering = false; // appends are sent at the end of this turn of the event loop
   #lastFailure?: ReplogError;
   #closed?: ReplogError;
   #ended?: ReplogError; // why numbered appends fail
@@ -92,10 +96,10 @@ export class Appender {
     pending.isHeld = !!after;
     void after?.then(() => {
       pending.isHeld = false;
-      this.#send?.();
+      this.#offer();
     });
     this.window.add(pending);
-    this.#send?.();
+    this.#offer();
     if (!this.#isRunning) void this.#run();
     return pending.result;
   }
@@ -111,6 +115,22 @@ export class Appender {
     this.#closed = cause;
     this.#ended ??= cause;
     this.window.drop(this.window.all(), cause);
+  }
+
+  /** Sends a lone append at once, and gathers those that follow it. */
+  #offer(): void {
+    if (this.#isGathering) return;
+    if (this.#bundleBytes && this.window.active[0]?.sentBytes) this.#gather();
+    else this.#send?.();
+  }
+
+  #gather(): void {
+    if (this.#isGathering) return;
+    this.#isGathering = true;
+    void nextTurn().then(() => {
+      this.#isGathering = false;
+      this.#send?.();
+    });
   }
 
   async #open(): Promise<Replies["OpenSession"]> {
@@ -196,30 +216,35 @@ export class Appender {
     const waitsForReply = (p: Pending) => p.isOversized || service !== this.#service
       || Math.max(p.body.length, active[0].body.length) > this.#refusedAboveBytes
       || (!hasReply && (!p.isNumbered || !active[0].isNumbered || active[0].isUnknown));
+    const mayFollow = (p: Pending) => !needsOtherCall(p) && !p.isHeld && !waitsForReply(p);
+    this.#bundleBytes = 0;
     this.#send = () => {
       if (!active.length) idle.refresh();
-      for (; sent < active.length; sent++) {
+      while (sent < active.length) {
         const pending = active[sent];
         if (needsOtherCall(pending)) return sent ? undefined : finish();
         if (pending.isHeld || (sent && waitsForReply(pending))) return;
         const header = !pending.isNumbered ? {} : { session: opened?.session,
-          clusterId: opened?.clusterId, ackedBelow: this.#firstNumber, sequence: sequence++ };
-        const message = Buffer.concat([encode("AppendStream", header), pending.body]);
-        call.stream.write(message);
-        pending.sentBytes = message.length;
+          clusterId: opened?.clusterId, ackedBelow: this.#firstNumber, sequence };
+        const count = this.#write(call, encode("AppendStream", header), sent, mayFollow);
+        if (pending.isNumbered) sequence += BigInt(count);
+        sent += count;
       }
     };
     try {
       // Await nothing else here: grpc-js drops unread replies when the call fails.
-      for (; ; sent--, hasReply = true) {
-        this.#send?.();
+      for (; ; hasReply = true) {
+        this.#offer();
         const data = await call.next();
         if (call.isFinished) return true;
-        const reply = data && decode("AppendStream", data), [first] = active;
-        if (!first?.sentBytes || reply?.sequence !== (first.isNumbered ? this.#firstNumber : 0n))
-          throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
+        const reply = data && decode("AppendStream", data);
+        const count = reply && this.#countAnswered(reply);
+        if (!count) throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
         this.#service = service;
-        this.#acknowledge(first, reply);
+        this.#bundleBytes ||= Math.min(reply.bundleBytes, BUNDLE_BYTES);
+        this.#acknowledge(reply, count);
+        sent -= count;
+        if (count > 1) this.#gather(); // these results may cause as many new appends
       }
     } catch (caught) {
       const error = expected(caught);
@@ -234,10 +259,41 @@ export class Appender {
     }
   }
 
-  #acknowledge(first: Pending, reply: Replies["AppendStream"]): void {
+  /**
+   * Sends one message, with the active appends from an index on. Returns their number, which the
+   * window keeps within the limit of a bundle.
+   */
+  #write(call: Call, header: Buffer, from: number, mayFollow: (p: Pending) => boolean): number {
+    const { active } = this.window, { isNumbered } = active[from], bodies: Buffer[] = [];
+    for (let i = from, sizeBytes = header.length; i < active.length; i++) {
+      const pending = active[i];
+      sizeBytes += fieldBytes(pending.body.length);
+      const fits = sizeBytes <= this.#bundleBytes && pending.isNumbered === isNumbered;
+      if (i > from && !(fits && mayFollow(pending))) break;
+      bodies.push(pending.body);
+      pending.sentBytes = header.length + pending.body.length;
+    }
+    call.stream.write(encodeMessage(header, bodies));
+    return bodies.length;
+  }
+
+  /** Returns the number of appends that a reply answers, or 0 if it does not fit the sent ones. */
+  #countAnswered({ sequence, furtherSeqs }: Replies["AppendStream"]): number {
+    const { active } = this.window, isNumbered = active[0]?.isNumbered;
+    if (furtherSeqs.length % 2 || sequence !== (isNumbered ? this.#firstNumber : 0n)) return 0;
+    const count = 1 + furtherSeqs.length / 2;
+    for (let i = 0; i < count; i++)
+      if (!active[i]?.sentBytes || active[i].isNumbered !== isNumbered) return 0;
+    return count;
+  }
+
+  #acknowledge(reply: Replies["AppendStream"], count: number): void {
+    const { active } = this.window, [first] = active, { furtherSeqs } = reply;
     first.settle(resultOf(first, reply));
-    this.window.remove(first);
-    if (first.isNumbered) this.#firstNumber++;
+    for (let i = 1; i < count; i++)
+      active[i].settle({ firstSeq: furtherSeqs[2 * i - 2], lastSeq: furtherSeqs[2 * i - 1] });
+    this.window.removeActive(0, count);
+    if (first.isNumbered) this.#firstNumber += BigInt(count);
     this.#hasSkipped &&= !first.isNumbered;
     this.#answeredMs = performance.now();
     this.#lostSessions = 0;
@@ -314,6 +370,9 @@ export class Appender {
     this.#lastFailure = error;
     if (!active[0]?.sentBytes) return;
     const rejected = this.#findRejected(error), first = rejected ?? active[0];
+    // The limit has fallen during the call, and a bundle has exceeded it. No append is too large.
+    if (!rejected && error.code === "message-too-large" && Number(error.number) < this.#bundleBytes)
+      return this.#endCall(error, () => false);
     const isTaken = rejected && error.status === "ALREADY_EXISTS";
     const isTooLarge = rejected && error.code === "message-too-large";
     const isAlone = !active[1]?.sentBytes;

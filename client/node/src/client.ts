@@ -19,7 +19,9 @@ function share(endpoints: string | readonly string[], options: ClientOptions): S
     new Window(positive("window", window, 1024), positive("windowBytes", windowBytes));
   const appender = new Appender(cluster, newWindow(), sessionName);
   const allAppender = sessionName ? appender : new Appender(cluster, newWindow(), undefined, true);
-  return { cluster, appender, allAppender, placing: new Set(), turns: new Turns() };
+  return {
+    cluster, appender, allAppender, placing: new Set(), producers: new Set(), turns: new Turns(),
+  };
 }
 
 /**
@@ -107,16 +109,16 @@ export class Client extends Log {
   }
 
   /**
-   * Ends appends, reads and other calls with CANCELLED: first await `flush`. Stores the committed
-   * positions within the timeout, and closes the connections. Never rejects.
+   * Ends appends, records of producers, reads and other calls with CANCELLED: first await `flush`.
+   * Stores the committed positions within the timeout, and closes the connections. Never rejects.
    * @returns false if a position was not stored, and only REPLOG_COMMIT_FAILED has reported that.
    */
   async close(): Promise<boolean> {
-    const { cluster, appender, allAppender } = this.#shared;
+    const { cluster, appender, allAppender, producers } = this.#shared;
     const cause = new ReplogError("CANCELLED", "client was closed");
     appender.close(cause);
     allAppender.close(cause);
-    await cluster.close();
+    await Promise.all([cluster.close(), ...[...producers].map((producer) => producer.drain())]);
     return !cluster.lostCommits;
   }
 }

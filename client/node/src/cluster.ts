@@ -15,6 +15,8 @@ import {
   decode, encode, type Fields, type Method, type Replies, type Service, serviceOf, validateUint64,
 } from "./wire.js";
 
+/** The size of the bundles that each AppendStream asks for. */
+export const BUNDLE_BYTES = 128 * 2 ** 10;
 const MAX_MEMBERS = 64;
 const NEAR_MS = 25; // if a connection takes longer, the other members are tried
 const FAR_MS = 30000; // a slower member is avoided for this time
@@ -33,6 +35,8 @@ interface Repetition {
   kind?: Kind;
   /** The outcome of earlier attempts at the same change. */
   earlier?: Outcome;
+  /** The version that has added the method. After an older member, each other one is tried. */
+  sinceVersion?: string;
 }
 
 /** Chooses the member for each call, and follows the leader. */
@@ -117,6 +121,7 @@ export class Cluster {
     const forwards = this.forwards || (isRead && this.members.length === 1);
     metadata.set("replog-forward", forwards ? "brief" : "no");
     if (isQuiet) metadata.set("replog-quiet", "yes");
+    if (method === "AppendStream") metadata.set("replog-bundles", `${BUNDLE_BYTES}`);
     const startMs = performance.now(), leftMs = isRead ? Infinity : deadlineMs - startMs;
     const path = `/replog.v1.${service}/${method}`;
     this.#identity.name(metadata);
@@ -152,17 +157,21 @@ export class Cluster {
   }
 
   async #repeat<M extends Method>(
-    method: M, fields: Fields,
-    { inDoubt, deadlineMs = performance.now() + this.timeoutMs, kind, earlier }: Repetition,
+    method: M, fields: Fields, options: Repetition,
   ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
+    const { inDoubt, kind, earlier, sinceVersion } = options;
+    const { deadlineMs = performance.now() + this.timeoutMs } = options;
+    const tried = new Set<string>(); // since a member has lacked the method
     const service = serviceOf(method, fields);
-    const writes = !["Get", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
+    const writes = !["Get", "GetMany", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = earlier ?? "not-applied";
     for (;;) {
       const request = encode(method, { ...fields, ...(outcome !== "not-applied" && inDoubt) });
+      const member = tried.size ? this.untried(tried) : this.preferred();
+      const wasFar = this.#isFar(member);
       try {
-        const call = await this.start(service, method, deadlineMs, undefined, kind);
+        const call = await this.start(service, method, deadlineMs, member, kind);
         const reply = await call.exchange(request);
         this.lastFailure = undefined;
         return { reply: decode(method, reply), isRepeated: outcome !== "not-applied" };
@@ -171,6 +180,14 @@ export class Cluster {
         if (writes && outcome === "not-applied") outcome = error.outcome;
         if (this.isClosed && kind !== "lasting")
           throw new ReplogError("CANCELLED", "client was closed", outcome);
+        const isOld = sinceVersion && error.status === "UNIMPLEMENTED";
+        if (isOld || (tried.size && error.status === "UNAVAILABLE")) {
+          // A member that has only connected more slowly than another one gets a further attempt.
+          if (isOld || wasFar || !this.#isFar(member)) tried.add(member.address);
+          if (!this.areAll(tried)) continue;
+          throw new ReplogError("UNIMPLEMENTED", `${[...tried][0]}: ${method} needs version `
+            + `${sinceVersion}: upgrade all members, then retry`, outcome, { code: "old-members" });
+        }
         if (error instanceof MemberError && error.status === "ABORTED") throw error;
         // A session that was opened and has ended already keeps its MemberError.
         if (error.outcome === "unknown" && outcome === "unknown" && isRefusal(error)) throw error;

@@ -12,6 +12,8 @@ export class ReplogError extends Error {
   override name = this.constructor.name;
   /** Distinguishes failures with the same status. Many have no code. */
   declare readonly code?: Code;
+  /** From a producer: the number of records without `onDone` that have failed. */
+  declare readonly failedRecords?: number;
   /** @internal */
   declare readonly number?: bigint;
 
@@ -66,9 +68,14 @@ export class SessionTakenOver extends ReplogError {
   }
 }
 
+/** Returns INVALID_ARGUMENT. Frequent checks use it, to build their text only after a failure. */
+export function invalid(message: string): ReplogError {
+  return new ReplogError("INVALID_ARGUMENT", message);
+}
+
 /** Throws INVALID_ARGUMENT unless `isValid`. */
 export function validate(isValid: unknown, message: string): asserts isValid {
-  if (!isValid) throw new ReplogError("INVALID_ARGUMENT", message);
+  if (!isValid) throw invalid(message);
 }
 
 /** Returns the type of an argument, for an error text. */
@@ -97,9 +104,8 @@ export function validateName(what: string, name: string): void {
 /** Returns an option, or throws INVALID_ARGUMENT. The default limit is that of Node's timers. */
 export function positive(name: string, value: number, limit = 2 ** 31 - 1): number {
   const number = ["number", "string", "bigint"].includes(typeof value) ? Number(value) : NaN;
-  validate(number >= 1 && number <= limit,
-    `${name} is ${shown(value, "number")}: choose a number from 1 to ${limit}`);
-  return number;
+  if (number >= 1 && number <= limit) return number;
+  throw invalid(`${name} is ${shown(value, "number")}: choose a number from 1 to ${limit}`);
 }
 
 /** Throws INVALID_ARGUMENT unless an option is missing, or a whole number in this range. */

@@ -1,17 +1,19 @@
 import type { Appender } from "./appender.js";
-import { encodeBatch } from "./batch.js";
+import { BatchEncoder } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import {
   expected, type Outcome, positive, ReplogError, validate, validateRange,
 } from "./errors.js";
+import { getMany } from "./keys.js";
 import { checked } from "./options.js";
 import { validatePosition } from "./position.js";
+import { Producer } from "./producer.js";
 import { Queue } from "./queue.js";
 import { Reader, Scan } from "./reader.js";
 import type { Turns } from "./turns.js";
 import type {
   AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, ListedConsumer, Pair,
-  Position, ReadOptions, ScanOptions, Truncation, WorkOptions, Write,
+  Pairs, Position, ProducerOptions, ReadOptions, ScanOptions, Truncation, WorkOptions, Write,
 } from "./types.js";
 import { bytes, type JobLease, type Method, type Replies, validateUint64 } from "./wire.js";
 import { Worker } from "./worker.js";
@@ -19,6 +21,7 @@ import { Worker } from "./worker.js";
 const MIN_LEASE_MS = 100;
 const MAX_LEASE_MS = 12 * 3600 * 1000;
 const MAX_ATTEMPTS = 1000000;
+const NO_OPTIONS: AppendOptions = {};
 
 /**
  * What all logs of a client share.
@@ -31,6 +34,8 @@ export interface Shared {
   allAppender: Appender;
   /** Of readers that ask for the end of their log. */
   placing: Set<Promise<void>>;
+  /** Those that have records without a result. */
+  producers: Set<Producer>;
   turns: Turns;
 }
 
@@ -45,11 +50,13 @@ const withoutLag = ({ lag: _, jobs: __, ...consumer }: ListedConsumer): Consumer
 export class Log {
   readonly #shared: Shared;
   readonly #name?: string;
+  readonly #encoder: BatchEncoder;
 
   /** @internal */
   constructor(shared: Shared, name?: string) {
     this.#shared = shared;
     this.#name = name;
+    this.#encoder = new BatchEncoder(name);
   }
 
   /**
@@ -58,23 +65,42 @@ export class Log {
    * between them and across logs. The option `ack` changes these guarantees.
    * @throws ConditionFailed, SessionTakenOver, or another ReplogError: see its `outcome`.
    */
-  append(writes: readonly Write[], options: AppendOptions = {}): Promise<AppendResult> {
+  append(writes: readonly Write[], options: AppendOptions = NO_OPTIONS): Promise<AppendResult> {
     return this.#append(writes, options);
   }
 
-  async #append(writes: readonly Write[], options: AppendOptions, job?: JobLease) {
-    validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
-    checked("append", options);
-    const { cluster, appender, allAppender, placing } = this.#shared;
+  /** Returns a producer, which is the fastest way to append a stream of records. */
+  producer(options: ProducerOptions = {}): Producer {
+    const { cluster, producers } = this.#shared;
+    return new Producer({
+      name: this.#name ? `log ${this.#name}` : "the default log",
+      busy: producers,
+      checkOpen: () => cluster.checkOpen(),
+      append: async (records, timeoutMs) => this.#submit(this.#encoder.wrap(records), { timeoutMs }),
+    }, checked("producer", options));
+  }
+
+  /** Rejects instead of throwing. `async` would cost two further promises. */
+  #append(writes: readonly Write[], options: AppendOptions, job?: JobLease): Promise<AppendResult> {
+    try {
+      validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
+      if (options !== NO_OPTIONS) checked("append", options);
+      const { ack = "quorum", conditions } = options;
+      return this.#submit(this.#encoder.encode(writes, conditions ?? [], ack, job), options, job);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #submit(body: Buffer, options: AppendOptions, job?: JobLease): Promise<AppendResult> {
+    const { cluster, appender, allAppender, placing } = this.#shared, { ack, conditions } = options;
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? cluster.timeoutMs);
-    const conditions = options.conditions ?? [];
     const isPatient = (options.timeoutMs ?? cluster.options.timeoutMs) === undefined;
-    const { ack = "quorum" } = options;
     return (ack === "all" ? allAppender : appender).append({
       log: this.#name,
       jobSeq: job?.seq,
-      body: encodeBatch(writes, conditions, ack, this.#name, job),
-      hasConditions: conditions.length > 0,
+      body,
+      hasConditions: !!conditions?.length,
       isNumbered: ack !== "leader",
       timeoutMs,
       isPatient,
@@ -83,22 +109,27 @@ export class Log {
   }
 
   /**
-   * Waits for space in the window of the client. This bounds the memory of a producer that does not
+   * Waits for space in the window of the client. This bounds the memory of a program that does not
    * await each append. Fails with RESOURCE_EXHAUSTED after the timeout.
    */
   async ready(): Promise<void> {
     const { cluster: { timeoutMs }, appender, allAppender } = this.#shared;
+    if (appender.window.hasSpace && allAppender.window.hasSpace) return;
     const full = [appender, allAppender].filter(({ window }) => !window.hasSpace);
     const waits = full.map(({ window }) => window.waiters.until(() => window.hasSpace, timeoutMs));
-    if (!full.length || (await Promise.all(waits)).every(Boolean)) return;
+    if ((await Promise.all(waits)).every(Boolean)) return;
     throw new ReplogError("RESOURCE_EXHAUSTED", `no space in the window within ${timeoutMs} ms`);
   }
 
-  /** Waits for the results of all earlier appends of the client. Only they report their errors. */
+  /**
+   * Waits for the results of all earlier appends of the client, and of the sends of its producers.
+   * Only those appends and producers report their errors.
+   */
   async flush(): Promise<void> {
-    const { appender, allAppender } = this.#shared;
+    const { appender, allAppender, producers } = this.#shared;
     const appends = [...appender.window.all(), ...allAppender.window.all()];
-    await Promise.allSettled(appends.map((pending) => pending.result));
+    const sends = [...producers].map((producer) => producer.drain());
+    await Promise.all([...appends.map((pending) => pending.reported()), ...sends]);
     await new Promise((resolve) => setImmediate(resolve)); // lets their handlers run first
   }
 
@@ -115,6 +146,14 @@ export class Log {
       if (error.status === "NOT_FOUND" && error.code !== "no-log") return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Returns the result of `get` for each key of a named log, all as of one seq. The limits are
+   * 10,000 keys, 3 MiB of keys, and 3 MiB of values.
+   */
+  async getMany(keys: readonly Bytes[], options: { stale?: boolean } = {}): Promise<Pairs> {
+    return getMany(this.#shared.cluster, this.#name, keys, checked("getMany", options).stale);
   }
 
   /** Returns a scan of the store, for `for await`. */

@@ -1,9 +1,9 @@
 /** Checks options at run time: a misspelled `conditions` would remove the guard. */
-import { shown, typeOf, validate } from "./errors.js";
+import { invalid, shown, typeOf, validate } from "./errors.js";
 import type { DoneOptions } from "./job.js";
 import type {
-  AppendOptions, ClientOptions, ConsumerOptions, LogOptions, ReadOptions, Retention, ScanOptions,
-  Tls, WorkOptions,
+  AppendOptions, ClientOptions, ConsumerOptions, LogOptions, ProducerOptions, ReadOptions,
+  Retention, ScanOptions, Tls, WorkOptions,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -16,7 +16,9 @@ const KNOWN = {
   }),
   tls: names<Tls>({ ca: 1, cert: 1, key: 1 }),
   append: names<AppendOptions>({ ack: 1, conditions: 1, timeoutMs: 1 }),
+  producer: names<ProducerOptions>({ maxBytes: 1, batchBytes: 1, timeoutMs: 1 }),
   get: ["stale"],
+  getMany: ["stale"],
   scan: names<ScanOptions>({ prefix: 1, fromKey: 1, toKey: 1, stale: 1, limit: 1, reverse: 1 }),
   read: names<ReadOptions>({
     fromSeq: 1, clusterId: 1, consumer: 1, sinceUs: 1, fromEnd: 1, toSeq: 1, follow: 1, prefix: 1,
@@ -54,11 +56,11 @@ function validateType(name: string, value: unknown): void {
 /** Returns the options, or throws INVALID_ARGUMENT unless they are an object with known names. */
 export function checked<T>(owner: keyof typeof KNOWN, options: T): T {
   const known = KNOWN[owner];
-  const choice = known.join(", ");
-  validate(options && typeof options === "object" && !(Symbol.iterator in options),
-    `options of ${owner} must be an object: pass any of { ${choice} }`);
+  if (!options || typeof options !== "object" || Symbol.iterator in options)
+    throw invalid(`options of ${owner} must be an object: pass any of { ${known.join(", ")} }`);
   for (const [name, value] of Object.entries(options)) {
-    validate(known.includes(name), `${owner} has no option ${name}: use ${choice}`);
+    if (!known.includes(name))
+      throw invalid(`${owner} has no option ${name}: use ${known.join(", ")}`);
     validateType(name, value);
   }
   return options;

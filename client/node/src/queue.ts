@@ -1,6 +1,6 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { expected, LeaseLost, validate, validateName } from "./errors.js";
+import { expected, validate, validateName } from "./errors.js";
 import { noteUnfinished } from "./exit.js";
 import type { JobInfo } from "./types.js";
 import { decode, encode, type Lease, type Replies, validateUint64 } from "./wire.js";
@@ -36,19 +36,19 @@ export class Queue {
   }
 
   /**
-   * Ends a lease, and leases up to `take` further jobs. The reply has those even if the lease was
-   * lost; `failure` is set then.
+   * Ends leases, and leases up to `take` further jobs. The reply has those even if leases were
+   * lost.
    */
-  async end(use: Use, lease: Lease, take = 0) {
-    const request = this.#request({ [use]: [lease], take, clusterId: this.#clusterId });
-    const inDoubt = { take: 0 }; // the job in each lost reply stays leased, and loses an attempt
-    const forget = noteUnfinished(`job ${lease.seq} of consumer ${this.consumer} may still be `
-      + "leased; await the end of the worker's loop first");
+  async end(use: Use, leases: Lease[], take = 0) {
+    const request = this.#request({ [use]: leases, take, clusterId: this.#clusterId });
+    const inDoubt = { take: 0 }; // the jobs in each lost reply stay leased, and lose an attempt
+    const jobs = leases.length > 1 ? `${leases.length} jobs` : `job ${leases[0].seq}`;
+    const forget = noteUnfinished(`${jobs} of consumer ${this.consumer} may still be leased; `
+      + "await the end of the worker's loop first");
     const { reply, isRepeated } =
       await this.cluster.repeat("Work", request, { inDoubt, kind: "lasting" }).finally(forget);
-    const [lost] = reply.lost;
-    const isLost = lost && !(isRepeated && (lost.finished || use !== "done"));
-    return { reply, failure: isLost ? new LeaseLost(lease.seq) : undefined };
+    const lost = reply.lost.filter(({ finished }) => !(isRepeated && (finished || use !== "done")));
+    return { reply, lostSeqs: new Set(lost.map(({ seq }) => seq)) };
   }
 
   /** Returns the jobs of all pages. */

@@ -131,10 +131,25 @@ export class Reader implements AsyncIterable<LogRecord> {
 
   /** Iterates over the records from the current position. */
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord, void> {
-    return owned((end) => this.#loop(end));
+    return owned((end) => this.#loop(end, (unread) => this.#take(unread)));
   }
 
-  async *#loop(end: AbortController): AsyncGenerator<LogRecord, void> {
+  /**
+   * Iterates over non-empty arrays of the records that have arrived, and waits only for the first
+   * one. The position is then after the last one, which need not have `endsBatch`.
+   */
+  batches(maxRecords = 1000): AsyncGenerator<LogRecord[], void> {
+    const limit = itemLimit("maxRecords", maxRecords);
+    return owned((end) => this.#loop(end, (unread) => {
+      const records = [];
+      do records.push(this.#take(unread));
+      while (unread.length && records.length < limit && !this.#mustStop);
+      return records;
+    }));
+  }
+
+  /** `take` makes an item from the unread records of a reply, which are in reverse order. */
+  async *#loop<T>(end: AbortController, take: (unread: LogRecord[]) => T): AsyncGenerator<T, void> {
     const { signal } = end, mustStop = () => signal.aborted || this.#mustStop;
     abortWith(end, this.#closing.signal, this.#options.signal);
     try {
@@ -145,11 +160,14 @@ export class Reader implements AsyncIterable<LogRecord> {
         if (this.#mustBeginAgain) this.#beginAgain();
         if (mustStop()) return;
         replies: for await (const reply of this.#replies(signal)) {
-          for (const record of reply.records) {
+          for (const unread = reply.records.reverse(); unread.length;) {
             if (mustStop()) break replies;
-            if (record.seq < this.#position.nextSeq) continue;
+            if (unread[unread.length - 1].seq < this.#position.nextSeq) {
+              unread.pop();
+              continue;
+            }
             this.#cluster.checkOpen();
-            yield this.#take(record);
+            yield take(unread);
             if (performance.now() < turnMs + TURN_EVERY_MS) continue;
             await nextTurn();
             turnMs = performance.now();
@@ -163,14 +181,15 @@ export class Reader implements AsyncIterable<LogRecord> {
     }
   }
 
-  /** Moves the position past a record, and returns its public fields. */
-  #take({ seq, op, key, value, timeUs, endsBatch }: LogRecord): LogRecord {
+  /** Removes and returns the next record, and moves the position past it. */
+  #take(unread: LogRecord[]): LogRecord {
+    const record = unread.pop()!, { seq, endsBatch } = record;
     this.#returnedSeq = seq;
     this.#position.nextSeq = seq + 1n;
     this.#isInBatch = !endsBatch;
     this.#seeksTime = false;
     this.#left--;
-    return { seq, op, key, value, timeUs, endsBatch };
+    return record;
   }
 
   get #mustBeginAgain(): boolean {

@@ -73,6 +73,16 @@ export interface AppendOptions {
   timeoutMs?: number;
 }
 
+/** Options of a producer. */
+export interface ProducerOptions {
+  /** The limit of records without a result, which a lone one may exceed. Default: 16 MiB. */
+  maxBytes?: number;
+  /** The limit of a batch with several records, at most 3 MiB. Default: 256 KiB. */
+  batchBytes?: number;
+  /** The limit of a wait for space, and that of the append of a batch. Default: 120,000. */
+  timeoutMs?: number;
+}
+
 /** The place of a batch in the log. */
 export interface AppendResult {
   /** The seq of the first write. The other writes follow without gaps. */
@@ -95,6 +105,12 @@ export interface Pair {
   value: Buffer;
   /** The seq of the record that wrote the value. */
   seq: bigint;
+}
+
+/** The result of `getMany`: for each key its pair, or undefined if it does not exist. */
+export interface Pairs extends Array<Pair | undefined> {
+  /** The values include all records up to this seq, and no later one. */
+  readonly asOfSeq: bigint;
 }
 
 /** A record of the log. */

@@ -28,9 +28,10 @@ export class Pending {
   readonly hasConditions: boolean;
   readonly isNumbered: boolean;
   readonly timeoutMs: number;
+  /** Belongs to the program: a handler of the client would hide an unhandled rejection. */
   readonly result: Promise<AppendResult>;
   deadlineMs: number;
-  /** The size of its message on the current call; 0: not sent. */
+  /** Its size on the current call, as if it had a message of its own; 0: not sent. */
   sentBytes = 0;
   /** True if an earlier call may have appended it. Such appends precede all others. */
   isUnknown = false;
@@ -40,6 +41,8 @@ export class Pending {
   isHeld = false;
   /** True if a member has found it too large. It then waits for the replies to earlier appends. */
   isOversized = false;
+  #reported?: Promise<void>;
+  #onReported?: () => void;
   #settle!: (result: AppendResult | ReplogError) => void;
 
   /** `extend` returns the present deadline, which may be later than the first one. */
@@ -65,6 +68,7 @@ export class Pending {
         this.isReported = true;
         if (result instanceof ReplogError) reject(result);
         else resolve(result);
+        this.#onReported?.();
       };
     });
   }
@@ -80,6 +84,12 @@ export class Pending {
 
   get mayBeInLog(): boolean {
     return this.sentBytes > 0 || this.isUnknown;
+  }
+
+  /** Waits until `result` is settled. */
+  reported(): Promise<void> | undefined {
+    if (this.isReported) return undefined;
+    return (this.#reported ??= new Promise((resolve) => (this.#onReported = resolve)));
   }
 
   /** Reports the reply, unless a failure was reported before. */
@@ -119,14 +129,16 @@ export class Window {
   }
 
   add(pending: Pending): void {
-    this.waiting.add(pending);
-    this.#admit();
+    if (this.hasSpace) this.#activate(pending); // then no append waits
+    else this.waiting.add(pending);
   }
 
   remove(pending: Pending): void {
-    if (this.waiting.delete(pending)) return;
-    this.active.splice(this.active.indexOf(pending), 1);
-    this.#activeBytes -= pending.body.length;
+    if (!this.waiting.delete(pending)) this.removeActive(this.active.indexOf(pending), 1);
+  }
+
+  removeActive(index: number, count: number): void {
+    for (const { body } of this.active.splice(index, count)) this.#activeBytes -= body.length;
     this.#admit();
     this.waiters.notify();
   }
@@ -143,8 +155,12 @@ export class Window {
     for (const pending of this.waiting) {
       if (!this.hasSpace) return;
       this.waiting.delete(pending);
-      this.active.push(pending);
-      this.#activeBytes += pending.body.length;
+      this.#activate(pending);
     }
+  }
+
+  #activate(pending: Pending): void {
+    this.active.push(pending);
+    this.#activeBytes += pending.body.length;
   }
 }

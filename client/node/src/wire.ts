@@ -1,7 +1,7 @@
 /** Encodes and decodes the messages of replog.proto, from which the build makes protocol.json. */
 import { isUint8Array } from "node:util/types";
-import { Root } from "protobufjs/light";
-import { shown, typeOf, validate } from "./errors.js";
+import { type Long, Root } from "protobufjs/light";
+import { invalid, shown, typeOf, validate } from "./errors.js";
 import type {
   AppendResult, Bytes, JobInfo, ListedConsumer, LogInfo, LogRecord, Pair, Position, Session,
   Truncation,
@@ -24,12 +24,13 @@ export interface Replies {
   CloseSession: object;
   AppendStream: AppendResult & {
     sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
-    noLease: boolean;
+    noLease: boolean; bundleBytes: number; furtherSeqs: bigint[];
   };
   Read: Position & {
     records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
   };
   Get: Pair;
+  GetMany: { values: Buffer[]; seqs: bigint[]; asOfSeq: bigint };
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
   CreateConsumer: { consumer: ListedConsumer };
   CommitPosition: { consumer: ListedConsumer; preparedSeq: bigint };
@@ -42,7 +43,7 @@ export interface Replies {
   ListLogs: { logs: LogInfo[]; more: boolean };
   Work: {
     jobs: { record: LogRecord; attempt: number; token: bigint }[];
-    lost: { finished: boolean }[];
+    lost: { seq: bigint; finished: boolean }[];
     leaseMs: number;
     clusterId: bigint;
   };
@@ -74,21 +75,73 @@ export function encode(method: Method, fields: object): Buffer {
   return type.encode(type.fromObject(fields)).finish() as Buffer;
 }
 
-/** Decodes a reply. All 64-bit numbers become bigints. */
-export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
-  const type = methods[method].resolvedResponseType!;
-  const conversions = { longs: BigInt, enums: String, defaults: true };
-  return type.toObject(type.decode(data), conversions) as Replies[M];
+/** A Record as protobufjs decodes it. */
+interface RawRecord {
+  seq: Long;
+  op: number;
+  key: Buffer;
+  value: Buffer;
+  timeUs: Long;
+  endsBatch: boolean;
 }
 
-/** Returns the bytes of an argument. protobufjs would read a string as base64. */
-export function bytes(name: string, data: Bytes, limitBytes = 65536): Uint8Array {
-  const result = typeof data === "string" ? Buffer.from(data) : data;
+const OPS = root.lookupEnum("replog.v1.Op").valuesById;
+const EMPTY = Buffer.alloc(0);
+const scratch = new DataView(new ArrayBuffer(8));
+
+function toBigint({ low, high }: Long): bigint {
+  scratch.setInt32(0, high);
+  scratch.setInt32(4, low);
+  return scratch.getBigUint64(0);
+}
+
+function toRecord({ seq, op, key, value, timeUs, endsBatch }: RawRecord): LogRecord {
+  return {
+    seq: toBigint(seq),
+    op: OPS[op] as LogRecord["op"],
+    key: key.length ? key : EMPTY, // a missing field is a plain array
+    value: value.length ? value : EMPTY,
+    timeUs: toBigint(timeUs),
+    endsBatch,
+  };
+}
+
+function toJob({ record, attempt, token }: { record: RawRecord; attempt: number; token: Long }) {
+  return { record: toRecord(record), attempt, token: toBigint(token) };
+}
+
+// The long list in a reply, and the conversion of its items. That of protobufjs is much slower.
+const LISTS: { [M in Method]?: [keyof Replies[M] & string, (item: never) => unknown] } = {
+  AppendStream: ["furtherSeqs", toBigint],
+  GetMany: ["seqs", toBigint],
+  Read: ["records", toRecord],
+  Work: ["jobs", toJob],
+};
+
+/** Decodes a reply. All 64-bit numbers become bigints. */
+export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
+  const type = methods[method].resolvedResponseType!, message = type.decode(data);
+  const list = LISTS[method], items: never[] = list && Reflect.get(message, list[0]);
+  if (list) Reflect.set(message, list[0], []);
+  const reply = type.toObject(message, { longs: BigInt, enums: String, defaults: true });
+  if (list) reply[list[0]] = items.map(list[1]);
+  return reply as Replies[M];
+}
+
+/** Returns the size of an argument, or throws INVALID_ARGUMENT. */
+export function sizeOf(name: string, data: Bytes, limitBytes = 65536): number {
   // In a sandbox such as Jest, `instanceof` fails for the arrays that Node creates.
-  if (!isUint8Array(result))
-    validate(false, `${name} must be a string or a Uint8Array, and is ${typeOf(data)}`);
-  validate(result.length <= limitBytes, `${name} has ${result.length} bytes, limit ${limitBytes}`);
-  return result;
+  if (typeof data !== "string" && !isUint8Array(data))
+    throw invalid(`${name} must be a string or a Uint8Array, and is ${typeOf(data)}`);
+  const sizeBytes = typeof data === "string" ? Buffer.byteLength(data) : data.length;
+  if (sizeBytes > limitBytes) throw invalid(`${name} has ${sizeBytes} bytes, limit ${limitBytes}`);
+  return sizeBytes;
+}
+
+/** Returns the bytes of a key. protobufjs would read a string as base64. */
+export function bytes(name: string, data: Bytes): Uint8Array {
+  sizeOf(name, data);
+  return typeof data === "string" ? Buffer.from(data) : data;
 }
 
 /** Rejects values that are no 64-bit bigints: a number may have been rounded. Allows undefined. */

@@ -1,13 +1,15 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, ReplogError } from "./errors.js";
-import { Job, type Owner } from "./job.js";
+import { expected, isRefusal, ReplogError, shown, validate } from "./errors.js";
+import { type AppendResults, batchOf, Job, type JobBatch } from "./job.js";
+import { Leases, type Taker } from "./leases.js";
 import { onAbort } from "./loops.js";
 import type { Queue } from "./queue.js";
 import { Backoff } from "./time.js";
 import type { Turns } from "./turns.js";
-import type { Lease, Replies } from "./wire.js";
+import type { Replies } from "./wire.js";
 
+const MAX_JOBS = 256;
 const WAIT_MS = 20000;
 const REPLY_MS = 10000; // a call may last this much longer than its wait
 // The reply to a call of this age may be on its way with a job, which a cancellation would lose.
@@ -19,21 +21,21 @@ const warnedMs = new WeakMap<Cluster, number>();
 const abandoned = new FinalizationRegistry<() => unknown>((giveBack) => giveBack());
 
 /**
- * Ends the lease of an unused job when its client is closed, or its worker is garbage. The returned
- * function cancels that.
+ * Ends the leases of unused jobs when their client is closed, or their worker is garbage. The
+ * returned function cancels that.
  */
-function guard(queue: Queue, job: Job): () => void {
-  const lease: Lease = { seq: job.seq, token: job.token }, { cluster } = queue;
+function guard(queue: Queue, leases: Leases): () => void {
+  const all = leases.all.map(({ seq, token }) => ({ seq, token })), { cluster } = queue;
   const cancel = () => {
     cluster.closers.delete(giveBack);
-    abandoned.unregister(lease);
+    abandoned.unregister(all);
   };
   const giveBack = async () => {
     cancel();
-    await queue.end("unused", lease).catch(expected);
+    await queue.end("unused", all).catch(expected);
   };
   cluster.closers.add(giveBack);
-  abandoned.register(job, giveBack, lease);
+  abandoned.register(leases, giveBack, all);
   if (cluster.isClosed) void giveBack();
   return cancel;
 }
@@ -48,10 +50,12 @@ function guard(queue: Queue, job: Job): () => void {
  * - CANCELLED: the client was closed.
  */
 export class Worker implements AsyncIterable<Job> {
-  readonly #owner: Owner;
+  readonly #taker: Taker;
+  readonly #append: AppendResults;
   readonly #turns: Turns;
   readonly #signal?: AbortSignal;
-  #next?: Job; // leased, and not returned to the loop yet
+  #maxJobs = 1; // of one turn
+  #next?: { jobs: Job[]; leases: Leases }; // leased, and not returned to the loop yet
   #unguard?: () => void;
   #failingSinceMs?: number; // all calls for a job have failed since then
   #hasLoop = false;
@@ -59,8 +63,10 @@ export class Worker implements AsyncIterable<Job> {
   #interrupt?: () => void; // ends the present wait
 
   /** @internal */
-  constructor(queue: Queue, turns: Turns, append: Owner["append"], signal?: AbortSignal) {
-    this.#owner = { queue, append, wantsNext: () => !this.#isStopping, keep: (r) => this.#keep(r) };
+  constructor(queue: Queue, turns: Turns, append: AppendResults, signal?: AbortSignal) {
+    const wanted = () => (this.#isStopping ? 0 : this.#maxJobs);
+    this.#taker = { queue, wanted, keep: (reply) => this.#keep(reply) };
+    this.#append = append;
     this.#turns = turns;
     this.#signal = signal;
   }
@@ -77,12 +83,27 @@ export class Worker implements AsyncIterable<Job> {
 
   /** Iterates over the jobs. */
   [Symbol.asyncIterator](): AsyncIterator<Job, void> {
+    return this.#begin(1, ([job]) => job);
+  }
+
+  /**
+   * Iterates over batches of up to `maxJobs` jobs, from 1 to 256, and waits only for the first job
+   * of each. A crash costs each job of the batch an attempt.
+   */
+  batches(maxJobs: number): AsyncIterable<JobBatch> {
+    validate(Number.isInteger(maxJobs) && maxJobs >= 1 && maxJobs <= MAX_JOBS,
+      `maxJobs is ${shown(maxJobs, "number")}: pass a whole number from 1 to ${MAX_JOBS}`);
+    return { [Symbol.asyncIterator]: () => this.#begin(maxJobs, batchOf) };
+  }
+
+  #begin<T>(maxJobs: number, itemOf: (jobs: Job[], leases: Leases) => T): AsyncIterator<T, void> {
     if (this.#hasLoop) {
       throw new ReplogError("FAILED_PRECONDITION",
         "a worker has only one loop: call work() for each loop");
     }
     this.#hasLoop = true;
-    const loop = this.#loop();
+    this.#maxJobs = maxJobs;
+    const loop = this.#loop(itemOf);
     return {
       next: () => loop.next(),
       return: () => {
@@ -96,35 +117,37 @@ export class Worker implements AsyncIterable<Job> {
     return this.#isStopped || !!this.#signal?.aborted;
   }
 
-  async *#loop(): AsyncGenerator<Job, void> {
+  async *#loop<T>(itemOf: (jobs: Job[], leases: Leases) => T): AsyncGenerator<T, void> {
     try {
       while (!this.#isStopping) {
-        this.#owner.queue.cluster.checkOpen();
+        this.#taker.queue.cluster.checkOpen();
         this.#unguard?.();
-        const job = this.#next;
+        const leases = this.#next?.leases, jobs = this.#next?.jobs.filter((job) => !job.lost);
         this.#next = undefined;
         try {
-          if (job && !job.lost) yield job;
+          if (leases && jobs?.length) yield itemOf(jobs, leases);
           else await this.#wait();
         } finally {
-          await job?.close("release");
+          await leases?.close("release");
         }
       }
     } finally {
       this.#unguard?.();
-      await this.#next?.close("unused");
+      await this.#next?.leases.close("unused");
     }
   }
 
   #keep(reply: Replies["Work"]): void {
     if (!reply.jobs.length) return;
-    this.#next = new Job(this.#owner, reply);
-    this.#unguard = guard(this.#owner.queue, this.#next);
+    const leases = new Leases(this.#taker, reply);
+    const jobs = reply.jobs.map((job, i) => new Job(job, leases.all[i], leases, this.#append));
+    this.#next = { jobs, leases };
+    this.#unguard = guard(this.#taker.queue, leases);
   }
 
   /** Waits until the worker has its next job, or stops. */
   async #wait(): Promise<void> {
-    const { log = "", consumer } = this.#owner.queue, backoff = new Backoff();
+    const { log = "", consumer } = this.#taker.queue, backoff = new Backoff();
     // Only during a wait: the signal would keep an abandoned worker alive.
     const unlisten = this.#signal && onAbort(this.#signal, () => this.stop());
     let leave!: () => void;
@@ -148,7 +171,7 @@ export class Worker implements AsyncIterable<Job> {
 
   /** Makes one call for a job. Throws only if further ones are of no use. */
   async #ask(): Promise<void> {
-    const { queue } = this.#owner;
+    const { queue } = this.#taker;
     let timer: NodeJS.Timeout | undefined;
     const onStart = (call: Call) => {
       const cancel = () => call.stream.cancel(), graceEndMs = performance.now() + GRACE_MS;
@@ -159,7 +182,8 @@ export class Worker implements AsyncIterable<Job> {
       if (this.#isStopping) this.#interrupt();
     };
     try {
-      this.#keep(await queue.attempt({ take: 1, waitMs: WAIT_MS }, WAIT_MS + REPLY_MS, onStart));
+      const request = { take: this.#maxJobs, waitMs: WAIT_MS };
+      this.#keep(await queue.attempt(request, WAIT_MS + REPLY_MS, onStart));
       this.#failingSinceMs = undefined;
     } catch (caught) {
       const error = expected(caught);
@@ -174,7 +198,7 @@ export class Worker implements AsyncIterable<Job> {
   }
 
   #noteFailure({ status, message }: ReplogError): void {
-    const { cluster, consumer, log } = this.#owner.queue, nowMs = performance.now();
+    const { cluster, consumer, log } = this.#taker.queue, nowMs = performance.now();
     const failingMs = nowMs - (this.#failingSinceMs ??= nowMs);
     const quietMs = nowMs - (warnedMs.get(cluster) ?? -Infinity);
     if (failingMs < WARN_AFTER_MS || quietMs < WARN_EVERY_MS) return;
