@@ -35,6 +35,19 @@ def test_fill_and_get(t: Any) -> None:
     check(got["count"] > 0 and got["errors"] == 0, f"gets: {got}")
 
 
+def test_json_values_and_many_keys(t: Any) -> None:
+    c = t.cluster(1)
+    c.cli("bench", "--values", "json", "--keyed", "--rate", "20", *SHORT).ok()
+    values = [record["value"] for record in c.read("--prefix", "bench")]
+    check(len(set(values)) > 1 and all(len(v) == 1024 and '{"order":' in v for v in values), values)
+    c.cli("log", "create", "keys").ok()
+    c.cli("--log", "keys", "bench", "--fill", "50").ok()
+    gets = ("--log", "keys", "bench", "--batch", "10", "--inflight", "1", *SHORT, "--get")
+    got = c.cli(*gets, "50").ok().json[-1]
+    equal(round(got["records_per_s"] * got["seconds"] / got["count"]), 10, "keys in a get")
+    c.cli(*gets, "500").fails("NOT_FOUND")
+
+
 def test_wrong_options_are_named(t: Any) -> None:
     for args, message in (("--clients 0", "--clients"),
                           ("--fill 5:5", "FROM of --fill"),
@@ -43,6 +56,10 @@ def test_wrong_options_are_named(t: Any) -> None:
                           ("--fill 5 --seconds 1", "omit --seconds"),
                           ("--fill 5 --clients 2", "--clients cannot be used with --fill"),
                           ("--get 5 --keyed", "--keyed cannot be used with --get"),
+                          ("--get 5 --batch 2", "needs --log"),
+                          ("--get 5 --batch 10001 --log a", "up to 10000"),
+                          ("--values xml", "letters or json"),
+                          ("--values json --readers 1", "cannot be used with --readers"),
                           ("--read --readers 2", "--readers is for appends"),
                           ("--clients 2 --rate 5", "--rate is for one client"),
                           ("--readers 2 --size 15", "at least 16")):

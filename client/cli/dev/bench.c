@@ -18,7 +18,7 @@
 
 const char help_bench[] =
     "usage: replog bench [--size B] [--batch N] [--inflight N] [--rate R] [--seconds S]\n"
-    "                    [--warmup S] [--ack LEVEL] [--keyed | --if-absent]\n"
+    "                    [--warmup S] [--ack LEVEL] [--keyed | --if-absent] [--values KIND]\n"
     "                    [--clients N] [--logs N] [--readers N] [--idle-readers N]\n"
     "                    [--fill [FROM:]N] [--get N] [--read] [--dir DIR]\n"
     "\n"
@@ -33,7 +33,8 @@ const char help_bench[] =
     "\n"
     "      --size B      bytes in the value of a record (default 1024)\n"
     "      --batch N     records in an append; more than 1 are an atomic batch\n"
-    "                    (default 1; with --fill: 100)\n"
+    "                    (default 1; with --fill: 100); with --get alone: keys in a get\n"
+    "                    of a named log, and the rate counts keys\n"
     "      --inflight N  appends in flight, 1 to 1024 (default 64; with --rate: limit,\n"
     "                    default 1024; with --clients: 1 each; with --fill: 16);\n"
     "                    with --get alone: threads (default 32)\n"
@@ -43,6 +44,9 @@ const char help_bench[] =
     "      --ack LEVEL   leader, quorum (default), or all (one append at a time)\n"
     "      --keyed       records with keys, which the stores take in too\n"
     "      --if-absent   the same, with the condition that the key does not exist yet\n"
+    "      --values KIND  values that all differ: random letters, or json, pieces of a\n"
+    "                    text that compresses well (default: letters, which are the\n"
+    "                    same in all records of the default log)\n"
     "      --clients N   clients that append, each with its own connection and session\n"
     "      --logs N      spreads the appends over the named logs NAME/0 to NAME/N-1, where\n"
     "                    NAME is that of --log, else bench. It creates missing ones, and\n"
@@ -87,7 +91,8 @@ struct bench {
     bool read;
     uint64_t n_clients, n_logs, n_readers, n_idle_readers; /* 0: the option was not given */
     struct bench_keys keys;
-    const char *dir; /* NULL: the disk is not measured */
+    const char *values; /* NULL: the option was not given */
+    const char *dir;    /* NULL: the disk is not measured */
     struct bench_figures figures;
     struct bench_figures gets; /* during and after --fill */
     struct bench_reader_figures readers;
@@ -250,7 +255,10 @@ static void report_text(const struct bench *b, double rate, double mib_s) {
     else if (f->ended_early)
         printf("ended after %.1f of %" PRIu64 " s: %s\n", (double)f->counted_ns / 1e9, b->seconds,
                f->ended_early);
-    printf("%.0f %s/s, %.1f MiB/s, %" PRIu64 " errors\n", rate, only_gets(b) ? "gets" : "records",
+    printf("%.0f %s/s, %.1f MiB/s, %" PRIu64 " errors\n", rate,
+           !only_gets(b)     ? "records"
+           : load->batch > 1 ? "keys"
+                             : "gets",
            mib_s, f->errors);
     if (only_gets(b))
         latency_text("", h, "gets", "");
@@ -306,7 +314,8 @@ static replog_status run_appends(struct bench *b, const replog_client_options *o
     replog_status status = REPLOG_OK;
     for (uint64_t i = 1; i < n && !status; i++)
         status = cli_open_client(b->cli, o, &b->load.clients[i], err);
-    b->load.varies = b->n_logs || b->cli->log;
+    b->load.varies = b->n_logs || b->cli->log || b->values;
+    b->load.json = b->values && strcmp(b->values, "json") == 0;
     if (!status && b->n_logs)
         status = bench_logs_open(&b->load, b->cli->log ? b->cli->log : "bench", b->n_logs, err);
     if (!status) status = append_with_readers(b, err);
@@ -350,16 +359,25 @@ static int run_reads(struct bench *b) {
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
-static const struct option own[] = {
-    {"size", required_argument, NULL, 's'},         {"batch", required_argument, NULL, 'b'},
-    {"inflight", required_argument, NULL, 'i'},     {"rate", required_argument, NULL, 'R'},
-    {"seconds", required_argument, NULL, 'S'},      {"warmup", required_argument, NULL, 'w'},
-    {"ack", required_argument, NULL, 'a'},          {"keyed", no_argument, NULL, 'k'},
-    {"if-absent", no_argument, NULL, 'A'},          {"read", no_argument, NULL, 'r'},
-    {"dir", required_argument, NULL, 'd'},          {"clients", required_argument, NULL, 'c'},
-    {"logs", required_argument, NULL, 'L'},         {"readers", required_argument, NULL, 'F'},
-    {"idle-readers", required_argument, NULL, 'I'}, {"fill", required_argument, NULL, 'f'},
-    {"get", required_argument, NULL, 'g'},          {0}};
+static const struct option own[] = {{"size", required_argument, NULL, 's'},
+                                    {"batch", required_argument, NULL, 'b'},
+                                    {"inflight", required_argument, NULL, 'i'},
+                                    {"rate", required_argument, NULL, 'R'},
+                                    {"seconds", required_argument, NULL, 'S'},
+                                    {"warmup", required_argument, NULL, 'w'},
+                                    {"ack", required_argument, NULL, 'a'},
+                                    {"keyed", no_argument, NULL, 'k'},
+                                    {"if-absent", no_argument, NULL, 'A'},
+                                    {"read", no_argument, NULL, 'r'},
+                                    {"dir", required_argument, NULL, 'd'},
+                                    {"clients", required_argument, NULL, 'c'},
+                                    {"logs", required_argument, NULL, 'L'},
+                                    {"readers", required_argument, NULL, 'F'},
+                                    {"idle-readers", required_argument, NULL, 'I'},
+                                    {"fill", required_argument, NULL, 'f'},
+                                    {"get", required_argument, NULL, 'g'},
+                                    {"values", required_argument, NULL, 'v'},
+                                    {0}};
 
 static bool take_fill(struct bench_keys *keys, const char *text) {
     const char *colon = strchr(text, ':');
@@ -392,6 +410,9 @@ static bool take_option(struct bench *b, int option) {
         return load->keyed = true;
     case 'k':
         return load->keyed = true;
+    case 'v':
+        b->values = optarg;
+        return true;
     case 'r':
         return b->read = true;
     case 'd':
@@ -423,7 +444,7 @@ static const char *other_option(const bool *given, const char *accepted) {
 
 /* Rejects options that contradict each other. `given` is indexed by their letters. */
 static int check_options(const struct bench *b, const bool *given) {
-    const char *other = other_option(given, b->read ? "rS" : b->keys.fill_to ? "fgsbiaS" : "giSw");
+    const char *other = other_option(given, b->read ? "rS" : b->keys.fill_to ? "fgsbiaS" : "gbiSw");
     if (other && b->read)
         return cli_usage("bench", "--%s is for %s, not for --read", other,
                          strcmp(other, "get") ? "appends" : "the store");
@@ -434,6 +455,13 @@ static int check_options(const struct bench *b, const bool *given) {
         return cli_usage("bench", "--fill ends with its last key: omit --seconds, or add --get");
     if (b->keys.fill_to && b->keys.get_to > b->keys.fill_to)
         return cli_usage("bench", "--get names more keys than --fill writes");
+    if (only_gets(b) && b->load.batch > 1 && (!b->cli->log || b->load.batch > REPLOG_MAX_GET_KEYS))
+        return cli_usage("bench", "--get with --batch needs --log, and takes up to %d keys",
+                         REPLOG_MAX_GET_KEYS);
+    if (b->values && strcmp(b->values, "letters") != 0 && strcmp(b->values, "json") != 0)
+        return cli_usage("bench", "--values is '%s': use letters or json", b->values);
+    if (b->values && b->n_readers)
+        return cli_usage("bench", "--values cannot be used with --readers");
     if (b->n_clients > 1 && b->load.rate)
         return cli_usage("bench", "--rate is for one client: omit it, or --clients");
     if (b->n_readers && b->load.size_bytes < sizeof(struct bench_stamp))

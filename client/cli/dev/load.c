@@ -252,6 +252,19 @@ static void discard(struct run *r) {
     mutex_destroy(&r->mu);
 }
 
+/* Writes `bytes` of JSON lines, and a NUL. */
+static void write_json(char *text, uint64_t bytes) {
+    static const char *const states[] = {"created", "paid", "shipped", "returned"};
+    for (uint64_t at = 0, state = 1; at < bytes;) {
+        uint64_t n = rng_next(&state);
+        at +=
+            (uint64_t)snprintf(text + at, bytes + 1 - at,
+                               "{\"order\":%" PRIu64 ",\"customer\":\"user-%" PRIu64
+                               "\",\"state\":\"%s\",\"cents\":%" PRIu64 ",\"currency\":\"EUR\"}\n",
+                               n >> 36, n % 99991, states[n % 4], n % 49999);
+    }
+}
+
 static bool prepare(struct run *r, replog_error *err) {
     const struct bench_load *load = r->load;
     mutex_init(&r->mu);
@@ -267,6 +280,7 @@ static bool prepare(struct run *r, replog_error *err) {
     if (!r->value || !r->stamped || !r->slots || !r->counted || !r->plain) return false;
     uint64_t state = 1;
     for (uint64_t i = 0; i < value_bytes; i++) r->value[i] = (char)('a' + rng_next(&state) % 26);
+    if (load->json) write_json(r->value, value_bytes);
     memcpy(r->stamped, r->value, load->size_bytes);
     for (uint64_t i = 0; i < r->n_slots; i++) {
         struct slot *slot = &r->slots[i];

@@ -34,7 +34,8 @@ struct bench_load {
     uint64_t tag;       /* of the bench_stamp in each value (load_readers.h); 0: no stamps */
     bool connect_first; /* the warm-up begins once each client has had an answer */
     bool keyed;         /* random keys, different in each run */
-    bool varies;        /* values differ, so that compressing them gains nothing */
+    bool varies;        /* values differ, so that compression finds no copies */
+    bool json;          /* values are pieces of JSON lines instead of random letters */
     bool if_absent;     /* each append has the condition that its first key does not exist */
 };
 

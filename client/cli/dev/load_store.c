@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "replog/get_many.h"
 
 enum { KEY_BYTES = 32, LOOK_MS = 10, PROBE_PAUSE_MS = 5 };
 
@@ -22,6 +23,7 @@ struct getters {
     replog_client *client;
     uint64_t from_ns;        /* gets that end from then on are measured */
     uint64_t pause_ms;       /* after each get */
+    uint64_t batch;          /* keys in a get */
     _Atomic uint64_t n_keys; /* 0: no key is written yet */
     _Atomic uint64_t seed;
     atomic_bool ending;
@@ -29,16 +31,45 @@ struct getters {
     struct bench_figures *figures;
 };
 
-static void get_one(struct getters *g, uint64_t number) {
+static replog_status get_one(struct getters *g, uint64_t number, size_t *value_bytes,
+                             replog_error *err) {
     char key[KEY_BYTES];
     void *value = NULL;
-    size_t key_bytes = write_key(number, key), value_bytes = 0;
+    replog_status status = replog_get(g->client, key, write_key(number, key), false, 0, &value,
+                                      value_bytes, NULL, err);
+    if (!status) free(value);
+    return status;
+}
+
+/* Gets the scattered keys with the numbers from *number on. NOT_FOUND: *number is a missing one. */
+static replog_status get_many(struct getters *g, uint64_t *number, size_t *value_bytes,
+                              replog_error *err) {
+    uint64_t n = g->batch, n_keys = g->n_keys, first = *number;
+    replog_key *keys = calloc(n, sizeof *keys + KEY_BYTES);
+    replog_value *values = NULL;
+    if (!keys) return error_no_memory(err, "the keys");
+    for (uint64_t i = 0; i < n; i++) {
+        char *key = (char *)(keys + n) + i * KEY_BYTES;
+        keys[i] = (replog_key){key, write_key((first + i) % n_keys, key)};
+    }
+    replog_status status = replog_get_many(g->client, keys, n, false, 0, &values, NULL, err);
+    for (uint64_t i = 0; i < n && !status; i++) {
+        *number = (first + i) % n_keys;
+        *value_bytes += values[i].value_bytes;
+        if (!values[i].seq) status = REPLOG_NOT_FOUND;
+    }
+    free(values);
+    free(keys);
+    return status;
+}
+
+static void measure_get(struct getters *g, uint64_t number) {
+    size_t value_bytes = 0;
     replog_error err;
     uint64_t begin_ns = clock_mono_ns();
-    replog_status status =
-        replog_get(g->client, key, key_bytes, false, 0, &value, &value_bytes, NULL, &err);
+    replog_status status = g->batch > 1 ? get_many(g, &number, &value_bytes, &err)
+                                        : get_one(g, number, &value_bytes, &err);
     uint64_t now_ns = clock_mono_ns();
-    if (!status) free(value);
     struct bench_figures *f = g->figures;
     mutex_lock(&g->mu);
     if (status == REPLOG_NOT_FOUND) {
@@ -49,7 +80,7 @@ static void get_one(struct getters *g, uint64_t number) {
     if (status && !f->errors++) f->first_error = err;
     if (now_ns >= g->from_ns) {
         histogram_add(&f->latency, now_ns - begin_ns); /* a timeout is the slowest get */
-        f->records += !status;
+        f->records += status ? 0 : g->batch;
         f->bytes += status ? 0 : value_bytes;
     }
     mutex_unlock(&g->mu);
@@ -60,7 +91,7 @@ static void *get_keys(void *arg) {
     uint64_t seed = clock_mono_ns() + atomic_fetch_add(&g->seed, 1), state = rng_next(&seed);
     while (!atomic_load(&g->ending)) {
         uint64_t n_keys = atomic_load(&g->n_keys);
-        if (n_keys) get_one(g, rng_next(&state) % n_keys);
+        if (n_keys) measure_get(g, rng_next(&state) % n_keys);
         if (g->pause_ms) thread_sleep_ms(g->pause_ms);
     }
     return NULL;
@@ -82,6 +113,7 @@ replog_status bench_get(const struct bench_load *load, const struct bench_keys *
     struct thread threads[REPLOG_MAX_INFLIGHT] = {{0}};
     struct getters g = {.client = load->clients[0],
                         .from_ns = clock_mono_ns() + load->warmup_ms * 1000000u,
+                        .batch = load->batch,
                         .n_keys = keys->get_to,
                         .mu = MUTEX_INITIALIZER,
                         .figures = figures};
@@ -177,6 +209,7 @@ replog_status bench_fill(const struct bench_load *load, const struct bench_keys 
     struct getters g = {.client = getter,
                         .from_ns = clock_mono_ns(),
                         .pause_ms = PROBE_PAUSE_MS,
+                        .batch = 1,
                         .n_keys = lower(keys->get_to, keys->fill_from),
                         .mu = MUTEX_INITIALIZER,
                         .figures = gets};

@@ -17,7 +17,7 @@ replog_status bench_fill(const struct bench_load *load, const struct bench_keys 
                          replog_client *getter, struct bench_figures *figures,
                          struct bench_figures *gets, replog_error *err);
 /* Gets random keys with load->inflight threads, until the end of the load, an interrupt, or the
- * first missing key. The caller zeroes the figures. */
+ * first missing key. Each get has load->batch keys. The caller zeroes the figures. */
 replog_status bench_get(const struct bench_load *load, const struct bench_keys *keys,
                         struct bench_figures *figures, replog_error *err);
 
