@@ -37,7 +37,8 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     libclang-rt-dev e2fsprogs xfsprogs mount nftables
     lintian systemd-container podman runc curl)
-bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev)
+bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
+    python3-pip)
 packages=(debhelper)
 image=(mmdebstrap buildah)
 
@@ -69,7 +70,7 @@ for arg in "$@"; do
         want_releases
         unpacked=(nginx haproxy)
         ;;
-    --bench) wanted+=("${unit_tests[@]}" "${bench[@]}") ;;
+    --bench) wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${bench[@]}") ;;
     --list) list_only=1 ;;
     -h | --help) usage; exit 0 ;;
     *) usage >&2; exit 2 ;;

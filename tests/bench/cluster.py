@@ -100,6 +100,19 @@ class Members:
     def begin(self, name: str, command: list[str]) -> Load:
         return Load(self, name, self.group.start(name, command))
 
+    def evict(self) -> None:
+        """Drops the files of these members from the page cache."""
+        for i in self.ids:
+            for path in (os.path.join(top, name) for top, _, names in os.walk(self.data(i))
+                         for name in names):
+                with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+                    os.fdatasync(file)  # dirty pages would stay
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def fetched_bytes(self) -> int:
+        """Returns the bytes that all members have read from the disk."""
+        return sum(counter(process.pid, "io", "read_bytes") for process in self.nodes.values())
+
     def memory_bytes(self, i: int) -> int:
         return 1024 * counter(self.nodes[i].pid, "status", "RssAnon")
 

@@ -8,7 +8,9 @@ import shutil
 import subprocess
 import sys
 
+import node_client
 import s3_servers
+from harness import Test
 from npm import CACHE, cached
 from processes import Failed
 
@@ -107,13 +109,32 @@ def kafka_classes() -> str:
     return str(cached(CACHE, [PEERS / "pom.xml"], fill, "bench-kafka") / "*")
 
 
-def prepare(groups: list[str]) -> None:
+def python_load() -> list[str]:
+    """Returns the command of library_load.py. -S hides the packages of Debian."""
+    pins = PEERS / "requirements.txt"
+    packages = cached(CACHE, [pins], lambda directory: step(
+        sys.executable, "-m", "pip", "install", "--no-deps", "--only-binary", ":all:", "--target",
+        directory, "-r", pins), "bench-python")
+    return ["env", "-u", "GRPC_EXPERIMENTS", "-u", "GRPC_ENABLE_FORK_SUPPORT",  # from harness.py
+            f"PYTHONPATH={ROOT}/client/python:{packages}", sys.executable, "-BSP",
+            str(ROOT / "tests/bench/library_load.py")]
+
+
+def node_load(bin_dir: str, directory: str) -> list[str]:
+    """Returns the command of library_load.mjs, which it copies into `directory`."""
+    source = ROOT / "tests/bench/library_load.mjs"
+    return ["node", node_client.copy_of(Test(bin_dir, directory), source)]
+
+
+def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
     """Builds all that these groups need, so that a missing tool ends the run at its start."""
-    needs = {("kafka", "jetstream", "etcd", "links"): lambda: go_program("load"),
+    needs = {("kafka", "jetstream", "etcd", "links", "libraries"): lambda: go_program("load"),
+             ("replog", "kafka"): lambda: "python" in loads and python_load(),
+             ("libraries",): lambda: (python_load(), node_client.installed(Test(bin_dir, ""))),
              ("archive",): lambda: s3_servers.program("minio"),
              ("bare",): lambda: (c_program("floor"), c_program("libraft")),
              ("wal",): lambda: (c_program("rocksdb"), c_program("sqlite")),
-             ("kafka",): kafka_classes,
+             ("kafka", "libraries"): kafka_classes,
              ("jetstream",): lambda: (go_program("nats"), nats_tool()),
              ("etcd", "links"): lambda: go_program("etcd"),
              ("instructions",): last_release}

@@ -13,7 +13,7 @@ from cluster import MIB, NODES, Members
 from figures import Figure, Figures, Results, checked
 from machine import counter, processor_seconds, say, settle
 from processes import Failed
-from systems import System
+from systems import OWN_TOOL, Settings, System
 
 APPENDS = {  # logs, appends in flight, records in an append, bytes in a record, row
     "one": (1, 1, 1, 1024, "one append at a time"),
@@ -24,11 +24,15 @@ APPENDS = {  # logs, appends in flight, records in an append, bytes in a record,
     "100-logs": (100, 256, 1, 1024, "100 logs, 256 appends in flight"),
     "100-logs-batches": (100, 16, 100, 1024, "100 logs, batches of 100"),
     "1000-logs": (1000, 256, 1, 1024, "1,000 logs, 256 appends in flight")}
-REPLAY, PAUSE = "one reader replays a log", "pause after the leader is killed"
+REPLAY, PAUSE = "one reader replays a log from the {}", "pause after the leader is killed"
 WAIT, MEMORY = "{} of 1,000 appends a second", "memory of a member"
+KEYED, VIEW = "batches of 100 with keys", "batches of 100 with keys and a key-value view"
+PYTHON = "one producer in Python, with keys"
 HEADLINES = [*(("appends", APPENDS[name][4]) for name in ("one", "256", "batches", "100-logs")),
-             ("readers", REPLAY), ("waits", WAIT.format("p99")), ("waits", PAUSE),
-             ("costs", MEMORY)]
+             *(("appends", row) for row in (KEYED, VIEW, PYTHON)),
+             *(("readers", REPLAY.format(source)) for source in ("page cache", "disk")),
+             ("waits", WAIT.format("p99")), ("waits", PAUSE), ("costs", MEMORY)]
+BATCHES = ("--inflight", 16, "--batch", 100)
 FASTEST_JOBS_PER_S = 20_000  # a backlog must last for a whole run
 
 
@@ -40,19 +44,24 @@ def usage(members: Members) -> tuple[float, float]:
                 for pid in pids) / len(pids))
 
 
-def appends(name: str, s: System) -> Figures:
-    n_logs, inflight, batch, size, row = APPENDS[name]
-    load = ("--inflight", inflight, "--batch", batch, "--size", size,
-            *("--logs", n_logs) * (n_logs > 1))
-    rates = dict.fromkeys(s.settings(n_logs, inflight, batch), 0)
+def fastest(s: System, load: tuple, choices: list[Settings]) -> Settings:
+    rates = dict.fromkeys(choices, 0)
     if len(rates) > 1:
         for settings in rates:
             rates[settings] = s.run(5 * s.o.scale, *load, *settings)["records_per_s"]
             s.begin()
-        say(f"{s.name}: the settings for {name} reach {rates}")
+        say(f"{s.name}: the settings reach {rates}")
+    return max(rates, key=rates.get)
+
+
+def appends(name: str, s: System) -> Figures:
+    n_logs, inflight, batch, size, row = APPENDS[name]
+    load = ("--inflight", inflight, "--batch", batch, "--size", size,
+            *("--logs", n_logs) * (n_logs > 1))
+    settings = fastest(s, load, s.settings(n_logs, inflight, batch))
     os.sync()
     before = usage(s.members)
-    report = s.run(60 * s.o.scale, *load, "--warmup", 0, *max(rates, key=rates.get))
+    report = s.run(60 * s.o.scale, *load, "--warmup", 0, *settings)
     yield Figure("appends", row, report["records_per_s"], "/s")
     if name == "256":
         seconds, written = (now - then for now, then in zip(usage(s.members), before))
@@ -61,6 +70,28 @@ def appends(name: str, s: System) -> Figures:
         yield Figure("costs", "bytes that a member writes per appended byte",
                      written / size / report["count"], least=0.9)
         yield Figure("costs", MEMORY, max(map(s.members.memory_bytes, NODES)) / MIB, " MiB")
+
+
+def keyed(s: System) -> Figures:
+    load = (*BATCHES, "--keyed")
+    settings = fastest(s, load, [x for x in s.settings(1, 16, 100) if OWN_TOOL not in x])
+    s.drop_view()
+    os.sync()
+    report = s.run(20 * s.o.scale, *load, "--warmup", 0, *settings)
+    yield Figure("appends", KEYED, report["records_per_s"], "/s")
+
+
+def keyed_view(s: System) -> Figures:
+    report = s.run(60 * s.o.scale, *BATCHES, "--keyed", "--warmup", 0)
+    yield Figure("appends", VIEW, report["records_per_s"], "/s")
+
+
+def python(s: System) -> Figures:
+    s.drop_view()
+    for size, row in ((100, f"{PYTHON}, records of 100 bytes"), (1024, PYTHON)):
+        os.sync()
+        report = s.run_library(install.python_load(), *s.producer, size, 8 * s.o.scale)
+        yield Figure("appends", row, report["records_per_s"], "/s")
 
 
 def clients(s: System) -> Figures:
@@ -87,14 +118,29 @@ def failover(s: System) -> Figures:
         s.members.start_node(leader)
 
 
-def replay(s: System) -> Figures:
-    n = 100 * s.run(10 * s.o.scale, "--inflight", 16, "--batch", 100, "--warmup", 0)["count"]
-    os.sync()
-    for _ in range(3):
+def replay_rate(s: System, n: int, is_cold: bool) -> float:
+    """Repeats a read of n records until the kernel's counters confirm where they came from."""
+    for _ in range(6):
+        if is_cold:
+            s.members.evict()
+        before = s.members.fetched_bytes()
         report = s.run(60, "--read")
         if report["records_per_s"] * (report["seconds"] + 0.001) < n:  # the time is rounded
             raise Failed(f"the reader lacks some of {n} records: {report}")
-        yield Figure("readers", REPLAY, report["records_per_s"], "/s")
+        share = (s.members.fetched_bytes() - before) / (1024 * n)
+        say(f"{s.name}: {share:.0%} of a read came from the disk")
+        # A short log may fit into a member's own memory.
+        if (share > 0.8 or s.o.scale < 1) if is_cold else share < 0.05:
+            return report["records_per_s"]
+        time.sleep(15 * is_cold)  # lets such a cache expire
+    raise Failed(f"no read was {'cold' if is_cold else 'warm'}")
+
+
+def replay(s: System) -> Figures:
+    n = 100 * s.run(10 * s.o.scale, *BATCHES, "--warmup", 0)["count"]
+    os.sync()
+    for source in ["page cache"] * 3 + ["disk"] * 3:
+        yield Figure("readers", REPLAY.format(source), replay_rate(s, n, source == "disk"), "/s")
 
 
 def followers(s: System) -> Figures:
@@ -112,7 +158,8 @@ def workers(s: System) -> Figures:
 
 LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
     load.__name__.replace("_", "-"): load
-    for load in (clients, fixed_rate, replay, followers, workers, failover)}
+    for load in (clients, keyed, keyed_view, python, fixed_rate, replay, followers, workers,
+                 failover)}
 
 
 def run_all(s: System, results: Results) -> None:

@@ -9,6 +9,8 @@ from statistics import median
 
 from cluster import GIB, MIB, NODES, Cluster, cluster_of
 from figures import AGAINST, MEASURED, Figure, Figures, compared, peaks
+from loads import BATCHES
+from machine import processor_seconds
 from processes import Failed
 
 
@@ -71,6 +73,44 @@ def latency(o: argparse.Namespace) -> Figures:
             report = c.load(log, 60 * o.scale, "--rate", rate, "--warmup", math.ceil(5 * o.scale))
         yield Figure("logs", "p99 at half of its own top rate: a named log against the default log",
                      report["p99_us"] / 1000, " ms", column)
+
+
+def named_batches(o: argparse.Namespace) -> Figures:
+    shapes = {"": ("letters",), " with JSON": ("json",), " with keys": ("letters", "--keyed")}
+    for shape in [*shapes] * math.ceil(3 * o.scale):
+        what = f"batches of 100{shape}, a named log against the default log"
+        for log, column in (((), AGAINST), (("--logs", 1), MEASURED)):
+            with cluster_of(o, NODES) as c:
+                report = c.load("", 4 * o.scale, *log, *BATCHES, "--values", *shapes[shape])
+            yield Figure("named", f"{what}: rate", report["records_per_s"], "/s", column)
+            yield Figure("named", f"{what}: p99", report["p99_us"] / 1000, " ms", column)
+
+
+def view(o: argparse.Namespace) -> Figures:
+    n = max(round(200_000 * o.scale), 10_000)
+    with cluster_of(o, (1,)) as c:
+        for column, settings in ((AGAINST, ("--no-kv",)), (MEASURED, ())):
+            c.run("log", "create", column, *settings)
+            before = processor_seconds(c.nodes[1].pid)
+            c.run("--log", column, "bench", "--fill", n)
+            c.run("checkpoint")
+            c.rest()
+            yield Figure("named", "a member's processor time for a record: with a key-value view "
+                         "against `no_kv`", 1e6 * (processor_seconds(c.nodes[1].pid) - before) / n,
+                         " µs", column)
+
+
+def many_keys(o: argparse.Namespace) -> Figures:
+    n = max(round(100_000 * o.scale), 100)
+    with cluster_of(o, NODES) as c:
+        c.run("log", "create", "keys")
+        c.run("--log", "keys", "bench", "--size", 100, "--fill", n)
+        c.run("checkpoint")
+        for _ in range(math.ceil(3 * o.scale)):
+            one, many = (c.load("keys", 2 * o.scale, "--get", n, *batch)["records_per_s"]
+                         for batch in ((), ("--batch", 100)))
+            yield from compared("batches", "32 threads get 100 keys in a call, against one", many,
+                                one, "/s")
 
 
 def readers(o: argparse.Namespace) -> Figures:
@@ -191,4 +231,5 @@ def large(o: argparse.Namespace) -> Figures:
             yield Figure("logs", f"{what}: memory", c.memory_bytes(1) / MIB, " MiB", column)
 
 
-GROUPS = [latency, readers, idle, large, large_batches, neighbour, writes, retention]
+GROUPS = [named_batches, view, many_keys, latency, readers, idle, large, large_batches, neighbour,
+          writes, retention]

@@ -15,13 +15,14 @@ import archive
 import count
 import distance
 import install
+import libraries
 import loads
 import logs
 import queues
 import upkeep
 import wal
 from figures import Figures, Results
-from harness import Skip
+from harness import Failure, Skip
 from machine import describe, file_system, say
 from processes import Failed
 from systems import SYSTEMS
@@ -29,7 +30,7 @@ from tables import render, write_pages
 
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {
     group.__name__.replace("_", "-"): group
-    for module in (loads, logs, queues, archive, upkeep, distance, wal, count)
+    for module in (loads, libraries, logs, queues, archive, upkeep, distance, wal, count)
     for group in module.GROUPS}
 
 
@@ -52,7 +53,7 @@ def parse() -> argparse.Namespace:
     p.add_argument("--out", type=pathlib.Path, default=install.ROOT / "build-bench",
                    help="for the results")
     p.add_argument("--no-install", action="store_true", help="installs no packages of Debian")
-    p.add_argument("--write", action="store_true", help="puts the tables into the documents")
+    p.add_argument("--write", action="store_true", help="puts the figures into the documents")
     o = p.parse_intermixed_args()
     o.groups = [name for name in o.groups if name != "none"]
     for name in {*o.groups} - {*GROUPS}:
@@ -107,9 +108,9 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     if o.groups and not o.no_install:
         install.step("bash", "deploy/packages.sh", "--bench")
-    install.prepare(o.groups)
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
+        install.prepare(o.groups, o.loads, o.bin)
     machine = describe(o.dir)
     results = Results(o.out / f"results-{o.scale:g}.json", machine,
                       o.steal if o.scale == 1 else 100)
@@ -119,7 +120,7 @@ def main() -> int:
         else:
             results.add(name, functools.partial(run_group, name, o))
     parts = {"machine": machine, **render(results.tables)}
-    print(*(f"## {name}\n\n{text}" for name, text in parts.items() if name != "headlines"),
+    print(*(f"## {name}\n\n{text}" for name, text in parts.items()),
           f"These are all figures of this machine in {results.path}, also from earlier runs.",
           sep="\n\n")
     if results.failures:
@@ -132,7 +133,7 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except (Failed, Skip, OSError) as failure:
+    except (Failed, Failure, Skip, OSError) as failure:
         sys.exit(f"FAILED {failure}")
     except KeyboardInterrupt:
         sys.exit(130)

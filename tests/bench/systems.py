@@ -44,6 +44,17 @@ class System:
         """Returns the settings of the client that may be the fastest for a load."""
         return [()]
 
+    def drop_view(self) -> None:
+        """Makes the log of the next load one without a key-value view."""
+
+    def run_library(self, program: list[str], library: str, load: str, size: int,
+                    amount: float) -> Report:
+        """Runs library_load.py, which describes the arguments, or its twin for Node."""
+        before = self.held()
+        args = (library, load, self.members.endpoints, self.first_log(), size, amount)
+        report = json.loads(self.members.group.output("load", [*program, *map(str, args)], 400))
+        return checked(json.dumps(report | {"held": self.held() - before}))
+
     def wait_for_appends(self) -> None:
         """Waits for a load generator that has work to do before its first append."""
 
@@ -55,15 +66,25 @@ class System:
 class Replog(System):
     name, title = "replog", "replog"
     log = "bench"
+    producer = ("python", "produce")  # the fastest library and load of library_load.py
     # `replog bench` ignores answers after its end, so it must outlast the timeout of an append.
     failover: Settings = ("--seconds", "14")
 
     def new_members(self, directory: str) -> Members:
         return Cluster(directory, self.o.bin)
 
+    def first_log(self) -> str:
+        return f"{self.log}/0"
+
+    def drop_view(self) -> None:
+        self.members.call("log", "create", self.first_log(), "--no-kv")
+
+    def held(self) -> int:
+        return self.members.run("log", "list", self.first_log())[0]["records"]
+
     def command(self, *args: object) -> list[str]:
         if "--read" in args:
-            return self.members.program("bench", *args, *(self.log and ("--log", f"{self.log}/0")))
+            return self.members.program("bench", *args, *(self.log and ("--log", self.first_log())))
         one_log = ("--logs", 1) if self.log and "--logs" not in args else ()
         return self.members.program("bench", "--dir", self.members.directory, *one_log, *args)
 
@@ -90,7 +111,7 @@ class Replog(System):
 
 class DefaultLog(Replog):
     name, title, log = "default-log", "replog, default log", ""
-    lacks = ("100-logs", "100-logs-batches", "1000-logs")
+    lacks = ("100-logs", "100-logs-batches", "1000-logs", "keyed", "python")
 
 
 class Peer(System):
@@ -105,6 +126,12 @@ class Peer(System):
         return [install.go_program("load"), self.kind, "-e", self.members.endpoints,
                 "--log", f"bench{self.n_loads}", *map(str, args)]
 
+    def first_log(self) -> str:
+        return f"bench{self.n_loads}-0"
+
+    def held(self) -> int:
+        return json.loads(self.members.group.output("ask", self.command("--held"), 200))["held"]
+
     def leader(self, *settings: str) -> int:
         """Creates the log, if it is missing."""
         command = self.command("--leader", *settings)
@@ -116,7 +143,7 @@ class Peer(System):
             return super().run(seconds, *args)
         given = dict(zip(args[::2], args[1::2]))
         shape = (given[f"--{name}"] for name in ("inflight", "batch", "size"))
-        tool = self.members.begin("tool", self.own_tool(f"bench{self.n_loads}-0", *shape, args))
+        tool = self.members.begin("tool", self.own_tool(self.first_log(), *shape, args))
         report = super().run(seconds, "--watch", "--warmup", self.tool_warmup_s)
         tool.check()
         self.members.group.stop(tool.process)
@@ -135,6 +162,8 @@ class Peer(System):
 class Kafka(Peer):
     name, title, kind = "kafka", "Kafka, no fsync", "kafka"
     more: tuple[str, ...] = ()
+    lacks = ("keyed-view",)
+    producer = ("kafka", "produce-with-few-polls")
     warmup_s, tool_warmup_s = 8, 10
 
     @staticmethod
@@ -193,6 +222,7 @@ class KafkaFsync(Kafka):
 
 class JetStream(Peer):
     name, title, kind = "jetstream", "JetStream, no fsync", "nats"
+    lacks = ("keyed", "keyed-view", "python")
     more = ""
 
     def server(self, i: int) -> list[str]:

@@ -2,6 +2,7 @@
 
 import pathlib
 import re
+import textwrap
 from statistics import median
 
 from figures import AGAINST, MEASURED, Table, replace_files
@@ -13,6 +14,8 @@ from systems import SYSTEMS, DefaultLog
 NOISE = 0.1  # a smaller difference is none
 SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
 COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
+VERSIONS = re.compile(r"(?<=replog )[\d.]+(?: or [\d.]+)*")
+Texts = dict[str, dict[str, str]]  # row: column: the text of a cell that is not empty
 PART = re.compile(r"<!-- figures: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
 
 
@@ -28,50 +31,71 @@ def difference(values: list[float], bases: list[float], unit: str = "") -> str:
     return f"{number(factor)} times" if factor >= 2 else f"{100 * (factor - 1):+.0f} %"
 
 
-def markdown(table: Table) -> str:
-    used = [column for cells in table.values() for column in cells]
-    columns = [column for column in dict.fromkeys(COLUMNS + used) if column in used]
-    lines = [["", *columns, *["difference"] * (AGAINST in columns)]]
-    lines.append(["---"] * len(lines[0]))
+def texts_of(table: Table) -> Texts:
+    texts = {row: {column: number(median(cell["values"])) + cell["unit"]
+                   for column, cell in cells.items()} for row, cells in table.items() if cells}
     for row, cells in table.items():
-        lines.append([row, *(number(median(cells[c]["values"])) + cells[c]["unit"] if c in cells
-                             else "" for c in columns)])
-        if AGAINST in columns:
-            lines[-1].append(difference(cells[MEASURED]["values"], cells[AGAINST]["values"],
-                                        cells[AGAINST]["unit"])
-                             if {MEASURED, AGAINST} <= set(cells) else "")
+        if {MEASURED, AGAINST} <= set(cells):
+            texts[row]["difference"] = difference(cells[MEASURED]["values"],
+                                                  cells[AGAINST]["values"], cells[AGAINST]["unit"])
+    return texts
+
+
+def markdown(texts: Texts) -> str:
+    used = [column for cells in texts.values() for column in cells]
+    columns = [column for column in dict.fromkeys(COLUMNS + used) if column in used]
+    lines = [["", *columns], ["---"] * (1 + len(columns)),
+             *([row, *(cells.get(c, "") for c in columns)] for row, cells in texts.items())]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
+def parse(table: str) -> Texts:
+    """Reverses `markdown`."""
+    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines()]
+    if any(not line or len(line) != len(lines[0]) for line in lines):
+        raise Failed(f"the lines of this table have different numbers of cells: repair it\n{table}")
+    return {row: {column: cell for column, cell in zip(lines[0][1:], cells) if cell}
+            for row, *cells in lines[2:]}
+
+
 def render(tables: dict[str, Table]) -> dict[str, str]:
-    headlines = {row: {column: cell for column, cell in cells.items() if column != DefaultLog.title}
-                 for name, row in HEADLINES if (cells := tables.get(name, {}).get(row))}
-    return {name: markdown(table) for name, table in (tables | {"headlines": headlines}).items()
-            if table}
+    return {name: markdown(texts) for name, table in tables.items() if (texts := texts_of(table))}
 
 
-def n_figures(text: str) -> int:
-    return len(re.findall(r" \| \d[\d,.]*(?![\d,.]| times)", text))
+def shared_machine(old: str, new: str, kept: list[str]) -> str:
+    """Returns the description for figures of both runs. Only the version of replog may differ."""
+    old, new = " ".join(old.split()), " ".join(new.split())
+    if VERSIONS.sub("", old) != VERSIONS.sub("", new):
+        raise Failed("the documents have figures of another machine or other peers, and the results"
+                     f" lack some cells of these tables: {', '.join(kept)}. Run all groups, and "
+                     "delete the rows that no group measures")
+    say(f"these tables keep earlier figures: {', '.join(kept)}")
+    versions = dict.fromkeys(" or ".join(VERSIONS.findall(f"{old} {new}")).split(" or "))
+    return textwrap.fill(VERSIONS.sub(" or ".join(versions), new), 100)
 
 
 def write_pages(paths: list[pathlib.Path], parts: dict[str, str]) -> None:
-    """Keeps the tables for which `parts` lack figures, unless they come from another machine."""
+    """Replaces the cells that `parts` have, and keeps the others. The headlines are copies."""
     def replace(found: re.Match[str]) -> str:
         name = found[1]
-        if name in kept:
-            return found[0]
-        return f"<!-- figures: {name} -->\n\n{parts[name]}\n\n<!-- end -->"
+        return (f"<!-- figures: {name} -->\n\n{new[name]}\n\n<!-- end -->" if name in new
+                else found[0])
 
     pages = {path: path.read_text() for path in paths}
     old = {name: text.strip() for page in pages.values() for name, text in PART.findall(page)}
-    kept = [name for name, text in old.items()
-            if name not in parts or n_figures(parts[name]) < n_figures(text)]
-    if kept and old["machine"] != parts["machine"]:
-        raise Failed("the documents have figures of another machine or version, and the results "
-                     f"lack some of these tables: {', '.join(kept)}. Run all groups")
-    for name in kept:
-        say(f"the table {name} stays as it is: the results lack some of its figures")
-    if (linked := {"headlines", *dict(HEADLINES)}) & {*kept}:
-        say(f"the tables {', '.join(sorted(linked))} share figures, so all of them stay")
-        kept += linked
+    tables = {name: parse(old[name]) for name in old if name not in ("machine", "headlines")}
+    new, kept = {"machine": parts["machine"]}, []
+    for name, table in tables.items():
+        measured = parse(parts.get(name, ""))
+        if any(cells.keys() - measured.get(row, {}) for row, cells in table.items()):
+            kept.append(name)
+        for row, cells in measured.items():
+            table.setdefault(row, {}).update(cells)
+        if measured:
+            new[name] = markdown(table)
+    if kept:
+        new["machine"] = shared_machine(old["machine"], parts["machine"], kept)
+    new["headlines"] = markdown({
+        row: {column: cell for column, cell in cells.items() if column != DefaultLog.title}
+        for name, row in HEADLINES if (cells := tables.get(name, {}).get(row))})
     replace_files({path: PART.sub(replace, page) for path, page in pages.items()})

@@ -106,4 +106,28 @@ def recovery(o: argparse.Namespace) -> Figures:
                          c.start_ms(follower), " ms")
 
 
-GROUPS = [options, keys, recovery]
+def backup(o: argparse.Namespace) -> Figures:
+    def mib_per_s() -> float:
+        began = time.monotonic()
+        c.call("backup", file := os.path.join(c.directory, "backup"))
+        rate = os.path.getsize(file) / MIB / (time.monotonic() - began)
+        os.unlink(file)
+        return rate
+
+    with cluster_of(o, (1,)) as c:
+        c.run("bench", "--fill", math.ceil(100_000 * o.scale))
+        c.run("checkpoint")
+        c.rest()
+        mib_per_s()  # fills the page cache
+        for _ in range(math.ceil(3 * o.scale)):
+            idle, seq = mib_per_s(), c.metrics(1)["commit_seq"]
+            load = c.begin("live", c.program("bench", "--keyed", "--rate", 200, "--warmup", 0,
+                                             "--seconds", 3600, "--dir", c.directory))
+            c.group.wait_for("appends", lambda: c.metrics(1)["commit_seq"] > seq + 20, 60)
+            busy = mib_per_s()
+            load.stop()
+            yield from compared("recovery", "`replog backup` of a single member: during 200 appends"
+                                " a second, against idle", busy, idle, " MiB/s")
+
+
+GROUPS = [options, keys, recovery, backup]

@@ -110,9 +110,19 @@ def publish(t, file, machine, **rows):
 
 def test_a_partial_run_loses_no_figure(t):
     publish(t, "one", "slow", a=1, b=2)
-    publish(t, "one", "slow", a=12345)
-    page = publish(t, "other", "slow", a=7)
+    page = publish(t, "one", "slow", a=12345)
     check("| a | 12,300/s |\n| b | 2/s |" in page, page)
+    page = publish(t, "other", "slow", c=3, a=7)
+    check("| a | 7/s |\n| b | 2/s |\n| c | 3/s |" in page, page)
+
+
+def test_the_page_names_each_version_that_it_has_figures_of(t):
+    publish(t, "one", "slow, replog 0.5.0, Kafka 4", a=1, b=2)
+    for _ in range(2):
+        page = publish(t, "one", "slow, replog 0.6.0, Kafka 4", a=7)
+        check("replog 0.5.0 or 0.6.0, Kafka" in page, page)
+    page = publish(t, "one", "slow, replog 0.6.0, Kafka 4", b=8)
+    check("replog 0.6.0, Kafka" in page, page)
 
 
 def test_figures_of_two_machines_are_not_mixed(t):
@@ -126,11 +136,17 @@ def test_figures_of_two_machines_are_not_mixed(t):
 
 def test_the_headlines_change_only_with_their_tables(t):
     _, tables = bench_modules()
-    old = {"machine": "m", "headlines": "| a | 1 |", "appends": "| a | 1 | 2 |"}
+    row = "one append at a time"
+    table = tables.markdown({row: {"replog": "1/s", "etcd": "2/s"}})
+    old = {"machine": "m", "headlines": table, "appends": table}
     text = "".join(f"<!-- figures: {k} -->\n\n{v}\n\n<!-- end -->" for k, v in old.items())
     (page := pathlib.Path(t.dir, "page.md")).write_text(text)
-    tables.write_pages([page], old | {"headlines": "| a | 7 |", "appends": "| a | 7 |"})
-    equal(page.read_text(), text, "the page")
+    for parts, cell in (({}, "1/s"), ({"appends": tables.markdown({row: {"replog": "7"}})}, "7")):
+        tables.write_pages([page], {"machine": "m", **parts})
+        equal(page.read_text(), text.replace("1/s", cell), "the page")
+    page.write_text(text.replace("| 1/s ", ""))
+    with pytest.raises(tables.Failed, match="numbers of cells"):
+        tables.write_pages([page], {"machine": "m"})
 
 
 def test_a_failed_write_changes_no_page(t):

@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"flag"
+	"math/rand"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -69,7 +71,11 @@ func (kafka) writer() func(int, [][]byte) error {
 		answers := make(chan error, len(values))
 		answer := func(_ *kgo.Record, err error) { answers <- err }
 		for _, value := range values {
-			client.Produce(ctx, &kgo.Record{Topic: logs[log], Value: value}, answer)
+			record := &kgo.Record{Topic: logs[log], Value: value}
+			if *keyed {
+				record.Key = strconv.AppendUint([]byte("bench-"), rand.Uint64(), 16)
+			}
+			client.Produce(ctx, record, answer)
 		}
 		for range values {
 			if err := <-answers; err != nil {

@@ -44,6 +44,8 @@ var (
 	nWorkers  = flag.Int("workers", 0, "clients that share the records of --jobs")
 	nJobs     = flag.Int("jobs", 0, "records that are appended for the workers")
 	isLeader  = flag.Bool("leader", false, "print the number of the member that leads the first log")
+	isHeld    = flag.Bool("held", false, "print the number of records in the logs")
+	keyed     = flag.Bool("keyed", false, "Kafka: records have random keys; in etcd they always have keys")
 	failover  = flag.Bool("failover", false, "use all members, and repeat failed appends")
 
 	ctx     = context.Background()
@@ -265,6 +267,8 @@ func main() {
 	switch {
 	case *isLeader:
 		result["leader"] = s.leader() + 1
+	case *isHeld:
+		result["held"] = s.held()
 	case *isRead:
 		read(s)
 	case *isWatch:
