@@ -2,11 +2,13 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from functools import lru_cache
+from typing import Literal, NamedTuple
 
 from . import replog_pb2 as pb
 from ._checks import message, shown
 from ._errors import ReplogError
+from ._records import encode_records
 
 Ack = Literal["leader", "quorum", "all"]
 ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
@@ -30,6 +32,16 @@ class Condition:
 
     key: bytes | str
     seq: int
+
+
+class Options(NamedTuple):
+    """The fields of an append, except for its records and its session."""
+
+    encoded: bytes
+    log: str
+    is_numbered: bool  # it belongs to a session, and so can be repeated
+    is_named: bool  # it needs the service Logs
+    has_conditions: bool
 
 
 def put(key: bytes | str, value: bytes | str) -> Write:
@@ -77,32 +89,46 @@ def _guard(condition: Condition) -> pb.Condition:
     return message(pb.Condition, key=to_bytes(condition.key), seq=condition.seq)
 
 
-def encode(writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack) -> pb.AppendRequest:
-    """Returns the request for a batch, or raises "INVALID_ARGUMENT".
+def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
+           job: pb.JobLease | None) -> tuple[Options, bytes]:
+    """Returns the options and the encoded records of a batch, or raises "INVALID_ARGUMENT".
 
     The server has the same checks. However, its refusal of a repeated append proves nothing about
     the first attempt, so an invalid append could end a named session.
     """
     if not writes:
         raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
-    request, size_bytes = pb.AppendRequest(batch=True), 0
-    add = request.records.add
+    records, size_bytes = [], 0
     for write in writes:
         if not isinstance(write, Write):
             raise TypeError("each argument must be a write: pass put(key, value), or *writes of a "
                             "list")
-        key, value = write.key, write.value
-        size_bytes += check_record(key, value) + 8
-        add(op=pb.DELETE if value is None else pb.PUT, key=key, value=value)
-    if conditions != () or ack != "quorum":
-        size_bytes += _add_options(request, conditions, ack)
+        size_bytes += check_record(write.key, write.value) + 8
+        records.append((write.key, write.value))
+    if conditions == () and ack == "quorum" and job is None:
+        options = plain_options(log)
+    else:
+        guards = _guards(conditions, ack)
+        size_bytes += sum(check_record(guard.key, b"") for guard in guards)
+        options = _options(log, guards, ack, job)
     check_size("batch", len(writes), "records", 65535)
     check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
-    return request
+    return options, encode_records(records)
 
 
-def _add_options(request: pb.AppendRequest, conditions: Sequence[Condition], ack: Ack) -> int:
-    """Returns the size of the keys of the conditions."""
+@lru_cache(maxsize=1024)
+def plain_options(log: str) -> Options:
+    """Returns the options of an append that has only records."""
+    return _options(log, [], "quorum", None)
+
+
+def _options(log: str, guards: list[pb.Condition], ack: Ack, job: pb.JobLease | None) -> Options:
+    request = pb.AppendRequest(batch=True, log=log, conditions=guards, ack=ACKS[ack], job=job)
+    return Options(request.SerializeToString(), log, ack != "leader", bool(log or job),
+                   bool(guards))
+
+
+def _guards(conditions: Sequence[Condition], ack: Ack) -> list[pb.Condition]:
     if not isinstance(conditions, Iterable):
         raise TypeError(f"conditions must be a list, not {type(conditions).__name__}: pass "
                         "[Condition(key, seq)]")
@@ -113,6 +139,4 @@ def _add_options(request: pb.AppendRequest, conditions: Sequence[Condition], ack
     if guards and ack == "leader":
         raise ReplogError("INVALID_ARGUMENT", 'conditions need the ack "quorum" or "all"')
     check_size("batch", len(guards), "conditions", 64)
-    request.conditions.extend(guards)
-    request.ack = ACKS[ack]
-    return sum(check_record(guard.key, b"") for guard in guards)
+    return guards

@@ -78,14 +78,11 @@ class Core:
     async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
                      ack: Ack, timeout: float | None, job: pb.JobLease | None = None) -> Any:
         """Returns the future of the append."""
-        request, timeout_s = encode(writes, conditions, ack), self._limit_s(timeout)
-        if log:
-            request.log = log
-        if job:
-            request.job.CopyFrom(job)
+        options, records = encode(log, writes, conditions, ack, job)
+        timeout_s = self._limit_s(timeout)
         is_for_all = ack == "all" and not self._name
         window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
-        future = await window.add(request, timeout_s, self._is_patient and timeout is None,
+        future = await window.add(options, records, timeout_s, self._is_patient and timeout is None,
                                   self._in_callback)
         if self._is_late and not self._in_callback():
             await self.deliver(may_wait=True)

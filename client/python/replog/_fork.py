@@ -37,6 +37,7 @@ SHUTDOWN_S = 1.0  # recent versions end these threads shortly after the last cha
 
 _objects: weakref.WeakSet[object] = weakref.WeakSet()
 _open: weakref.WeakSet["Owner"] = weakref.WeakSet()
+_owners: weakref.WeakSet["Owner"] = weakref.WeakSet()
 _has_connected = False
 _shutdown_deadline = 0.0
 _parent_runs_grpc = False  # set before a fork, for the child
@@ -55,11 +56,14 @@ class Owner:
     """The process that has created a client."""
 
     def __init__(self) -> None:
-        self.pid = os.getpid()
+        self._pid = os.getpid()
+        # Is `is_other` without a system call, but misses a fork in C that skips Python's hooks.
+        self.is_inherited = False
+        _owners.add(self)
 
     def is_other(self) -> bool:
         """Returns true in a child of that process."""
-        return os.getpid() != self.pid
+        return os.getpid() != self._pid
 
     def check(self) -> None:
         """Raises "FAILED_PRECONDITION" if the client cannot work in this process."""
@@ -133,6 +137,8 @@ def _before_fork() -> None:
 
 def _in_child() -> None:
     global _is_grpc_inherited
+    for owner in _owners:
+        owner.is_inherited = True
     # grpcio 1.51 restarts some timers in a child. They connect to members that were unreachable.
     # The search misses a descriptor of recent versions, but those start no thread in a child.
     for fd in _parent_epolls:

@@ -10,17 +10,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from inspect import iscoroutine
 from itertools import takewhile
-from os import getpid
 from time import monotonic
 from typing import Any, NamedTuple, Self
 
-from . import replog_pb2 as pb
-from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, to_bytes
+from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, plain_options, to_bytes
 from ._checks import checked_number, checked_s, checked_size, shown
 from ._errors import ReplogError, closed_error, copy_of
 from ._fork import Owner, inherited_error
 from ._io import SIGNAL_S, Latch, Work, run
 from ._members import Members
+from ._records import encode_records
 from ._types import Appended
 from ._window import Append, Window
 
@@ -140,7 +139,7 @@ class BaseProducer:
             size_bytes = check_record(key, value)
         if on_done is not None and not callable(on_done):
             raise TypeError(f"on_done is {shown(on_done)}: pass a function of (error, seq)")
-        if getpid() != self._members.owner.pid:
+        if self._members.owner.is_inherited:
             raise inherited_error()
         with self._changed:
             if (end := self._taken + size_bytes + RECORD_BYTES) <= self._open_until:
@@ -239,14 +238,8 @@ class BaseProducer:
         end = self._gathered[0].start if self._gathered else self._taken
         if not self._gathered:
             self._open_until, self._items = 0, []
-        request = pb.AppendRequest(batch=True, log=self._log)
-        add = request.records.add
-        for key, value in zip(items[::3], items[1::3]):
-            if value is None:
-                add(op=pb.DELETE, key=key)
-            else:
-                add(key=key, value=value)
-        append = Append(request, self._timeout_s, False, None, self._advance)
+        append = Append(plain_options(self._log), encode_records(zip(items[::3], items[1::3])),
+                        self._timeout_s, False, None, self._advance)
         self._submitted.append(_Submitted(append, items[2::3], end))
         self._window.add_locked(append)
 

@@ -3,11 +3,10 @@
 import warnings
 import weakref
 from asyncio import CancelledError
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from os import getpid
 from time import monotonic, time
 from typing import Any, Self
 
@@ -19,6 +18,7 @@ from ._features import filters_of
 from ._io import run
 from ._members import Members
 from ._receiver import Receiver
+from ._records import decode_records
 from ._types import Pair, Position, Record
 
 CLOCKS_DIFFER_S = 60  # at most, between this machine and the leader
@@ -62,22 +62,6 @@ class _Progress:
         if self.n_returned:
             return not self.records[self.n_returned - 1].ends_batch
         return self.starts_in_batch
-
-
-def _decode(found: Iterable[pb.Record]) -> list[Record]:
-    """Avoids the constructor of the frozen class, which would double the cost of reading."""
-    records, new, delete = [], object.__new__, pb.DELETE
-    for r in found:
-        record = new(Record)
-        fields = record.__dict__
-        fields["seq"] = r.seq
-        fields["op"] = "DELETE" if r.op == delete else "PUT"
-        fields["key"] = r.key
-        fields["value"] = r.value
-        fields["time_us"] = r.time_us
-        fields["ends_batch"] = r.ends_batch
-        records.append(record)
-    return records
 
 
 def _on_drop(owner: object, function: Callable[..., None], *arguments: object) -> Any:
@@ -302,7 +286,7 @@ class BaseReader:
     def _accept(self, message: bytes) -> None:
         reply, old = pb.ReadReply.FromString(message), self._progress
         before, to_seq = old.received, self._request.to_seq or 1 << 64
-        records = _decode(reply.records)
+        records = decode_records(reply.records)
         if records and (records[0].seq < before.next_seq or records[-1].seq > to_seq):
             records = [r for r in records if before.next_seq <= r.seq <= to_seq]
         # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
@@ -333,7 +317,7 @@ class BaseReader:
         progress = self._progress
         return (0 < progress.n_returned < len(progress.records)
                 and not (self._is_closed or progress.cursor.failure or progress.cursor.is_moved)
-                and getpid() == self._members.owner.pid)
+                and not self._members.owner.is_inherited)
 
     def _take(self) -> Record:
         progress = self._progress

@@ -9,7 +9,7 @@ from math import inf
 from time import monotonic
 from typing import Any
 
-from . import replog_pb2 as pb
+from ._batch import Options
 from ._errors import Outcome, ReplogError, closed_error, copy_of
 from ._fork import inherited_error
 from ._io import Latch
@@ -22,15 +22,12 @@ CALL_GRACE_S = 1.0  # a call with the deadline of its append ends with a more pr
 class Append:
     """An append, from `submit` or a producer until it no longer has to be sent."""
 
-    def __init__(self, request: pb.AppendRequest, timeout_s: float, is_patient: bool, future: Any,
-                 on_result: Callable[[], None] | None = None) -> None:
-        self.body: bytes = request.SerializeToString()  # without the fields of the session
+    def __init__(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
+                 future: Any, on_result: Callable[[], None] | None = None) -> None:
+        encoded, self.log, self.is_numbered, self.is_named, self.has_conditions = options
+        self.body = records + encoded  # an AppendRequest without the fields of the session
         self.size_bytes = len(self.body)
         self.message_bytes = 0  # with those fields, as it was last sent
-        self.log: str = request.log
-        self.is_numbered: bool = request.ack != pb.LEADER  # in a session, so it can be repeated
-        self.is_named = bool(self.log or request.HasField("job"))  # it needs the service Logs
-        self.has_conditions = bool(request.conditions)
         self.timeout_s, self.deadline = timeout_s, monotonic() + timeout_s
         self.is_patient = is_patient  # each reply to an earlier append starts the timeout again
         self.future = future  # of threads, or of asyncio
@@ -75,11 +72,11 @@ class Window:
         self.worker = members.io.worker(self._deliver, "replog-results")
         _windows.add(self)
 
-    async def add(self, request: pb.AppendRequest, timeout_s: float, is_patient: bool,
+    async def add(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
                   in_callback: Callable[[], bool]) -> Any:
         """Waits for space, queues an append, and returns its future."""
         io = self._members.io
-        append = Append(request, timeout_s, is_patient, io.future())
+        append = Append(options, records, timeout_s, is_patient, io.future())
         with self.changed:
             if self.closed:
                 raise closed_error()

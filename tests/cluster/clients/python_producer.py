@@ -10,6 +10,7 @@ import gc
 import io
 import itertools
 import pickle
+import random
 import signal
 import sys
 import time
@@ -20,6 +21,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from replog import Client, Pair, Record, ReplogError, aio, put
+from replog import replog_pb2 as pb
+from replog._records import encode_records
 
 ENDPOINTS, NOWHERE = sys.argv.pop(1), sys.argv.pop(1)
 T = 60
@@ -76,6 +79,16 @@ class Threads(Case):
             self.assertEqual(pickle.loads(pickle.dumps(found)), made)
             self.assertRaises(dataclasses.FrozenInstanceError, setattr, found, "seq", 1)
         self.assertEqual(pickle.loads(pickle.dumps(pairs)).as_of_seq, pairs.as_of_seq)
+
+    def test_records_are_encoded_as_by_protobuf(self) -> None:
+        draw = random.Random(1)
+        sizes = [0, 0, 1, *range(118, 130), *range(16372, 16386), 65536]
+        records = [(draw.randbytes(k), None if v is None else bytes(v))
+                   for size in sizes for k, v in ((size, None), (size, 0), (0, size),
+                                                  (size, draw.choice([*sizes, 1 << 20])))]
+        request = pb.AppendRequest(records=[
+            {"op": pb.DELETE if v is None else pb.PUT, "key": k, "value": v} for k, v in records])
+        self.assertTrue(encode_records(records) == request.SerializeToString())
 
     def test_threads_share_a_small_producer_and_window(self) -> None:
         def send(first: int) -> None:
