@@ -48,6 +48,40 @@ async function keys(log) {
 }
 
 const scenarios = {
+  async batches() {
+    const log = await named("batches"), seqs = await fill(log, 12, { attempts: 1 });
+    for (const size of [undefined, 0, 1.5, 257])
+      assert.throws(() => log.work("w").batches(size), invalid);
+    const loop = loopOf(log.work("w").batches(4)), first = await next(loop);
+    assert.deepEqual(first.map((job) => job.seq), seqs.slice(0, 4));
+    await first[0].done();
+    assert.equal((await states(log)).filter((state) => state === "LEASED 1").length, 3);
+    await log.skipJob("w", seqs[1]);
+    await Promise.all([first[2].done([put("result", "")], { log: client }),
+      assert.rejects(first.done(), { ...leaseLost, seq: seqs[1] })]);
+    assert.deepEqual(first.map((job) => job.signal.aborted), [false, true, false, false]);
+
+    const forgotten = await next(loop), last = await next(loop);
+    await assert.rejects(forgotten.done(), { status: "FAILED_PRECONDITION" });
+    await log.append([put("ahead", ""), put("ahead", "")]);
+    await Promise.all([last.done(), loop.return()]);
+    assert.deepEqual(await states(log), [...Array(4).fill("PARKED 1"), "PENDING 0", "PENDING 0"]);
+  },
+
+  // The argument is the lease.
+  async batchRenewal() {
+    const log = await named("batch"), leaseMs = Number(args[0]);
+    await fill(log, 3, { leaseMs });
+    for await (const batch of log.work("w").batches(3)) {
+      await log.skipJob("w", batch[0].seq);
+      await until(() => batch[0].lost);
+      await sleep(1.5 * leaseMs);
+      await assert.rejects(batch.done(), leaseLost);
+      assert.deepEqual([batch.map((job) => job.lost), await states(log)], [[true, false, false], []]);
+      break;
+    }
+  },
+
   async mistakes() {
     for (const options of [{ ordered: true }, { leaseMs: 500 }, { shared: true, lease_ms: 500 },
       ...[99, 500n, 2 ** 32 + 500].map((leaseMs) => ({ shared: true, leaseMs })),
