@@ -226,7 +226,7 @@ static replog_status check_lost(const struct job_set *set, replog_error *err) {
     return REPLOG_OK;
 }
 
-/* Selects the present job with that index, or all of them for NULL. Fails if they cannot be ended. */
+/* Selects the present job with that index, or all for NULL. Fails if they cannot be ended. */
 static replog_status select_locked(const replog_worker *w, const size_t *index, struct job_set *set,
                                    replog_error *err) {
     *set = w->present;
@@ -386,8 +386,8 @@ replog_status replog_worker_append_at(replog_worker *w, size_t index, replog_cli
 
 /* ---- Taking jobs */
 
-/* Releases the jobs that the application has left. Returns those that were leased ahead, if they are
- * more than n_wanted. If that fails, the jobs return after their leases. */
+/* Releases the jobs that the application has left. Returns those that were leased ahead, if they
+ * are more than n_wanted. If that fails, the jobs return after their leases. */
 static void leave_jobs_locked(replog_worker *w, uint32_t n_wanted, uint64_t deadline_ms) {
     const struct request r = {.deadline_ms = deadline_ms, .is_for_next = n_wanted > 0};
     (void)end_leases_locked(w, &w->present, LEASE_RELEASE, r, NULL);

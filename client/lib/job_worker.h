@@ -30,8 +30,8 @@ struct replog_worker {
     struct client_waiter waiter;
     bool is_stopped;
 
-    /* The application has seen the jobs of `present`. Only one set has held leases, because the next
-     * jobs only arrive when the present ones end. */
+    /* The application has seen the jobs of `present`. Only one set has held leases, because the
+     * next jobs only arrive when the present ones end. */
     struct job_set present, ahead;
     uint32_t take, capacity; /* the jobs that a call asks for, and that each set has memory for */
     bool is_batch;           /* `present` comes from replog_worker_next_batch */
