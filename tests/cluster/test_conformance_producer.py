@@ -120,7 +120,7 @@ def a_producer_without_answers_takes_only_its_bytes(t: Test, connect: Connect) -
 def a_failed_batch_is_reported_and_stops_no_later_one(t: Test, connect: Connect) -> None:
     c = t.cluster(1, extra=["--max-message-bytes", "64K"])
     client = producing(connect(c.endpoints))
-    client.call("delete-log", "red")
+    c.cli("log", "delete", "red").ok()  # this call would lift the limit of the client's connection
     send(client, b"n-lost", 500)
     equal(outcomes(client), [("NOT_FOUND", "not-applied")] * 500, "records without their log")
     client.call("create-log", "red")
