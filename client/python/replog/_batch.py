@@ -13,6 +13,7 @@ from ._records import encode_records
 Ack = Literal["leader", "quorum", "all"]
 ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
 MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_BATCH_BYTES = 64 << 10, 1 << 20, 3 << 20
+MAX_RECORDS = 65535
 
 
 @dataclass(frozen=True)
@@ -111,8 +112,9 @@ def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], a
         guards = _guards(conditions, ack)
         size_bytes += sum(check_record(guard.key, b"") for guard in guards)
         options = _options(log, guards, ack, job)
-    check_size("batch", len(writes), "records", 65535)
-    check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
+    if len(writes) > MAX_RECORDS or size_bytes > MAX_BATCH_BYTES:
+        check_size("batch", len(writes), "records", MAX_RECORDS)
+        check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
     return options, encode_records(records)
 
 

@@ -242,7 +242,7 @@ class Loop:
         return _Mailbox()
 
     def future(self) -> Any:
-        return asyncio.get_running_loop().create_future()
+        return (self._loop or asyncio.get_running_loop()).create_future()
 
     def worker(self, work: Work, name: str) -> Worker:
         task = self._start(work, name)

@@ -246,7 +246,8 @@ class Sender:
                 return False
             # A member that does not lead proves only of the first one that it was not appended.
             return self._has_reply and not first.is_numbered and not append.is_numbered
-        if max(first.size_bytes, append.size_bytes) > self._refused_above_bytes:
+        limit_bytes = self._refused_above_bytes
+        if first.size_bytes > limit_bytes or append.size_bytes > limit_bytes:
             return False
         # If a repetition is refused for good, the appends after it must not be in doubt, too.
         return not append.is_suspect and (append.in_doubt or not first.in_doubt)

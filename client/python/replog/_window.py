@@ -1,10 +1,11 @@
 """The unanswered appends: their limits, their deadlines, and the delivery of their results."""
 
+import asyncio
 import os
 import weakref
 from collections import OrderedDict, deque
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, InvalidStateError
 from math import inf
 from time import monotonic
 from typing import Any
@@ -130,12 +131,15 @@ class Window:
             len(self.appends) < self._limit and append.size_bytes <= self._free_bytes)
 
     def _queue_locked(self, append: Append) -> None:
+        if append.deadline < self._next_deadline:
+            self.changed.notify_all()
+            self._next_deadline = append.deadline
+        elif not self.appends or self.appends[-1].in_flight:  # otherwise it is not the next to go
+            self.changed.notify_all()
+        self._free_bytes -= append.size_bytes
         self.appends.append(append)
         if not append.on_result:
             self._incomplete.add(append)
-        self._free_bytes -= append.size_bytes
-        self._next_deadline = min(self._next_deadline, append.deadline)
-        self.changed.notify_all()
 
     def _admit_locked(self) -> None:
         while (self._waiting and not self.closed
@@ -253,12 +257,13 @@ class Window:
     def complete(self, appends: list[Append]) -> None:
         """Passes the results of reported appends to their futures."""
         for append in appends:
-            if append.future.done():  # a task has cancelled it
-                continue
-            if isinstance(append.result, ReplogError):
-                append.future.set_exception(append.result)
-            else:
-                append.future.set_result(append.result)
+            try:
+                if isinstance(append.result, ReplogError):
+                    append.future.set_exception(append.result)
+                else:
+                    append.future.set_result(append.result)
+            except (InvalidStateError, asyncio.InvalidStateError):
+                pass  # a task has cancelled it
         with self.changed:
             self._incomplete.difference_update(appends)
             self.changed.notify_all()

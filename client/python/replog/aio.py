@@ -25,7 +25,7 @@ from ._worker import BaseJob, BaseJobBatch, BaseWorker
 __all__ = ["Client", "Job", "JobBatch", "Log", "Producer", "Reader", "Scan", "Worker"]
 
 _Batch = TypeVar("_Batch")
-_TURN_S = 0.001  # a task that only sends lets the event loop run at this interval
+_TURN_S = 0.005  # a task that only sends lets the event loop run at this interval
 
 
 class _Batches(AsyncIterator[_Batch]):
