@@ -370,9 +370,6 @@ export class Appender {
     this.#lastFailure = error;
     if (!active[0]?.sentBytes) return;
     const rejected = this.#findRejected(error), first = rejected ?? active[0];
-    // The limit has fallen during the call, and a bundle has exceeded it. No append is too large.
-    if (!rejected && error.code === "message-too-large" && Number(error.number) < this.#bundleBytes)
-      return this.#endCall(error, () => false);
     const isTaken = rejected && error.status === "ALREADY_EXISTS";
     const isTooLarge = rejected && error.code === "message-too-large";
     const isAlone = !active[1]?.sentBytes;

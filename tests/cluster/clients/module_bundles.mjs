@@ -65,9 +65,4 @@ await appendAll(300, (call, sequence, keys) => {
 });
 await appendAll(300, (call, sequence) => call.write(replyFor(sequence, Array(99).fill(7))));
 await appendAll(300, (call, sequence) => call.write({ sequence, furtherSeqs: [7] }));
-await appendAll(300, (call) => { // max_message_bytes has fallen
-  bundleBytes = 100;
-  const metadata = grpc.Metadata.fromHttp2Headers({ "replog-cause": "message-too-large 100" });
-  call.emit("error", { code: grpc.status.RESOURCE_EXHAUSTED, metadata });
-});
 server.forceShutdown();
