@@ -239,7 +239,8 @@ export class Appender {
         if (call.isFinished) return true;
         const reply = data && decode("AppendStream", data);
         const count = reply && this.#countAnswered(reply);
-        if (!count) throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
+        if (!count)
+          throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
         this.#service = service;
         this.#bundleBytes ||= Math.min(reply.bundleBytes, BUNDLE_BYTES);
         this.#acknowledge(reply, count);

@@ -85,7 +85,8 @@ export class BatchEncoder {
 
   /** Returns the fields other than the records. */
   #head(ack: Ack, fields?: object): Buffer {
-    return encode("AppendStream", { ack: ack.toUpperCase(), batch: true, log: this.log, ...fields });
+    return encode("AppendStream",
+      { ack: ack.toUpperCase(), batch: true, log: this.log, ...fields });
   }
 
   #plainHead(ack: Ack): Buffer {

@@ -13,7 +13,8 @@ export async function getMany(
 ): Promise<Pairs> {
   validate(log, "getMany needs a named log: call client.log(name).getMany(keys)");
   validate(Array.isArray(given), "keys must be an array: call getMany([key, ...])");
-  validate(given.length <= MAX_KEYS, `getMany has ${given.length} keys, limit ${MAX_KEYS}: split it`);
+  validate(given.length <= MAX_KEYS,
+    `getMany has ${given.length} keys, limit ${MAX_KEYS}: split it`);
   const keys = Array.from(given, (key) => Buffer.from(bytes("key", key)));
   const sizeBytes = keys.reduce((sum, key) => sum + key.length, 0);
   validate(sizeBytes <= MAX_KEYS_BYTES,

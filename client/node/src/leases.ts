@@ -159,6 +159,6 @@ export class Leases {
 }
 
 function alreadyEnded(what: string): ReplogError {
-  return new ReplogError("FAILED_PRECONDITION",
-    `${what} is already done or released: call one of these once, before the next turn of the loop`);
+  return new ReplogError("FAILED_PRECONDITION", `${what} is already done or released: `
+    + "call one of these once, before the next turn of the loop");
 }

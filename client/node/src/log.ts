@@ -76,7 +76,8 @@ export class Log {
       name: this.#name ? `log ${this.#name}` : "the default log",
       busy: producers,
       checkOpen: () => cluster.checkOpen(),
-      append: async (records, timeoutMs) => this.#submit(this.#encoder.wrap(records), { timeoutMs }),
+      append: async (records, timeoutMs) =>
+        this.#submit(this.#encoder.wrap(records), { timeoutMs }),
     }, checked("producer", options));
   }
 

@@ -48,8 +48,8 @@ async function appendAll(limitBytes, firstFault, ackOf = () => "quorum") {
   keyOfNumber.clear();
   const client = new Client(`127.0.0.1:${port}`, { timeoutMs: 30000 });
   const keys = Array.from({ length: 60 }, (_, i) => i + 1);
-  const append = (key) =>
-    client.append([put(`${key}`, Buffer.alloc(key === 30 && !fault ? 500 : 9))], { ack: ackOf(key) });
+  const valueOf = (key) => Buffer.alloc(key === 30 ? 500 : 9);
+  const append = (key) => client.append([put(`${key}`, valueOf(key))], { ack: ackOf(key) });
   const results = [await append(1), ...await Promise.all(keys.slice(1).map(append))];
   assert.deepEqual(results.map(({ firstSeq }) => Number(firstSeq)), keys);
   assert.deepEqual([...keyOfNumber.values()], keys.filter((key) => ackOf(key) === "quorum"));

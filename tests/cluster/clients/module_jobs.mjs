@@ -77,7 +77,8 @@ const scenarios = {
       await until(() => batch[0].lost);
       await sleep(1.5 * leaseMs);
       await assert.rejects(batch.done(), leaseLost);
-      assert.deepEqual([batch.map((job) => job.lost), await states(log)], [[true, false, false], []]);
+      assert.deepEqual(batch.map((job) => job.lost), [true, false, false]);
+      assert.deepEqual(await states(log), []);
       break;
     }
   },

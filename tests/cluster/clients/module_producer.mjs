@@ -117,7 +117,8 @@ const scenarios = {
     const sizes = [0, 24, 115, 16370].flatMap((from) => times(16, (i) => from + i));
     const texts = ["", "ä", "\ud800", "😀", "\0\x7f\x80", "€".repeat(50)];
     const writes = [...sizes.map((size) => put("k", "x".repeat(size))), del("ä"),
-      ...texts.map((text) => put(text, text)), put(Buffer.alloc(65536, 1), new Uint8Array(2 ** 20))];
+      ...texts.map((text) => put(text, text)),
+      put(Buffer.alloc(65536, 1), new Uint8Array(2 ** 20))];
     for (const { op, key, value } of writes) await producer.send(key, op === "PUT" ? value : null);
     await producer.close();
     await Promise.all([...writes.map((write) => log.append([write])), log.append(writes)]);
