@@ -239,7 +239,8 @@ export class Appender {
         if (call.isFinished) return true;
         const reply = data && decode("AppendStream", data);
         const count = reply && this.#countAnswered(reply);
-        if (!count) throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
+        if (!count)
+          throw new ReplogError("INTERNAL", `${call.address}: missing or unexpected reply`);
         this.#service = service;
         this.#bundleBytes ||= Math.min(reply.bundleBytes, BUNDLE_BYTES);
         this.#acknowledge(reply, count);
@@ -370,9 +371,6 @@ export class Appender {
     this.#lastFailure = error;
     if (!active[0]?.sentBytes) return;
     const rejected = this.#findRejected(error), first = rejected ?? active[0];
-    // The limit has fallen during the call, and a bundle has exceeded it. No append is too large.
-    if (!rejected && error.code === "message-too-large" && Number(error.number) < this.#bundleBytes)
-      return this.#endCall(error, () => false);
     const isTaken = rejected && error.status === "ALREADY_EXISTS";
     const isTooLarge = rejected && error.code === "message-too-large";
     const isAlone = !active[1]?.sentBytes;
