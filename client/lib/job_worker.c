@@ -247,7 +247,7 @@ static replog_status select_locked(const replog_worker *w, const size_t *index, 
 static replog_status end_leases_locked(replog_worker *w, const struct job_set *set,
                                        enum lease_use use, struct request r, replog_error *err) {
     struct work_lease leases[WORK_MAX_TAKE];
-    struct work_answer answer;
+    struct work_answer answer = {0};
     for (uint32_t i = 0; i < set->n; i++) {
         struct job_lease *l = &set->leases[i];
         l->is_in_doubt &= use == LEASE_DONE;
@@ -403,7 +403,7 @@ static bool grow_set(struct job_set *set, uint32_t capacity) {
 
 static replog_status take_locked(replog_worker *w, uint32_t take, bool waits, uint64_t deadline_ms,
                                  replog_error *err) {
-    struct work_answer answer;
+    struct work_answer answer = {0};
     struct request r = {.take = take,
                         .waits = waits,
                         .deadline_ms = deadline_ms,
