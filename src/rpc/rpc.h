@@ -158,8 +158,8 @@ void rpc_cancel(struct rpc_call *call);
  * not affected. */
 void rpc_pause(struct rpc_call *call);
 void rpc_resume(struct rpc_call *call);
-/* For the handler `message` of a server's stream. Returns true if the call is paused. The present
- * message then counts as undelivered, and arrives again after rpc_resume. */
+/* Returns true if the call is paused. The present message then counts as undelivered, and arrives
+ * again after rpc_resume. Only for the handler `message` of a server's stream. */
 bool rpc_keep_if_paused(struct rpc_call *call);
 
 /* ---- Server --------------------------------------------------------------------------------- */

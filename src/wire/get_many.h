@@ -15,7 +15,8 @@ struct get_many_request {
     size_t n_keys;
     bool is_stale;
 };
-/* INVALID_ARGUMENT: it is malformed, has an empty key, or exceeds a limit of replog/limits.h. */
+/* Decodes an untrusted message. INVALID_ARGUMENT: it is malformed, has an empty key, or exceeds a
+ * limit of replog/limits.h. */
 replog_status get_many_decode_request(struct slice message, struct get_many_request *request,
                                       replog_error *err);
 /* Reads the next key of a valid request. Returns false after the last one. */
