@@ -15,17 +15,18 @@ const onAppended = () => { nGood++; };
 const loads = {
   async produce(end) {
     const producer = log.producer();
-    while (performance.now() < end)
+    do {
       for (const value of values) await producer.send(`user-${nSent++}`, value, onDone);
+    } while (performance.now() < end);
     await producer.close();
   },
   async submit(end) {
-    while (performance.now() < end) {
+    do {
       for (const value of values) {
         await client.ready();
         log.append([put(`user-${nSent++}`, value)]).then(onAppended);
       }
-    }
+    } while (performance.now() < end);
     await client.flush();
     await nextTurn();
   },

@@ -6,6 +6,7 @@ find AMOUNT records, and look at each value. The processor time is that of all t
 """
 
 import asyncio
+import functools
 import json
 import random
 import string
@@ -31,10 +32,12 @@ class Load:
 
     def records(self, seconds: float) -> Iterator[tuple[bytes, bytes]]:
         end = time.monotonic() + seconds
-        while time.monotonic() < end:
+        while True:
             for number, value in enumerate(self.values, self.n_sent):
                 yield b"user-%d" % number, value
             self.n_sent += len(self.values)
+            if time.monotonic() >= end:
+                return
 
     def on_done(self, error: object, _: object) -> None:
         self.n_good += error is None
@@ -100,12 +103,17 @@ class Aio(Load):
 
 class Kafka(Load):
     def open(self, endpoints: str, log: str) -> None:
-        options = {"bootstrap.servers": endpoints, "enable.metrics.push": False}
+        self.options = {"bootstrap.servers": endpoints, "enable.metrics.push": False}
         self.topic = log
-        self.producer = confluent_kafka.Producer({**options, "enable.idempotence": True})
-        self.consumer = confluent_kafka.Consumer({
-            **options, "group.id": "bench", "enable.auto.commit": False,
-            "fetch.queue.backoff.ms": 50})
+
+    @functools.cached_property
+    def producer(self) -> confluent_kafka.Producer:
+        return confluent_kafka.Producer({**self.options, "enable.idempotence": True})
+
+    @functools.cached_property
+    def consumer(self) -> confluent_kafka.Consumer:
+        return confluent_kafka.Consumer({**self.options, "group.id": "bench",
+                                         "enable.auto.commit": False, "fetch.queue.backoff.ms": 50})
 
     def produce(self, seconds: float, polls: bool = True) -> None:
         producer = self.producer
