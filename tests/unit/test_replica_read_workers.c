@@ -1,9 +1,11 @@
-/* Tests that delayed tasks and the other work of a pool do not hold each other up. */
+/* Tests that delayed tasks and the other work of a pool do not hold each other up, and how long
+ * a transfer is delayed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
 
+#include "replica/peer/transfer.h"
 #include "replica/workers/read_workers.h"
 
 enum { HOUR_MS = 3600000 };
@@ -81,6 +83,24 @@ static void a_pool_is_idle_while_a_task_pauses(void **state) {
     assert_int_equal(w.n_idle, 1);
 }
 
+/* Returns the sum of the rests of 100 runs, with these appends before each. */
+static uint64_t rests_ms(struct transfer_pace *pace, uint64_t n_records, uint64_t bytes) {
+    uint64_t sum_ms = 0;
+    for (int i = 0; i < 100; i++)
+        sum_ms += transfer_rest_ms(pace, pace->seq + n_records, pace->written_bytes + bytes);
+    return sum_ms;
+}
+
+static void a_transfer_rests_in_proportion_to_the_appends(void **state) {
+    (void)state;
+    struct transfer_pace pace = {0};
+    assert_in_range(rests_ms(&pace, 2, 2048), 20, 60);
+    assert_in_range(rests_ms(&pace, 20, 20480), 200, 600);
+    assert_int_equal(rests_ms(&pace, 1000, 20480), 1000);
+    assert_int_equal(rests_ms(&pace, 1, 1 << 20), 1000);
+    assert_int_equal(rests_ms(&pace, 0, 0), 0);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void) {
@@ -88,6 +108,7 @@ int main(void) {
         TEST(a_due_task_does_not_overtake_queued_ones),
         TEST(a_busy_worker_leaves_a_delayed_task_to_another),
         TEST(a_pool_is_idle_while_a_task_pauses),
+        TEST(a_transfer_rests_in_proportion_to_the_appends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,8 +7,12 @@
 
 enum {
     MESSAGES_A_RUN = 4,
-    REST_MS = 10, /* delay between two runs while clients append */
-    WAIT_MS = 20  /* delay after TRANSFER_WAITS */
+    /* The delay between two runs. It is longest from 5,000 records or 50 MB a second on. */
+    MAX_REST_MS = 10,
+    REST_NS_A_RECORD = 200000,
+    REST_NS_A_BYTE = 20,
+    NS_A_MS = 1000000,
+    WAIT_MS = 20 /* delay after TRANSFER_WAITS */
 };
 
 enum run_state { PARKED, QUEUED /* or running */, OVER };
@@ -26,8 +30,8 @@ struct transfer {
     bool is_writable; /* `writable` was called since the last message */
     bool is_closed;
 
-    bool is_whole;       /* from here on: only used by the task */
-    uint64_t commit_seq; /* at the last run */
+    bool is_whole; /* from here on: only used by the task */
+    struct transfer_pace pace;
     struct buffer message;
 };
 
@@ -56,14 +60,24 @@ static void wake(struct transfer *t, enum wake_reason reason) {
     if (runs) read_workers_push(replica_read_workers(t->replica, READ_BULK), &t->task);
 }
 
-/* Queues the next run. Leaves most of the time to appends, if there are any. */
+uint64_t transfer_rest_ms(struct transfer_pace *pace, uint64_t seq, uint64_t written_bytes) {
+    uint64_t owed_ns = pace->owed_ns + (seq - pace->seq) * REST_NS_A_RECORD +
+                       (written_bytes - pace->written_bytes) * REST_NS_A_BYTE;
+    *pace = (struct transfer_pace){seq, written_bytes, owed_ns % NS_A_MS};
+    return min_u64(owed_ns / NS_A_MS, MAX_REST_MS);
+}
+
+static uint64_t next_rest_ms(struct transfer *t) {
+    return transfer_rest_ms(&t->pace, replica_readable_seq(t->replica),
+                            stats_get(&replica_stats(t->replica)->group_bytes));
+}
+
+/* Queues the next run. */
 static void go_on(struct transfer *t) {
     struct read_workers *workers = replica_read_workers(t->replica, READ_BULK);
-    uint64_t commit_seq = replica_readable_seq(t->replica);
-    bool is_busy = commit_seq != t->commit_seq;
-    t->commit_seq = commit_seq;
-    if (is_busy)
-        read_workers_push_later(workers, &t->task, REST_MS);
+    uint64_t rest_ms = next_rest_ms(t);
+    if (rest_ms)
+        read_workers_push_later(workers, &t->task, rest_ms);
     else
         read_workers_push(workers, &t->task);
 }
@@ -140,6 +154,7 @@ bool transfer_start(struct replica *r, struct rpc_call *call, const struct trans
     t->source = source;
     t->user = user;
     t->state = QUEUED;
+    (void)next_rest_ms(t); /* earlier appends do not count */
     mutex_init(&t->lock);
     rpc_call_set_user(call, t);
     read_workers_push(replica_read_workers(r, READ_BULK), &t->task);

@@ -1,7 +1,7 @@
 /* transfer.h: a streamed reply that is read from the disk: the store for a new member, a backup, a
  * scan.
  * The read workers produce it piece by piece, as fast as the receiver takes it. While clients
- * append, they leave most of the time to them. */
+ * append, they rest in proportion to those appends. */
 #ifndef REPLICA_PEER_TRANSFER_H
 #define REPLICA_PEER_TRANSFER_H
 
@@ -34,5 +34,13 @@ bool transfer_start(struct replica *r, struct rpc_call *call, const struct trans
 /* Handles the callbacks of a transfer. Ignores a call without one, whose user must be NULL. */
 void transfer_writable(struct rpc_call *call);
 void transfer_closed(struct rpc_call *call, replog_status status, const char *text);
+
+struct transfer_pace {
+    uint64_t seq, written_bytes; /* at the last call */
+    uint64_t owed_ns;            /* less than a millisecond */
+};
+/* Returns how long a transfer rests for the appends since the last call. `seq` is the readable seq,
+ * and written_bytes counts all writes to the WAL. */
+uint64_t transfer_rest_ms(struct transfer_pace *pace, uint64_t seq, uint64_t written_bytes);
 
 #endif
