@@ -40,6 +40,7 @@ enum {
     INFO_LOG_BYTES = 1 << 20,
     MANIFEST_BYTES = 4 << 20,
     SMALL_KEY_BYTES = 512,
+    SORT_FROM_OPS = 64,
     PERSISTED_TIER = 2, /* RocksDB's ReadTier::kPersistedTier: reads skip the memtables */
     LEVEL_HEADER = 5    /* RocksDB's InfoLogLevel::HEADER_LEVEL */
 };
@@ -88,13 +89,49 @@ static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
                             value_bytes + skip);
 }
 
+static bool is_sortable(const struct store_op *op) {
+    return op->type == STORE_PUT || op->type == STORE_DELETE || op->type == STORE_LOG_PUT ||
+           op->type == STORE_LOG_DELETE;
+}
+
+struct sorted_op {
+    const struct store_op *op;
+};
+
+/* Operations on one key keep their order. */
+static int by_key(const void *left, const void *right) {
+    const struct store_op *a = ((const struct sorted_op *)left)->op;
+    const struct store_op *b = ((const struct sorted_op *)right)->op;
+    int order = slice_compare(a->key, b->key);
+    return order ? order : (a > b) - (a < b);
+}
+
+/* Adds the leading operations on single keys in the order of these keys, if they are many. Each
+ * search of the write buffer then finds most of its path in the processor's cache. Returns the
+ * number of added operations.
+ *
+ * Do not add memtable_insert_with_hint_prefix_extractor: before RocksDB 9.2, keys and deleted
+ * ranges share its hints, which corrupts the write buffer. */
+static size_t add_sorted(rocksdb_writebatch_t *batch, const struct store_op *ops, size_t n_all) {
+    size_t n = 0;
+    while (n < n_all && is_sortable(&ops[n])) n++;
+    struct sorted_op *sorted = n >= SORT_FROM_OPS ? malloc(n * sizeof *sorted) : NULL;
+    if (!sorted) return 0;
+    for (size_t i = 0; i < n; i++) sorted[i].op = &ops[i];
+    qsort(sorted, n, sizeof *sorted, by_key);
+    for (size_t i = 0; i < n; i++) add_op(batch, sorted[i].op);
+    free(sorted);
+    return n;
+}
+
 static replog_status rocks_write(struct store *s, const struct store_op *ops, size_t n,
                                  uint64_t applied_seq, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
     bool deletes = false;
+    size_t n_added = n >= SORT_FROM_OPS ? add_sorted(batch, ops, n) : 0;
     for (size_t i = 0; i < n; i++) {
-        add_op(batch, &ops[i]);
+        if (i >= n_added) add_op(batch, &ops[i]);
         deletes |= ops[i].type == STORE_LOG_DELETE || ops[i].type == STORE_LOG_DELETE_RANGE;
     }
     uint8_t applied[SEQ_BYTES];

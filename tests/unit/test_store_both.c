@@ -653,6 +653,36 @@ static void an_idle_store_deletes_the_tables_that_it_no_longer_uses(void **state
     assert_int_equal(f->store->ops->get(f->store, text("a"), NULL, &seq, NULL), REPLOG_OK);
 }
 
+/* Large batches are sorted. A store in memory that gets each operation singly is the reference. */
+static void a_large_batch_has_the_effect_of_its_order(void **state) {
+    enum { N = 600, KEYS = 40 };
+    static const enum store_op_type types[] = {STORE_PUT, STORE_DELETE, STORE_LOG_PUT,
+                                               STORE_LOG_DELETE};
+    struct fixture *f = *state, single = {.store = store_mem_new()};
+    struct store_op ops[N], got, expected;
+    char keys[KEYS][4];
+    for (int i = 0; i < KEYS; i++) snprintf(keys[i], sizeof keys[i], "%d", i);
+    for (uint64_t i = 0; i < N; i++) {
+        uint64_t dice = hash64(&i, sizeof i);
+        ops[i] = op(types[dice % 4], keys[dice / 4 % KEYS], "", i);
+    }
+    ops[N - 2] = op(STORE_LOG_DELETE_RANGE, "1", "2", 0);
+    ops[N - 1] = op(STORE_LOG_PUT, "0", "", N);
+    write_ops(f, ops, N, N);
+    for (size_t i = 0; i < N; i++) write_ops(&single, &ops[i], 1, N);
+    struct store_scan *a, *b;
+    assert_false(f->store->ops->scan_open(f->store, NULL, &a, &(uint64_t){0}, NULL));
+    assert_false(single.store->ops->scan_open(single.store, NULL, &b, &(uint64_t){0}, NULL));
+    while (single.store->ops->scan_next(b, &expected, NULL) == REPLOG_OK) {
+        assert_int_equal(f->store->ops->scan_next(a, &got, NULL), REPLOG_OK);
+        assert_int_equal(got.seq, expected.seq);
+    }
+    assert_int_equal(f->store->ops->scan_next(a, &got, NULL), REPLOG_NOT_FOUND);
+    f->store->ops->scan_close(a);
+    single.store->ops->scan_close(b);
+    store_close(single.store);
+}
+
 #define ON_ROCKS(test)                                                                             \
     { "rocksdb: " #test, test, rocks_setup, teardown, NULL }
 #define ON_MEM(test)                                                                               \
@@ -688,6 +718,7 @@ int main(void) {
         ON_BOTH(keys_are_put_and_deleted),
         ON_BOTH(get_appends_to_the_buffer),
         ON_BOTH(one_batch_in_order),
+        ON_ROCKS(a_large_batch_has_the_effect_of_its_order),
         ON_BOTH(meta_and_user_keys_do_not_meet),
         ON_BOTH(keys_of_any_bytes_and_length),
         ON_BOTH(a_scan_returns_a_range),
