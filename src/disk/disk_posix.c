@@ -173,6 +173,13 @@ static void posix_uncache(struct disk_file *file) {
     (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_DONTNEED);
 }
 
+/* Linux cuts a longer range off at a limit of the device. */
+static void posix_prefetch(struct disk_file *file, uint64_t offset, uint64_t size_bytes) {
+    for (uint64_t at = 0; at < size_bytes; at += DISK_PIECE_BYTES)
+        (void)posix_fadvise(file->fd, (off_t)(offset + at),
+                            (off_t)min_u64(size_bytes - at, DISK_PIECE_BYTES), POSIX_FADV_WILLNEED);
+}
+
 static replog_status posix_read(struct disk_file *file, void *data, size_t size_bytes,
                                 uint64_t offset, size_t *got, replog_error *err) {
     size_t done = 0;
@@ -189,10 +196,8 @@ static replog_status posix_read(struct disk_file *file, void *data, size_t size_
         failures = 0;
         done += (size_t)n;
     }
-    if (file->reads_ahead && done == size_bytes && done >= AHEAD_FROM_BYTES) {
-        size_t more = done < DISK_PIECE_BYTES ? done : DISK_PIECE_BYTES;
-        (void)posix_fadvise(file->fd, (off_t)(offset + done), (off_t)more, POSIX_FADV_WILLNEED);
-    }
+    if (file->reads_ahead && done == size_bytes && done >= AHEAD_FROM_BYTES)
+        posix_prefetch(file, offset + done, min_u64(done, DISK_PIECE_BYTES));
     *got = done;
     return REPLOG_OK;
 }
@@ -470,6 +475,7 @@ const struct disk *disk_posix(void) {
         .open = posix_open,
         .close = posix_close,
         .read = posix_read,
+        .prefetch = posix_prefetch,
         .uncache = posix_uncache,
         .write = posix_write,
         .write_direct = posix_write_direct,
