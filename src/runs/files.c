@@ -142,8 +142,8 @@ replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error
     replog_status status = w->file ? REPLOG_OK : begin_file(w, err);
     if (status != REPLOG_OK) return status;
     bool tries = w->n_unpacked < PACK_TRIES || w->n_unpacked % PACK_EVERY == 0;
-    struct slice stored = tries ? pack(&w->packed, run->bytes) : run->bytes;
-    w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
+    struct slice stored = tries && !w->skips_packing ? pack(&w->packed, run->bytes) : run->bytes;
+    if (!w->skips_packing) w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
     run->file = w->number;
     run->offset = w->size_bytes;
     run->raw_bytes = run->bytes.size_bytes;
@@ -201,6 +201,13 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer
         return damaged(dir, run, "cannot be decompressed", err);
     run->bytes = (struct slice){stored + packed_bytes, run->raw_bytes};
     return REPLOG_OK;
+}
+
+void run_prefetch(const struct run_dir *dir, struct run_span span) {
+    struct disk_file *file = NULL;
+    if (span.file == 0 || open_file(dir, span.file, DISK_READ, &file, NULL)) return;
+    dir->disk->prefetch(file, span.offset, span.size_bytes);
+    dir->disk->close(file);
 }
 
 /* ---- Freeing */

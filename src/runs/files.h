@@ -21,7 +21,7 @@ void run_dir_uncache(const struct run_dir *dir);
 struct run_writer {
     const struct run_dir *dir;
     uint64_t number;
-    bool is_hurried; /* may change between runs */
+    bool is_hurried, skips_packing; /* may change between runs */
     struct disk_file *file;
     uint8_t *piece; /* the bytes after the last whole piece */
     struct buffer packed;
@@ -38,6 +38,13 @@ void run_writer_close(struct run_writer *w, bool keeps_file);
  * DATA_LOSS: the run is damaged or missing. */
 replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
                        replog_error *err);
+
+/* Adjacent runs. */
+struct run_span {
+    uint64_t file, offset, size_bytes;
+};
+/* Calls `prefetch` of the disk, which must have it. Ignores errors, and the file 0. */
+void run_prefetch(const struct run_dir *dir, struct run_span span);
 
 /* Frees runs of one file durably. They are in the order of their offsets, and may be free
  * already. */

@@ -88,6 +88,7 @@ static replog_status check(struct store *s, struct buffer *position, uint64_t *b
 
 static void close_runs(struct store *s) {
     struct runs *r = runs_of(s);
+    runs_end_seal(r, true); /* the next start deletes the file */
     for (int i = 0; i < BUFFERS; i++) run_buffer_free(r->buffers[i]);
     run_buffer_free(r->spare);
     store_batch_free(&r->notes);

@@ -26,6 +26,19 @@ struct pin {
     uint64_t first_id, end_id, version;
 };
 
+/* The progress of writing the frozen buffer. It lasts through pauses. */
+struct seal {
+    const struct run_buffer *buffer; /* NULL: it has not begun */
+    size_t list, at;                 /* the next block */
+    struct run_writer writer;
+    struct store_batch batch;
+    struct buffer gathered;
+    uint64_t began_ms;
+    size_t active_bytes; /* of the active buffer, at the last look */
+    size_t raced_bytes;  /* those of them that arrived while runs were written */
+    bool is_paused;
+};
+
 enum { FROZEN, ACTIVE, BUFFERS };
 
 /* The mutexes are locked in the order in which they stand here. */
@@ -52,6 +65,7 @@ struct runs {
     bool has_rest;    /* the round has left work for the next one */
 
     struct mutex sealing; /* its holder may read the frozen buffer */
+    struct seal seal;
 
     struct mutex order; /* held for each write to the index, until the members below match it */
     struct mutex lock;  /* never held during I/O */
@@ -101,6 +115,8 @@ uint64_t runs_whole_seq(const struct store *store);
 
 /* Ends the active buffer. First seals the frozen one, or waits for that. */
 replog_status runs_freeze(struct runs *r, replog_error *err);
+/* Frees the state of a seal, if one has begun. The caller holds `sealing`, or is alone. */
+void runs_end_seal(struct runs *r, bool keeps_file);
 /* Flushes the index alone. */
 replog_status runs_flush_index(struct runs *r, replog_error *err);
 /* Makes runs_seal flush the store up to `seq`. */
@@ -125,6 +141,11 @@ replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *l
 void runs_scan_close(struct store_scan *scan);
 replog_status runs_get_log(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                            replog_error *err);
+
+/* ---- ahead.c */
+
+/* Reads ahead of a scan that has taken this block from a run of the log `id`, if that is due. */
+void runs_read_ahead(const struct runs *r, uint64_t id, const struct run_item *item);
 
 /* ---- recover.c */
 

@@ -209,8 +209,12 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
     struct run_item item = {0};
     if (!s->pin.link) return s->runs->index->ops->scan_next(s->index, entry, err);
     for (;;) {
-        while (run_item_take(&s->rest, &item))
-            if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
+        while (run_item_take(&s->rest, &item)) {
+            if (item.key_seq < s->at.seq) continue;
+            bool is_first = s->key.size_bytes == 0; /* a search takes no further block */
+            if (!is_first) runs_read_ahead(s->runs, s->at.id, &item);
+            return give(s, s->at.id, &item, entry);
+        }
         s->rest = (struct slice){0};
         replog_status status = look_ahead(s, err);
         if (status != REPLOG_OK) return status;

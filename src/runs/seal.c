@@ -7,20 +7,16 @@
 
 enum { RUN_BYTES = 128 << 10 }; /* a larger block is a run of its own */
 
-struct sealing {
-    struct runs *runs;
-    const struct run_buffer *buffer;
-    struct run_writer writer;
-    struct store_batch batch;
-    struct buffer gathered;
-};
+/* A seal that nobody waits for is spread over time. It aims to end when the active buffer is filled
+ * to SPREAD_PERCENT, or after SPREAD_MS if that is earlier. */
+enum { SPREAD_PERCENT = 70, SPREAD_MS = 1000, PAUSE_MS = 4 };
 
 static size_t size_at(const struct run_buffer *b, const struct run_list *list, size_t i) {
     return RUN_ITEM_HEAD_BYTES + run_buffer_item(b, list, i).value.size_bytes;
 }
 
 /* Returns the bytes of the run that begins at block *at, and moves that past it. */
-static struct slice gather(struct sealing *s, const struct run_list *list, size_t *at) {
+static struct slice gather(struct seal *s, const struct run_list *list, size_t *at) {
     const struct run_buffer *b = s->buffer;
     size_t first = *at, bytes = 0;
     bool is_in_one_piece = true;
@@ -35,37 +31,45 @@ static struct slice gather(struct sealing *s, const struct run_list *list, size_
     return (struct slice){s->gathered.data, bytes};
 }
 
-/* Returns true if the active buffer fills at over half the speed at which this one is written. */
-static bool is_behind(const struct sealing *s) {
-    mutex_lock(&s->runs->lock);
-    const struct run_buffer *b = s->runs->buffers[ACTIVE];
-    bool is_late = b && b->used_bytes > b->capacity / 16 + s->writer.raw_bytes / 2;
-    mutex_unlock(&s->runs->lock);
-    return is_late;
+/* Decides whether the seal pauses, and otherwise how it writes its next run. */
+static void set_pace(struct runs *r, struct seal *s, bool may_pause) {
+    uint64_t done_bytes = s->writer.raw_bytes, whole_bytes = r->options.buffer_bytes;
+    mutex_lock(&r->lock);
+    size_t active_bytes = r->buffers[ACTIVE] ? r->buffers[ACTIVE]->used_bytes : 0;
+    bool is_awaited = r->wanted_seq > r->durable_seq;
+    bool is_copy = r->applied_seq == 0;
+    mutex_unlock(&r->lock);
+    if (!s->is_paused) s->raced_bytes += active_bytes - s->active_bytes;
+    s->active_bytes = active_bytes;
+    uint64_t due_bytes = max_u64(active_bytes * 100 / SPREAD_PERCENT,
+                                 (clock_mono_ms() - s->began_ms) * whole_bytes / SPREAD_MS);
+    s->is_paused = may_pause && !is_awaited && !r->is_short && done_bytes > due_bytes;
+    /* The active buffer fills at over half the speed at which this one is written. */
+    bool is_behind = s->raced_bytes > whole_bytes / 16 + done_bytes / 2;
+    s->writer.is_hurried = is_behind || active_bytes > whole_bytes / 16 + done_bytes;
+    /* The copy for a new member arrives at full speed, and must not be larger than its source. */
+    s->writer.skips_packing = is_behind && !is_copy && !r->is_short;
 }
 
 /* A log with less than a page stays in the index, whose compactions keep it together. */
-static replog_status seal_log(struct sealing *s, const struct run_list *list, uint64_t floor_seq,
+static replog_status seal_run(struct seal *s, const struct run_list *list, bool is_first,
                               replog_error *err) {
-    size_t at = floor_seq ? run_buffer_count_below(s->buffer, list, floor_seq) : 0;
-    for (unsigned n = 0; at < list->n; n++) {
-        struct run run = {.first_seq = run_buffer_item(s->buffer, list, at).key_seq};
-        run.bytes = gather(s, list, &at);
-        if (s->gathered.failed) return error_no_memory(err, "a run");
-        struct run_item last = run_buffer_item(s->buffer, list, at - 1);
-        run.data_seq = history_data_seq(last.value);
-        if (n > 0 || at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
-            /* With large blocks, each small write would wait for a large one of the WAL. */
-            s->writer.is_hurried = last.value.size_bytes >= RUN_BYTES / 2 || is_behind(s);
-            replog_status status = run_writer_add(&s->writer, &run, err);
-            if (status != REPLOG_OK) return status;
-        }
-        run_put(&s->batch, (struct run_place){list->id, last.key_seq}, &run);
+    struct run run = {.first_seq = run_buffer_item(s->buffer, list, s->at).key_seq};
+    run.bytes = gather(s, list, &s->at);
+    if (s->gathered.failed) return error_no_memory(err, "a run");
+    struct run_item last = run_buffer_item(s->buffer, list, s->at - 1);
+    run.data_seq = history_data_seq(last.value);
+    if (!is_first || s->at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
+        /* With large blocks, each small write would wait for a large one of the WAL. */
+        s->writer.is_hurried |= last.value.size_bytes >= RUN_BYTES / 2;
+        replog_status status = run_writer_add(&s->writer, &run, err);
+        if (status != REPLOG_OK) return status;
     }
+    run_put(&s->batch, (struct run_place){list->id, last.key_seq}, &run);
     return REPLOG_OK;
 }
 
-static replog_status enter(struct runs *r, struct sealing *s, replog_error *err) {
+static replog_status enter(struct runs *r, struct seal *s, replog_error *err) {
     mutex_lock(&r->order);
     struct runs_header header = r->header;
     header.whole_seq = r->buffers[ACTIVE] ? r->buffers[ACTIVE]->after_seq : UINT64_MAX;
@@ -96,22 +100,47 @@ static uint64_t floor_of(struct runs *r, uint64_t id) {
     return seq;
 }
 
-/* Seals the frozen buffer, if there is one. The caller holds `sealing`. */
-static replog_status seal(struct runs *r, replog_error *err) {
+/* Writes the next run, or passes a log whose blocks are all deleted. */
+static replog_status advance(struct runs *r, struct seal *s, replog_error *err) {
+    const struct run_list *list = &s->buffer->lists[s->list];
+    bool is_first = s->at == 0;
+    uint64_t floor_seq = is_first ? floor_of(r, list->id) : 0;
+    if (floor_seq) s->at = run_buffer_count_below(s->buffer, list, floor_seq);
+    replog_status status = s->at < list->n ? seal_run(s, list, is_first, err) : REPLOG_OK;
+    if (s->at == list->n) {
+        s->list++;
+        s->at = 0;
+    }
+    return status;
+}
+
+void runs_end_seal(struct runs *r, bool keeps_file) {
+    run_writer_close(&r->seal.writer, keeps_file);
+    store_batch_free(&r->seal.batch);
+    buffer_free(&r->seal.gathered);
+    r->seal = (struct seal){0};
+}
+
+/* Begins or continues to seal the frozen buffer, if there is one. The caller holds `sealing`. */
+static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
+    struct seal *s = &r->seal;
     mutex_lock(&r->lock);
-    struct sealing s = {.runs = r,
-                        .buffer = r->buffers[FROZEN],
-                        .writer = {.dir = &r->dir, .number = r->header.last_file + 1}};
+    if (!s->buffer)
+        *s = (struct seal){.buffer = r->buffers[FROZEN],
+                           .writer = {.dir = &r->dir, .number = r->header.last_file + 1},
+                           .began_ms = clock_mono_ms(),
+                           .is_paused = true};
     mutex_unlock(&r->lock);
-    if (!s.buffer) return REPLOG_OK;
+    if (!s->buffer) return REPLOG_OK;
     replog_status status = REPLOG_OK;
-    for (size_t i = 0; status == REPLOG_OK && i < s.buffer->n_lists; i++)
-        status = seal_log(&s, &s.buffer->lists[i], floor_of(r, s.buffer->lists[i].id), err);
-    if (status == REPLOG_OK) status = run_writer_finish(&s.writer, err);
-    if (status == REPLOG_OK) status = enter(r, &s, err);
-    run_writer_close(&s.writer, status == REPLOG_OK);
-    store_batch_free(&s.batch);
-    buffer_free(&s.gathered);
+    while (status == REPLOG_OK && s->list < s->buffer->n_lists) {
+        set_pace(r, s, may_pause);
+        if (s->is_paused) return REPLOG_OK;
+        status = advance(r, s, err);
+    }
+    if (status == REPLOG_OK) status = run_writer_finish(&s->writer, err);
+    if (status == REPLOG_OK) status = enter(r, s, err);
+    runs_end_seal(r, status == REPLOG_OK);
     return status;
 }
 
@@ -133,7 +162,7 @@ replog_status runs_freeze(struct runs *r, replog_error *err) {
     replog_status status = REPLOG_OK;
     while (status == REPLOG_OK && !try_freeze(r)) {
         mutex_lock(&r->sealing);
-        status = seal(r, err);
+        status = seal(r, false, err);
         mutex_unlock(&r->sealing);
     }
     r->options.wake(r->options.user);
@@ -164,7 +193,7 @@ static replog_status seal_upto(struct runs *r, uint64_t seq, replog_error *err) 
     for (int i = 0; status == REPLOG_OK && i < BUFFERS && runs_whole_seq(&r->base) < seq; i++) {
         mutex_lock(&r->sealing);
         (void)try_freeze(r);
-        status = seal(r, err);
+        status = seal(r, false, err);
         mutex_unlock(&r->sealing);
     }
     return status;
@@ -207,18 +236,20 @@ replog_status runs_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_s
     return REPLOG_OK;
 }
 
-void runs_seal(struct store *store) {
+uint64_t runs_seal(struct store *store) {
     struct runs *r = runs_of(store);
     replog_error ignored;
     mutex_lock(&r->lock);
     uint64_t wanted_seq = r->wanted_seq > r->durable_seq ? r->wanted_seq : 0;
     bool has_failed = r->has_failed;
     mutex_unlock(&r->lock);
-    if (has_failed) return;
+    if (has_failed) return 0;
     mutex_lock(&r->sealing);
-    replog_status status = seal(r, &ignored);
+    replog_status status = seal(r, true, &ignored);
+    bool is_paused = r->seal.is_paused;
     mutex_unlock(&r->sealing);
     if (status == REPLOG_OK) status = seal_upto(r, wanted_seq, &ignored);
     if (status == REPLOG_OK && wanted_seq) status = runs_flush_index(r, &ignored);
     if (status != REPLOG_OK) set_failed(r, true);
+    return is_paused ? PAUSE_MS : 0;
 }

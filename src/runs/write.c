@@ -178,6 +178,7 @@ static replog_status delete_files(struct runs *r, replog_error *err) {
 static replog_status clear(struct runs *r, const struct store_op *op, replog_error *err) {
     mutex_lock(&r->cleaning);
     mutex_lock(&r->sealing);
+    runs_end_seal(r, false);
     mutex_lock(&r->order);
     replog_status status = runs_change(r, op, 1, 0, err);
     if (status == REPLOG_OK) forget_all(r);

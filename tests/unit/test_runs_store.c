@@ -5,8 +5,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "record/levels.h"
-#include "runs/format.h"
-#include "runs/runs.h"
+#include "runs/runs_impl.h"
 #include "state_stage.h"
 
 enum { BUFFER_BYTES = 64 << 10, MINUTE_MS = 60000 };
@@ -31,6 +30,7 @@ static struct {
     struct disk disk;
     struct store *index, *store;
     struct applier *applier;
+    size_t buffer_bytes;
     uint64_t rng;
     replog_error err;
 } t;
@@ -45,7 +45,7 @@ static replog_status open_runs(void) {
                                          .wal = t.plain->w->wal,
                                          .disk = &t.disk,
                                          .dir = ".",
-                                         .buffer_bytes = BUFFER_BYTES,
+                                         .buffer_bytes = t.buffer_bytes,
                                          .wake = ignore};
     replog_status status = runs_open(&options, &t.store, &t.err);
     return status ? status : apply_open(options.wal, t.store, 0, &t.applier, &t.err);
@@ -76,6 +76,7 @@ static int begin(void **state) {
     t.mem = disk_mem_new(0);
     t.disk = *disk_mem_table(t.mem);
     t.index = store_mem_new();
+    t.buffer_bytes = BUFFER_BYTES;
     t.rng = 1;
     OK(open_runs());
     create(t.plain, "a");
@@ -384,6 +385,193 @@ static void a_cleared_store_has_no_files_and_reports_no_damage(void **state) {
     check_equal();
 }
 
+/* ---- The pace of a seal, and reading ahead. Both need buffers with many runs. */
+
+enum { MIB = 1 << 20, BLOCKS_A_MIB = 16 };
+
+static struct watch {
+    uint64_t written_bytes;
+    void (*on_write)(void); /* is called once */
+    uint64_t prefetched_bytes, prefetched_end;
+} watch;
+
+static replog_status watch_write(struct disk_file *file, const struct iovec *pieces, size_t n,
+                                 uint64_t offset, replog_error *err) {
+    void (*on_write)(void) = watch.on_write;
+    watch.on_write = NULL;
+    if (on_write) on_write();
+    watch.written_bytes += pieces->iov_len;
+    return disk_mem_table(t.mem)->write_direct(file, pieces, n, offset, err);
+}
+
+static void watch_prefetch(struct disk_file *file, uint64_t offset, uint64_t size_bytes) {
+    (void)file;
+    watch.prefetched_bytes += size_bytes;
+    watch.prefetched_end = offset + size_bytes;
+}
+
+/* These blocks are not in the WAL. Two of them fill a run. */
+static struct source {
+    uint64_t seq, log_bytes[3];
+    size_t noise_bytes; /* of a block; the rest is zeros */
+    bool is_copy;
+} source;
+
+static void use_buffers_of(size_t mib, size_t noise_percent) {
+    lose_power(DISK_LOSE_NONE);
+    t.buffer_bytes = mib * MIB;
+    t.disk.write_direct = watch_write;
+    t.disk.prefetch = watch_prefetch;
+    watch = (struct watch){0};
+    source = (struct source){.seq = 10, .noise_bytes = MIB / BLOCKS_A_MIB * noise_percent / 100};
+    permit_runs();
+    OK(open_runs());
+}
+
+static void pour(uint64_t id, unsigned n_blocks) {
+    static uint8_t value[MIB / BLOCKS_A_MIB];
+    const struct slice used = {value, sizeof value - RUN_ITEM_HEAD_BYTES};
+    memset(value, 0, sizeof value);
+    while (n_blocks-- > 0) {
+        for (size_t i = 0; i < source.noise_bytes; i += 8) put_u64(value + i, rng_next(&t.rng));
+        put_u64(value, source.log_bytes[id]);
+        source.log_bytes[id] += used.size_bytes - HISTORY_MARK_BYTES;
+        struct run_key key = run_block_key((struct run_place){id, ++source.seq});
+        const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key), used};
+        OK(t.store->ops->write(t.store, &op, 1, source.is_copy ? 0 : source.seq, &t.err));
+    }
+}
+
+static void begin_seal_of_4_mib(size_t noise_percent) {
+    use_buffers_of(4, noise_percent);
+    pour(1, 4 * BLOCKS_A_MIB + 1);
+    assert_true(runs_seal(t.store));
+    assert_int_equal(watch.written_bytes, 0);
+}
+
+static void a_seal_keeps_ahead_of_the_appends(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(100);
+    pour(1, BLOCKS_A_MIB);
+    assert_true(runs_seal(t.store));
+    assert_in_range(watch.written_bytes, MIB + 1, 2 * MIB);
+    pour(1, 2 * BLOCKS_A_MIB);
+    assert_false(runs_seal(t.store));
+    assert_int_equal(watch.written_bytes, 4 * MIB);
+}
+
+static void a_seal_without_appends_ends_within_a_second(void **state) {
+    (void)state;
+    uint64_t began_ms = now_ms;
+    begin_seal_of_4_mib(100);
+    for (uint64_t pause_ms; (pause_ms = runs_seal(t.store)); now_ms += pause_ms)
+        assert_true(now_ms - began_ms < 1000);
+    assert_int_equal(watch.written_bytes, 4 * MIB);
+}
+
+static void a_full_buffer_and_a_flush_end_a_pause(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(100);
+    pour(1, 4 * BLOCKS_A_MIB);
+    assert_int_equal(watch.written_bytes, 4 * MIB);
+    assert_true(runs_seal(t.store));
+    struct seed_sum before = sum_of(t.store);
+    flush(t.store);
+    assert_true(watch.written_bytes > 8 * MIB);
+    assert_int_equal(sum_of(t.store).hash, before.hash);
+}
+
+static void a_requested_flush_ends_a_pause(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(100);
+    runs_want_flush(runs_of(t.store), source.seq);
+    assert_false(runs_seal(t.store));
+    assert_int_equal(runs_whole_seq(t.store), source.seq);
+}
+
+static void a_cleared_store_forgets_a_paused_seal(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(100);
+    now_ms += 500;
+    assert_true(runs_seal(t.store) && files_with(""));
+    OK(t.store->ops->write(t.store, &(struct store_op){.type = STORE_CLEAR}, 1, 0, &t.err));
+    assert_false(runs_seal(t.store) || files_with(""));
+    assert_int_equal(sum_of(t.store).n_entries, 0);
+}
+
+static void pour_3_mib(void) {
+    pour(1, 3 * BLOCKS_A_MIB);
+}
+
+static void appends_during_a_pause_do_not_stop_compression(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(25);
+    pour_3_mib();
+    assert_false(runs_seal(t.store));
+    assert_in_range(watch.written_bytes, MIB, 5 * MIB / 4);
+}
+
+/* Returns the size of the file. */
+static uint64_t seal_behind_appends(void) {
+    watch.on_write = pour_3_mib;
+    now_ms += MINUTE_MS;
+    assert_false(runs_seal(t.store));
+    return watch.written_bytes;
+}
+
+static void a_seal_that_is_behind_does_not_compress(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(25);
+    assert_in_range(seal_behind_appends(), 3 * MIB, 4 * MIB);
+    watch.written_bytes = 0;
+    flush(t.store); /* the next one does */
+    assert_in_range(watch.written_bytes, 1, MIB);
+}
+
+static void a_short_disk_always_gets_compressed_runs(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(25);
+    runs_of(t.store)->is_short = true;
+    assert_in_range(seal_behind_appends(), MIB, 5 * MIB / 4);
+}
+
+static void a_new_member_always_gets_compressed_runs(void **state) {
+    (void)state;
+    begin_seal_of_4_mib(25);
+    source.is_copy = true;
+    assert_in_range(seal_behind_appends(), MIB, 5 * MIB / 4);
+}
+
+/* Reads blocks of the log 1 in a scan of their own. */
+static void read_blocks(uint64_t seq, unsigned n) {
+    struct run_key from = run_block_key((struct run_place){1, seq});
+    struct run_key to = run_block_key((struct run_place){2, 0});
+    const struct store_range range = {run_key_slice(&from), run_key_slice(&to), .is_of_logs = true};
+    struct store_scan *scan;
+    OK(t.store->ops->scan_open(t.store, &range, &scan, &(uint64_t){0}, &t.err));
+    while (n-- > 0) OK(t.store->ops->scan_next(scan, &(struct store_op){0}, &t.err));
+    t.store->ops->scan_close(scan);
+}
+
+static void scans_read_ahead_in_their_own_log_and_searches_do_not(void **state) {
+    (void)state;
+    enum { N = 6 * BLOCKS_A_MIB };
+    use_buffers_of(8, 100);
+    uint64_t first_seq = source.seq + 1;
+    pour(1, N);
+    pour(2, BLOCKS_A_MIB);
+    flush(t.store);
+    for (uint64_t i = 0; i < N; i++) read_blocks(first_seq + i, 1);
+    assert_int_equal(watch.prefetched_bytes, 0);
+    for (uint64_t i = 0; i < N; i += 3) {
+        uint64_t offset = i * MIB / BLOCKS_A_MIB;
+        if (i > BLOCKS_A_MIB) assert_in_range(watch.prefetched_end, offset + 1, offset + 3 * MIB);
+        read_blocks(first_seq + i, 3);
+    }
+    assert_int_equal(watch.prefetched_end, 6 * MIB);
+    assert_in_range(watch.prefetched_bytes, 5 * MIB, 15 * MIB);
+}
+
 /* ---- Drawn histories, from fixed seeds */
 
 static void write_anything(void) {
@@ -527,6 +715,16 @@ int main(int argc, char **argv) {
         TEST(a_scan_continues_after_any_entry),
         TEST(a_damaged_run_is_reported_until_it_is_deleted),
         TEST(a_cleared_store_has_no_files_and_reports_no_damage),
+        TEST(a_seal_keeps_ahead_of_the_appends),
+        TEST(a_seal_without_appends_ends_within_a_second),
+        TEST(a_full_buffer_and_a_flush_end_a_pause),
+        TEST(a_requested_flush_ends_a_pause),
+        TEST(a_cleared_store_forgets_a_paused_seal),
+        TEST(appends_during_a_pause_do_not_stop_compression),
+        TEST(a_seal_that_is_behind_does_not_compress),
+        TEST(a_short_disk_always_gets_compressed_runs),
+        TEST(a_new_member_always_gets_compressed_runs),
+        TEST(scans_read_ahead_in_their_own_log_and_searches_do_not),
         TEST(power_cuts_and_disk_errors_lose_and_leave_nothing),
         TEST(scans_see_one_moment_while_threads_write_seal_and_clean),
     };

@@ -7,8 +7,8 @@ enum { CLEAN_EVERY_MS = 1000 };
 static uint64_t seal(void *user) {
     struct run_workers *w = user;
     if (atomic_load(&w->stop)) return WORKER_ENDS;
-    runs_seal(w->store);
-    return WORKER_SLEEPS;
+    uint64_t pause_ms = runs_seal(w->store);
+    return pause_ms ? pause_ms : WORKER_SLEEPS;
 }
 
 static uint64_t clean(void *user) {
