@@ -88,8 +88,8 @@ def named_batches(o: argparse.Namespace) -> Figures:
 
 def view(o: argparse.Namespace) -> Figures:
     n = max(round(200_000 * o.scale), 10_000)
-    with cluster_of(o, (1,)) as c:
-        for column, settings in ((AGAINST, ("--no-kv",)), (MEASURED, ())):
+    for column, settings in ((AGAINST, ("--no-kv",)), (MEASURED, ())):
+        with cluster_of(o, (1,)) as c:
             c.run("log", "create", column, *settings)
             before = processor_seconds(c.nodes[1].pid)
             c.run("--log", column, "bench", "--fill", n)
