@@ -28,6 +28,16 @@ async function fill(log, count, settings) {
   return writes.map((_, i) => firstSeq + BigInt(i));
 }
 
+/** Works like `fill`, and makes the leader read the jobs. It has only one of an idle consumer. */
+async function fillReady(log, count, settings) {
+  const seqs = await fill(log, 2 + count, settings), worker = log.work("w");
+  for await (const job of worker) {
+    if (job.seq === seqs[1]) worker.stop();
+    await job.done();
+  }
+  return seqs.slice(2);
+}
+
 async function named(name) {
   await client.createLog(name);
   return client.log(name);
@@ -49,7 +59,7 @@ async function keys(log) {
 
 const scenarios = {
   async batches() {
-    const log = await named("batches"), seqs = await fill(log, 12, { attempts: 1 });
+    const log = await named("batches"), seqs = await fillReady(log, 14, { attempts: 1 });
     for (const size of [undefined, 0, 1.5, 257])
       assert.throws(() => log.work("w").batches(size), invalid);
     const loop = loopOf(log.work("w").batches(4)), first = await next(loop);
@@ -63,7 +73,6 @@ const scenarios = {
 
     const forgotten = await next(loop), last = await next(loop);
     await assert.rejects(forgotten.done(), { status: "FAILED_PRECONDITION" });
-    await log.append([put("ahead", ""), put("ahead", "")]);
     await Promise.all([last.done(), loop.return()]);
     assert.deepEqual(await states(log), [...Array(4).fill("PARKED 1"), "PENDING 0", "PENDING 0"]);
   },
@@ -71,7 +80,7 @@ const scenarios = {
   // The argument is the lease.
   async batchRenewal() {
     const log = await named("batch"), leaseMs = Number(args[0]);
-    await fill(log, 3, { leaseMs });
+    await fillReady(log, 3, { leaseMs });
     for await (const batch of log.work("w").batches(3)) {
       await log.skipJob("w", batch[0].seq);
       await until(() => batch[0].lost);
