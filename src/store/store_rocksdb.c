@@ -40,9 +40,9 @@ enum {
     INFO_LOG_BYTES = 1 << 20,
     MANIFEST_BYTES = 4 << 20,
     SMALL_KEY_BYTES = 512,
-    SORT_FROM_OPS = 64,
-    PERSISTED_TIER = 2, /* RocksDB's ReadTier::kPersistedTier: reads skip the memtables */
-    LEVEL_HEADER = 5    /* RocksDB's InfoLogLevel::HEADER_LEVEL */
+    SORT_FROM_OPS = 256, /* sorting fewer costs as much as it saves */
+    PERSISTED_TIER = 2,  /* RocksDB's ReadTier::kPersistedTier: reads skip the memtables */
+    LEVEL_HEADER = 5     /* RocksDB's InfoLogLevel::HEADER_LEVEL */
 };
 
 static const char applied_key[1] = {'a'};
