@@ -125,7 +125,7 @@ void runs_end_seal(struct runs *r, bool keeps_file) {
 static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
     struct seal *s = &r->seal;
     mutex_lock(&r->lock);
-    if (!s->buffer)
+    if (!s->buffer && r->buffers[FROZEN])
         *s = (struct seal){.buffer = r->buffers[FROZEN],
                            .writer = {.dir = &r->dir, .number = r->header.last_file + 1},
                            .began_ms = clock_mono_ms(),
