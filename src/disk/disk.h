@@ -50,7 +50,10 @@ struct disk {
      * of the file. DATA_LOSS: the disk has failed to deliver one place several times. */
     replog_status (*read)(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset,
                           size_t *got, replog_error *err);
-    /* Starts to read a range into the page cache, and does not wait for it. May be NULL. */
+    /* Reads a whole range if the page cache has it. Otherwise, and after an error, returns false:
+     * call `read` then. May be NULL, and `prefetch` with it. */
+    bool (*read_cached)(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset);
+    /* Starts to read a range into the page cache, and does not wait for it. */
     void (*prefetch)(struct disk_file *file, uint64_t offset, uint64_t size_bytes);
     /* Drops the file from the page cache, so that reads go to the disk. May be NULL. */
     void (*uncache)(struct disk_file *file);

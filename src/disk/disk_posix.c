@@ -173,6 +173,12 @@ static void posix_uncache(struct disk_file *file) {
     (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_DONTNEED);
 }
 
+static bool posix_read_cached(struct disk_file *file, void *data, size_t size_bytes,
+                              uint64_t offset) {
+    const struct iovec whole = {data, size_bytes};
+    return preadv2(file->fd, &whole, 1, (off_t)offset, RWF_NOWAIT) == (ssize_t)size_bytes;
+}
+
 /* Linux cuts a longer range off at a limit of the device. */
 static void posix_prefetch(struct disk_file *file, uint64_t offset, uint64_t size_bytes) {
     for (uint64_t at = 0; at < size_bytes; at += DISK_PIECE_BYTES)
@@ -475,6 +481,7 @@ const struct disk *disk_posix(void) {
         .open = posix_open,
         .close = posix_close,
         .read = posix_read,
+        .read_cached = posix_read_cached,
         .prefetch = posix_prefetch,
         .uncache = posix_uncache,
         .write = posix_write,

@@ -1,22 +1,13 @@
 /* Has the disk fetch the runs that a scan will need next. Only the index knows them: the following
  * bytes of a file may belong to other logs. Errors are left to the scan. */
 #include "runs/runs_impl.h"
-#include "state/history.h"
 
-/* The ranges overlap, so that one may be missed. */
-enum { STEP_BYTES = 1 << 20, AHEAD_BYTES = 3 << 20, MAX_ENTRIES = 64 };
+enum { AHEAD_BYTES = 3 << 20, MAX_ENTRIES = 64 };
 
-/* Readers reopen their scans all the time. So the place in the log decides, and not the amount that
- * one scan has read. */
-static bool ends_step(struct slice value) {
-    if (value.size_bytes < HISTORY_MARK_BYTES) return false;
-    uint64_t before_bytes = get_u64(value.data);
-    return before_bytes % STEP_BYTES + value.size_bytes - HISTORY_MARK_BYTES >= STEP_BYTES;
-}
-
-static void fetch_runs(const struct runs *r, struct store_scan *scan) {
+static unsigned fetch_runs(const struct runs *r, struct store_scan *scan) {
     struct run_span span = {0};
-    for (uint64_t n = 0, raw_bytes = 0; n < MAX_ENTRIES && raw_bytes < AHEAD_BYTES; n++) {
+    unsigned n = 0;
+    for (uint64_t raw_bytes = 0; n < MAX_ENTRIES && raw_bytes < AHEAD_BYTES; n++) {
         struct store_op entry;
         struct run run = {0};
         replog_error ignored;
@@ -30,19 +21,20 @@ static void fetch_runs(const struct runs *r, struct store_scan *scan) {
         raw_bytes += run.raw_bytes;
     }
     run_prefetch(&r->dir, span);
+    return n;
 }
 
-void runs_read_ahead(const struct runs *r, uint64_t id, const struct run_item *item) {
-    if (!ends_step(item->value) || !r->dir.disk->prefetch) return;
-    struct run_key from = run_block_key((struct run_place){id, item->key_seq + 1});
-    struct run_key to = run_block_key((struct run_place){id + 1, 0});
+unsigned runs_read_ahead(const struct runs *r, struct run_place last) {
+    struct run_key from = run_block_key((struct run_place){last.id, last.seq + 1});
+    struct run_key to = run_block_key((struct run_place){last.id + 1, 0});
     const struct store_range range = {.from = run_key_slice(&from),
                                       .to = run_key_slice(&to),
                                       .is_of_logs = true,
                                       .may_skip_damage = true};
     struct store_scan *scan = NULL;
     replog_error ignored;
-    if (r->index->ops->scan_open(r->index, &range, &scan, &(uint64_t){0}, &ignored)) return;
-    fetch_runs(r, scan);
+    if (r->index->ops->scan_open(r->index, &range, &scan, &(uint64_t){0}, &ignored)) return 0;
+    unsigned n = fetch_runs(r, scan);
     r->index->ops->scan_close(scan);
+    return n;
 }

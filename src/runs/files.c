@@ -182,7 +182,8 @@ static replog_status damaged(const struct run_dir *dir, const struct run *run, c
 replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
                        replog_error *err) {
     if (run->file == 0) return REPLOG_OK;
-    size_t packed_bytes = run->stored_bytes < run->raw_bytes ? run->stored_bytes : 0, got = 0;
+    size_t packed_bytes = run->stored_bytes < run->raw_bytes ? run->stored_bytes : 0;
+    size_t got = run->stored_bytes;
     struct disk_file *file = NULL;
     buffer_clear(memory);
     uint8_t *stored = buffer_extend(memory, packed_bytes + run->raw_bytes);
@@ -190,7 +191,10 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer
     replog_status status = open_file(dir, run->file, DISK_READ, &file, err);
     if (status == REPLOG_NOT_FOUND) return damaged(dir, run, "is missing with its file", err);
     if (status != REPLOG_OK) return status;
-    status = dir->disk->read(file, stored, run->stored_bytes, run->offset, &got, err);
+    if (dir->disk->read_cached)
+        run->was_cold = !dir->disk->read_cached(file, stored, got, run->offset);
+    if (!dir->disk->read_cached || run->was_cold)
+        status = dir->disk->read(file, stored, run->stored_bytes, run->offset, &got, err);
     dir->disk->close(file);
     if (status == REPLOG_DATA_LOSS) return damaged(dir, run, "cannot be read from the disk", err);
     if (status != REPLOG_OK) return status;

@@ -144,8 +144,8 @@ replog_status runs_get_log(struct store *s, struct slice key, struct buffer *val
 
 /* ---- ahead.c */
 
-/* Reads ahead of a scan that has taken this block from a run of the log `id`, if that is due. */
-void runs_read_ahead(const struct runs *r, uint64_t id, const struct run_item *item);
+/* Prefetches the next runs of a log after the one that ends at `last`. Returns their number. */
+unsigned runs_read_ahead(const struct runs *r, struct run_place last);
 
 /* ---- recover.c */
 

@@ -24,7 +24,8 @@ struct scan {
     bool has_ahead, has_index_ended;
     struct slice rest; /* of the present run, which belongs to the log at.id */
     struct buffer memory;
-    struct run_key key;
+    struct run_key key; /* of the last returned block */
+    unsigned n_covered; /* the next runs, which need not read ahead again */
 };
 
 static struct scan *scan_of(struct store_scan *scan) {
@@ -182,6 +183,14 @@ static replog_status look_ahead(struct scan *s, replog_error *err) {
     return REPLOG_OK;
 }
 
+/* Reads ahead after a miss in the page cache, unless the caller may want only a single block. */
+static void read_ahead(struct scan *s, struct run_place last, const struct run *run) {
+    if (s->n_covered > 0)
+        s->n_covered--;
+    else if (run->was_cold && s->key.size_bytes > 0)
+        s->n_covered = runs_read_ahead(s->runs, last) / 2;
+}
+
 /* Reads the run that is ahead, unless it is deleted. After an error it is still ahead. */
 static replog_status enter_run(struct scan *s, struct run_place last, replog_error *err) {
     struct run run = {0};
@@ -192,6 +201,7 @@ static replog_status enter_run(struct scan *s, struct run_place last, replog_err
     if (status != REPLOG_OK && s->n_clears != s->runs->n_clears)
         return error_set(err, REPLOG_UNAVAILABLE, "the store was replaced during this read");
     if (status == REPLOG_OK) s->rest = run.bytes;
+    if (status == REPLOG_OK) read_ahead(s, last, &run);
     s->has_ahead = status != REPLOG_OK;
     return status;
 }
@@ -209,12 +219,8 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
     struct run_item item = {0};
     if (!s->pin.link) return s->runs->index->ops->scan_next(s->index, entry, err);
     for (;;) {
-        while (run_item_take(&s->rest, &item)) {
-            if (item.key_seq < s->at.seq) continue;
-            bool is_first = s->key.size_bytes == 0; /* a search takes no further block */
-            if (!is_first) runs_read_ahead(s->runs, s->at.id, &item);
-            return give(s, s->at.id, &item, entry);
-        }
+        while (run_item_take(&s->rest, &item))
+            if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
         s->rest = (struct slice){0};
         replog_status status = look_ahead(s, err);
         if (status != REPLOG_OK) return status;

@@ -620,3 +620,11 @@ ssize_t pread64(int fd, void *data, size_t n, off64_t offset) {
 ssize_t pread(int fd, void *data, size_t n, off_t offset) {
     return pread64(fd, data, n, offset);
 }
+
+/* Leaves reads from the page cache to pread, which has the faults. */
+ssize_t preadv64v2(int fd, const struct iovec *pieces, int n, off64_t offset, int flags) {
+    NEXT(preadv64v2);
+    if (!(flags & RWF_NOWAIT)) return next(fd, pieces, n, offset, flags);
+    errno = EAGAIN;
+    return -1;
+}

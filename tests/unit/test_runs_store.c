@@ -392,7 +392,7 @@ enum { MIB = 1 << 20, BLOCKS_A_MIB = 16 };
 static struct watch {
     uint64_t written_bytes;
     void (*on_write)(void); /* is called once */
-    uint64_t prefetched_bytes, prefetched_end;
+    uint64_t prefetched_bytes, prefetched_end, n_misses;
 } watch;
 
 static replog_status watch_write(struct disk_file *file, const struct iovec *pieces, size_t n,
@@ -410,6 +410,13 @@ static void watch_prefetch(struct disk_file *file, uint64_t offset, uint64_t siz
     watch.prefetched_end = offset + size_bytes;
 }
 
+/* The page cache has the file up to the end of the last prefetch. */
+static bool watch_cache(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset) {
+    bool is_cached = offset < watch.prefetched_end;
+    watch.n_misses += !is_cached;
+    return is_cached && !t.disk.read(file, data, size_bytes, offset, &(size_t){0}, NULL);
+}
+
 /* These blocks are not in the WAL. Two of them fill a run. */
 static struct source {
     uint64_t seq, log_bytes[3];
@@ -421,6 +428,7 @@ static void use_buffers_of(size_t mib, size_t noise_percent) {
     lose_power(DISK_LOSE_NONE);
     t.buffer_bytes = mib * MIB;
     t.disk.write_direct = watch_write;
+    t.disk.read_cached = watch_cache;
     t.disk.prefetch = watch_prefetch;
     watch = (struct watch){0};
     source = (struct source){.seq = 10, .noise_bytes = MIB / BLOCKS_A_MIB * noise_percent / 100};
@@ -553,7 +561,7 @@ static void read_blocks(uint64_t seq, unsigned n) {
     t.store->ops->scan_close(scan);
 }
 
-static void scans_read_ahead_in_their_own_log_and_searches_do_not(void **state) {
+static void only_cold_scans_read_ahead_and_only_in_their_log(void **state) {
     (void)state;
     enum { N = 6 * BLOCKS_A_MIB };
     use_buffers_of(8, 100);
@@ -563,13 +571,14 @@ static void scans_read_ahead_in_their_own_log_and_searches_do_not(void **state) 
     flush(t.store);
     for (uint64_t i = 0; i < N; i++) read_blocks(first_seq + i, 1);
     assert_int_equal(watch.prefetched_bytes, 0);
-    for (uint64_t i = 0; i < N; i += 3) {
-        uint64_t offset = i * MIB / BLOCKS_A_MIB;
-        if (i > BLOCKS_A_MIB) assert_in_range(watch.prefetched_end, offset + 1, offset + 3 * MIB);
-        read_blocks(first_seq + i, 3);
-    }
+    watch.n_misses = 0;
+    for (uint64_t i = 0; i < N; i += 8) read_blocks(first_seq + i, 8);
+    assert_in_range(watch.n_misses, 3, 8);
     assert_int_equal(watch.prefetched_end, 6 * MIB);
-    assert_in_range(watch.prefetched_bytes, 5 * MIB, 15 * MIB);
+    assert_in_range(watch.prefetched_bytes, 5 * MIB, 6 * MIB);
+    watch.prefetched_bytes = 0;
+    read_blocks(first_seq, N);
+    assert_int_equal(watch.prefetched_bytes, 0);
 }
 
 /* ---- Drawn histories, from fixed seeds */
@@ -724,7 +733,7 @@ int main(int argc, char **argv) {
         TEST(a_seal_that_is_behind_does_not_compress),
         TEST(a_short_disk_always_gets_compressed_runs),
         TEST(a_new_member_always_gets_compressed_runs),
-        TEST(scans_read_ahead_in_their_own_log_and_searches_do_not),
+        TEST(only_cold_scans_read_ahead_and_only_in_their_log),
         TEST(power_cuts_and_disk_errors_lose_and_leave_nothing),
         TEST(scans_see_one_moment_while_threads_write_seal_and_clean),
     };
