@@ -29,7 +29,7 @@ replog_status runs_open(const struct runs_options *options, struct store **store
 
 /* Writes a full buffer to a file, and does what poll_flush has asked for. After an error, the next
  * `write` or `flush` that needs this work does it, and reports the cause. Returns 0, or
- * the milliseconds of a pause, after which it must be called again. An earlier call does no harm. */
+ * the milliseconds of a pause, after which it must be called again. An earlier call is fine. */
 uint64_t runs_seal(struct store *store);
 /* Frees a bounded number of deleted runs. Call it about once a second, and at once if it sets
  * *has_more. It may be called again after an error. */

@@ -485,7 +485,7 @@ static void a_full_buffer_and_a_flush_end_a_pause(void **state) {
     assert_true(runs_seal(t.store));
     struct seed_sum before = sum_of(t.store);
     flush(t.store);
-    assert_true(watch.written_bytes > 8 * MIB);
+    assert_true(watch.written_bytes > (uint64_t)8 * MIB);
     assert_int_equal(sum_of(t.store).hash, before.hash);
 }
 
