@@ -1,5 +1,5 @@
-// The twin of library_load.py, with the same arguments. Its first run is as long as the second
-// one, so that V8 has compiled the code.
+// The twin of library_load.py, with the same arguments. It measures the third of three equal runs,
+// so that V8 has compiled the code.
 import { randomBytes } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Client, put } from "replog";
@@ -39,11 +39,11 @@ const loads = {
   },
 };
 
-await loads[name](performance.now() + 1000 * amount);
+for (let i = 0; i < 2; i++) await loads[name](performance.now() + 1000 * amount);
 const before = nGood, began = performance.now(), used = process.cpuUsage();
 await loads[name](began + 1000 * amount);
 const { user, system } = process.cpuUsage(used), n = nGood - before;
 console.log(JSON.stringify({
   records_per_s: 1000 * n / (performance.now() - began), processor_us: (user + system) / n,
-  answered: nSent, errors: (name.startsWith("read") ? 2 * amount : nSent) - nGood }));
+  answered: nSent, errors: (name.startsWith("read") ? 3 * amount : nSent) - nGood }));
 client.close();

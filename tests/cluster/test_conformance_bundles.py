@@ -1,6 +1,7 @@
 """Describes appends that share messages: each keeps its own result. See test_conformance.py."""
 
 import random
+import signal
 from collections.abc import Callable
 from pathlib import Path
 
@@ -19,12 +20,15 @@ def each_of_many_appends_has_its_own_result(t: Test, connect: Connect) -> None:
     c = t.cluster(1)
     proxy = FaultyProxy(c[1])
     mixture = Mixture(client := connect(proxy.address, fixed=1))
-    mixture.submit_many(200)
-    mixture.submit("red", size=140_000)  # too large for a bundle
-    mixture.submit_many(200)
+    proxy.process.send_signal(signal.SIGSTOP)
+    mixture.submit_many(20)
+    mixture.submit("red", size=140_000)  # exceeds a bundle, and the window of the paused proxy
+    mixture.submit_many(220)
+    mixture.wait_submitted()
+    proxy.process.send_signal(signal.SIGCONT)
     mixture.check(c)
     n = proxy.forwarded("AppendStream")
-    check(n < 360 or client.language == "c", f"400 appends took {n} messages")
+    check(n < 100 or client.language == "c", f"over 240 appends took {n} messages")
 
 
 @for_each_language
