@@ -64,7 +64,7 @@ class ConditionFailed(ReplogError):
 
 
 class LeaseLost(ReplogError):
-    """The lease of a job had ended, and the call has left that job as it was. Is "ABORTED"."""
+    """The lease of a job had ended, and the call has not changed it. The status is "ABORTED"."""
 
     cause = "lease-lost"
 
