@@ -22,7 +22,8 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
                "bundles.an_error_follows_the_replies_to_all_earlier_appends"]
 WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
             " or python_grpcio or python.forked_children")
-THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_wal_commit"]
+THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store",
+                "test_wal_commit"]
 # These take longer than all other unit tests together. --ci runs the first group optimised.
 WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", *(f"test_wal_{name}" for name in (
     "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
