@@ -1,13 +1,13 @@
 """Tests bundles of appends on the wire, at the leader and through a follower."""
 
 from bundles import Bundles
-from harness import check, equal
+from harness import SLOW, check, equal
 from named_logs import Logs
 from stock_grpc import fails, trailers_of
 
 
 def members(t):
-    c = t.cluster(3, calm=True)
+    c = t.cluster(3, calm=True, extra=["--stall-ms", str(int(2000 * SLOW))])
     leader = c.leader()
     both = [Logs(t, leader), Logs(t, c.others(leader)[0])]
     both[0].create("a")
