@@ -27,7 +27,7 @@ static bool refuses_all(const replog_client *c) {
 /* Moves items into the window. Returns false if out of memory. */
 static bool drain_locked(replog_client *c, uint64_t now_ms) {
     for (struct backlog_item *item; (item = c->backlog.first);) {
-        if (refuses_all(c) || item->deadline_ms <= now_ms ||
+        if (refuses_all(c) || item->deadline_ms <= now_ms || c->backlog.has_had_turn ||
             !client_has_room_locked(c, replog_batch_bytes(item->records)))
             break;
         const struct client_append append = {
@@ -43,6 +43,7 @@ static bool drain_locked(replog_client *c, uint64_t now_ms) {
             return false;
         }
         remove_locked(c, &c->backlog.first);
+        c->backlog.has_had_turn = c->room_waiters > 0;
     }
     return true;
 }

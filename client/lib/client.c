@@ -265,6 +265,10 @@ static replog_status wait_room_locked(replog_client *c, struct client_append *a,
         in_time = cond_wait_until(&c->room, &c->mu, deadline_ms) ||
                   client_append_deadline_ms(latest_lane(c), a) > deadline_ms;
         c->room_waiters--;
+        if (c->backlog.has_had_turn && (!in_time || client_has_room_locked(c, size_bytes))) {
+            c->backlog.has_had_turn = false;
+            client_wake_locked(c);
+        }
     }
     if (c->stopping) return error_set(err, REPLOG_CANCELLED, "client is closing");
     return REPLOG_OK;

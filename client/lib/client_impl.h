@@ -238,6 +238,7 @@ struct client_backlog {
     struct backlog_item *first, **end;
     uint32_t n_announced; /* items in the list, and those that will be added */
     uint64_t due_ms;      /* no item expires before this time */
+    bool has_had_turn;    /* the next space in the window is for a waiting append of the program */
 };
 
 /* ---- Positions of consumers (position.c) */

@@ -132,6 +132,31 @@ static void threads_share_a_full_producer(void **state) {
     assert_int_equal(n, N_THREADS * N_RECORDS);
 }
 
+static _Atomic bool stops_sending;
+
+static void *send_until_stopped(void *p) {
+    for (int i = 0; i < FAKE_LOG / 2 - 100 && !stops_sending; i++) (void)put(p, "x", NULL, NULL);
+    return stops_sending ? p : NULL;
+}
+
+/* The append needs the whole window, which the backlog could fill again after each reply. */
+static void a_busy_producer_lets_a_large_append_pass(void **state) {
+    (void)state;
+    pthread_t thread;
+    replog_client *c = open_client(fake.endpoints, (replog_client_options){.window_bytes = 32});
+    replog_producer *p =
+        open_producer(c, (replog_producer_options){.max_bytes = 4000, .batch_bytes = 1});
+    for (int i = 0; i < 60; i++) assert_int_equal(put(p, "x", NULL, NULL).status, REPLOG_OK);
+    assert_false(pthread_create(&thread, NULL, send_until_stopped, p));
+    expect_appended(c, "larger than the rest of it", NULL);
+    stops_sending = true;
+    void *was_still_sending = NULL;
+    pthread_join(thread, &was_still_sending);
+    assert_non_null(was_still_sending);
+    assert_int_equal(replog_producer_close(p, NULL), REPLOG_OK);
+    replog_client_close(c);
+}
+
 static void options_are_checked(void **state) {
     (void)state;
     for (uint32_t i = 0; i < 2; i++) {
@@ -152,6 +177,7 @@ int main(void) {
         cmocka_unit_test_setup(the_end_of_a_named_session_fails_the_backlog, reset_fake),
         cmocka_unit_test_setup(a_callback_may_send_but_never_waits, reset_fake),
         cmocka_unit_test_setup(threads_share_a_full_producer, reset_fake),
+        cmocka_unit_test_setup(a_busy_producer_lets_a_large_append_pass, reset_fake),
         cmocka_unit_test_setup(options_are_checked, reset_fake),
     };
     fake_finish(cmocka_run_group_tests(tests, before_all, NULL));
