@@ -1,5 +1,6 @@
 #include "server/call/bundles.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 uint32_t bundles_offer(const struct rpc_call *call) {
@@ -8,8 +9,9 @@ uint32_t bundles_offer(const struct rpc_call *call) {
     return bytes < BUNDLE_MAX_BYTES ? (uint32_t)bytes : BUNDLE_MAX_BYTES;
 }
 
-void bundles_init(struct bundles *b, struct rpc_call *call) {
-    *b = (struct bundles){.call = call, .offer_bytes = bundles_offer(call), .n_passed = 1};
+void bundles_init(struct bundles *b, struct rpc_call *call, struct bundles_holders *holders) {
+    *b = (struct bundles){
+        .call = call, .holders = holders, .offer_bytes = bundles_offer(call), .n_passed = 1};
     mutex_init(&b->lock);
 }
 
@@ -50,6 +52,26 @@ void bundles_flush(struct bundles *b) {
     mutex_unlock(&b->lock);
 }
 
+static void join_holders_locked(struct bundles *b) {
+    b->is_holder = true;
+    (void)rpc_call_ref(b->call);
+    struct bundles *first = atomic_load(&b->holders->first);
+    do {
+        b->next_holder = first;
+    } while (!atomic_compare_exchange_weak(&b->holders->first, &first, b));
+}
+
+void bundles_tick(struct bundles_holders *holders) {
+    for (struct bundles *b = atomic_exchange(&holders->first, NULL), *next; b; b = next) {
+        mutex_lock(&b->lock);
+        next = b->next_holder;
+        b->is_holder = false;
+        if (rpc_call_is_open(b->call)) (void)flush_locked(b);
+        mutex_unlock(&b->lock);
+        rpc_call_unref(b->call); /* may free `b` */
+    }
+}
+
 replog_status bundles_reply(struct bundles *b, struct slice reply) {
     struct append_reply next;
     if (!append_decode_reply(reply.data, reply.size_bytes, &next))
@@ -64,7 +86,10 @@ replog_status bundles_reply(struct bundles *b, struct slice reply) {
         b->further_seqs[2 * b->n_held - 1] = next.result.last_seq;
     }
     b->n_held++;
-    if (!waits_locked(b, b->n_answered++)) status = flush_locked(b);
+    if (!waits_locked(b, b->n_answered++))
+        status = flush_locked(b);
+    else if (!b->is_holder)
+        join_holders_locked(b);
     mutex_unlock(&b->lock);
     return status;
 }
@@ -77,15 +102,6 @@ static void count_append(struct bundles *b, bool waits) {
     mutex_unlock(&b->lock);
 }
 
-/* Lets no reply wait for the rest of a paused bundle. On a slow link, that could take longer than
- * the timeout of the client. */
-static void interrupt(struct bundles *b) {
-    mutex_lock(&b->lock);
-    set_waits_locked(b, b->n_passed - 1, false);
-    if (b->n_answered == b->n_passed) (void)flush_locked(b);
-    mutex_unlock(&b->lock);
-}
-
 void bundles_receive(struct bundles *b, struct slice message,
                      void (*pass)(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes)) {
     if (b->at.n_left == 0 && !bundle_open(message, &b->at)) {
@@ -94,11 +110,7 @@ void bundles_receive(struct bundles *b, struct slice message,
         return;
     }
     struct buffer request = {0};
-    while (b->at.n_left > 0 && rpc_call_is_open(b->call)) {
-        if (rpc_keep_if_paused(b->call)) {
-            interrupt(b);
-            break;
-        }
+    while (b->at.n_left > 0 && rpc_call_is_open(b->call) && !rpc_keep_if_paused(b->call)) {
         bundle_take(message, &b->at, &request);
         count_append(b, b->at.n_left > 0);
         if (request.failed)

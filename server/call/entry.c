@@ -24,6 +24,7 @@ replog_status forwards_start(struct server *s, replog_error *err) {
 
 void forwards_free(struct server *s) {
     if (!s->forwards) return;
+    bundles_tick(&s->forwards->holders); /* releases their calls */
     mutex_destroy(&s->forwards->lock);
     free(s->forwards);
     s->forwards = NULL;
@@ -72,10 +73,11 @@ static bool may_forward(const struct entry *e, const struct rpc_call *call, cons
            !(choice && strcmp(choice, "no") == 0);
 }
 
-/* Reserves memory for a copy of the request. */
-static bool take_bytes(struct forwards *f, size_t size_bytes) {
-    if (atomic_fetch_add(&f->stored_bytes, size_bytes) + size_bytes <= FORWARD_MAX_BYTES)
-        return true;
+/* Reserves memory for a copy of the request. Large reads leave half of it to appends. */
+static bool take_bytes(const struct entry *e, size_t size_bytes) {
+    struct forwards *f = e->s->forwards;
+    uint64_t limit = FORWARD_MAX_BYTES / (e->method->flags & METHOD_ASKS_MUCH ? 2 : 1);
+    if (atomic_fetch_add(&f->stored_bytes, size_bytes) + size_bytes <= limit) return true;
     (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
     return false;
 }
@@ -87,7 +89,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     struct forwards *f = e->s->forwards;
     const char *choice = rpc_call_metadata(call, "replog-forward");
     bool stores =
-        may_forward(e, call, choice) && !(is_here && e->is_stream) && take_bytes(f, size_bytes);
+        may_forward(e, call, choice) && !(is_here && e->is_stream) && take_bytes(e, size_bytes);
     bool has_bundles = e->is_stream && e->is_append && bundles_offer(call) > 0;
     size_t end = sizeof(struct passage) + (stores ? size_bytes : 0);
     end += -end % _Alignof(struct bundles);
@@ -109,7 +111,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
     if (has_bundles) {
         p->bundles = (struct bundles *)(void *)((char *)p + end);
-        bundles_init(p->bundles, call);
+        bundles_init(p->bundles, call, &f->holders);
     }
     return p;
 }

@@ -501,6 +501,7 @@ void forward_tick(struct server *s) {
     struct target target = find_target(s);
     uint64_t now_ms = clock_mono_ms();
     struct passage *here = NULL;
+    bundles_tick(&f->holders);
     mutex_lock(&f->lock);
     f->target = target;
     if (target.cluster_id && !f->cluster_text[0])

@@ -51,7 +51,7 @@ struct disk {
     replog_status (*read)(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset,
                           size_t *got, replog_error *err);
     /* Reads a whole range if the page cache has it. Otherwise, and after an error, returns false:
-     * call `read` then. May be NULL, and `prefetch` with it. */
+     * call `read` then. On some file systems it always does. May be NULL, and `prefetch` too. */
     bool (*read_cached)(struct disk_file *file, void *data, size_t size_bytes, uint64_t offset);
     /* Starts to read a range into the page cache, and does not wait for it. */
     void (*prefetch)(struct disk_file *file, uint64_t offset, uint64_t size_bytes);

@@ -129,7 +129,7 @@ static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
         *s = (struct seal){.buffer = r->buffers[FROZEN],
                            .writer = {.dir = &r->dir, .number = r->header.last_file + 1},
                            .began_ms = clock_mono_ms(),
-                           .is_paused = true};
+                           .is_paused = true}; /* earlier appends have not raced with it */
     mutex_unlock(&r->lock);
     if (!s->buffer) return REPLOG_OK;
     replog_status status = REPLOG_OK;

@@ -33,6 +33,20 @@ def test_each_append_has_its_own_result_also_when_it_is_repeated(t):
                   [(seq, b"%d" % i) for i, seq in enumerate(seqs) if seq], "the log")
 
 
+def test_a_reply_does_not_wait_for_a_later_append_that_needs_an_absent_member(t):
+    c = t.cluster(3, calm=True)
+    leader = c.leader()
+    follower, absent = c.others(leader)
+    absent.kill()
+    for node in (leader, follower):
+        logs = Logs(t, node)
+        stream = Bundles(logs, "")
+        stream.send([stream.entry(b"k", ack=ack) for ack in ("QUORUM", "QUORUM", "ALL")])
+        seqs = stream.seqs(2)
+        equal(logs.seqs("", from_seq=seqs[0])[:2], seqs, "the answered appends")
+        check(stream.call.is_active(), "the last append still waits")
+
+
 def check_refused(stream):
     error = fails(lambda: stream.seqs(1), "INVALID_ARGUMENT")
     equal(trailers_of(error)["replog-outcome"], "not-applied", "the outcome")
