@@ -32,7 +32,8 @@ def test_leases_are_renewed_also_for_the_next_job(t: Test) -> None:
 
 
 def test_jobs_of_a_batch_end_singly_or_together(t: Test) -> None:
-    t.run(*scenario(t, t.cluster(1).endpoints, "batches+batchRenewal", str(int(2000 * SLOW)))).ok()
+    names = "batches+batchResults+batchRenewal"
+    t.run(*scenario(t, t.cluster(1).endpoints, names, str(int(2000 * SLOW)))).ok()
 
 
 def test_a_lease_and_a_wait_outlast_the_leader(t: Test) -> None:

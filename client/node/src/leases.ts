@@ -20,6 +20,7 @@ export class HeldLease implements Lease {
   /** True until the job ends, or the lease is lost. */
   isRenewed = true;
   isEnding = false;
+  isEndingSingly = false;
   loss?: LeaseLost;
   #controller?: AbortController; // made on demand, because it costs more than the rest of a job
 
@@ -63,20 +64,25 @@ export class Leases {
     this.taker.queue.cluster.checkOpen();
     if (lease.loss) throw lease.loss;
     if (lease.isEnding || !lease.isRenewed) throw alreadyEnded(`job ${lease.seq}`);
+    lease.isEndingSingly = true;
     const result = await this.#end([lease], request);
     if (lease.loss) throw lease.loss;
     return result;
   }
 
-  /** Ends all open leases in one call. */
+  /**
+   * Ends all open leases in one call. "done" leaves out those that are ending singly: if that
+   * fails, their jobs must not finish without their results.
+   */
   async endRest(use: Use): Promise<void> {
+    const single = new Set(this.all.filter((lease) => use === "done" && lease.isEndingSingly));
     while (this.#isEnding) await this.#waiters.until(() => !this.#isEnding);
     this.taker.queue.cluster.checkOpen();
     if (this.#hasEnded) throw alreadyEnded(`the batch of job ${this.all[0].seq}`);
-    const { open } = this;
-    await this.#end(open, async () => {
-      if (open.length) await this.send(use, open);
-      this.#hasEnded = true;
+    const { open } = this, rest = open.filter((lease) => !single.has(lease));
+    await this.#end(rest, async () => {
+      if (rest.length) await this.send(use, rest);
+      this.#hasEnded = rest.length === open.length;
     });
   }
 
@@ -112,7 +118,7 @@ export class Leases {
       this.#isInDoubt ||= error instanceof ReplogError && error.outcome === "unknown";
       throw error;
     } finally {
-      for (const lease of leases) lease.isEnding = false;
+      for (const lease of leases) lease.isEnding = lease.isEndingSingly = false;
       this.#waiters.notify();
     }
   }

@@ -77,6 +77,17 @@ const scenarios = {
     assert.deepEqual(await states(log), [...Array(4).fill("PARKED 1"), "PENDING 0", "PENDING 0"]);
   },
 
+  async batchResults() {
+    const log = await named("batch-results");
+    await fillReady(log, 2, { attempts: 1 });
+    for await (const batch of log.work("w").batches(2)) {
+      const single = batch[0].done([put("result", "")], { conditions: [{ key: "k", seq: 1n }] });
+      await Promise.all([assert.rejects(single, ConditionFailed), batch.done()]);
+      break;
+    }
+    assert.deepEqual(await states(log), ["PARKED 1"]);
+  },
+
   // The argument is the lease.
   async batchRenewal() {
     const log = await named("batch"), leaseMs = Number(args[0]);
