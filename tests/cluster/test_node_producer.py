@@ -15,7 +15,8 @@ def test_unawaited_sends_and_disposal_lose_nothing(t: Test) -> None:
     equal(done.err, b"", "warnings")
 
 
-@pytest.mark.parametrize("name", ["mistakes+failures+callbacks+closing", "turns+encoding", "bound"])
+@pytest.mark.parametrize("name", ["mistakes+failures+callbacks+closing", "turns+resending+encoding",
+                                  "bound"])
 def test_a_scenario_holds(t: Test, name: str) -> None:
     equal(t.run(*scenario(t, t.cluster(1).endpoints, name)).ok().err, b"", "warnings")
 

@@ -230,7 +230,9 @@ export class Producer {
     this.#inFlight.push(batch);
     this.#turnByMs = 0;
     const records = this.#buffer.subarray(0, batch.sizeBytes);
-    void this.#outlet.append(records, this.#timeoutMs).catch(expected).then((result) => {
+    void this.#outlet.append(records, this.#timeoutMs).catch(expected).then(async (result) => {
+      // A refusal may need no I/O, so an `onDone` that sends again would stop the event loop.
+      if (result instanceof ReplogError) await nextTurn();
       batch.result = result;
       this.#advance();
     });

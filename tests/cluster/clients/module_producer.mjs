@@ -111,6 +111,21 @@ const scenarios = {
     await producer.close();
   },
 
+  // After a takeover, each batch fails without a call.
+  async resending() {
+    const [old, successor] = times(2, () => new Client(endpoints, { sessionName: "resending" }));
+    await old.session();
+    await successor.session();
+    await assert.rejects(old.append([put("k", "v")]), { name: "SessionTakenOver" });
+    const producer = old.producer();
+    let sends = 0, hasTurned = false;
+    const send = () => !hasTurned && ++sends < 100 && producer.send("k", "v", send);
+    send();
+    hasTurned = await new Promise((resolve) => setImmediate(resolve, true));
+    await producer.close();
+    assert.ok(sends < 100, "the event loop does not run");
+  },
+
   // The sizes surround those at which the length of a value or a record needs a further byte.
   async encoding() {
     const log = await named("encoding"), producer = log.producer({ batchBytes: 40000 });
