@@ -29,6 +29,7 @@ class BaseJob:
         self._worker, self._lease = worker, lease  # the worker stays open while its job exists
         self._core, self._slot = worker._core, worker._slot
         self._has_results = False  # `done` was called with some; a plain one would drop them
+        self._n_ending = 0  # running calls that end it singly, which its batch must not overtake
         record = lease.job.record
         self.id: str = f"{record.seq}-{record.time_us}"
         self.seq: int = record.seq
@@ -59,14 +60,17 @@ class BaseJob:
         self._core.check_may_wait("done")
         lease.check_open()
         job = pb.JobLease(seq=self.seq, token=self.token, consumer=slot.consumer, log=slot.log)
-        future = await self._core.submit(slot.log if log is None else log._log_name, writes,
-                                         conditions, "quorum", timeout, job)
         try:
+            self._n_ending += 1
+            future = await self._core.submit(slot.log if log is None else log._log_name, writes,
+                                             conditions, "quorum", timeout, job)
             appended: Appended = future.result() if self._core.is_blocking() else await future
+            self._forget(is_lost=False)
         except LeaseLost:
             self._forget(is_lost=True)
             raise
-        self._forget(is_lost=False)
+        finally:
+            self._n_ending -= 1
         return appended
 
     def _forget(self, is_lost: bool) -> None:
@@ -77,7 +81,11 @@ class BaseJob:
     async def _end(self, use: Use, timeout: float | None) -> None:
         timeout_s = self._core._limit_s(timeout)
         self._lease.check_open()
-        await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s))
+        try:
+            self._n_ending += 1
+            await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s))
+        finally:
+            self._n_ending -= 1
 
     def _is_ended_by_program(self) -> bool:
         return self._lease.is_ended and not self._lease.is_given_back
@@ -121,7 +129,8 @@ class BaseJobBatch(Sequence[AnyJob]):
 
     async def _end(self, jobs: Sequence[AnyJob], use: Use, timeout: float | None) -> None:
         timeout_s = self._core._limit_s(timeout)
-        if leases := [job._lease for job in jobs if not job._is_ended_by_program()]:
+        if leases := [job._lease for job in jobs
+                      if not (job._n_ending or job._is_ended_by_program())]:
             leases[0].check_open()
             await self._slot.tasks.run(partial(self._slot.end, leases, use, timeout_s))
 

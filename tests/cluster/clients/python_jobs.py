@@ -327,6 +327,15 @@ class Both(unittest.IsolatedAsyncioTestCase):
 class Tasks(Both):
     connect = replog.aio.Client
 
+    async def test_a_batch_leaves_out_jobs_that_are_ending_singly(self) -> None:
+        seqs = self.start(4, attempts=1)
+        async with self.log.work(self.name) as worker:
+            batch = await worker.poll_batch(4, T)
+            await asyncio.gather(batch[0].done(put(self.name, ""), log=self.client),
+                                 batch[1].done(), batch[2].release(), batch.done())
+        self.assertTrue(self.admin.get(self.name))
+        self.assertEqual(self.states(), {seqs[2]: ("PARKED", 1)})
+
     async def test_a_plain_loop_over_batches_closes_its_worker(self) -> None:
         seqs, worker = self.start(6, attempts=1), self.log.work(self.name)
         async for batch in worker.batches(2):
