@@ -104,8 +104,11 @@ def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], a
         if not isinstance(write, Write):
             raise TypeError("each argument must be a write: pass put(key, value), or *writes of a "
                             "list")
-        size_bytes += check_record(write.key, write.value) + 8
-        records.append((write.key, write.value))
+        key, value = write.key, write.value
+        if type(key) is not bytes or type(value) is not bytes:  # `len` may not count bytes
+            key, value = to_bytes(key), None if value is None else to_bytes(value)
+        size_bytes += check_record(key, value) + 8
+        records.append((key, value))
     if conditions == () and ack == "quorum" and job is None:
         options = plain_options(log)
     else:

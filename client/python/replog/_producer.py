@@ -4,7 +4,9 @@ The program only adds a record to a list, in one step that no signal interrupts.
 window turns these lists into appends, and runs the callbacks.
 """
 
+import contextlib
 import sys
+from asyncio import CancelledError
 from collections import OrderedDict, deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -82,7 +84,12 @@ class _Failures:
     def as_exception(self) -> BaseException:
         if not self._error:
             assert self._exception is not None
-            self._exception.add_note(self._text())
+            if isinstance(self._exception, CancelledError):  # it would end a task silently
+                wrapper = RuntimeError(self._text())
+                wrapper.__cause__ = self._exception
+                return wrapper
+            with contextlib.suppress(AttributeError):  # a frozen dataclass takes no note
+                self._exception.add_note(self._text())
             return self._exception
         error = type(self._error)(self._error.status, self._text(), self._error.outcome,
                                   self._error.cause)

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from replog import Client, Pair, Record, ReplogError, aio, put
+from replog import Client, Pair, Record, ReplogError, Write, aio, put
 from replog import replog_pb2 as pb
 from replog._records import encode_records
 
@@ -115,6 +115,20 @@ class Threads(Case):
             producer.send(None, "0", on_done)
             self.assertRaisesRegex(SystemExit, "of the callback", producer.flush)
         self.assertEqual([r.value for r in self.log.read()], [b"0", b"1"])
+
+    def test_an_unusual_exception_of_a_callback_is_raised_once(self) -> None:
+        frozen = dataclasses.make_dataclass("Frozen", [], bases=(Exception,), frozen=True)
+        for thrown, raised in ((frozen, frozen), (asyncio.CancelledError, RuntimeError)):
+            def on_done(*_: object, kind: Any = thrown) -> None:
+                raise kind()
+
+            with self.log.producer() as producer:
+                producer.send(None, "", on_done)
+                self.assertRaises(raised, producer.flush)
+
+    def test_a_write_with_wide_items_is_measured_in_bytes(self) -> None:
+        self.log.append(Write(b"k", memoryview(b"12345678").cast("I")))
+        self.assertEqual(self.log.get("k").value, b"12345678")
 
     def test_a_dropped_producer_delivers_or_warns(self) -> None:
         with contextlib.redirect_stderr(io.StringIO()) as errors:
