@@ -1,4 +1,4 @@
-import { LeaseLost, validate } from "./errors.js";
+import { invalid, LeaseLost, validate } from "./errors.js";
 import type { HeldLease, Leases } from "./leases.js";
 import type { Log } from "./log.js";
 import { checked } from "./options.js";
@@ -122,6 +122,10 @@ export function batchOf(jobs: Job[], leases: Leases): JobBatch {
     throw new LeaseLost(lost[0].seq, `the batch has lost ${lost.length} of ${jobs.length} jobs, `
       + "and has ended the others; if the program was paused or blocked, raise leaseMs");
   };
-  const methods = { done: { value: () => end("done") }, release: { value: () => end("release") } };
+  const done = async (...results: unknown[]) => {
+    if (results[0] !== undefined) throw invalid("a batch takes no results: pass them to job.done");
+    await end("done");
+  };
+  const methods = { done: { value: done }, release: { value: () => end("release") } };
   return Object.defineProperties([...jobs], methods) as Job[] & JobBatch;
 }

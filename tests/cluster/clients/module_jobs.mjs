@@ -81,6 +81,7 @@ const scenarios = {
     const log = await named("batch-results");
     await fillReady(log, 2, { attempts: 1 });
     for await (const batch of log.work("w").batches(2)) {
+      await assert.rejects(batch.done([put("result", "")]), invalid);
       const single = batch[0].done([put("result", "")], { conditions: [{ key: "k", seq: 1n }] });
       await Promise.all([assert.rejects(single, ConditionFailed), batch.done()]);
       break;
