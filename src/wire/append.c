@@ -231,10 +231,11 @@ static replog_status check(const struct append_request *request, const struct bl
 /* A valid bundle is taken apart before it reaches the decoder (bundle.h). */
 static replog_status refuse_bundle(struct slice request, replog_error *err) {
     if (!request_find(request, PB_APPEND_REQUEST_BUNDLE, &(struct pb_field){0})) return REPLOG_OK;
-    return error_set(err, REPLOG_INVALID_ARGUMENT,
-                     "invalid bundle: send one only after a reply with bundle_bytes, with at most "
-                     "that size and %u appends, and with all records and logs inside these",
-                     REPLOG_MAX_INFLIGHT);
+    return error_caused(err, REPLOG_INVALID_ARGUMENT, REPLOG_CAUSE_UNKNOWN_FIELD,
+                        "AppendRequest has the unknown field 13, or an invalid bundle: send one "
+                        "only after a reply with bundle_bytes, with at most that size and %u "
+                        "appends, and with all records and logs inside these",
+                        REPLOG_MAX_INFLIGHT);
 }
 
 replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, struct blob *spare,

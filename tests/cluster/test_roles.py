@@ -12,7 +12,7 @@ from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
 LOGS = ["Status", "ListLogs"]
-READ = ["Get", "Read", "Scan", "CommitPosition", "ListConsumers",
+READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
         "Work", "ListJobs", "RetryJobs", "SkipJob"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
           "CreateConsumer", "DeleteConsumer"]

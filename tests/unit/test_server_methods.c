@@ -101,7 +101,8 @@ static void roles_include_lower_ones(void **state) {
             assert_int_equal(p.status,
                              is_permitted || is_deferred ? REPLOG_OK : REPLOG_PERMISSION_DENIED);
             assert_int_equal(p.is_public, table[i].role == ROLE_NONE);
-            assert_int_equal(p.max_message_bytes != 0, is_deferred || table[i].role <= ROLE_READ);
+            bool is_small = table[i].role <= ROLE_READ && !strstr(table[i].path, "/GetMany");
+            assert_int_equal(p.max_message_bytes != 0, is_deferred || is_small);
             if (!p.is_public) assert_int_equal(p.is_privileged, role >= ROLE_ADMIN);
         }
     }

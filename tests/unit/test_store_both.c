@@ -698,7 +698,7 @@ static void a_large_batch_has_the_effect_of_its_order(void **state) {
                                                STORE_LOG_DELETE};
     struct fixture *f = *state, single = {.store = store_mem_new()};
     struct store_op ops[N], got, expected;
-    char keys[KEYS][4];
+    char keys[KEYS][12];
     for (int i = 0; i < KEYS; i++) snprintf(keys[i], sizeof keys[i], "%d", i);
     for (uint64_t i = 0; i < N; i++) {
         uint64_t dice = hash64(&i, sizeof i);
