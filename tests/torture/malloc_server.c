@@ -115,8 +115,10 @@ static bool decode(const uint8_t *bytes, size_t size_bytes, struct append *a) {
     a->session = request.session;
     a->sequence = request.sequence;
     while (a->n < SERVED_BATCH_RECORDS && block_next(block.blob->data, &header, &at, &r) &&
-           r.op != REPLOG_OP_COMMIT)
-        memcpy(a->values[a->n++], r.value, r.value_bytes < 31 ? r.value_bytes : 31);
+           r.op != REPLOG_OP_COMMIT) {
+        if (r.value_bytes) memcpy(a->values[a->n], r.value, min_u64(r.value_bytes, 31));
+        a->n++;
+    }
     blob_unref(block.blob);
     return true;
 }
