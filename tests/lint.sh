@@ -67,7 +67,8 @@ check_format() {
 # warnings that clang may not know.
 tidy() {
     xargs -r -P 2 -n 2 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
-        --extra-arg=-I"$PWD" 2>/dev/null | sed -n '/: \(error\|warning\): /p'
+        --extra-arg=-I"$PWD" --extra-arg=-I"$(realpath "$build")/proto/gen" 2>/dev/null |
+        sed -n '/: \(error\|warning\): /p'
 }
 
 # Sets `sources` to the files for clang-tidy.
