@@ -128,7 +128,8 @@ static struct archive_record plan_rewrite(struct stage *s, struct archive_record
     r.add.after_seq = r.pieces[n - 1].last_seq;
     for (size_t i = 0; i < n; i++) log_mark_add(&r.add.before, r.pieces[i].part);
     memmove(r.pieces, r.pieces + n, (r.n -= n) * sizeof *r.pieces);
-    r.add.object.id = archive(s, "", &(struct archive_record){.change = ARCHIVE_PLAN, .plan = {7}});
+    r.add.object.id =
+        archive(s, "", &(struct archive_record){.change = ARCHIVE_PLAN, .plan = {7, 0}});
     return r;
 }
 
