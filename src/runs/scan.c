@@ -12,7 +12,8 @@ struct scan {
     struct runs *runs;
     struct store_scan *index;
     uint64_t applied_seq, n_clears;
-    struct pin pin; /* without a link if the range has neither blocks nor states of named logs */
+    struct pin pin; /* other scans change its links, under the lock */
+    bool is_pinned; /* false if the range has neither blocks nor states of named logs */
     bool has_states;
     struct blob *ends;
     struct run_buffer *buffers[BUFFERS];
@@ -51,6 +52,7 @@ static replog_status capture(struct runs *r, struct scan *s, replog_error *err) 
     s->pin.next = r->pins;
     if (r->pins) r->pins->link = &s->pin.next;
     r->pins = &s->pin;
+    s->is_pinned = true;
     return REPLOG_OK;
 }
 
@@ -75,13 +77,13 @@ static replog_status try_open(struct runs *r, struct scan *s, const struct store
 static replog_status open_pinned(struct runs *r, struct scan *s, const struct store_range *range,
                                  replog_error *err) {
     replog_status status = try_open(r, s, range, err);
-    if (status != REPLOG_OK || s->pin.link) return status;
+    if (status != REPLOG_OK || s->is_pinned) return status;
     if (s->index) r->index->ops->scan_close(s->index);
     s->index = NULL;
     mutex_lock(&r->order);
     status = try_open(r, s, range, err);
     mutex_unlock(&r->order);
-    CHECK(status != REPLOG_OK || s->pin.link);
+    CHECK(status != REPLOG_OK || s->is_pinned);
     return status;
 }
 
@@ -124,7 +126,7 @@ void runs_scan_close(struct store_scan *scan) {
     if (!s) return;
     struct runs *r = s->runs;
     if (s->index) r->index->ops->scan_close(s->index);
-    if (s->pin.link) {
+    if (s->is_pinned) {
         mutex_lock(&r->lock);
         *s->pin.link = s->pin.next;
         if (s->pin.next) s->pin.next->link = s->pin.link;
@@ -217,7 +219,7 @@ static replog_status give(struct scan *s, uint64_t id, const struct run_item *it
 replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err) {
     struct scan *s = scan_of(scan);
     struct run_item item = {0};
-    if (!s->pin.link) return s->runs->index->ops->scan_next(s->index, entry, err);
+    if (!s->is_pinned) return s->runs->index->ops->scan_next(s->index, entry, err);
     for (;;) {
         while (run_item_take(&s->rest, &item))
             if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
