@@ -118,17 +118,6 @@ void buffer_printf(struct buffer *b, const char *format, ...) {
 }
 
 /* ---- Cursor */
-const uint8_t *cursor_bytes(struct cursor *c, size_t n) {
-    static const uint8_t nothing[1];
-    if (c->failed || n > c->size_bytes - c->offset) {
-        c->failed = true;
-        return NULL;
-    }
-    const uint8_t *at = c->data ? c->data + c->offset : nothing;
-    c->offset += n;
-    return at;
-}
-
 uint8_t cursor_u8(struct cursor *c) {
     const uint8_t *at = cursor_bytes(c, 1);
     return at ? *at : 0;

@@ -107,6 +107,15 @@ uint8_t cursor_u8(struct cursor *c);
 uint32_t cursor_u32(struct cursor *c);
 uint64_t cursor_u64(struct cursor *c);
 /* Returns the next n bytes, or NULL and sets `failed`. */
-const uint8_t *cursor_bytes(struct cursor *c, size_t n);
+static inline const uint8_t *cursor_bytes(struct cursor *c, size_t n) {
+    static const uint8_t nothing[1];
+    if (c->failed || n > c->size_bytes - c->offset) {
+        c->failed = true;
+        return NULL;
+    }
+    const uint8_t *at = c->data ? c->data + c->offset : nothing;
+    c->offset += n;
+    return at;
+}
 
 #endif

@@ -35,7 +35,7 @@ static bool read_bytes(struct pb_reader *r, struct slice *bytes) {
     return true;
 }
 
-bool pb_next(struct pb_reader *r, struct pb_field *field) {
+bool pb_next_any(struct pb_reader *r, struct pb_field *field) {
     if (r->failed || r->data == r->end) return false;
     struct pb_field f = {0};
     uint64_t key;
@@ -105,7 +105,10 @@ static size_t write_key(uint8_t *at, uint32_t number, enum pb_wire_type wire_typ
 }
 
 void pb_put_varint(struct buffer *b, uint32_t number, uint64_t value) {
-    if (!value) return;
+    if (value) pb_put_present(b, number, value);
+}
+
+void pb_put_present(struct buffer *b, uint32_t number, uint64_t value) {
     uint8_t field[2 * VARINT_MAX_BYTES];
     size_t n = write_key(field, number, PB_VARINT);
     n += write_varint(field + n, value);

@@ -28,7 +28,18 @@ static inline struct pb_reader pb_read(const void *message, size_t size_bytes) {
 }
 /* Reads the next field. Returns false at the end, or if the message is malformed (sets
  * `failed`). */
-bool pb_next(struct pb_reader *r, struct pb_field *field);
+bool pb_next_any(struct pb_reader *r, struct pb_field *field);
+/* Does the same, but is faster for the usual field of a record: short bytes with a low number. */
+static inline bool pb_next(struct pb_reader *r, struct pb_field *field) {
+    const uint8_t *at = r->data;
+    if (at == r->end || r->failed) return false;
+    if ((at[0] & 0x87) != PB_BYTES || at[0] < 8 || r->end - at < 2 || at[1] > 0x7f ||
+        at[1] > r->end - at - 2)
+        return pb_next_any(r, field);
+    *field = (struct pb_field){at[0] >> 3, PB_BYTES, 0, {at + 2, at[1]}};
+    r->data = at + 2 + at[1];
+    return true;
+}
 
 /* Copies the value of a field. Returns false, and writes nothing, if the field has another wire
  * type or the value does not fit. The same applies to the functions below, except that a text is
@@ -69,6 +80,8 @@ bool pb_get_u64_list(const struct pb_field *f, uint64_t *values, uint32_t max, u
 
 void pb_put_varint(struct buffer *b, uint32_t number, uint64_t value);  /* omits 0 */
 void pb_put_fixed64(struct buffer *b, uint32_t number, uint64_t value); /* omits 0 */
+/* Writes a varint of a `oneof`, which is present also if it is 0. */
+void pb_put_present(struct buffer *b, uint32_t number, uint64_t value);
 void pb_put_bytes(struct buffer *b, uint32_t number, const void *data, size_t size_bytes);
 void pb_put_text(struct buffer *b, uint32_t number, const char *text); /* omits "" */
 /* Writes a packed `repeated uint64` field. Omits an empty one. */
