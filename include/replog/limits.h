@@ -17,6 +17,16 @@
 #define REPLOG_MAX_GET_KEYS  10000u                 /* of one get of many keys */
 #define REPLOG_MAX_GET_BYTES REPLOG_MAX_BATCH_BYTES /* of its keys, and likewise of its values */
 
+#define REPLOG_MAX_HEADERS           1024u /* of one record */
+#define REPLOG_MAX_HEADER_NAME_BYTES 1024u
+#define REPLOG_MAX_HEADERS_BYTES     65536u /* of one record: names, values, and 6 bytes for each */
+#define REPLOG_MAX_PARTS             64u    /* different pairs of a log and a time in one batch */
+
+#define REPLOG_MAX_DELAY_MS     316224000000ull    /* 3,660 days; also the limit of a TTL */
+#define REPLOG_MAX_DUE_MS       253402300799999ull /* the end of the year 9999 */
+#define REPLOG_MAX_TIMERS       100000000u         /* of one log; then RESOURCE_EXHAUSTED */
+#define REPLOG_MAX_JOB_DELAY_MS 43200000u          /* 12 hours */
+
 #define REPLOG_MAX_LOGS          16384u /* named logs of a cluster */
 #define REPLOG_MAX_LOG_CONSUMERS 32768u /* of all named logs together */
 

@@ -36,10 +36,28 @@ static replog_status permit_job(struct server *s, const struct rpc_call *call, s
                                 replog_error *err) {
     struct block_job job;
     char consumer[REPLOG_MAX_NAME_BYTES + 1] = "";
-    replog_status status = s->access ? append_find_job(request, &job, err) : REPLOG_NOT_FOUND;
+    replog_status status = append_find_job(request, &job, err);
     if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
     memcpy(consumer, job.consumer.data, job.consumer.size_bytes);
     return access_check_worker(s, call, job.log, consumer, err);
+}
+
+/* Checks the rights to the logs that the records and conditions of an append name. */
+static replog_status permit_logs(struct passage *p, const struct rpc_call *call,
+                                 struct slice request, replog_error *err) {
+    struct pb_reader at = pb_read(request.data, request.size_bytes);
+    struct method need = *p->entry->method;
+    struct slice log, writable = {0};
+    replog_status status = REPLOG_OK;
+    for (bool is_read; status == REPLOG_OK && append_next_log(&at, &log, &is_read);) {
+        if (slice_compare(log, writable) == 0) continue;
+        if (!is_read) writable = log;
+        need.role = is_read ? ROLE_READ : ROLE_APPEND;
+        status = route_check(&(struct route){.log = log}, err);
+        if (status == REPLOG_OK)
+            status = access_check(p->entry->s, call, &need, log, &p->ticket, err);
+    }
+    return status;
 }
 
 replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
@@ -49,7 +67,9 @@ replog_status scope_permit(const struct rpc_call *call, struct slice request, st
     /* For other methods, the role decides alone, and access_permit has checked it. */
     if (!(method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS))) return REPLOG_OK;
     replog_status status = access_check(p->entry->s, call, method, log, &p->ticket, err);
-    return status || !p->entry->is_append ? status : permit_job(p->entry->s, call, request, err);
+    if (status != REPLOG_OK || !p->entry->is_append || !p->entry->s->access) return status;
+    status = permit_logs(p, call, request, err);
+    return status ? status : permit_job(p->entry->s, call, request, err);
 }
 
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,

@@ -14,7 +14,7 @@ struct entry;
  * name or concerns jobs outside of the service Logs, or a field that its service refuses. */
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err);
-/* Checks the right to the log of a request, and to its job. Fails like access_check. This and the
+/* Checks the right to the logs of a request, and to its job. Fails like access_check. This and the
  * functions below need the passage of the call. */
 replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
                            replog_error *err);

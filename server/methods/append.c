@@ -62,7 +62,7 @@ struct append {
     struct blob *block;           /* its records; a small one is kept for reuse */
     uint64_t bytes;
     struct gate *gate; /* counts the bytes */
-    /* Its conditions, followed by their keys; NULL: none */
+    /* Its conditions, followed by their keys and names; NULL: none */
     struct core_condition *conditions;
     bool done;
     replog_status status;
@@ -263,21 +263,31 @@ static void unary_done(struct replica_request *request, const struct replica_rep
     append_free(a);
 }
 
-/* Copies the conditions of a request: the read workers use them after this callback. */
-static bool keep_conditions(struct append *a, const uint8_t *bytes, size_t size_bytes, uint32_t n) {
+static struct slice copy_to(uint8_t **at, struct slice from) {
+    if (from.size_bytes) memcpy(*at, from.data, from.size_bytes);
+    *at += from.size_bytes;
+    return (struct slice){*at - from.size_bytes, from.size_bytes};
+}
+
+/* Copies the conditions of a request for `log`: the read workers use them after this callback. */
+static bool keep_conditions(struct append *a, struct slice request, struct slice log, uint32_t n) {
     struct append_condition conditions[REPLOG_MAX_CONDITIONS];
+    struct slice of_block =
+        log.size_bytes ? block_log_name(a->block->data, a->block->size_bytes) : log;
     size_t total_bytes = n * sizeof *a->conditions;
-    append_decode_conditions(bytes, size_bytes, conditions);
-    for (uint32_t i = 0; i < n; i++) total_bytes += conditions[i].key.size_bytes;
+    append_decode_conditions(request.data, request.size_bytes, conditions);
+    for (struct append_condition *k = conditions; k < conditions + n; k++) {
+        if (k->log.size_bytes == 0) k->log = log;
+        if (slice_compare(k->log, of_block) == 0) k->log.size_bytes = 0;
+        total_bytes += k->key.size_bytes + k->log.size_bytes;
+    }
     a->conditions = malloc(total_bytes);
     if (!a->conditions) return false;
-    uint8_t *key = (uint8_t *)&a->conditions[n];
+    uint8_t *at = (uint8_t *)&a->conditions[n];
     for (uint32_t i = 0; i < n; i++) {
-        struct slice from = conditions[i].key;
-        a->conditions[i] =
-            (struct core_condition){.key = {key, from.size_bytes}, .seq = conditions[i].seq};
-        if (from.size_bytes) memcpy(key, from.data, from.size_bytes);
-        key += from.size_bytes;
+        a->conditions[i] = (struct core_condition){.key = copy_to(&at, conditions[i].key),
+                                                   .seq = conditions[i].seq};
+        a->conditions[i].log = copy_to(&at, conditions[i].log);
     }
     a->bytes += total_bytes;
     return true;
@@ -326,7 +336,7 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                          struct rpc_call *call, struct gate **gate, replog_error *err) {
     struct append_request q;
     struct append_block block;
-    struct slice log;
+    struct slice log = {0};
     bool is_named = scope_is_named(call);
     replog_status st =
         is_named ? scope_check(call, (struct slice){bytes, size_bytes}, &log, err) : REPLOG_OK;
@@ -335,7 +345,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
     a->block = block.blob;
     if (st != REPLOG_OK) return st;
     a->bytes = block.blob->size_bytes;
-    if (q.n_conditions > 0 && !keep_conditions(a, bytes, size_bytes, q.n_conditions)) {
+    if (q.n_conditions > 0 &&
+        !keep_conditions(a, (struct slice){bytes, size_bytes}, log, q.n_conditions)) {
         (void)error_no_memory(err, "conditions");
         return REPLOG_RESOURCE_EXHAUSTED;
     }

@@ -63,6 +63,10 @@ bool logs_lack_space(struct unary *u, const char *what);
 extern const struct rpc_handlers work_handlers, list_jobs_handlers, retry_jobs_handlers,
     skip_job_handlers;
 
+/* ---- timer_service.c */
+
+extern const struct rpc_handlers list_timers_handlers, cancel_timer_handlers;
+
 /* ---- read_service.c */
 
 replog_status reads_start(struct server *s, replog_error *err);

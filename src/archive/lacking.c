@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/time_text.h"
+#include "record/block_parts.h"
 #include "record/log_record.h"
 
 enum { SEARCH_S = 30, STRIDE = 256 /* objects for each look at the own WAL */ };
@@ -71,6 +72,9 @@ static bool is_from_client(const uint8_t *bytes, const struct block_header *h) {
     replog_record record;
     struct log_record change;
     replog_op op = block_first_op(bytes);
+    struct part first; /* the cancellations of a block precede its other parts */
+    if (parts_next(bytes, h, &(struct part_walk){0}, &first))
+        return !part_ends_timer(&first) || first.kind == PART_CANCELLED;
     if (op != REPLOG_OP_LOG)
         return block_data_count(h) || op == REPLOG_OP_CONSUMER || op == REPLOG_OP_WORK;
     return block_next(bytes, h, &(struct block_walk){0}, &record) &&

@@ -111,6 +111,7 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     waits_leader_lost(c, WAIT_CONSUMER, fx);
     waits_leader_lost(c, WAIT_LOG, fx);
     waits_leader_lost(c, WAIT_ARCHIVE, fx);
+    waits_leader_lost(c, WAIT_TIMER, fx);
     work_leader_lost(c, fx);
     reads_leader_lost(c, fx);
     checkpoint_leader_lost(c, fx);

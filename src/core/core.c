@@ -35,6 +35,7 @@
 #include "core/requests/job_queues.h"
 #include "core/requests/logs.h"
 #include "core/requests/reads.h"
+#include "core/requests/timers.h"
 #include "core/requests/work.h"
 #include "core/retention/archiving.h"
 #include "core/retention/carry.h"
@@ -57,6 +58,7 @@ static void set_defaults(struct core_options *o) {
     o->stall_ms = (uint32_t)or_default(o->stall_ms, 2000);
     o->session_use_ms = (uint32_t)or_default(o->session_use_ms, 10000);
     o->max_open_jobs = (uint32_t)or_default(o->max_open_jobs, REPLOG_MAX_OPEN_JOBS);
+    o->max_timers = (uint32_t)or_default(o->max_timers, REPLOG_MAX_TIMERS);
     o->priority = (uint32_t)or_default(o->priority, 50 + 1);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
@@ -125,6 +127,7 @@ void core_close(struct core *c) {
     conditions_free(c);
     waits_free(c);
     work_free(c);
+    timers_free(c);
     carry_free(c);
     reads_free(c);
     free(c);
@@ -150,6 +153,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     consumers_settle(c, fx);
     logs_tick(c, fx);
     work_tick(c, fx);
+    timers_tick(c, fx);
     reads_tick(c, fx);
     holds_tick(c);
     archiving_tick(c);
@@ -197,6 +201,7 @@ static void on_applied(struct core *c, uint64_t seq, uint64_t bytes, struct core
     checkpoint_applied(c, bytes);
     c->publish = true;
     conditions_applied(c, fx);
+    timers_applied(c, fx);
     checkpoint_advance(c, fx);
 }
 
@@ -276,6 +281,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_GATHERED:
         carry_gathered(c, fx);
         break;
+    case CORE_EV_TIMERS_FOUND:
+        timers_found(c, fx);
+        break;
     case CORE_EV_FETCHED:
         job_queues_fetched(c, event->fetched);
         break;
@@ -317,6 +325,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_ARCHIVE:
         archive_request(c, event, fx);
+        break;
+    case CORE_EV_CANCEL_TIMER:
+        timers_cancel(c, event, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);

@@ -24,7 +24,9 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL | BLOCK_LOG | BLOCK_JOB,
+    ALL_FLAGS = 2 * BLOCK_TTL - 1,
+    KEY_BITS = 17,
+    KEY_MASK = (1 << KEY_BITS) - 1,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
 };
 
@@ -52,6 +54,10 @@ static uint16_t flags_of(uint8_t op, size_t key_bytes) {
     if (op == REPLOG_OP_COMMIT) return BLOCK_BATCH;
     if (!is_user_op(op)) return BLOCK_CONTROL;
     return key_bytes ? BLOCK_KEYED : 0;
+}
+
+static uint16_t flags_of_extras(unsigned extra_flags) {
+    return extra_flags & EXTRA_TTL ? BLOCK_EXTRAS | BLOCK_TTL : BLOCK_EXTRAS;
 }
 
 /* ---- Writing */
@@ -106,8 +112,9 @@ static bool put_record(struct block_builder *b, uint8_t op, struct slice key, st
     return true;
 }
 
-static replog_status check_user_record(const struct block_builder *b, replog_op op,
-                                       struct slice key, struct slice value, replog_error *err) {
+static inline replog_status check_user_record(const struct block_builder *b, replog_op op,
+                                              struct slice key, struct slice value,
+                                              size_t more_bytes, replog_error *err) {
     if (op != REPLOG_OP_PUT && op != REPLOG_OP_DELETE)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "operation %d: only PUT and DELETE can be appended", (int)op);
@@ -125,8 +132,8 @@ static replog_status check_user_record(const struct block_builder *b, replog_op 
     if (b->n_records >= REPLOG_MAX_BATCH_RECORDS)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "batch has more than %u records: split it",
                          REPLOG_MAX_BATCH_RECORDS);
-    size_t payload =
-        b->payload_bytes + BLOCK_RECORD_HEADER_BYTES + key.size_bytes + value.size_bytes;
+    size_t payload = b->payload_bytes + BLOCK_RECORD_HEADER_BYTES + key.size_bytes +
+                     value.size_bytes + more_bytes;
     if (payload > REPLOG_MAX_BATCH_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "batch is at least %zu bytes, limit %u: split it", payload,
@@ -136,12 +143,48 @@ static replog_status check_user_record(const struct block_builder *b, replog_op 
 
 replog_status block_add(struct block_builder *b, replog_op op, struct slice key, struct slice value,
                         replog_error *err) {
-    replog_status status = check_user_record(b, op, key, value, err);
+    replog_status status = check_user_record(b, op, key, value, 0, err);
     if (status) return status;
     if (!put_record(b, (uint8_t)op, key, value))
         return error_no_memory(err, "a record of %zu bytes", key.size_bytes + value.size_bytes);
     b->payload_bytes += BLOCK_RECORD_HEADER_BYTES + key.size_bytes + value.size_bytes;
     return REPLOG_OK;
+}
+
+replog_status block_add_with(struct block_builder *b, replog_op op, struct slice key,
+                             struct slice value, const struct extras *extras, replog_error *err) {
+    if (!extras->flags) return block_add(b, op, key, value, err);
+    size_t more_bytes = extras_bytes(extras);
+    replog_status status = check_user_record(b, op, key, value, more_bytes, err);
+    if (!status) status = extras_check(extras, op, key.size_bytes, value.size_bytes, err);
+    if (status) return status;
+    size_t size = BLOCK_RECORD_HEADER_BYTES + key.size_bytes + value.size_bytes + more_bytes;
+    if (!reserve(b, size)) return error_no_memory(err, "a record of %zu bytes", size);
+    uint8_t *head = b->blob->data + b->blob->size_bytes;
+    (void)put_record(b, (uint8_t)op, key, value);
+    put_u24(head + 1, (uint32_t)key.size_bytes | extras->flags << KEY_BITS);
+    extras_encode(extras, head + size - more_bytes);
+    b->blob->size_bytes += more_bytes;
+    b->payload_bytes += size;
+    b->flags |= flags_of_extras(extras->flags);
+    return REPLOG_OK;
+}
+
+void block_add_bytes(struct block_builder *b, struct slice bytes, uint32_t n_records,
+                     uint16_t flags) {
+    b->failed = !reserve(b, bytes.size_bytes);
+    if (b->failed) return;
+    memcpy(b->blob->data + b->blob->size_bytes, bytes.data, bytes.size_bytes);
+    b->blob->size_bytes += bytes.size_bytes;
+    b->n_records += n_records;
+    b->flags |= flags;
+}
+
+void block_encode_record(struct buffer *out, replog_op op, struct slice key) {
+    uint8_t head[BLOCK_RECORD_HEADER_BYTES] = {(uint8_t)op};
+    put_u24(head + 1, (uint32_t)key.size_bytes);
+    buffer_append(out, head, sizeof head);
+    buffer_append(out, key.data, key.size_bytes);
 }
 
 void block_add_control(struct block_builder *b, replog_op op, struct slice value) {
@@ -264,13 +307,13 @@ static bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes
     return is_marker_op(op) && key_bytes == 0;
 }
 
-static replog_status malformed(replog_error *err, uint32_t index, const struct block_header *h,
-                               uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
+static replog_status malformed(replog_error *err, uint32_t index, uint32_t n_records, uint8_t op,
+                               uint32_t key_bytes, uint32_t value_bytes) {
     bool is_later = op > (uint8_t)level_info(level_newest())->last_op;
     return error_set(err, REPLOG_DATA_LOSS,
                      "record %" PRIu32 " of %" PRIu32 " is malformed (op %u, key %" PRIu32
                      " bytes, value %" PRIu32 " bytes)%s",
-                     index + 1, h->n_records, (unsigned)op, key_bytes, value_bytes,
+                     index + 1, n_records, (unsigned)op, key_bytes, value_bytes,
                      is_later ? ", or written by a later version of replog" : "");
 }
 
@@ -305,25 +348,94 @@ static bool take_log_name(struct cursor *c) {
     return name.size_bytes == 0 || name_is_valid(name);
 }
 
+static bool take_extras(struct cursor *c, uint8_t op, unsigned flags, uint32_t key_bytes,
+                        uint32_t value_bytes) {
+    struct extras e = extras_decode(c, flags);
+    return !c->failed && is_user_op(op) &&
+           extras_check(&e, (replog_op)op, key_bytes, value_bytes, NULL) == REPLOG_OK;
+}
+
+/* Checks and passes the n records of a block or a part. Sets *implied to their flags. */
+static inline replog_status take_records(struct cursor *c, uint32_t n, uint16_t *implied,
+                                         replog_error *err) {
+    uint16_t flags = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        const uint8_t *head = cursor_bytes(c, BLOCK_RECORD_HEADER_BYTES);
+        if (!head) return malformed(err, i, n, 0, 0, 0);
+        uint8_t op = head[0];
+        uint32_t key_bytes = get_u24(head + 1) & KEY_MASK, value_bytes = get_u32(head + 4);
+        unsigned extras = get_u24(head + 1) >> KEY_BITS;
+        cursor_bytes(c, (size_t)key_bytes + value_bytes);
+        if (c->failed || !record_is_sound(op, key_bytes, value_bytes) ||
+            (extras && !take_extras(c, op, extras, key_bytes, value_bytes)))
+            return malformed(err, i, n, op, key_bytes, value_bytes);
+        if (op == REPLOG_OP_COMMIT && (i == 0 || i != n - 1))
+            return error_set(err, REPLOG_DATA_LOSS,
+                             "COMMIT is record %" PRIu32 " of %" PRIu32 ", expected last", i + 1,
+                             n);
+        flags |= flags_of(op, key_bytes);
+        if (extras) flags |= flags_of_extras(extras);
+    }
+    *implied = flags;
+    return REPLOG_OK;
+}
+
+/* Stays within a block that block_peek has accepted: a table that does not fit is empty. */
+struct cursor block_table_of(const uint8_t *bytes, const struct block_header *h) {
+    size_t end = h->length - 1, after = 2;
+    if (h->flags & BLOCK_JOB) after += (size_t)BLOCK_JOB_BYTES + bytes[end - 2] + bytes[end - 1];
+    if (after > end || get_u16(bytes + end - after) > end - after) return (struct cursor){0};
+    size_t size_bytes = get_u16(bytes + end - after);
+    return (struct cursor){.data = bytes + end - after - size_bytes, .size_bytes = size_bytes};
+}
+
+static bool take_part(struct cursor *c, const struct part *p) {
+    size_t begin = c->offset;
+    uint16_t flags = BLOCK_BATCH;
+    if (part_enters_log(p) || part_sets_timer(p)) {
+        if (take_records(c, p->n_records, &flags, NULL) != REPLOG_OK) return false;
+    } else if (p->n_records != 1 || cursor_u64(c) != REPLOG_OP_COMMIT) {
+        return false;
+    }
+    return flags == p->flags && !(flags & BLOCK_CONTROL) &&
+           (p->n_records == 1 || (flags & BLOCK_BATCH)) &&
+           c->offset - begin == p->records.size_bytes;
+}
+
+bool block_part_is_valid(const struct part *part) {
+    struct cursor c = {.data = part->records.data, .size_bytes = part->records.size_bytes};
+    return part->n_records <= MAX_RECORDS && c.size_bytes <= REPLOG_MAX_BATCH_BYTES &&
+           take_part(&c, part);
+}
+
+/* Does the same as take_records for all parts of a block, and passes their table. */
+static replog_status take_parts(struct cursor *c, const struct block_header *h, uint16_t *implied,
+                                replog_error *err) {
+    struct cursor table = block_table_of(c->data, h);
+    bool ok = (h->flags & BLOCK_LOG) && c->data[h->length - 1] == 0;
+    uint64_t n_records = 0;
+    struct part p;
+    *implied = BLOCK_PARTS;
+    for (unsigned n = 0; ok && part_decode(&table, &p); n++) {
+        ok = n < REPLOG_MAX_PARTS && name_is_valid(p.log) && take_part(c, &p);
+        n_records += p.n_records;
+        *implied |= p.flags;
+    }
+    if (!ok || table.failed || n_records != h->n_records || table.data != c->data + c->offset)
+        return error_set(err, REPLOG_DATA_LOSS, "the parts of the block are malformed");
+    c->offset += table.size_bytes + 2;
+    return REPLOG_OK;
+}
+
 /* Checks that the records are valid, fill the block exactly, and match its flags. */
 static replog_status check_records(const uint8_t *bytes, const struct block_header *h,
                                    replog_error *err) {
     struct cursor c = {.data = bytes, .size_bytes = h->length, .offset = BLOCK_HEADER_BYTES};
     uint16_t flags = 0;
-    for (uint32_t i = 0; i < h->n_records; i++) {
-        const uint8_t *head = cursor_bytes(&c, BLOCK_RECORD_HEADER_BYTES);
-        uint8_t op = head ? head[0] : 0;
-        uint32_t key_bytes = head ? get_u24(head + 1) : 0;
-        uint32_t value_bytes = head ? get_u32(head + 4) : 0;
-        if (head) cursor_bytes(&c, (size_t)key_bytes + value_bytes);
-        if (c.failed || !record_is_sound(op, key_bytes, value_bytes))
-            return malformed(err, i, h, op, key_bytes, value_bytes);
-        if (op == REPLOG_OP_COMMIT && (i == 0 || i != h->n_records - 1))
-            return error_set(err, REPLOG_DATA_LOSS,
-                             "COMMIT is record %" PRIu32 " of %" PRIu32 ", expected last", i + 1,
-                             h->n_records);
-        flags |= flags_of(op, key_bytes);
-    }
+    replog_status status = h->flags & BLOCK_PARTS ? take_parts(&c, h, &flags, err)
+                                                  : take_records(&c, h->n_records, &flags, err);
+    if (status) return status;
+    if (flags & BLOCK_EXTRAS) flags |= BLOCK_LOG;
     if (h->flags & BLOCK_JOB) {
         if ((flags & BLOCK_CONTROL) || !take_job(&c, h->flags))
             return error_set(err, REPLOG_DATA_LOSS, "the job of the block is malformed");
@@ -340,7 +452,7 @@ static replog_status check_records(const uint8_t *bytes, const struct block_head
     if (flags != h->flags)
         return error_set(err, REPLOG_DATA_LOSS, "block flags are %#x, but its records imply %#x",
                          (unsigned)h->flags, (unsigned)flags);
-    if (h->n_records > 1 && !(flags & BLOCK_BATCH))
+    if (h->n_records > 1 && !(flags & (BLOCK_BATCH | BLOCK_PARTS)))
         return error_set(err, REPLOG_DATA_LOSS, "batch of %" PRIu32 " records has no COMMIT",
                          h->n_records);
     return REPLOG_OK;
@@ -366,23 +478,40 @@ replog_status block_check(const uint8_t *bytes, size_t available, struct block_h
     return REPLOG_OK;
 }
 
-bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
-                replog_record *record) {
-    if (at->index >= header->n_records) return false;
-    if (at->offset == 0) at->offset = BLOCK_HEADER_BYTES;
-    const uint8_t *head = bytes + at->offset;
-    uint32_t key_bytes = get_u24(head + 1), value_bytes = get_u32(head + 4);
+struct extras block_extras_of(const replog_record *record) {
+    unsigned flags = get_u24(record->key - BLOCK_RECORD_HEADER_BYTES + 1) >> KEY_BITS;
+    struct cursor c = {.data = record->key + record->key_bytes + record->value_bytes,
+                       .size_bytes = BLOCK_MAX_BYTES};
+    return extras_decode(&c, flags);
+}
+
+static inline size_t read_record(const uint8_t *head, replog_record *record) {
+    uint32_t key_field = get_u24(head + 1), value_bytes = get_u32(head + 4);
+    size_t key_bytes = key_field & KEY_MASK;
     const uint8_t *key = head + BLOCK_RECORD_HEADER_BYTES;
     *record = (replog_record){
-        .seq = header->first_seq + at->index,
-        .term = header->term,
         .op = (replog_op)head[0],
         .key = key,
         .key_bytes = key_bytes,
         .value = head[0] == REPLOG_OP_DELETE ? NULL : key + key_bytes,
         .value_bytes = value_bytes,
     };
-    at->offset += BLOCK_RECORD_HEADER_BYTES + (size_t)key_bytes + value_bytes;
-    at->index++;
+    size_t size_bytes = BLOCK_RECORD_HEADER_BYTES + key_bytes + value_bytes;
+    if (key_field <= KEY_MASK) return size_bytes;
+    struct extras extras = block_extras_of(record);
+    return size_bytes + extras_bytes(&extras);
+}
+
+size_t block_read_record(const uint8_t *head, replog_record *record) {
+    return read_record(head, record);
+}
+
+bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
+                replog_record *record) {
+    if (at->index >= header->n_records) return false;
+    if (at->offset == 0) at->offset = BLOCK_HEADER_BYTES;
+    at->offset += read_record(bytes + at->offset, record);
+    record->seq = header->first_seq + at->index++;
+    record->term = header->term;
     return true;
 }

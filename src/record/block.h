@@ -19,7 +19,9 @@
  *              lower number. In a log without a cluster (replog/wal.h): seq of the last CHECKPOINT
  *              up to and including this block, 0: none
  *    72     8  chain: hash of the previous block, 0 in the first block
- *    80        records. Each: op (1), key length (3), value length (4), key, value
+ *    80        records. Each: op (1), key length (17 bits), enum extra_flag (7 bits), value
+ *              length (4), key, value, extras (extras.h)
+ *              with BLOCK_PARTS: a row for each part (part.h), and the size of these rows (2)
  *              with BLOCK_JOB: seq (8), token (8), the names of the consumer and of its log, and
  *              their lengths (1 each)
  *              with BLOCK_LOG: the name of a log, and its length (1)
@@ -36,13 +38,16 @@
  * A block is valid if
  *   - magic and version are correct, and all lengths are within their limits,
  *   - the records fill the block exactly,
- *   - a COMMIT is the last record of a block with BLOCK_BATCH, and occurs nowhere else,
+ *   - a COMMIT is the last record of a block with BLOCK_BATCH, and occurs nowhere else; with
+ *     BLOCK_PARTS, that holds for each part,
  *   - the flags match the records,
  *   - the hash is correct. */
 #ifndef RECORD_BLOCK_H
 #define RECORD_BLOCK_H
 
 #include "base/bytes.h"
+#include "record/extras.h"
+#include "record/part.h"
 #include "replog/limits.h"
 #include "replog/status.h"
 #include "replog/wal.h"
@@ -64,7 +69,10 @@ enum block_flag {
     BLOCK_KEYED = 2,   /* has a PUT or DELETE with a key, which changes the store */
     BLOCK_CONTROL = 4, /* has a control record other than COMMIT, which concerns the replica */
     BLOCK_LOG = 8,     /* does not belong to the default log */
-    BLOCK_JOB = 16     /* its records are the results of a job; never with BLOCK_CONTROL */
+    BLOCK_JOB = 16,    /* its records are the results of a job; never with BLOCK_CONTROL */
+    BLOCK_EXTRAS = 32, /* has a record with extras; only with BLOCK_LOG */
+    BLOCK_PARTS = 64,  /* see block_parts.h; has BLOCK_LOG with an empty name */
+    BLOCK_TTL = 128    /* has a record with EXTRA_TTL */
 };
 
 /* The lease with which a block finishes a job. */
@@ -84,7 +92,8 @@ static inline uint64_t block_last_seq(const struct block_header *h) {
     return h->first_seq + h->n_records - 1;
 }
 
-/* Returns the seq of the last PUT or DELETE in a block of a cluster; 0: it has a control record. */
+/* Returns the seq of the last PUT or DELETE in a block of a cluster; 0: it has a control record.
+ * With BLOCK_PARTS, this function and the next one are only exact for the headers of the parts. */
 static inline uint64_t block_data_seq(const struct block_header *h) {
     if (h->flags & BLOCK_CONTROL) return 0;
     return block_last_seq(h) - ((h->flags & BLOCK_BATCH) != 0);
@@ -117,6 +126,15 @@ void block_builder_free(struct block_builder *b);
  * After an error the builder is unchanged. */
 replog_status block_add(struct block_builder *b, replog_op op, struct slice key, struct slice value,
                         replog_error *err);
+/* Does the same for a record with extras, and also has the errors of extras_check. */
+replog_status block_add_with(struct block_builder *b, replog_op op, struct slice key,
+                             struct slice value, const struct extras *extras, replog_error *err);
+/* Adds encoded records or a trailer, with their flags. Does not check limits. If out of memory,
+ * block_finish returns NULL. */
+void block_add_bytes(struct block_builder *b, struct slice bytes, uint32_t n_records,
+                     uint16_t flags);
+/* Appends the bytes that a record without a value has in a block. */
+void block_encode_record(struct buffer *out, replog_op op, struct slice key);
 /* Adds a control record. Does not check limits. COMMIT sets BLOCK_BATCH. If out of memory,
  * block_finish returns NULL. */
 void block_add_control(struct block_builder *b, replog_op op, struct slice value);
@@ -142,6 +160,8 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 /* Decodes the header and checks the whole block. Returns DATA_LOSS if it is not valid. */
 replog_status block_check(const uint8_t *bytes, size_t available, struct block_header *header,
                           replog_error *err);
+/* Returns true if the records of a part are valid, and match its other fields. */
+bool block_part_is_valid(const struct part *part);
 
 /* Returns the name at the end of a block, sealed or not, that has BLOCK_LOG. */
 static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
@@ -150,6 +170,8 @@ static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
 }
 /* Returns the job of a block, sealed or not, whose flags have BLOCK_JOB. */
 struct block_job block_job_of(const uint8_t *bytes, size_t length, uint16_t flags);
+/* Returns the rows of a block, sealed or not, that has BLOCK_PARTS. */
+struct cursor block_table_of(const uint8_t *bytes, const struct block_header *h);
 /* Returns the type of the first record. */
 static inline replog_op block_first_op(const uint8_t *bytes) {
     return (replog_op)bytes[BLOCK_HEADER_BYTES];
@@ -163,5 +185,9 @@ struct block_walk {
  * *at must be zero at the first call. */
 bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
                 replog_record *record);
+/* Decodes the valid record at `head`, except for its seq and term. Returns its size. */
+size_t block_read_record(const uint8_t *head, replog_record *record);
+/* Returns the extras of a record from one of these functions, whose key points into its block. */
+struct extras block_extras_of(const replog_record *record);
 
 #endif

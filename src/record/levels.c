@@ -10,7 +10,8 @@
 enum {
     FIRST_FLAGS = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL,
     LOGS_FLAGS = FIRST_FLAGS | BLOCK_LOG,
-    WORK_FLAGS = LOGS_FLAGS | BLOCK_JOB
+    WORK_FLAGS = LOGS_FLAGS | BLOCK_JOB,
+    EXTRAS_FLAGS = WORK_FLAGS | BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_TTL
 };
 
 static const struct level levels[] = {
@@ -24,8 +25,9 @@ static const struct level levels[] = {
     [LEVEL_WORK] = {"0.5.0", REPLOG_OP_WORK, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_ARCHIVE] = {"0.5.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_REWRITES] = {"0.6.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_EXTRAS] = {"0.6.0", REPLOG_OP_ARCHIVE, EXTRAS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
 #ifdef REPLOG_TEST_LEVEL
-    [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, WORK_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
+    [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, EXTRAS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false},
 #endif
 };

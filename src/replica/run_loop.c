@@ -106,6 +106,7 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
         break;
     case CORE_FX_FIND_CUTS:
     case CORE_FX_GATHER:
+    case CORE_FX_FIND_TIMERS:
         keeper_worker_start(parts->keeper, fx);
         break;
     case CORE_FX_FETCH:

@@ -13,12 +13,29 @@ struct refill {
     struct runs *runs;
     struct log_table *table; /* `end` of each log moves; is_touched: except for its data_seq */
     size_t bytes;
-    struct buffer value;
+    struct buffer value, cut;
 };
 
 typedef replog_status block_fn(struct refill *f, struct named_log *log,
                                const struct block_header *h, const uint8_t *bytes,
                                replog_error *err);
+
+/* Cuts a block of the WAL as the applier does. */
+static replog_status each_part(struct refill *f, block_fn *fn, const struct block_header *h,
+                               const uint8_t *bytes, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    struct part part;
+    for (struct part_walk at = {0}; status == REPLOG_OK && parts_next(bytes, h, &at, &part);) {
+        struct named_log *log = part_enters_log(&part) ? log_table_find(f->table, part.log) : NULL;
+        struct block_header own = part_header(h, &part);
+        if (!log || block_last_seq(&own) < log_state_local_seq(&log->state)) continue;
+        buffer_clear(&f->cut);
+        part_cut(h, &part, &f->cut);
+        status =
+            f->cut.failed ? error_no_memory(err, "a block") : fn(f, log, &own, f->cut.data, err);
+    }
+    return status;
+}
 
 /* Calls fn for each block after whole_seq that its log still has in the store. */
 static replog_status each_lost(struct refill *f, block_fn *fn, replog_error *err) {
@@ -32,9 +49,7 @@ static replog_status each_lost(struct refill *f, block_fn *fn, replog_error *err
         status = wal_reader_next(reader, r->applied_seq, &h, &bytes, err);
         if (status != REPLOG_OK) break;
         seq = block_last_seq(&h);
-        if ((h.flags & (BLOCK_LOG | BLOCK_CONTROL)) != BLOCK_LOG) continue;
-        struct named_log *log = log_table_find(f->table, block_log_name(bytes, h.length));
-        if (log && seq >= log_state_local_seq(&log->state)) status = fn(f, log, &h, bytes, err);
+        status = each_part(f, fn, &h, bytes, err);
     }
     wal_reader_close(reader);
     if (status != REPLOG_NOT_FOUND && status != REPLOG_OUT_OF_RANGE) return status;
@@ -128,6 +143,7 @@ static replog_status refill(struct runs *r, replog_error *err) {
     }
     log_table_free(f.table);
     buffer_free(&f.value);
+    buffer_free(&f.cut);
     return status;
 }
 

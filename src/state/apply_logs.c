@@ -6,6 +6,7 @@
 #include "state/archived.h"
 #include "state/history.h"
 #include "state/job_store.h"
+#include "state/timer_store.h"
 
 static void note(struct log_applier *a, struct named_log *log) {
     if (log->is_touched) return;
@@ -37,6 +38,7 @@ void apply_logs_clear(struct log_applier *a) {
         if (a->touched[i].log) a->touched[i].log->is_touched = false;
     a->n_touched = 0;
     a->has_change = false;
+    buffer_free(&a->cut);
 }
 
 /* ---- Blocks and keys */
@@ -68,6 +70,32 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
     if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
     note(a, log);
+}
+
+static void add_part(struct log_applier *a, struct named_log *log, const struct block_header *h,
+                     const struct part *part) {
+    if (timer_is_changed_by(part)) {
+        struct timer_change change = timer_change_of(h, part);
+        timer_change_apply(&log->state.timers, &change);
+        timer_store_apply(a->batch, log->state.id, h, part);
+        touch(a, log); /* runs/recover.c restores only the effect of blocks on a state */
+    }
+    if (!part_enters_log(part)) return;
+    struct block_header own = part_header(h, part);
+    buffer_clear(&a->cut);
+    part_cut(h, part, &a->cut);
+    if (a->cut.failed)
+        a->batch->bytes.failed = true;
+    else
+        add_data(a, log, &own, a->cut.data);
+}
+
+static void add_parts(struct log_applier *a, const struct block_header *h, const uint8_t *bytes) {
+    struct part part;
+    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
+        struct named_log *log = log_table_find(a->table, part.log);
+        if (log) add_part(a, log, h, &part);
+    }
 }
 
 /* Deletes the blocks from the beginning of the local part in `before` up to a new one. So no two
@@ -111,6 +139,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
         job_store_forget(a->batch, consumer);
     }
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
+    if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
                            s->id);
@@ -200,6 +229,10 @@ replog_status apply_logs_block(struct log_applier *a, const struct block_header 
     struct slice name = block_log_name(bytes, h->length);
     replog_status status = REPLOG_OK;
     replog_record r;
+    if (h->flags & (BLOCK_PARTS | BLOCK_TTL)) {
+        add_parts(a, h, bytes);
+        return REPLOG_OK;
+    }
     if (!(h->flags & BLOCK_CONTROL)) {
         struct named_log *log = log_table_find(a->table, name);
         if (log) add_data(a, log, h, bytes);

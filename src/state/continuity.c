@@ -6,16 +6,18 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "state/archived.h"
+#include "state/timer_store.h"
 
 enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log or piece count in a walk */
 
 struct continuity_log {
     uint64_t id; /* must be the first field */
     uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
+    uint64_t n_timers; /* that have not come yet */
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
 
-/* ---- Scans of everything: the logs come first, then their pieces, then their blocks */
+/* ---- Scans of everything: the logs come first, then their pieces, blocks and timers */
 
 static replog_status add_log(struct continuity *c, const struct store_op *entry,
                              replog_error *err) {
@@ -26,8 +28,8 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
         return error_set(err, REPLOG_DATA_LOSS, "the store has too many logs, or a wrong order");
     if (!ARRAY_GROW(c->logs, c->n, c->capacity)) return error_no_memory(err, "a check of the logs");
     struct continuity_log *log = &c->logs[c->n++];
-    *log = (struct continuity_log){
-        s.id, s.first_seq, s.dropped.bytes, s.last_seq, s.end.bytes, s.archived.bytes, ""};
+    *log = (struct continuity_log){s.id,        s.first_seq,      s.dropped.bytes, s.last_seq,
+                                   s.end.bytes, s.archived.bytes, s.timers.n,      ""};
     memcpy(log->name, s.name, sizeof log->name);
     return REPLOG_OK;
 }
@@ -98,6 +100,12 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
                    err);
 }
 
+static void add_timer(struct continuity *c, const struct store_op *entry) {
+    if (entry->key.size_bytes < HISTORY_PREFIX_BYTES) return;
+    struct continuity_log *log = find_log(c, __builtin_bswap64(get_u64(entry->key.data + 1)));
+    if (log) log->n_timers--;
+}
+
 replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
                              replog_error *err) {
     if (number <= c->n_entries) return REPLOG_OK;
@@ -106,6 +114,7 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
     if (kind == HISTORY_CATALOG) status = add_log(c, entry, err);
     if (kind == ARCHIVED_PIECES) status = add_piece(c, entry, err);
     if (kind == HISTORY_BLOCKS) status = add_block(c, entry, err);
+    if (kind == TIMER_STORE_TIMERS) add_timer(c, entry);
     if (status == REPLOG_OK) c->n_entries = number;
     return status;
 }
@@ -113,6 +122,11 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
 replog_status continuity_end(struct continuity *c, replog_error *err) {
     for (size_t i = 0; i < c->n; i++) {
         const struct continuity_log *log = &c->logs[i];
+        if (log->n_timers != 0) {
+            note_gap(c, log, 0);
+            return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
+                                "the store has a wrong number of timers for log %s", log->name);
+        }
         if (log->next_bytes >= log->end_bytes) continue;
         note_gap(c, log, log->end_bytes);
         return history_gap(log->name, log->next_seq, log->last_seq, err);

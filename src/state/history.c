@@ -66,14 +66,18 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
     X(end.data_seq) X(end.bytes) X(end.records) X(carried_at)
 #define ARCHIVED_NUMBERS(X) X(archived_seq) X(archived.data_seq) X(archived.bytes) \
     X(archived.records)
+#define TIMER_NUMBERS(X) X(timers.n) X(timers.bytes) X(timers.floor.due_us) X(timers.floor.seq)
 // clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
     buffer_u8(out, state->no_kv);
 #define PUT(field) buffer_u64(out, state->field);
     STATE_NUMBERS(PUT)
-    if (state->archived_seq) {
+    if (state->archived_seq || state->timers.n) {
         ARCHIVED_NUMBERS(PUT)
+    }
+    if (state->timers.n) {
+        TIMER_NUMBERS(PUT)
     }
 #undef PUT
 }
@@ -88,6 +92,9 @@ static replog_status decode_state(struct slice name, struct slice value, struct 
     STATE_NUMBERS(GET)
     if (c.offset < c.size_bytes) {
         ARCHIVED_NUMBERS(GET)
+    }
+    if (c.offset < c.size_bytes) {
+        TIMER_NUMBERS(GET)
     }
 #undef GET
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;

@@ -20,6 +20,7 @@
 #include "record/types.h"
 #include "replog/client.h"
 #include "state/consumer_table.h"
+#include "state/timer.h"
 
 /* The text of errors about a log that does not exist. Takes the length of its name, and the
  * name. */
@@ -39,6 +40,7 @@ struct log_state {
     uint64_t carried_at;          /* the default log only: the seq of that record */
     uint64_t archived_seq;        /* the blocks up to here have left the store; 0: none has */
     struct log_mark archived;     /* the place after them */
+    struct log_timers timers;
 };
 
 /* Returns true if the block at `seq`, or the next one, has to be read from the archive. */
@@ -106,6 +108,7 @@ struct named_log {
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
         uint64_t term, data_seq, changed_seq;
+        uint64_t wake_us; /* no timer is due earlier, except those that this leader is ending */
         bool is_deleted;
     } proposed;
     struct log_sample {

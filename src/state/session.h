@@ -76,17 +76,18 @@ bool session_append_must_wait(const struct session_table *t, uint64_t session, u
 uint64_t session_guess_idle_seq(const struct session_table *t);
 
 enum session_verdict {
-    SESSION_ADMIT,   /* the next number: append it */
-    SESSION_REPEAT,  /* an append with that number is in the log, and *answer is its result */
-    SESSION_TAKEN,   /* the same, but it has other content. The caller finds that out */
-    SESSION_FENCED,  /* it was closed, or another process has taken over its name, at *expected */
-    SESSION_UNKNOWN, /* no such session. If *expected is not 0, it was evicted at that seq */
-    SESSION_GAP,     /* numbers are missing: the next one is *expected */
-    SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
-    SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
-    SESSION_ABOVE,   /* not about a session: the position of a consumer is not committed here */
-    SESSION_NO_LOG,  /* likewise: the named log of a request does not exist here */
-    SESSION_NO_LEASE /* likewise: an append has a job, and there are no shared consumers */
+    SESSION_ADMIT,    /* the next number: append it */
+    SESSION_REPEAT,   /* an append with that number is in the log, and *answer is its result */
+    SESSION_TAKEN,    /* the same, but it has other content. The caller finds that out */
+    SESSION_FENCED,   /* it was closed, or another process has taken over its name, at *expected */
+    SESSION_UNKNOWN,  /* no such session. If *expected is not 0, it was evicted at that seq */
+    SESSION_GAP,      /* numbers are missing: the next one is *expected */
+    SESSION_GONE,     /* a retry whose result was dropped, because the client had acknowledged it */
+    SESSION_FULL,     /* the client has not acknowledged SESSION_WINDOW results */
+    SESSION_ABOVE,    /* not about a session: the position of a consumer is not committed here */
+    SESSION_NO_LOG,   /* likewise: the named log of a request does not exist here */
+    SESSION_NO_TIMER, /* likewise: the timer that a request cancels does not wait here */
+    SESSION_NO_LEASE  /* likewise: an append has a job, and there are no shared consumers */
 };
 /* Returns how to handle an append with that number. */
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,

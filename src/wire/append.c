@@ -23,21 +23,16 @@ void append_encode_request(struct buffer *out, const struct append_request *requ
     pb_put_varint(out, PB_APPEND_REQUEST_CLUSTER_ID, request->cluster_id);
 }
 
-void append_encode_record(struct buffer *out, replog_op op, struct slice key, struct slice value) {
-    uint64_t op_field = op == REPLOG_OP_PUT ? 0 : (uint64_t)op; /* unset means PUT */
-    pb_put_bytes_header(out, PB_APPEND_REQUEST_RECORDS,
-                        pb_varint_field_bytes(op_field) + pb_bytes_field_bytes(key.size_bytes) +
-                            pb_bytes_field_bytes(value.size_bytes));
-    pb_put_varint(out, PB_WRITE_RECORD_OP, op_field);
-    if (key.size_bytes > 0) pb_put_bytes(out, PB_WRITE_RECORD_KEY, key.data, key.size_bytes);
-    if (value.size_bytes > 0)
-        pb_put_bytes(out, PB_WRITE_RECORD_VALUE, value.data, value.size_bytes);
+void append_encode_condition(struct buffer *out, struct slice key, uint64_t seq) {
+    append_encode_condition_of(out, (struct slice){0}, key, seq);
 }
 
-void append_encode_condition(struct buffer *out, struct slice key, uint64_t seq) {
+void append_encode_condition_of(struct buffer *out, struct slice log, struct slice key,
+                                uint64_t seq) {
     size_t condition = pb_begin(out, PB_APPEND_REQUEST_CONDITIONS);
     if (key.size_bytes > 0) pb_put_bytes(out, PB_CONDITION_KEY, key.data, key.size_bytes);
     pb_put_varint(out, PB_CONDITION_SEQ, seq);
+    if (log.size_bytes > 0) pb_put_bytes(out, PB_CONDITION_LOG, log.data, log.size_bytes);
     pb_end(out, condition);
 }
 
@@ -77,32 +72,16 @@ static replog_status malformed(replog_error *err, const char *message, uint32_t 
                      message, number);
 }
 
-static replog_status decode_record(struct slice bytes, struct block_builder *b,
-                                   struct append_request *request, replog_error *err) {
-    struct pb_reader r = pb_read(bytes.data, bytes.size_bytes);
-    struct pb_field f;
-    uint64_t op = REPLOG_OP_PUT;
-    struct slice key = {0}, value = {0};
-    while (pb_next(&r, &f)) {
-        bool ok = true;
-        if (f.number == PB_WRITE_RECORD_OP) {
-            ok = f.wire_type == PB_VARINT;
-            if (f.value != 0) op = f.value;
-        } else if (f.number == PB_WRITE_RECORD_KEY) {
-            ok = pb_get_bytes(&f, &key);
-        } else if (f.number == PB_WRITE_RECORD_VALUE) {
-            ok = pb_get_bytes(&f, &value);
-        } else {
-            request->has_later_field = true;
-        }
-        if (!ok) return malformed(err, "record", f.number);
+bool append_next_log(struct pb_reader *at, struct slice *log, bool *is_of_condition) {
+    for (struct pb_field f, name; pb_next(at, &f);) {
+        *is_of_condition = f.number == PB_APPEND_REQUEST_CONDITIONS;
+        if (f.wire_type != PB_BYTES || !(*is_of_condition || f.number == PB_APPEND_REQUEST_RECORDS))
+            continue;
+        uint32_t number = *is_of_condition ? (uint32_t)PB_CONDITION_LOG : PB_WRITE_RECORD_LOG;
+        if (request_find(f.bytes, number, &name) && pb_get_bytes(&name, log) && log->size_bytes)
+            return true;
     }
-    if (r.failed) return error_set(err, REPLOG_INVALID_ARGUMENT, "malformed record");
-    if (op != REPLOG_OP_PUT && op != REPLOG_OP_DELETE) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "op %" PRIu64 " cannot be appended; it must be PUT or DELETE", op);
-    }
-    return block_add(b, (replog_op)op, key, value, err);
+    return false;
 }
 
 static bool decode_condition(struct slice bytes, struct append_condition *condition) {
@@ -112,12 +91,13 @@ static bool decode_condition(struct slice bytes, struct append_condition *condit
     while (pb_next(&r, &f)) {
         if (f.number == PB_CONDITION_KEY && !pb_get_bytes(&f, &condition->key)) return false;
         if (f.number == PB_CONDITION_SEQ && !pb_get_u64(&f, &condition->seq)) return false;
+        if (f.number == PB_CONDITION_LOG && !pb_get_bytes(&f, &condition->log)) return false;
     }
     return !r.failed;
 }
 
-static replog_status count_condition(struct slice bytes, struct append_request *request,
-                                     replog_error *err) {
+static replog_status count_condition(struct slice bytes, struct record_sink *sink,
+                                     struct append_request *request, replog_error *err) {
     struct append_condition condition;
     if (!decode_condition(bytes, &condition))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "malformed condition");
@@ -128,7 +108,8 @@ static replog_status count_condition(struct slice bytes, struct append_request *
     if (++request->n_conditions > REPLOG_MAX_CONDITIONS)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "the append has more than %u conditions",
                          REPLOG_MAX_CONDITIONS);
-    return REPLOG_OK;
+    sink->has_later_field |= condition.log.size_bytes && !sink->log.size_bytes;
+    return route_check(&(struct route){.log = condition.log}, err);
 }
 
 void append_decode_conditions(const uint8_t *bytes, size_t size_bytes,
@@ -176,16 +157,16 @@ bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes) {
     return !r.failed && request.session && request.sequence && ack != REPLOG_ACK_LEADER;
 }
 
-static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct block_builder *b,
+static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct record_sink *sink,
                                    struct append_request *request, replog_error *err) {
     struct pb_field f;
     uint64_t ack = REPLOG_ACK_QUORUM;
     while (pb_next(r, &f)) {
         if (f.number == PB_APPEND_REQUEST_RECORDS && f.wire_type == PB_BYTES) {
-            replog_status status = decode_record(f.bytes, b, request, err);
+            replog_status status = record_sink_add(sink, f.bytes, err);
             if (status != REPLOG_OK) return status;
         } else if (f.number == PB_APPEND_REQUEST_CONDITIONS && f.wire_type == PB_BYTES) {
-            replog_status status = count_condition(f.bytes, request, err);
+            replog_status status = count_condition(f.bytes, sink, request, err);
             if (status != REPLOG_OK) return status;
         } else if (!take_field(&f, request, &ack)) {
             if (f.number == REQUEST_RESERVED_FIELD && takes_log) continue;
@@ -204,9 +185,9 @@ static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct b
     return REPLOG_OK;
 }
 
-static replog_status check(const struct append_request *request, const struct block_builder *b,
+static replog_status check(const struct append_request *request, const struct record_sink *sink,
                            replog_error *err) {
-    if (b->n_records == 0) {
+    if (record_sink_is_empty(sink)) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the append is empty; it must hold at least one record");
     }
@@ -248,36 +229,34 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
                                   struct blob *spare, struct append_request *request,
                                   struct append_block *block, replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
-    struct block_builder b;
+    struct record_sink sink = {.log = log ? *log : (struct slice){0}};
     *request = (struct append_request){0};
     block->blob = NULL;
     /* The overhead of a record is slightly larger in a block than in the message. The estimate is
      * too low only for very short records; the block then grows. */
-    block_begin_sized(&b, size_bytes + size_bytes / 8 + 64, spare);
-    replog_status status = decode_fields(&r, log != NULL, &b, request, err);
+    block_begin_sized(&sink.block, size_bytes + size_bytes / 8 + 64, spare);
+    replog_status status = decode_fields(&r, log != NULL, &sink, request, err);
     struct block_job job;
+    request->has_later_field |= sink.has_later_field;
+    if (status == REPLOG_OK && log && sink.has_later_field)
+        status = error_set(err, REPLOG_INVALID_ARGUMENT,
+                           "headers, event times, timers and further logs are not for the default "
+                           "log: name a log in the request");
     /* A plain append needs no second pass. */
     if (status == REPLOG_OK && !log && (request->has_later_field || request->n_conditions > 0))
         status = frozen_check(&replog__v1__append_request__descriptor,
                               (struct slice){bytes, size_bytes}, err);
     if (status == REPLOG_OK && request->has_later_field)
         status = refuse_bundle((struct slice){bytes, size_bytes}, err);
-    if (status == REPLOG_OK) status = check(request, &b, err);
+    if (status == REPLOG_OK) status = check(request, &sink, err);
     if (status == REPLOG_OK && request->has_job)
         status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)
                      : error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
-    if (status != REPLOG_OK) {
-        block_builder_free(&b);
-        return status;
-    }
-    if (request->batch || b.n_records > 1) {
-        block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
-    }
-    if (request->has_job) block_set_job(&b, &job);
-    if (log && log->size_bytes) block_set_log(&b, *log);
-    block->blob = block_finish(&b, &block->n_records, &block->flags);
-    if (!block->blob) return error_no_memory(err, "a block");
-    return REPLOG_OK;
+    if (status == REPLOG_OK)
+        status =
+            record_sink_finish(&sink, request->batch, request->has_job ? &job : NULL, block, err);
+    record_sink_free(&sink);
+    return status;
 }
 
 /* ---- AppendReply */
@@ -288,12 +267,13 @@ static const struct {
     replog_status status;
     replog_cause cause;
     const char *text;
-} reasons[] = {{PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
-                "there is no log with this name: create it with 'replog log create'"},
-               {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
-                "the log was created with no_kv, so a condition cannot have a key"},
-               {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
-                "the lease of the job has ended, and another worker may have it"}};
+} reasons[] = {
+    {PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
+     "there is no log with this name: create it with 'replog log create'"},
+    {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
+     "the log was created with no_kv, so a condition cannot have a key, nor a record a TTL"},
+    {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
+     "the lease of the job has ended, and another worker may have it"}};
 
 static bool has_no_seqs(uint32_t condition) {
     return condition >= REJECTED_NO_LOG && condition <= REJECTED_NO_LEASE;

@@ -6,9 +6,9 @@
 #ifndef WIRE_APPEND_H
 #define WIRE_APPEND_H
 
-#include "base/bytes.h"
-#include "record/block.h"
+#include "base/protobuf.h"
 #include "replog/client.h"
+#include "wire/write_record.h"
 
 /* ---- AppendRequest. Its records and conditions are encoded and decoded separately. */
 
@@ -19,23 +19,34 @@ struct append_request {
     bool batch;            /* add a COMMIT record even if there is a single record */
     uint32_t n_conditions; /* only set by the decoder, like the next ones */
     bool has_job;
-    bool has_later_field; /* the request or a record has a field that version 0.5 lacks */
+    bool has_later_field; /* it has an unknown field, or one that the default log lacks */
 };
 
 void append_encode_request(struct buffer *out, const struct append_request *request);
 /* Appends one record, before or after the request's other fields. `op`: PUT or DELETE. */
-void append_encode_record(struct buffer *out, replog_op op, struct slice key, struct slice value);
+static inline void append_encode_record(struct buffer *out, replog_op op, struct slice key,
+                                        struct slice value) {
+    write_record_encode(out, op, key, value, (struct slice){0});
+}
 
 /* Appends one condition: "the last record that wrote `key` has this seq". */
 void append_encode_condition(struct buffer *out, struct slice key, uint64_t seq);
+/* Does the same for a condition on another named log than that of the request. */
+void append_encode_condition_of(struct buffer *out, struct slice log, struct slice key,
+                                uint64_t seq);
 struct append_condition {
     struct slice key; /* points into the request */
     uint64_t seq;
+    struct slice log; /* likewise; empty: that of the request */
 };
 /* Decodes the conditions of a request that append_decode_request has accepted. Stores n_conditions
  * of them. */
 void append_decode_conditions(const uint8_t *bytes, size_t size_bytes,
                               struct append_condition *conditions);
+
+/* Finds the next log that a record or a condition of any request names. `at` begins with pb_read.
+ * The name may be invalid. */
+bool append_next_log(struct pb_reader *at, struct slice *log, bool *is_of_condition);
 
 /* Appends the job that the append finishes. */
 void append_encode_job(struct buffer *out, const struct block_job *job);
@@ -43,13 +54,6 @@ void append_encode_job(struct buffer *out, const struct block_job *job);
  * text. INVALID_ARGUMENT: it is malformed or incomplete. */
 replog_status append_find_job(struct slice request, struct block_job *job, replog_error *err);
 
-/* The records of a request and their COMMIT, as a block without a position in the log. */
-struct append_block {
-    struct blob *blob; /* one reference, owned by the caller; the header is empty, see block_finish
-                          in record/block.h */
-    uint32_t n_records;
-    uint16_t flags;
-};
 /* Decodes an untrusted message. Takes over the caller's reference to `spare` (may be NULL), and
  * builds the block in its memory if that is large enough and has no other references.
  * INVALID_ARGUMENT: malformed, empty, or beyond a limit of replog/limits.h. RESOURCE_EXHAUSTED: out

@@ -35,6 +35,9 @@ REMOVE: MemberChange
 REPLACE: MemberChange
 SESSION: Op
 TERM: Op
+TIMER_EXPIRY: TimerKind
+TIMER_OUTDATED: TimerKind
+TIMER_RECORDS: TimerKind
 
 class AppendReply(_message.Message):
     __slots__ = ["actual_seq", "bundle_bytes", "durable_on", "failed_condition", "first_seq", "further_seqs", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
@@ -176,6 +179,18 @@ class BackupRequest(_message.Message):
     stale: bool
     def __init__(self, follow: bool = ..., from_seq: _Optional[int] = ..., stale: bool = ..., cluster_id: _Optional[int] = ...) -> None: ...
 
+class CancelTimerReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class CancelTimerRequest(_message.Message):
+    __slots__ = ["log", "seq"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    log: str
+    seq: int
+    def __init__(self, seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
 class ChangeMemberReply(_message.Message):
     __slots__ = ["config_seq"]
     CONFIG_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -265,12 +280,14 @@ class CommitPositionRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., seek: bool = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., prepare: bool = ..., prepared_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Condition(_message.Message):
-    __slots__ = ["key", "seq"]
+    __slots__ = ["key", "log", "seq"]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     key: bytes
+    log: str
     seq: int
-    def __init__(self, key: _Optional[bytes] = ..., seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Consumer(_message.Message):
     __slots__ = ["attempts", "deleted", "hold", "hold_limit_bytes", "jobs", "lag", "lease_ms", "lost", "name", "next_seq", "ordered", "shared"]
@@ -323,16 +340,18 @@ class CreateLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., created: bool = ...) -> None: ...
 
 class CreateLogRequest(_message.Message):
-    __slots__ = ["log", "no_kv", "retain_bytes", "retain_ms"]
+    __slots__ = ["first_offset", "log", "no_kv", "retain_bytes", "retain_ms"]
+    FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    first_offset: int
     log: str
     no_kv: bool
     retain_bytes: int
     retain_ms: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = ["prepared_seq"]
@@ -406,6 +425,16 @@ class GetRequest(_message.Message):
     stale: bool
     def __init__(self, key: _Optional[bytes] = ..., stale: bool = ..., log: _Optional[str] = ...) -> None: ...
 
+class Header(_message.Message):
+    __slots__ = ["name", "null_value", "value"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NULL_VALUE_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    null_value: bool
+    value: bytes
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ..., null_value: bool = ...) -> None: ...
+
 class Holder(_message.Message):
     __slots__ = ["checkpoint_seq", "consumer", "id"]
     CHECKPOINT_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -473,12 +502,14 @@ class JobLease(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., consumer: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Lease(_message.Message):
-    __slots__ = ["seq", "token"]
+    __slots__ = ["delay_ms", "seq", "token"]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    delay_ms: int
     seq: int
     token: int
-    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., delay_ms: _Optional[int] = ...) -> None: ...
 
 class ListConsumersReply(_message.Message):
     __slots__ = ["consumers"]
@@ -538,8 +569,26 @@ class ListSessionsRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
+class ListTimersReply(_message.Message):
+    __slots__ = ["next_page", "timers"]
+    NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
+    TIMERS_FIELD_NUMBER: _ClassVar[int]
+    next_page: bytes
+    timers: _containers.RepeatedCompositeFieldContainer[Timer]
+    def __init__(self, timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., next_page: _Optional[bytes] = ...) -> None: ...
+
+class ListTimersRequest(_message.Message):
+    __slots__ = ["from_page", "limit", "log"]
+    FROM_PAGE_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    from_page: bytes
+    limit: int
+    log: str
+    def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -559,6 +608,9 @@ class LogInfo(_message.Message):
     RECORDS_PER_S_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    TIMERS_FIELD_NUMBER: _ClassVar[int]
+    TIMER_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TIMER_LATE_MS_FIELD_NUMBER: _ClassVar[int]
     appended_bytes: int
     appended_records: int
     archived_bytes: int
@@ -578,7 +630,10 @@ class LogInfo(_message.Message):
     records_per_s: int
     retain_bytes: int
     retain_ms: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ...) -> None: ...
+    timer_bytes: int
+    timer_late_ms: int
+    timers: int
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]
@@ -723,10 +778,11 @@ class PreviewSetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., upto_seq: _Optional[int] = ..., held_records: _Optional[int] = ...) -> None: ...
 
 class ReadReply(_message.Message):
-    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "log_id", "next_seq", "records", "truncated_before_us"]
+    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
+    EXTRAS_FIELD_NUMBER: _ClassVar[int]
     LOG_ID_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
@@ -734,18 +790,20 @@ class ReadReply(_message.Message):
     cluster_id: int
     commit_seq: int
     consumer_as_of_seq: int
+    extras: bool
     log_id: int
     next_seq: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
     truncated_before_us: int
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ..., extras: bool = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_seq", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]
+    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_offset", "from_seq", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_FIELD_NUMBER: _ClassVar[int]
     FROM_END_FIELD_NUMBER: _ClassVar[int]
+    FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
     FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
     KEY_PREFIX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
@@ -758,6 +816,7 @@ class ReadRequest(_message.Message):
     consumer: str
     follow: bool
     from_end: bool
+    from_offset: int
     from_seq: int
     key_prefix: bytes
     local: bool
@@ -766,16 +825,21 @@ class ReadRequest(_message.Message):
     markers: bool
     since_us: int
     to_seq: int
-    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., log_id: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., from_offset: _Optional[int] = ..., log_id: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Record(_message.Message):
-    __slots__ = ["actual_seq", "consumer", "drop_upto", "ends_batch", "key", "members", "op", "safe_seq", "seq", "session", "session_name", "term", "time_us", "value"]
+    __slots__ = ["actual_seq", "consumer", "drop_upto", "empty_key", "ends_batch", "event_time_ms", "headers", "key", "members", "null_value", "offset", "op", "safe_seq", "seq", "session", "session_name", "term", "time_us", "ttl_ms", "value"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     DROP_UPTO_FIELD_NUMBER: _ClassVar[int]
+    EMPTY_KEY_FIELD_NUMBER: _ClassVar[int]
     ENDS_BATCH_FIELD_NUMBER: _ClassVar[int]
+    EVENT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    NULL_VALUE_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
     OP_FIELD_NUMBER: _ClassVar[int]
     SAFE_SEQ_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -783,13 +847,19 @@ class Record(_message.Message):
     SESSION_NAME_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     TIME_US_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     actual_seq: int
     consumer: Consumer
     drop_upto: int
+    empty_key: bool
     ends_batch: bool
+    event_time_ms: int
+    headers: _containers.RepeatedCompositeFieldContainer[Header]
     key: bytes
     members: _containers.RepeatedCompositeFieldContainer[Member]
+    null_value: bool
+    offset: int
     op: Op
     safe_seq: int
     seq: int
@@ -797,8 +867,9 @@ class Record(_message.Message):
     session_name: str
     term: int
     time_us: int
+    ttl_ms: int
     value: bytes
-    def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ..., offset: _Optional[int] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., event_time_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., empty_key: bool = ..., null_value: bool = ...) -> None: ...
 
 class RetryJobsReply(_message.Message):
     __slots__ = ["retried"]
@@ -936,6 +1007,22 @@ class StatusRequest(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
 
+class Timer(_message.Message):
+    __slots__ = ["bytes", "due_us", "key", "kind", "records", "seq"]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    DUE_US_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    bytes: int
+    due_us: int
+    key: bytes
+    kind: TimerKind
+    records: int
+    seq: int
+    def __init__(self, seq: _Optional[int] = ..., due_us: _Optional[int] = ..., kind: _Optional[_Union[TimerKind, str]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., key: _Optional[bytes] = ...) -> None: ...
+
 class TruncateReply(_message.Message):
     __slots__ = ["first_seq", "held_by", "requested"]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -1003,14 +1090,30 @@ class WorkRequest(_message.Message):
     def __init__(self, consumer: _Optional[str] = ..., done: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., release: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., renew: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., unused: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., take: _Optional[int] = ..., wait_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class WriteRecord(_message.Message):
-    __slots__ = ["key", "op", "value"]
+    __slots__ = ["at_ms", "delay_ms", "empty_key", "event_time_ms", "headers", "key", "log", "null_value", "op", "ttl_ms", "value"]
+    AT_MS_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    EMPTY_KEY_FIELD_NUMBER: _ClassVar[int]
+    EVENT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    NULL_VALUE_FIELD_NUMBER: _ClassVar[int]
     OP_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
+    at_ms: int
+    delay_ms: int
+    empty_key: bool
+    event_time_ms: int
+    headers: _containers.RepeatedCompositeFieldContainer[Header]
     key: bytes
+    log: str
+    null_value: bool
     op: Op
+    ttl_ms: int
     value: bytes
-    def __init__(self, op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., event_time_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., log: _Optional[str] = ..., delay_ms: _Optional[int] = ..., at_ms: _Optional[int] = ..., empty_key: bool = ..., null_value: bool = ...) -> None: ...
 
 class Op(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
@@ -1019,6 +1122,9 @@ class Ack(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class TimerKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class MemberChange(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):

@@ -11,6 +11,7 @@
 #include "state/apply.h"
 #include "state/job_fetch.h"
 #include "state/cuts.h"
+#include "state/timer_search.h"
 #include "wal/lineage.h"
 #include "wal/wal.h"
 #include "wire/peer.h"
@@ -38,6 +39,8 @@ struct core_options {
     uint32_t session_use_ms;
     /* Limit of the open jobs of a shared consumer. Default: REPLOG_MAX_OPEN_JOBS. */
     uint32_t max_open_jobs;
+    /* Limit of the timers of a log. Default: REPLOG_MAX_TIMERS. */
+    uint32_t max_timers;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;
@@ -149,6 +152,7 @@ enum core_event_type {
     /* from the keeper's worker */
     CORE_EV_CUTS_FOUND,
     CORE_EV_GATHERED,
+    CORE_EV_TIMERS_FOUND,
     CORE_EV_FETCHED, /* from the reader of jobs */
     /* from the feed worker */
     CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
@@ -167,6 +171,7 @@ enum core_event_type {
     CORE_EV_LOG,      /* create, change, truncate or delete a named log */
     CORE_EV_WORK,     /* lease, end, retry or skip jobs */
     CORE_EV_ARCHIVE,  /* append an ARCHIVE record */
+    CORE_EV_CANCEL_TIMER,
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
     CORE_EV_TRUNCATE,
@@ -186,6 +191,8 @@ struct core_condition {
     struct slice key;
     uint64_t seq;       /* 0: the key does not exist */
     uint64_t found_seq; /* in the store; set by a lookup */
+    struct slice log;   /* the name of its log; empty: that of the append's block */
+    uint64_t log_id;    /* only for a lookup; 0: the default log */
 };
 
 /* The ways in which a member can lack disk space. */
@@ -208,7 +215,7 @@ struct core_append {
      * has received the results of all lower numbers */
     uint64_t session, number, acked_below;
     uint64_t cluster_id; /* refused if this is another cluster; 0: not known */
-    /* Not with ACK_LEADER. The array and its keys must exist until the reply. */
+    /* Not with ACK_LEADER. The array, its keys and its names must exist until the reply. */
     struct core_condition *conditions;
     uint32_t n_conditions;
     /* Shared by the appends of one stream, and used by the core only; NULL: a single append. It is
@@ -220,6 +227,12 @@ struct core_append {
 /* Returns the name of the log of an append that has BLOCK_LOG. */
 static inline struct slice core_append_log(const struct core_append *a) {
     return block_log_name(a->block->data, a->block->size_bytes);
+}
+
+/* Returns the fields of an append's header that do not depend on its place. */
+static inline struct block_header core_append_header(const struct core_append *a) {
+    return (struct block_header){
+        .length = (uint32_t)a->block->size_bytes, .n_records = a->n_records, .flags = a->flags};
 }
 
 /* Returns the job of an append that has BLOCK_JOB. */
@@ -378,6 +391,10 @@ struct core_event {
             bool is_forced;                  /* LOG_DELETE: also if a consumer holds the log */
         } log;
         struct {
+            const char *log;
+            uint64_t seq;
+        } cancel_timer;
+        struct {
             bool outlasts_lag; /* do not fail because this member is behind */
             bool wait_applied; /* reply only after the store has applied the index */
             bool needs_names; /* fail if this member does not know the consumers and sessions yet */
@@ -429,8 +446,9 @@ enum core_effect_type {
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
     /* for the keeper's worker. It borrows the job until it posts the event */
-    CORE_FX_FIND_CUTS, /* cuts_find for each one, then CUTS_FOUND */
-    CORE_FX_GATHER,    /* cuts_gather_carry, then GATHERED */
+    CORE_FX_FIND_CUTS,   /* cuts_find for each one, then CUTS_FOUND */
+    CORE_FX_GATHER,      /* cuts_gather_carry, then GATHERED */
+    CORE_FX_FIND_TIMERS, /* timer_search_run, then TIMERS_FOUND */
     /* for the reader of jobs, likewise */
     CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
@@ -492,6 +510,7 @@ struct replica_reply {
             const struct log_table *logs; /* at commit_seq, valid during the callback */
             const struct ages *ages;      /* likewise */
             uint64_t now_ms;              /* for log_describe */
+            uint64_t time_us;             /* the cluster's time */
         } read_index;
         struct {
             uint64_t seq; /* of the CHECKPOINT record */
@@ -591,13 +610,13 @@ struct core_effect {
             uint64_t token;                    /* identifies the lookup */
             struct core_condition *conditions; /* owned by the core, valid until LOOKED_UP */
             uint32_t n;
-            uint64_t log; /* its id; 0: the default log */
         } lookup;
         struct {
             struct log_cut *cuts;
             unsigned n;
         } find_cuts;
         struct carry_job *gather;
+        struct timer_search *find_timers;
         struct {
             struct job_fetch *job;
             unsigned slot; /* below JOB_FETCHES; each has one fetch at a time */

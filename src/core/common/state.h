@@ -63,6 +63,7 @@ enum wait_kind {
     WAIT_CONSUMER,
     WAIT_LOG,
     WAIT_ARCHIVE,
+    WAIT_TIMER,
     WAIT_CHECKPOINT,
     WAIT_MEMBERS,
     WAIT_INIT,
@@ -96,6 +97,10 @@ struct wait {
             bool truncate;
             uint64_t target_seq; /* the stores must be durable up to here; Truncate: as requested */
         } checkpoint;
+        struct {
+            uint64_t seq;
+            unsigned number; /* among the cancellations of the running round, from 1; 0: none */
+        } timer;
         uint64_t removed; /* WAIT_MEMBERS: the directory that has to be gone; 0: none */
     };
 };
@@ -256,16 +261,18 @@ struct local_log {
 
 /* ---- catalog.c */
 
-/* A block with records of a named log that is not committed yet. */
+/* A block or a part of a named log that is not committed yet. */
 struct named_block {
     uint64_t log_hash, first_seq, last_seq;
-    struct log_mark part;
+    struct log_mark part; /* zeros: no records enter the log */
+    struct timer_change timers;
 };
 struct catalog {
     struct log_table *table;    /* as of the last committed record */
     struct named_block *blocks; /* those before `first` are committed */
     size_t first, n, capacity;
     uint64_t changed_seq; /* the last committed record that has changed a named log */
+    uint64_t timers_seq;  /* the last one that has set a timer */
     uint64_t sampled_ms;  /* of the last samples for the rates */
 };
 
@@ -335,9 +342,9 @@ enum { CONDITIONS_BUCKETS = 2039 }; /* a prime, because ids of sessions may have
 struct conditions {
     struct delayed *first, **last; /* appends whose conditions are being checked, and later ones of
                                       their sessions; `last` is valid if there are any */
-    unsigned n, n_waiting;      /* n_waiting: the store has to catch up before they are checked */
-    uint64_t size_bytes;        /* of all of them */
-    struct recent_keys *recent; /* NULL: not needed */
+    unsigned n, n_waiting;         /* n_waiting: for the store or for a feature level */
+    uint64_t size_bytes;           /* of all of them */
+    struct recent_keys *recent;    /* NULL: not needed */
     uint64_t used_ms;
     uint64_t last_ticket;
     uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
@@ -375,6 +382,18 @@ struct work {
     struct work_wait *decided; /* requests that wait for a commit or a read index */
     size_t n_waits;            /* with those in the queues */
     size_t reply_bytes;        /* of the jobs that they have got */
+};
+
+/* ---- timers.c */
+
+struct timers {
+    struct timer_search *round; /* NULL: none is running */
+    bool is_searching;          /* its FIND_TIMERS effect has no result yet */
+    uint64_t wanted_seq;        /* the end of the log when it began; 0 without a round */
+    uint64_t term;              /* of the round, and of the next two */
+    uint64_t wake_us, seen_seq; /* no timer up to that timers_seq of the catalog is due earlier */
+    uint64_t rest_ms;           /* no timer fires before this time */
+    size_t next_log;            /* the number of the log whose turn it is */
 };
 
 /* ---- reads.c */
@@ -601,7 +620,10 @@ struct presence {
 struct peer_clock {
     bool is_known;     /* offset_us is known */
     int64_t offset_us; /* its wall clock minus this member's monotonic one */
-    uint64_t sent_ms;  /* time of the last message with this member's clock */
+    /* Since low_ms, all messages have shown a lower offset, at most low_us; low_ms 0: no. */
+    uint64_t low_ms;
+    int64_t low_us;
+    uint64_t sent_ms; /* time of the last message with this member's clock */
 };
 
 struct times {
@@ -670,6 +692,7 @@ struct core {
     struct conditions conditions;
     struct job_queues jobs;
     struct work work;
+    struct timers timers;
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;

@@ -15,6 +15,7 @@
 enum {
     SEND_EVERY_MS = 100,
     NOTE_EVERY_MS = 1000,
+    LATE_MS = 3000,       /* a message may be this late, for this long, without moving a clock */
     MAX_STEP_US = 999983, /* a prime, because cluster ids are odd */
     FIRST_AGES = 32       /* number of ages that are derived from the timestamps in the log */
 };
@@ -61,9 +62,13 @@ static int64_t median_clock(struct core *c) {
     return clocks[(n - 1) / 2];
 }
 
-uint64_t times_stamp(struct core *c) {
+uint64_t times_now_us(const struct core *c) {
     int64_t now_us = (int64_t)(c->now_ms * 1000) + c->times.clock_us;
-    if (now_us > (int64_t)c->times.last_us) c->times.last_us = (uint64_t)now_us;
+    return now_us > (int64_t)c->times.last_us ? (uint64_t)now_us : c->times.last_us;
+}
+
+uint64_t times_stamp(struct core *c) {
+    c->times.last_us = times_now_us(c);
     return c->times.last_us;
 }
 
@@ -93,10 +98,24 @@ void times_send_soon(struct core_peer *p) {
     p->clock.sent_ms = 0;
 }
 
+/* A late message shows a clock that is behind. Delays that began by that clock would end early. So
+ * a small step back counts only if it lasts. */
+static void follow_clock(struct peer_clock *clock, int64_t offset_us, uint64_t now_ms) {
+    int64_t behind_us = clock->is_known ? clock->offset_us - offset_us : 0;
+    if (behind_us > 0 && behind_us < (int64_t)LATE_MS * 1000) {
+        if (!clock->low_ms || offset_us > clock->low_us) clock->low_us = offset_us;
+        if (!clock->low_ms) clock->low_ms = now_ms;
+        if (now_ms - clock->low_ms < LATE_MS) return;
+        offset_us = clock->low_us;
+    }
+    clock->is_known = true;
+    clock->offset_us = offset_us;
+    clock->low_ms = 0;
+}
+
 void times_received(struct core *c, struct core_peer *p, const struct peer_msg *msg) {
     if (msg->wall_ms == 0 || msg->wall_ms > MAX_WALL_MS) return;
-    p->clock.is_known = true;
-    p->clock.offset_us = clock_of(c, msg->wall_ms * 1000);
+    follow_clock(&p->clock, clock_of(c, msg->wall_ms * 1000), c->now_ms);
     if (c->leader == p->incarnation)
         ages_learn(&c->times.ages, msg->old_seq, msg->age_ms, c->now_ms);
 }

@@ -12,6 +12,8 @@ void times_compare_clocks(struct core *c);
 /* Returns the timestamp for a new block of this leader, in microseconds since 1970. It is never
  * lower than an earlier one. */
 uint64_t times_stamp(struct core *c);
+/* Returns the same on any member, but a later timestamp may still be lower. */
+uint64_t times_now_us(const struct core *c);
 /* Precedes the first block after a restore or recovery. If the timestamps stand still, advances
  * them by up to a second, according to the cluster's random id. Otherwise two clusters from one
  * backup would give new records the same seqs and times, which are the ids of jobs. */

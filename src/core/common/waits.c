@@ -12,6 +12,7 @@ static const struct {
     [WAIT_CONSUMER] = {1024, "the change may still take effect, retry"},
     [WAIT_LOG] = {1024, "the change may still take effect, retry"},
     [WAIT_ARCHIVE] = {8, "the change may still take effect, retry"},
+    [WAIT_TIMER] = {4096, ""}, /* ends before its record is appended */
     [WAIT_CHECKPOINT] = {64, "retry"},
     [WAIT_MEMBERS] = {16, "the change may still take effect"},
     [WAIT_INIT] = {16, ""}, /* needs no leader */
@@ -60,7 +61,7 @@ bool wait_expire(struct core *c, const struct wait *w, struct core_effects *fx) 
 void waits_leader_lost(struct core *c, enum wait_kind kind, struct core_effects *fx) {
     struct waits *k = &c->waits[kind];
     for (size_t i = 0; i < k->n; i++) {
-        if (kind == WAIT_LOG && !k->items[i].seq)
+        if ((kind == WAIT_LOG || kind == WAIT_TIMER) && !k->items[i].seq)
             core_not_leader(c, fx, k->items[i].token);
         else
             fx_fail(c, fx, k->items[i].token, REPLOG_UNAVAILABLE,

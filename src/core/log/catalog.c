@@ -21,6 +21,19 @@ void catalog_free(struct core *c) {
 
 /* ---- Blocks */
 
+static bool add_parts(struct catalog *k, const uint8_t *bytes, const struct block_header *h) {
+    struct part part;
+    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
+        struct block_header own = part_header(h, &part);
+        if (!ARRAY_GROW(k->blocks, k->n, k->capacity)) return false;
+        k->blocks[k->n++] =
+            (struct named_block){log_name_hash(part.log), own.first_seq, block_last_seq(&own),
+                                 part_enters_log(&part) ? log_mark_of(&own) : (struct log_mark){0},
+                                 timer_change_of(h, &part)};
+    }
+    return true;
+}
+
 bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h) {
     struct catalog *k = &c->catalog;
     if (k->first > 0 && k->first >= k->n / 2) {
@@ -28,9 +41,13 @@ bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header
         memmove(k->blocks, k->blocks + k->first, k->n * sizeof *k->blocks);
         k->first = 0;
     }
+    if (h->flags & (BLOCK_PARTS | BLOCK_TTL)) return add_parts(k, bytes, h);
     if (!ARRAY_GROW(k->blocks, k->n, k->capacity)) return false;
-    k->blocks[k->n++] = (struct named_block){log_name_hash(block_log_name(bytes, h->length)),
-                                             h->first_seq, block_last_seq(h), log_mark_of(h)};
+    k->blocks[k->n++] =
+        (struct named_block){.log_hash = log_name_hash(block_log_name(bytes, h->length)),
+                             .first_seq = h->first_seq,
+                             .last_seq = block_last_seq(h),
+                             .part = log_mark_of(h)};
     return true;
 }
 
@@ -39,12 +56,20 @@ void catalog_truncate(struct core *c, uint64_t keep_seq) {
     while (k->n > k->first && k->blocks[k->n - 1].last_seq > keep_seq) k->n--;
 }
 
+static void commit_timers(struct catalog *k, struct named_log *log, const struct named_block *b) {
+    timer_change_apply(&log->state.timers, &b->timers);
+    if (b->timers.added.n == 0) return;
+    catalog_wake_by(log, b->timers.added.floor.due_us);
+    k->timers_seq = b->last_seq;
+}
+
 void catalog_commit_blocks(struct core *c, uint64_t seq) {
     struct catalog *k = &c->catalog;
     for (; k->first < k->n && k->blocks[k->first].last_seq <= seq; k->first++) {
         const struct named_block *b = &k->blocks[k->first];
         struct named_log *log = log_table_find_hash(k->table, b->log_hash);
-        if (log) log_state_add(&log->state, b->first_seq, b->last_seq, b->part);
+        if (log && b->part.bytes) log_state_add(&log->state, b->first_seq, b->last_seq, b->part);
+        if (log && (b->timers.added.n || b->timers.ended_bytes)) commit_timers(k, log, b);
         k->changed_seq = b->last_seq;
     }
 }
@@ -107,6 +132,17 @@ void catalog_propose_change(struct named_log *log, const struct log_record *reco
 struct named_log *catalog_find(struct core *c, struct slice name) {
     struct named_log *log = log_table_find(c->catalog.table, name);
     return log && !catalog_proposed(c, log)->is_deleted ? log : NULL;
+}
+
+void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t last_seq) {
+    struct block_header h = core_append_header(a);
+    struct part part;
+    h.first_seq = last_seq + 1 - h.n_records;
+    for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
+        struct named_log *log = part_enters_log(&part) ? catalog_find(c, part.log) : NULL;
+        struct block_header own = part_header(&h, &part);
+        if (log) catalog_propose_data(log, block_data_seq(&own));
+    }
 }
 
 uint64_t catalog_last_data_seq(struct core *c, struct named_log *log) {

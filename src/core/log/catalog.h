@@ -36,5 +36,15 @@ void catalog_propose_change(struct named_log *log, const struct log_record *reco
 static inline void catalog_propose_data(struct named_log *log, uint64_t seq) {
     log->proposed.data_seq = seq;
 }
+/* Does the same for each part of an append that ends at last_seq. */
+void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t last_seq);
+/* Notes that a round takes care of all timers that a log from catalog_find has now. */
+static inline void catalog_sleep(struct named_log *log) {
+    log->proposed.wake_us = UINT64_MAX;
+}
+/* Notes that a timer of the log may be due at this time. */
+static inline void catalog_wake_by(struct named_log *log, uint64_t due_us) {
+    log->proposed.wake_us = min_u64(log->proposed.wake_us, due_us);
+}
 
 #endif

@@ -74,13 +74,18 @@ void replay_applied(struct core *c, uint64_t seq) {
     update_lag(&c->replay, c->now_ms);
 }
 
+/* Returns the seq that jobs or timers need in the store. */
+static uint64_t wanted_seq(const struct core *c) {
+    return max_u64(c->jobs.wanted_seq, c->timers.wanted_seq);
+}
+
 static bool is_due(const struct core *c) {
     const struct replay *r = &c->replay;
     /* Readers get the records of named logs from the store. One step at a time is enough. */
     if (r->has_followers && c->catalog.changed_seq > r->ordered_seq &&
         r->applied_seq == r->ordered_seq)
         return true;
-    if (c->jobs.wanted_seq > r->ordered_seq && r->applied_seq == r->ordered_seq) return true;
+    if (wanted_seq(c) > r->ordered_seq && r->applied_seq == r->ordered_seq) return true;
     return c->now_ms - r->ordered_ms >= STEP_MS || c->reads.n > 0 || r->waiting_bytes >= STEP_BYTES;
 }
 
@@ -90,7 +95,7 @@ static bool is_due(const struct core *c) {
 static uint64_t applicable_seq(struct core *c, uint64_t safe_seq, struct core_effects *fx) {
     uint64_t synced_seq = c->log.synced_seq;
     if (c->options.acks_are_durable || safe_seq <= synced_seq) return safe_seq;
-    if (c->reads.n > 0 || c->jobs.wanted_seq > synced_seq) local_log_request_sync(c, safe_seq, fx);
+    if (c->reads.n > 0 || wanted_seq(c) > synced_seq) local_log_request_sync(c, safe_seq, fx);
     return synced_seq;
 }
 

@@ -16,6 +16,7 @@
 #include "core/requests/conditions.h"
 #include "core/requests/reads.h"
 #include "core/requests/retries.h"
+#include "core/requests/targets.h"
 #include "core/requests/work.h"
 
 enum {
@@ -290,6 +291,12 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND,
                   "the append finishes a job, and this cluster has no shared consumer");
         break;
+    case SESSION_NO_TIMER:
+        fx_refuse_caused(c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_TIMER),
+                         "no records with seq %" PRIu64 " wait in this log: they may have entered "
+                         "it, or were cancelled. To end the TTL of a key, write the key again",
+                         why->number);
+        break;
     case SESSION_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
             fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
@@ -318,6 +325,12 @@ static bool wait_for(struct core *c, enum ack_level ack, const struct pending *p
             "too many appends are waiting; the outcome is unknown: repeat it only with the same "
             "session and sequence");
     return false;
+}
+
+void admission_await(struct core *c, const struct wait *w, uint64_t seq, struct core_effects *fx) {
+    const struct pending p = {
+        .token = w->token, .first_seq = seq, .last_seq = seq, .deadline_ms = w->deadline_ms};
+    (void)wait_for(c, ACK_QUORUM, &p, fx);
 }
 
 /* Refuses a tenant, which may have to wait although other callers have idle sessions. */
@@ -360,11 +373,14 @@ static bool is_for_another(struct core *c, const struct core_event *event,
     return true;
 }
 
-/* Returns true if an append may enter its log, and sets *log to that; NULL: the default log. */
+/* Returns true if an append may enter its log, and sets *log to that. NULL: it has parts, or is
+ * for the default log. */
 static bool is_accepted(struct core *c, const struct core_append *a, struct named_log **log,
                         struct rejected_record *rejected) {
     *log = a->flags & BLOCK_LOG ? catalog_find(c, core_append_log(a)) : NULL;
-    if (!*log && (a->flags & BLOCK_LOG))
+    if (targets_apply_to(a)) rejected->condition = targets_rejection(c, a);
+    if (rejected->condition) return false;
+    if (!*log && (a->flags & (BLOCK_LOG | BLOCK_PARTS)) == BLOCK_LOG)
         rejected->condition = REJECTED_NO_LOG;
     else if ((a->flags & BLOCK_JOB) && work_check_lease(c, core_append_job(a)) != LEASE_HOLDS)
         rejected->condition = REJECTED_NO_LEASE;
@@ -386,6 +402,7 @@ static void append(struct core *c, const struct core_append *a, struct pending *
                                        a->acked_below, fx);
         if (log && p->last_seq)
             catalog_propose_data(log, p->last_seq - ((a->flags & BLOCK_BATCH) != 0));
+        if ((a->flags & BLOCK_PARTS) && p->last_seq) catalog_propose_parts(c, a, p->last_seq);
         if ((a->flags & BLOCK_JOB) && p->last_seq) work_finish(c, core_append_job(a));
         return;
     }
@@ -420,8 +437,7 @@ static void repeat(struct core *c, const struct core_event *event,
 }
 
 static bool only_deletes(const struct core_append *a) {
-    struct block_header header = {.length = (uint32_t)a->block->size_bytes,
-                                  .n_records = a->n_records};
+    const struct block_header header = core_append_header(a);
     struct block_walk at = {0};
     replog_record record;
     while (block_next(a->block->data, &header, &at, &record))
@@ -472,6 +488,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return;
     }
+    if (targets_apply_to(a) && targets_refuse(c, event, fx)) return;
     if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
     if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) {

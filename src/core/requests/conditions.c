@@ -16,7 +16,9 @@
  * name. A seq below the id belongs to an earlier log with that name, so the key does not exist.
  *
  * The index begins with the first such append, and ends some time after the last one. Without them,
- * appends cost nothing more. */
+ * appends cost nothing more.
+ *
+ * The first appends that need LEVEL_EXTRAS are delayed in the same way, until it is in force. */
 #include "core/requests/conditions.h"
 
 #include <inttypes.h>
@@ -31,6 +33,7 @@
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/recent_keys.h"
+#include "core/requests/targets.h"
 
 enum {
     MAX_DELAYED = 32768,
@@ -44,7 +47,7 @@ enum {
 };
 
 enum delayed_state {
-    DELAYED_WAITS, /* until the store has applied the records before the index */
+    DELAYED_WAITS, /* for its level, or until the store has applied the records before the index */
     DELAYED_LOOKS, /* the read workers use `copies` */
     DELAYED_READY,
     DELAYED_REFUSED /* during its lookup; it counts towards the limits until that ends */
@@ -56,6 +59,7 @@ struct delayed {
     struct delayed *next_in_bucket;  /* only for the newest one of a session */
     struct core_event event;         /* the append, with a reference to its block */
     enum delayed_state state;
+    uint64_t started_ms;
     uint64_t looked_seq; /* the store had applied the records up to here before it was read */
     uint64_t ticket;     /* of its lookup; the token of a refused append may be used again */
     uint64_t size_bytes; /* of its block and its keys */
@@ -164,6 +168,19 @@ static void begin_index(struct core *c, uint64_t begin_seq) {
     c->conditions.recent = recent_keys_new(begin_seq, (size_t)n, rng_next(&c->rng));
 }
 
+static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
+                        const struct block_header *h) {
+    struct part part;
+    replog_record record;
+    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
+        if (!part_enters_log(&part)) continue;
+        uint64_t log = log_name_hash(part.log);
+        for (struct block_walk walk = {0}; part_next_record(&part, &walk, &record);)
+            if (!recent_keys_add(recent, log, &record)) return false;
+    }
+    return true;
+}
+
 /* Adds the records of a run of blocks. Returns false if the index cannot take them. */
 static bool index_run(struct recent_keys *recent, const struct blob_slice *run) {
     struct block_header h;
@@ -172,9 +189,10 @@ static bool index_run(struct recent_keys *recent, const struct blob_slice *run) 
         struct block_walk walk = {0};
         replog_record record;
         CHECK(block_peek(bytes, run->size_bytes - at, &h, NULL) == REPLOG_OK);
-        uint64_t log = h.flags & BLOCK_LOG ? log_name_hash(block_log_name(bytes, h.length)) : 0;
-        while ((h.flags & BLOCK_KEYED) && block_next(bytes, &h, &walk, &record))
-            if (!recent_keys_add(recent, log, &record)) return false;
+        if (!(h.flags & BLOCK_KEYED)) continue;
+        if (!index_parts(recent, bytes, &h)) return false;
+        while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))
+            if (!recent_keys_add(recent, 0, &record)) return false;
     }
     return true;
 }
@@ -182,6 +200,7 @@ static bool index_run(struct recent_keys *recent, const struct blob_slice *run) 
 /* Returns the lowest seq up to which some lookup has read the store. */
 static uint64_t needed_seq(const struct core *c) {
     uint64_t seq = c->replay.applied_seq;
+    if (c->timers.round) seq = min_u64(seq, c->timers.wanted_seq);
     for (const struct delayed *d = c->conditions.first; d; d = d->next) {
         if (d->state == DELAYED_WAITS || d->state == DELAYED_REFUSED) continue;
         if (d->event.append.n_conditions > 0 && d->looked_seq < seq) seq = d->looked_seq;
@@ -217,27 +236,53 @@ static bool has_index(struct core *c) {
     return k->recent && applied_seq >= recent_keys_begin_seq(k->recent);
 }
 
+bool conditions_cover(struct core *c, uint64_t seq) {
+    struct conditions *k = &c->conditions;
+    k->used_ms = c->now_ms;
+    if (!k->recent) begin_index(c, max_u64(seq, c->log.tail.base.seq));
+    conditions_index(c);
+    return k->recent && recent_keys_begin_seq(k->recent) <= seq;
+}
+
 /* ---- Lookups */
 
+static uint64_t log_id_of(const struct core *c, const struct core_append *a, struct slice name) {
+    if (!(a->flags & BLOCK_LOG)) return 0;
+    const struct named_log *log =
+        log_table_find(c->catalog.table, name.size_bytes ? name : core_append_log(a));
+    return log ? log->state.id : UINT64_MAX;
+}
+
+/* Returns true if an append waits for LEVEL_EXTRAS. One of a stream without a session is refused
+ * instead, because later ones would overtake it. */
+static bool awaits_level(struct core *c, const struct core_append *a) {
+    return targets_apply_to(a) && (a->session || !a->is_cut) && targets_lack_level(c, a);
+}
+
+/* Moves a new or waiting append on, or repeats its lookup. */
 static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
     const struct core_append *a = &d->event.append;
     bool was_waiting = d->state == DELAYED_WAITS;
     c->conditions.used_ms = c->now_ms;
-    d->state = has_index(c) ? DELAYED_LOOKS : DELAYED_WAITS;
+    if (awaits_level(c, a))
+        d->state = DELAYED_WAITS;
+    else if (a->n_conditions == 0)
+        d->state = DELAYED_READY;
+    else
+        d->state = has_index(c) ? DELAYED_LOOKS : DELAYED_WAITS;
     if (d->state == DELAYED_WAITS) {
         c->conditions.n_waiting += !was_waiting;
         return;
     }
     c->conditions.n_waiting -= was_waiting;
+    if (d->state == DELAYED_READY) return;
     d->looked_seq = c->replay.applied_seq;
     struct core_effect *e = fx_add(fx, CORE_FX_LOOKUP);
     e->lookup.token = d->ticket = ++c->conditions.last_ticket;
     e->lookup.conditions = d->copies;
     e->lookup.n = a->n_conditions;
-    e->lookup.log = 0;
-    if (!(a->flags & BLOCK_LOG)) return;
-    const struct named_log *log = log_table_find(c->catalog.table, core_append_log(a));
-    e->lookup.log = log ? log->state.id : UINT64_MAX;
+    for (uint32_t i = 0; i < a->n_conditions; i++)
+        d->copies[i].log_id = log_id_of(c, a, a->conditions[i].log);
 }
 
 void conditions_applied(struct core *c, struct core_effects *fx) {
@@ -266,7 +311,8 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
     struct conditions *k = &c->conditions;
     const struct core_append *a = &event->append;
     bool is_behind = k->first && *newest_of(k, a->session);
-    if ((a->n_conditions == 0 && !is_behind) || is_repeated(c, a)) return false;
+    if ((a->n_conditions == 0 && !is_behind && !awaits_level(c, a)) || is_repeated(c, a))
+        return false;
     if (a->n_conditions > 0 &&
         upgrade_gate(c, LEVEL_NAMES, "conditions", event->token, NULL, fx) != GATE_OPEN)
         return true;
@@ -288,7 +334,8 @@ bool conditions_delay(struct core *c, const struct core_event *event, struct cor
         return true;
     }
     link_delayed(k, d);
-    if (a->n_conditions > 0) look(c, d, fx);
+    d->started_ms = c->now_ms;
+    look(c, d, fx);
     return true;
 }
 
@@ -301,8 +348,8 @@ static bool is_covered(const struct core *c, const struct delayed *d) {
            (recent && recent_keys_begin_seq(recent) <= d->looked_seq);
 }
 
-static uint64_t actual_seq(struct core *c, struct named_log *log,
-                           const struct core_condition *condition) {
+uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
+                               const struct core_condition *condition) {
     uint64_t seq = condition->found_seq;
     if (condition->key.size_bytes == 0)
         return log ? catalog_last_data_seq(c, log) : c->log.last_data_seq;
@@ -311,15 +358,23 @@ static uint64_t actual_seq(struct core *c, struct named_log *log,
     return log && seq < log->state.id ? 0 : seq;
 }
 
+/* Returns the log of a condition, which is `own` unless it names one. */
+static struct named_log *log_of(struct core *c, const struct core_condition *condition,
+                                struct named_log *own) {
+    return condition->log.size_bytes ? catalog_find(c, condition->log) : own;
+}
+
 bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
                      struct rejected_record *rejected) {
-    for (uint32_t i = 0; log && log->state.no_kv && i < a->n_conditions; i++) {
-        if (a->conditions[i].key.size_bytes == 0) continue;
-        *rejected = (struct rejected_record){.condition = REJECTED_NO_KV};
+    for (uint32_t i = 0; (a->flags & BLOCK_LOG) && i < a->n_conditions; i++) {
+        const struct named_log *its = log_of(c, &a->conditions[i], log);
+        if (its && (!its->state.no_kv || a->conditions[i].key.size_bytes == 0)) continue;
+        *rejected = (struct rejected_record){.condition = its ? REJECTED_NO_KV : REJECTED_NO_LOG};
         return false;
     }
     for (uint32_t i = 0; i < a->n_conditions; i++) {
-        uint64_t seq = actual_seq(c, log, &a->conditions[i]);
+        uint64_t seq =
+            conditions_actual_seq(c, log_of(c, &a->conditions[i], log), &a->conditions[i]);
         if (seq == a->conditions[i].seq) continue;
         *rejected = (struct rejected_record){.condition = i + 1, .actual_seq = seq};
         return false;
@@ -338,8 +393,10 @@ static struct delayed *take(struct core *c, struct delayed *d) {
 }
 
 static void refuse_late(struct core *c, const struct delayed *d, struct core_effects *fx) {
-    fx_refuse(c, fx, d->event.token, REPLOG_DEADLINE_EXCEEDED,
-              "the conditions were not checked in time");
+    fx_refuse(c, fx, d->event.token, REPLOG_DEADLINE_EXCEEDED, "%s",
+              upgrade_has_level(c, LEVEL_EXTRAS) || !targets_apply_to(&d->event.append)
+                  ? "the conditions were not checked in time"
+                  : "the members were not prepared for this append in time: retry");
 }
 
 /* Passes an append on, and later ones of its session, as far as they are ready. */
@@ -405,6 +462,19 @@ static void refuse_delayed(struct core *c, bool has_stepped_down, struct core_ef
     }
 }
 
+/* Has the level raised for which appends wait, or refuses them. */
+static void demand_level(struct core *c, struct core_effects *fx) {
+    for (struct delayed *d = c->conditions.first, *next; d; d = next) {
+        next = d->next;
+        if (d->state != DELAYED_WAITS || !awaits_level(c, &d->event.append)) continue;
+        struct wait w = wait_of(c, &d->event);
+        w.started_ms = d->started_ms;
+        if (targets_gate(c, w.token, &w, fx) != GATE_REFUSED) continue;
+        unlink_delayed(c, d);
+        free_delayed(d);
+    }
+}
+
 /* Passes on appends that were behind one that has ended. */
 static void advance_all(struct core *c, struct core_effects *fx) {
     struct delayed *d = c->conditions.first;
@@ -419,9 +489,10 @@ void conditions_tick(struct core *c, struct core_effects *fx) {
     struct conditions *k = &c->conditions;
     if (k->recent && !k->first && c->now_ms - k->used_ms >= RECENT_IDLE_MS) drop_index(c);
     if (!k->first) {
-        k->needed_seq = c->replay.applied_seq;
+        k->needed_seq = needed_seq(c);
         return;
     }
+    if (k->n_waiting > 0) demand_level(c, fx);
     refuse_delayed(c, false, fx);
     conditions_applied(c, fx);
     advance_all(c, fx);

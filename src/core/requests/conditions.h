@@ -5,13 +5,19 @@
 #include "core/common/state.h"
 
 void conditions_free(struct core *c);
-/* Takes over an append that has conditions, or that follows such an append of its session. Returns
- * false if it can be appended at once. */
+/* Takes over an append that has conditions, waits for its level, or follows such an append of its
+ * session. Returns false if it can be appended at once. */
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Returns true if all conditions hold at the end of the log. Otherwise sets *rejected. Only for
- * admission_resume. `log` is that of the append; NULL: the default log. */
+ * admission_resume. `log` is that of the append; NULL: the default log, or it has parts. */
 bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
                      struct rejected_record *rejected);
+/* Returns true if the index has all records after `seq`. Otherwise it will, for a later seq. */
+bool conditions_cover(struct core *c, uint64_t seq);
+/* Returns the seq that a condition needs at the end of the log. The index must cover the records
+ * that the store lacked when it gave found_seq. */
+uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
+                               const struct core_condition *condition);
 /* Processes the result of a LOOKUP effect. */
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Adds new blocks to the index, if there is one. Called before blocks are dropped from memory. */

@@ -18,6 +18,7 @@
 #include "core/common/effects.h"
 #include "core/common/presence.h"
 #include "core/common/queries.h"
+#include "core/common/times.h"
 #include "core/common/upcalls.h"
 #include "core/requests/admission.h"
 
@@ -243,6 +244,7 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         reply->read_index.logs = c->catalog.table;
         reply->read_index.ages = &c->times.ages;
         reply->read_index.now_ms = c->now_ms;
+        reply->read_index.time_us = times_now_us(c);
     }
     drop(c, r);
 }

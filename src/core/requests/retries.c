@@ -9,6 +9,8 @@ uint64_t retries_content(const struct core_append *a) {
     for (uint32_t i = 0; i < a->n_conditions; i++) {
         const struct core_condition *condition = &a->conditions[i];
         hash = hash128(condition->key.data, condition->key.size_bytes, hash + condition->seq).low;
+        if (condition->log.size_bytes)
+            hash = hash128(condition->log.data, condition->log.size_bytes, hash).low;
     }
     return hash | 1;
 }

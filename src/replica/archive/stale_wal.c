@@ -16,8 +16,12 @@ static bool is_stale(const struct log_table *table, const struct block_header *h
     if (!(h->flags & BLOCK_LOG)) return false;
     if (h->flags & BLOCK_CONTROL)
         return block_next(bytes, h, &(struct block_walk){0}, &r) && carries_dropped(table, &r);
-    const struct named_log *log = log_table_find(table, block_log_name(bytes, h->length));
-    return !log || h->first_seq < log->state.first_seq;
+    struct part part;
+    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
+        const struct named_log *log = log_table_find(table, part.log);
+        if (!log || part.first_seq < log->state.first_seq) return true;
+    }
+    return false;
 }
 
 /* An error ends the search. The WAL was trimmed or is damaged then, and records follow from both.

@@ -30,11 +30,26 @@ static void gather(struct task *task) {
     inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_GATHERED});
 }
 
+static void find_timers(struct task *task) {
+    struct keeper_worker *k = WORKER_OF(task, timer_task);
+    const replog_error *err = &k->timers->error;
+    timer_search_run(k->store, k->timers);
+    if (err->status == REPLOG_DATA_LOSS)
+        k->store_damaged(k->user, err);
+    else if (err->status != REPLOG_OK)
+        log_problem(k->inbox->io->log, LOG_WARN, "timers_failed", log_text("error", err->text));
+    inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_TIMERS_FOUND});
+}
+
 void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) {
     struct task *task = fx->type == CORE_FX_GATHER ? &k->gather_task : &k->cut_task;
     if (fx->type == CORE_FX_GATHER) {
         k->job = fx->gather;
         task->run = gather;
+    } else if (fx->type == CORE_FX_FIND_TIMERS) {
+        k->timers = fx->find_timers;
+        task = &k->timer_task;
+        task->run = find_timers;
     } else {
         k->cuts = fx->find_cuts.cuts;
         k->n_cuts = fx->find_cuts.n;

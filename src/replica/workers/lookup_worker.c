@@ -10,7 +10,6 @@ struct lookup {
     uint64_t token;
     struct core_condition *conditions;
     uint32_t n;
-    uint64_t log;
     replog_status status;
 };
 
@@ -27,10 +26,11 @@ static void look(struct lookup_worker *l, struct lookup *lookup) {
         struct core_condition *condition = &lookup->conditions[i];
         condition->found_seq = 0;
         if (condition->key.size_bytes == 0) continue;
-        lookup->status = lookup->log ? history_get(l->store, lookup->log, condition->key, NULL,
-                                                   &condition->found_seq, &err)
-                                     : l->store->ops->get(l->store, condition->key, NULL,
-                                                          &condition->found_seq, &err);
+        lookup->status =
+            condition->log_id
+                ? history_get(l->store, condition->log_id, condition->key, NULL,
+                              &condition->found_seq, &err)
+                : l->store->ops->get(l->store, condition->key, NULL, &condition->found_seq, &err);
         if (lookup->status == REPLOG_NOT_FOUND) lookup->status = REPLOG_OK;
     }
     if (lookup->status == REPLOG_DATA_LOSS) l->store_damaged(l->user, &err);
@@ -55,10 +55,8 @@ void lookup_worker_look(struct lookup_worker *l, const struct core_effect *fx) {
         CHECK_MEMORY(l->group);
         *l->group = (struct lookup_group){.task.run = run, .worker = l};
     }
-    l->group->lookups[l->group->n++] = (struct lookup){.token = fx->lookup.token,
-                                                       .conditions = fx->lookup.conditions,
-                                                       .n = fx->lookup.n,
-                                                       .log = fx->lookup.log};
+    l->group->lookups[l->group->n++] = (struct lookup){
+        .token = fx->lookup.token, .conditions = fx->lookup.conditions, .n = fx->lookup.n};
     if (l->group->n == GROUP_LOOKUPS) lookup_worker_start(l);
 }
 

@@ -1,0 +1,44 @@
+#include "core/requests/targets.h"
+
+#include <inttypes.h>
+
+#include "core/common/effects.h"
+#include "core/log/catalog.h"
+
+uint32_t targets_rejection(struct core *c, const struct core_append *a) {
+    const struct block_header h = core_append_header(a);
+    struct part part;
+    for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
+        const struct named_log *log = catalog_find(c, part.log);
+        if (!log) return REJECTED_NO_LOG;
+        if (log->state.no_kv && (part.flags & BLOCK_TTL)) return REJECTED_NO_KV;
+    }
+    return 0;
+}
+
+bool targets_lack_level(struct core *c, const struct core_append *a) {
+    return !upgrade_has_level(c, LEVEL_EXTRAS) && !targets_rejection(c, a);
+}
+
+enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,
+                               struct core_effects *fx) {
+    return upgrade_gate(c, LEVEL_EXTRAS,
+                        "the first header, event time, timer or batch over several logs", token, w,
+                        fx);
+}
+
+bool targets_refuse(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    const struct block_header h = core_append_header(a);
+    struct part part;
+    if (targets_lack_level(c, a)) return targets_gate(c, event->token, NULL, fx) != GATE_OPEN;
+    for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
+        const struct named_log *log = timer_is_changed_by(&part) ? catalog_find(c, part.log) : NULL;
+        if (!log || log->state.timers.n < c->options.max_timers) continue;
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "log %s has %" PRIu64 " timers, limit %" PRIu32 ": cancel some, or retry later",
+                  log->state.name, log->state.timers.n, c->options.max_timers);
+        return true;
+    }
+    return false;
+}

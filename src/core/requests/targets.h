@@ -1,0 +1,21 @@
+/* targets.h: checks the logs of an append that has extras or parts. For a leader that is ready. */
+#ifndef CORE_REQUESTS_TARGETS_H
+#define CORE_REQUESTS_TARGETS_H
+
+#include "core/cluster/upgrade.h"
+
+static inline bool targets_apply_to(const struct core_append *a) {
+    return a->flags & (BLOCK_EXTRAS | BLOCK_PARTS);
+}
+/* Returns REJECTED_NO_LOG or REJECTED_NO_KV if a part cannot enter its log, otherwise 0. */
+uint32_t targets_rejection(struct core *c, const struct core_append *a);
+/* Returns true if the append needs LEVEL_EXTRAS first. One that is rejected does not. */
+bool targets_lack_level(struct core *c, const struct core_append *a);
+/* Passes an append that lacks the level through upgrade_gate. */
+enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,
+                               struct core_effects *fx);
+/* Refuses an append that lacks the level, or whose log has too many timers. Returns true if it
+ * did. */
+bool targets_refuse(struct core *c, const struct core_event *event, struct core_effects *fx);
+
+#endif

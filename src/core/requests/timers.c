@@ -1,0 +1,285 @@
+/* Timers are only in the store, so their number costs neither memory nor time in an election. A
+ * leader ends them in rounds, one at a time:
+ *
+ * 1. It notes the time, the end of its log, the logs with due timers, and the cancellations.
+ * 2. Once the store has applied that end, a worker reads the timers (state/timer_search.h).
+ * 3. The leader appends a part for each timer. Applying the part also deletes the timer.
+ *
+ * The store of step 2 has all earlier rounds, also those of other leaders, so no timer ends twice.
+ * A timer that it lacks was set after step 1, and is not due before that time. So the timers of a
+ * log fire strictly in their order, on which the floor of state/timer.h relies. */
+#include "core/requests/timers.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/common/waits.h"
+#include "core/log/catalog.h"
+#include "core/log/leadership.h"
+#include "core/log/local_log.h"
+#include "core/log/replay.h"
+#include "core/requests/admission.h"
+#include "core/requests/conditions.h"
+#include "core/requests/reads.h"
+
+enum {
+    /* A round delays other appends, so it is small. It also waits for the store, so it grows by
+     * these sizes for each LAG_STEP_MS of lag. Otherwise busy writers would outrun their timers. */
+    ROUND_TIMERS = 1024,
+    ROUND_BYTES = 256 << 10,
+    LAG_STEP_MS = 8,
+    MAX_STEPS = 32,
+    FOLLOWER_LAG_MS = 500, /* from this lag of a follower's store on, rounds have pauses */
+    LAG_REST_MS = 50,
+    FAILURE_REST_MS = 250
+};
+
+static bool may_append(const struct core *c) {
+    return core_may_propose(c) && !leadership_next(c);
+}
+
+void timers_free(struct core *c) {
+    timer_search_free(c->timers.round);
+    c->timers.round = NULL;
+    c->timers.wanted_seq = 0;
+    c->timers.is_searching = false;
+}
+
+/* ---- The beginning of a round */
+
+static struct timer_search *open_round(struct core *c) {
+    struct timers *t = &c->timers;
+    if (t->round) return t->round;
+    t->round = calloc(1, sizeof *t->round);
+    CHECK_MEMORY(t->round);
+    t->round->now_us = times_stamp(c);
+    t->wanted_seq = tail_end(&c->log.tail).seq;
+    return t->round;
+}
+
+static void choose_logs(struct core *c) {
+    struct timers *t = &c->timers;
+    uint64_t now_us = times_now_us(c);
+    if (now_us < t->wake_us && t->seen_seq == c->catalog.timers_seq) return;
+    t->seen_seq = c->catalog.timers_seq;
+    t->wake_us = UINT64_MAX;
+    size_t n = log_table_count(c->catalog.table);
+    for (size_t i = t->next_log, end = i + n; i < end; i++) {
+        struct named_log *log = log_table_at(c->catalog.table, i % n);
+        if (log->state.timers.n == 0 || catalog_proposed(c, log)->is_deleted) continue;
+        uint64_t due_us = max_u64(log->proposed.wake_us, log->state.timers.floor.due_us);
+        t->wake_us = min_u64(t->wake_us, due_us);
+        if (due_us > now_us) continue;
+        struct timer_search *s = open_round(c);
+        s->logs[s->n_logs++] = (struct due_log){
+            .id = log->state.id, .name_hash = log_name_hash(slice_of_text(log->state.name))};
+        catalog_sleep(log);
+        if (s->n_logs == 1 || s->n_logs == TIMER_SEARCH_LOGS) t->next_log = i % n + 1;
+        if (s->n_logs == TIMER_SEARCH_LOGS) return;
+    }
+}
+
+static void choose_cancels(struct core *c) {
+    const struct waits *waits = &c->waits[WAIT_TIMER];
+    for (size_t i = 0; i < waits->n && i < TIMER_SEARCH_CANCELS; i++) {
+        struct wait *w = &waits->items[i];
+        const struct named_log *log = catalog_find(c, slice_of_text(w->name));
+        struct timer_search *s = open_round(c);
+        s->cancels[s->n_cancels++] =
+            (struct timer_cancel){.log_id = log ? log->state.id : 0, .seq = w->timer.seq};
+        w->timer.number = s->n_cancels;
+    }
+}
+
+static bool is_of_this_term(const struct core *c) {
+    return core_can_serve(c) && c->timers.term == raft_term(c->raft);
+}
+
+/* Returns a log of the round; NULL: it was deleted. */
+static struct named_log *log_of(struct core *c, const struct due_log *due) {
+    struct named_log *log = log_table_find_hash(c->catalog.table, due->name_hash);
+    return log && log->state.id == due->id && !catalog_proposed(c, log)->is_deleted ? log : NULL;
+}
+
+void timers_applied(struct core *c, struct core_effects *fx) {
+    struct timers *t = &c->timers;
+    struct timer_search *s = t->round;
+    if (!s || t->is_searching) return;
+    if (!is_of_this_term(c)) {
+        timers_free(c);
+        return;
+    }
+    if (c->replay.applied_seq < t->wanted_seq) return;
+    size_t n_steps = min_u64(1 + c->replay.lag_ms / LAG_STEP_MS, MAX_STEPS);
+    s->max_timers = n_steps * ROUND_TIMERS;
+    s->max_bytes = min_u64(n_steps * ROUND_BYTES, c->options.pending_bytes / 8);
+    for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++) {
+        const struct named_log *log = log_of(c, due);
+        due->from = log && log->state.timers.n ? log->state.timers.floor
+                                               : (struct timer_place){UINT64_MAX, 0};
+    }
+    t->is_searching = true;
+    fx_add(fx, CORE_FX_FIND_TIMERS)->find_timers = s;
+}
+
+static void begin_round(struct core *c, struct core_effects *fx) {
+    struct timers *t = &c->timers;
+    if (!t->round && may_append(c)) {
+        if (!is_of_this_term(c)) *t = (struct timers){.term = raft_term(c->raft)};
+        if (c->now_ms >= t->rest_ms && !c->space.blocks_deletes) choose_logs(c);
+        choose_cancels(c);
+    }
+    timers_applied(c, fx);
+}
+
+/* ---- Its parts */
+
+struct output {
+    struct parts_builder parts;
+    bool has_writes; /* records with keys, which the index of conditions.h lacks until `flush` */
+};
+
+static void flush(struct core *c, struct output *out, struct core_effects *fx) {
+    struct core_append a = {0};
+    if (out->parts.n == 0) return;
+    a.block = parts_finish(&out->parts, NULL, &a.n_records, &a.flags);
+    CHECK_MEMORY(a.block);
+    uint64_t last_seq = local_log_append(c, a.block, a.n_records, a.flags, 0, 0, 0, fx);
+    CHECK_MEMORY(last_seq);
+    catalog_propose_parts(c, &a, last_seq);
+    blob_unref(a.block);
+    out->has_writes = false;
+}
+
+static void add(struct core *c, struct output *out, const struct named_log *log, struct part part,
+                struct core_effects *fx) {
+    static const uint8_t commit[BLOCK_RECORD_HEADER_BYTES] = {REPLOG_OP_COMMIT};
+    part.log = slice_of_text(log->state.name);
+    if (!part_enters_log(&part)) {
+        part.records = (struct slice){commit, sizeof commit};
+        part.n_records = 1;
+        part.flags = BLOCK_BATCH;
+    }
+    if (parts_check_room(&out->parts, &part, NULL) != REPLOG_OK) flush(c, out, fx);
+    parts_add(&out->parts, &part);
+    out->has_writes |= part.kind == PART_FIRED && (part.flags & BLOCK_KEYED);
+}
+
+/* Returns true if this round has cancelled the timer with that seq. */
+static bool is_cancelled(const struct timer_search *s, uint64_t timer_seq) {
+    for (const struct timer_cancel *k = s->cancels; k < s->cancels + s->n_cancels; k++)
+        if (k->is_done && k->timer.timer_seq == timer_seq) return true;
+    return false;
+}
+
+/* Decides a cancellation of this round, and returns true then. */
+static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
+    struct timer_search *s = c->timers.round;
+    if (!w->timer.number) return false;
+    if (!admission_leads(c, w->token, fx)) return true;
+    struct timer_cancel *k = &s->cancels[w->timer.number - 1];
+    const struct named_log *log = catalog_find(c, slice_of_text(w->name));
+    if (s->error.status != REPLOG_OK) {
+        fx_refuse(c, fx, w->token, REPLOG_UNAVAILABLE, "the leader cannot read its timers: retry");
+    } else if (!log || log->state.id != k->log_id || !k->timer.timer_seq) {
+        struct refusal why = {.verdict = log ? SESSION_NO_TIMER : SESSION_NO_LOG, .number = k->seq};
+        reads_refuse(c, &(struct core_event){.token = w->token, .deadline_ms = w->deadline_ms},
+                     &why, fx);
+    } else if (admission_has_space(c, w->token, 0, false, fx)) {
+        struct output out = {0};
+        if (!is_cancelled(s, k->timer.timer_seq)) add(c, &out, log, k->timer, fx);
+        flush(c, &out, fx);
+        k->is_done = true;
+        admission_await(c, w, tail_end(&c->log.tail).seq, fx);
+    }
+    return true;
+}
+
+/* Compares an expiry with the records that the store may have lacked. Returns false if these are
+ * not known. */
+static bool check_expiry(struct core *c, struct output *out, struct named_log *log,
+                         struct part *timer, struct core_effects *fx) {
+    const struct core_condition key = {.key = timer_key(timer), .found_seq = timer->timer_seq};
+    if (out->has_writes) flush(c, out, fx);
+    if (!conditions_cover(c, c->timers.wanted_seq)) return false;
+    if (conditions_actual_seq(c, log, &key) != timer->timer_seq) timer->kind = PART_OUTDATED;
+    return true;
+}
+
+/* Ends the due timers of a log, which begin at `first` among those that were found. Returns the
+ * time at which the log needs its next round. */
+static uint64_t fire(struct core *c, struct output *out, struct named_log *log,
+                     const struct due_log *due, size_t first, struct core_effects *fx) {
+    const struct timer_search *s = c->timers.round;
+    for (size_t i = first; i < first + due->n_found; i++) {
+        struct part timer = ((const struct part *)(const void *)s->found.data)[i];
+        if (is_cancelled(s, timer.timer_seq)) continue;
+        if (timer.kind == PART_FIRED && c->space.blocks_appends) {
+            c->timers.rest_ms = c->now_ms + FAILURE_REST_MS;
+            return 0;
+        }
+        if (timer.kind == PART_EXPIRED && !check_expiry(c, out, log, &timer, fx)) return 0;
+        add(c, out, log, timer, fx);
+    }
+    return due->next_us;
+}
+
+static void end_round(struct core *c, struct core_effects *fx) {
+    struct timers *t = &c->timers;
+    const struct timer_search *s = t->round;
+    bool may_fire = s->error.status == REPLOG_OK && may_append(c);
+    struct output out = {0};
+    size_t first = 0;
+    if (s->n_logs && replay_follower_lag_ms(c) >= FOLLOWER_LAG_MS)
+        t->rest_ms = c->now_ms + LAG_REST_MS;
+    if (s->error.status != REPLOG_OK) t->rest_ms = c->now_ms + FAILURE_REST_MS;
+    waits_advance(c, WAIT_TIMER, cancel, fx);
+    for (const struct due_log *due = s->logs; due < s->logs + s->n_logs; due++) {
+        struct named_log *log = log_of(c, due);
+        if (log) catalog_wake_by(log, may_fire ? fire(c, &out, log, due, first, fx) : 0);
+        first += due->n_found;
+    }
+    flush(c, &out, fx);
+}
+
+void timers_found(struct core *c, struct core_effects *fx) {
+    bool has_more = c->timers.round->is_cut_short;
+    if (is_of_this_term(c)) end_round(c, fx);
+    timers_free(c);
+    /* Otherwise timers gather until the next tick. */
+    if (has_more || c->waits[WAIT_TIMER].n > 0) begin_round(c, fx);
+}
+
+/* ---- Requests and time */
+
+void timers_cancel(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct wait w = wait_of(c, event);
+    if (!admission_leads(c, event->token, fx)) return;
+    if (!waits_reserve(c, WAIT_TIMER)) {
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+                  "%zu cancellations of timers are waiting: retry later", c->waits[WAIT_TIMER].n);
+        return;
+    }
+    (void)snprintf(w.name, sizeof w.name, "%s", event->cancel_timer.log);
+    w.timer.seq = event->cancel_timer.seq;
+    w.timer.number = 0;
+    waits_add(c, WAIT_TIMER, &w);
+    begin_round(c, fx);
+}
+
+static bool refuse_late(struct core *c, struct wait *w, struct core_effects *fx) {
+    if (c->now_ms < w->deadline_ms) return false;
+    fx_refuse(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED,
+              "the leader could not read its timers in time, and has cancelled nothing%s",
+              c->space.full);
+    return true;
+}
+
+void timers_tick(struct core *c, struct core_effects *fx) {
+    waits_advance(c, WAIT_TIMER, refuse_late, fx);
+    begin_round(c, fx);
+}

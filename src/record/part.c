@@ -1,0 +1,37 @@
+#include "record/part.h"
+
+#include "replog/limits.h"
+
+void part_encode(const struct part *part, struct buffer *table) {
+    buffer_u32(table, part->n_records);
+    buffer_u32(table, (uint32_t)part->records.size_bytes);
+    buffer_u8(table, (uint8_t)part->flags);
+    buffer_u8(table, (uint8_t)part->kind);
+    if (part->kind != PART_PLAIN) buffer_u64(table, part->time_us);
+    if (part_ends_timer(part)) {
+        buffer_u64(table, part->timer_seq);
+        buffer_u32(table, part->timer_bytes);
+    }
+    buffer_u8(table, (uint8_t)part->log.size_bytes);
+    buffer_append(table, part->log.data, part->log.size_bytes);
+}
+
+bool part_decode(struct cursor *c, struct part *part) {
+    const uint8_t *head = c->offset < c->size_bytes ? cursor_bytes(c, 10) : NULL;
+    if (!head) return false;
+    *part = (struct part){.n_records = get_u32(head),
+                          .records.size_bytes = get_u32(head + 4),
+                          .flags = head[8],
+                          .kind = (enum part_kind)head[9]};
+    if (part->kind != PART_PLAIN) part->time_us = cursor_u64(c);
+    if (part_ends_timer(part)) {
+        part->timer_seq = cursor_u64(c);
+        part->timer_bytes = cursor_u32(c);
+    }
+    part->log.size_bytes = cursor_u8(c);
+    part->log.data = cursor_bytes(c, part->log.size_bytes);
+    if (head[9] > PART_OUTDATED || part->n_records == 0 ||
+        (part_sets_timer(part) && part->time_us > REPLOG_MAX_DUE_MS * 1000))
+        c->failed = true;
+    return !c->failed;
+}

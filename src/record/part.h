@@ -1,0 +1,54 @@
+/* part.h: one row of the table in a block with BLOCK_PARTS. A part has successive records of the
+ * block, which belong to one named log.
+ *
+ *   number of records (4), their size (4), their block flags (1), enum part_kind (1)
+ *   if it sets or ends a timer: time_us (8)
+ *   if it ends one: timer_seq (8), timer_bytes (4)
+ *   length of the log's name (1), name
+ *
+ * All integers are little-endian. */
+#ifndef RECORD_PART_H
+#define RECORD_PART_H
+
+#include "base/bytes.h"
+
+enum part_kind {
+    PART_PLAIN = 0,
+    /* These set a timer, in which the records wait. */
+    PART_AT = 1,    /* until time_us */
+    PART_AFTER = 2, /* until time_us after the timestamp of the block */
+    /* These end the timer that was due at time_us. Only a leader creates them. */
+    PART_FIRED = 3,     /* has the records that have waited */
+    PART_EXPIRED = 4,   /* has the DELETE at the end of a TTL */
+    PART_CANCELLED = 5, /* has only a COMMIT */
+    PART_OUTDATED = 6   /* likewise: the key of a TTL was written again */
+};
+
+enum { PART_MAX_ROW_BYTES = 32 }; /* without the name */
+
+struct part {
+    enum part_kind kind;
+    uint16_t flags;     /* that its records imply (enum block_flag) */
+    uint32_t n_records; /* with the COMMIT, which it needs for more than one */
+    struct slice records, log;
+    uint64_t time_us;
+    uint64_t timer_seq; /* this and the next one: see state/timer.h */
+    uint32_t timer_bytes;
+    uint64_t first_seq; /* follows from its place, like records.data */
+};
+
+static inline bool part_sets_timer(const struct part *p) {
+    return p->kind == PART_AT || p->kind == PART_AFTER;
+}
+static inline bool part_ends_timer(const struct part *p) {
+    return p->kind >= PART_FIRED && p->kind <= PART_OUTDATED;
+}
+static inline bool part_enters_log(const struct part *p) {
+    return p->kind == PART_PLAIN || p->kind == PART_FIRED || p->kind == PART_EXPIRED;
+}
+
+void part_encode(const struct part *part, struct buffer *table);
+/* Decodes the next row. Returns false at the end, or if it is malformed, which sets c->failed. */
+bool part_decode(struct cursor *c, struct part *part);
+
+#endif

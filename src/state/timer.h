@@ -1,0 +1,44 @@
+/* timer.h: the timers of a named log, and how the parts of blocks change their count.
+ *
+ * A part for later sets one timer for all its records. A PUT with a TTL sets one when it enters its
+ * log. A leader ends timers (core/requests/timers.c), so applying a block needs no clock. */
+#ifndef STATE_TIMER_H
+#define STATE_TIMER_H
+
+#include "record/block_parts.h"
+
+/* Identifies a timer. Those of a log fire in the order of these two numbers. */
+struct timer_place {
+    uint64_t due_us; /* never before the timestamp of the block that has set it */
+    uint64_t seq;    /* the last one of its part; of an expiry, that of the PUT */
+};
+
+/* All zero for a log without timers. */
+struct log_timers {
+    uint64_t n, bytes;
+    struct timer_place floor; /* no timer precedes it. Scans thus avoid the deleted entries */
+};
+
+/* Returns the size that a timer with these encoded records counts. */
+static inline uint32_t timer_bytes(size_t records_bytes) {
+    return (uint32_t)records_bytes + 64;
+}
+/* Returns the place of the timer that a part of the block `h` sets. */
+struct timer_place timer_place_of(const struct block_header *h, const struct part *part);
+/* Finds the next expiry that a part sets, and its key. *at must be zero at the first call. */
+bool timer_next_expiry(const struct block_header *h, const struct part *part, struct block_walk *at,
+                       struct timer_place *place, struct slice *key);
+
+/* The effect of one part on the timers of its log. */
+struct timer_change {
+    struct log_timers added;
+    uint32_t ended_bytes;      /* 0: it ends no timer */
+    struct timer_place passed; /* that timer, unless it was cancelled; otherwise zeros */
+};
+static inline bool timer_is_changed_by(const struct part *part) {
+    return part->kind != PART_PLAIN || (part->flags & BLOCK_TTL);
+}
+struct timer_change timer_change_of(const struct block_header *h, const struct part *part);
+void timer_change_apply(struct log_timers *timers, const struct timer_change *change);
+
+#endif

@@ -1,0 +1,38 @@
+/* timer_search.h: the reads of the store for one round of a leader's timers. The core asks, and a
+ * read worker searches. */
+#ifndef STATE_TIMER_SEARCH_H
+#define STATE_TIMER_SEARCH_H
+
+#include "state/timer_store.h"
+
+enum { TIMER_SEARCH_LOGS = 256, TIMER_SEARCH_CANCELS = 256 };
+
+/* Begins as zeros. */
+struct timer_search {
+    uint64_t now_us;              /* timers up to this time are due */
+    size_t max_timers, max_bytes; /* the logs share these; a first timer may exceed its share */
+    unsigned n_logs, n_cancels;
+    struct due_log {
+        uint64_t id, name_hash;
+        struct timer_place from;
+        size_t n_found;   /* result: its number of timers in `found` */
+        uint64_t next_us; /* result: no further timer is due before this time */
+    } logs[TIMER_SEARCH_LOGS];
+    struct timer_cancel {
+        uint64_t log_id, seq;
+        struct part timer; /* result; zeros: there is none */
+        bool is_done;      /* for the core: it has appended the part */
+    } cancels[TIMER_SEARCH_CANCELS];
+
+    /* Results. After an error, none of them is valid. */
+    struct buffer found;   /* the due timers of one log after the other, as struct part */
+    struct buffer records; /* into which these point */
+    bool is_cut_short;     /* further timers may be due */
+    replog_error error;
+};
+
+void timer_search_run(struct store *store, struct timer_search *search);
+/* Frees a search and its results. Ignores NULL. */
+void timer_search_free(struct timer_search *search);
+
+#endif
