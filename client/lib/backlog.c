@@ -37,6 +37,7 @@ static bool drain_locked(replog_client *c, uint64_t now_ms) {
             .deadline_ms = item->deadline_ms,
             .timeout_ms = item->timeout_ms,
             .batch = true,
+            .has_extras = client_batch_has_extras(item->records),
             .has_log = *item->log};
         if (!append.records || client_push_locked(c, &append, NULL)) {
             blob_unref(append.records);

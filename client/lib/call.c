@@ -318,6 +318,7 @@ static replog_status unary(replog_client *c, const char *method, const struct bu
         if (!again && call->status) {
             status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, is_in_doubt, err);
             reply->is_in_doubt = is_in_doubt;
+            reply->is_not_applied = !is_in_doubt && call->is_not_applied;
         } else if (!again) {
             c->endpoints[call->endpoint].down_since_ms = 0;
             status = take_reply(call, reply, err);

@@ -204,38 +204,6 @@ void replog_client_close(replog_client *client) {
 
 /* ---- Appending ------------------------------------------------------------------------------- */
 
-static replog_status check_append(const replog_batch *batch, const replog_append_options *o,
-                                  replog_error *err) {
-    size_t count = replog_batch_count(batch);
-    if (count == 0) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "batch is empty: add at least one record");
-    }
-    if (o && o->single && count != 1) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "batch has %zu records, but `single` needs exactly one", count);
-    }
-    if (o && (o->ack < REPLOG_ACK_QUORUM || o->ack > REPLOG_ACK_ALL)) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown acknowledgement level %d",
-                         (int)o->ack);
-    }
-    if (o && o->n_conditions > REPLOG_MAX_CONDITIONS) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "append has %u conditions, limit %u",
-                         o->n_conditions, REPLOG_MAX_CONDITIONS);
-    }
-    size_t size_bytes = replog_batch_bytes(batch);
-    for (uint32_t i = 0; o && i < o->n_conditions; i++) size_bytes += o->conditions[i].key_bytes;
-    if (size_bytes > REPLOG_MAX_BATCH_BYTES) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "batch and the keys of its conditions have %zu bytes, limit %u",
-                         size_bytes, REPLOG_MAX_BATCH_BYTES);
-    }
-    if (o && o->n_conditions > 0 && o->ack == REPLOG_ACK_LEADER) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "conditions need REPLOG_ACK_QUORUM or REPLOG_ACK_ALL");
-    }
-    return REPLOG_OK;
-}
-
 bool client_has_room_locked(const replog_client *c, size_t size_bytes) {
     return c->in_flight < c->window &&
            (c->in_flight == 0 || c->in_flight_bytes + size_bytes <= c->window_bytes);
@@ -302,7 +270,8 @@ static replog_status submit(replog_client *client, const replog_batch *batch,
     replog_client *c = client_of(client);
     const char *log = client_log_of(client);
     if (client_is_inherited(c)) return client_inherited_error(c, err);
-    replog_status status = check_append(batch, o, err);
+    uint64_t n_conditions;
+    replog_status status = client_batch_check(batch, o, &log, &n_conditions, err);
     if (status) return status;
     model->timeout_ms = o && o->timeout_ms ? o->timeout_ms : c->timeout_ms;
     model->deadline_ms = clock_mono_ms() + model->timeout_ms;
@@ -310,7 +279,8 @@ static replog_status submit(replog_client *client, const replog_batch *batch,
     model->ack = o ? o->ack : REPLOG_ACK_QUORUM;
     model->batch = !(o && o->single);
     model->has_log = *log || job;
-    model->has_conditions = o && o->n_conditions > 0 && !model->has_log;
+    model->has_extras = *log && client_batch_has_extras(batch);
+    model->has_conditions = n_conditions > 0 && !model->has_log;
     model->records = client_batch_encode(batch, log, o, job);
     if (!model->records) {
         return error_no_memory(err, "an append");

@@ -36,7 +36,7 @@
 #include "base/cause.h"
 #include "base/clock.h"
 #include "base/thread.h"
-#include "replog/client.h"
+#include "replog/records.h"
 #include "rpc/rpc.h"
 #include "wire/append.h"
 #include "wire/consumer.h"
@@ -202,6 +202,7 @@ struct client_append {
     bool batch;
     bool has_conditions;  /* for the default log, so that it needs the feature level */
     bool has_log;         /* `records` includes the name of a log, or a job: it needs Logs */
+    bool has_extras;      /* `records` includes a field of replog/records.h */
     bool is_patient;      /* no timeout was set: it starts again with each reply of the lane */
     bool numbered;        /* belongs to the session: may be repeated */
     bool done;            /* `status`, and `reply` or `text`, are set */
@@ -321,6 +322,7 @@ struct replog_client {
     bool has_level;           /* all members support conditions and names; see features.h */
     replog_error unsupported; /* why that was not proved, after a reply of an older cluster */
     bool has_logs; /* a stream has answered a named append, so all members have the service Logs */
+    bool has_extras;                   /* an append with such fields has succeeded */
     struct client_position *positions; /* those that have to be sent, or await a reply */
     uint64_t positions_due_ms;         /* none of them needs a step before this time */
     uint32_t n_receivers;
@@ -360,6 +362,9 @@ replog_status client_check_open(replog_client *c, replog_error *err);
  * advice for an older member, to its text. */
 replog_status client_explain_log(replog_error *err, struct slice log, replog_status status,
                                  replog_cause cause, const char *text);
+/* Does the same for a refused append, whose records and conditions may name further logs. */
+replog_status client_explain_append(replog_error *err, const struct blob *request,
+                                    replog_status status, replog_cause cause, const char *text);
 
 /* ---- inherited.c: each public function checks for a fork() before it takes the lock */
 
@@ -463,6 +468,7 @@ struct client_reply {
     const char *address;  /* address of the member that sent the reply; valid as long as the
                              client */
     bool is_in_doubt;     /* set after an error: an earlier attempt may have taken effect */
+    bool is_not_applied;  /* set after a refusal: no attempt has taken effect */
 };
 /* Makes a unary call on a thread of the application, and retries it until the deadline. `anywhere`:
  * any member can process the call, not only the leader. Accepts a handle, and ignores its log. */
@@ -534,11 +540,17 @@ uint64_t client_renewals_step_locked(replog_client *c, uint64_t now_ms);
 /* Returns INVALID_ARGUMENT unless a batch may have this record. */
 replog_status client_check_record(replog_op op, struct slice key, struct slice value,
                                   replog_error *err);
-/* Returns true if a batch stays within limit_bytes with one more key and value of this size. */
+/* Returns true if a batch stays within limit_bytes with one more record of this size. */
 bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes);
-/* Implements replog_batch_put and replog_batch_delete. */
+/* Implements replog_batch_put_with and replog_batch_delete_with. */
 replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
-                               replog_error *err);
+                               const replog_extras *extras, replog_error *err);
+/* Returns true if a record has extras, or a condition names its log. */
+bool client_batch_has_extras(const replog_batch *b);
+/* Checks an append of a batch through a handle with the name *log; "": the client itself. Sets *log
+ * to the log of the request, and *n_conditions. `options` may be NULL. */
+replog_status client_batch_check(const replog_batch *b, const replog_append_options *options,
+                                 const char **log, uint64_t *n_conditions, replog_error *err);
 /* Returns the encoded records, with the name of the log ("": none), the conditions of the options
  * and the job (both may be NULL). Returns NULL if out of memory. */
 struct blob *client_batch_encode(const replog_batch *batch, const char *log,

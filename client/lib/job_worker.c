@@ -9,13 +9,15 @@
 
 #include "base/error.h"
 #include "client/lib/probe.h"
+#include "replog/timers.h"
 #include "wire/request.h"
 
 enum {
     WAIT_MS = 20000,     /* of one call for a job; proxies end calls that are silent for longer */
     LAST_REPLY_MS = 200, /* a stop cancels no younger call: its reply may have a job */
     /* for the largest job on a slow link. Giving up its reply would use up an attempt */
-    TRANSIT_MS = (REPLOG_MAX_KEY_BYTES + REPLOG_MAX_VALUE_BYTES) / WORK_MIN_BYTES_PER_MS
+    TRANSIT_MS = (REPLOG_MAX_KEY_BYTES + REPLOG_MAX_VALUE_BYTES + REPLOG_MAX_HEADERS_BYTES) /
+                 WORK_MIN_BYTES_PER_MS
 };
 
 _Static_assert(REPLOG_MAX_BATCH_JOBS == WORK_MAX_TAKE, "a batch is the jobs of one reply");
@@ -99,7 +101,8 @@ struct request {
     const struct work_lease *leases; /* that it ends */
     uint32_t n_leases;               /* 0: it only asks for jobs */
     uint32_t take;
-    bool waits; /* for a job, until the deadline */
+    uint32_t delay_ms; /* of a release; 0: the usual one */
+    bool waits;        /* for a job, until the deadline */
     uint64_t deadline_ms;
     bool is_for_next; /* the deadline does not limit a reply, as in replog_worker_next */
     bool is_patient;  /* the application has set no timeout for the reply */
@@ -160,8 +163,13 @@ static replog_status accept_locked(replog_worker *w, struct request *r, struct c
     return REPLOG_OK;
 }
 
-static replog_status explain(const replog_worker *w, const struct client_call *call,
-                             replog_error *err) {
+static replog_status explain(const replog_worker *w, const struct request *r,
+                             const struct client_call *call, replog_error *err) {
+    if (r->delay_ms && call->cause.code == REPLOG_CAUSE_UNKNOWN_FIELD)
+        return error_caused(err, call->status, call->cause.code,
+                            "the delay of a job needs version 0.6: upgrade all members, or release "
+                            "the job without one (%.200s)",
+                            call->text);
     replog_status status =
         client_explain_jobs(err, w->log, call->status, call->cause.code, call->text);
     if (status != REPLOG_NOT_FOUND) return status;
@@ -185,7 +193,7 @@ static replog_status repeat_locked(replog_worker *w, struct request *r, replog_e
         /* A proxy may report a lost connection as UNKNOWN. */
         if (!client_may_repeat(call->status) && call->status != REPLOG_UNKNOWN) {
             replog_status status =
-                call->status ? explain(w, call, err) : accept_locked(w, r, call, err);
+                call->status ? explain(w, r, call, err) : accept_locked(w, r, call, err);
             r->is_in_doubt |= status && !call->is_not_applied;
             client_call_release_locked(call);
             return status;
@@ -243,7 +251,8 @@ static replog_status select_locked(const replog_worker *w, const size_t *index, 
                      "the worker has no job: call replog_worker_next");
 }
 
-/* Ends the held leases of a set in one request. Only LEASE_DONE keeps them after an error. */
+/* Ends the held leases of a set in one request. Only LEASE_DONE keeps them after an error, and a
+ * release whose delay was refused. */
 static replog_status end_leases_locked(replog_worker *w, const struct job_set *set,
                                        enum lease_use use, struct request r, replog_error *err) {
     struct work_lease leases[WORK_MAX_TAKE];
@@ -252,18 +261,22 @@ static replog_status end_leases_locked(replog_worker *w, const struct job_set *s
         struct job_lease *l = &set->leases[i];
         l->is_in_doubt &= use == LEASE_DONE;
         l->is_ending = l->is_held && (!l->is_lost || l->is_in_doubt);
-        l->is_held = l->is_ending && use == LEASE_DONE;
+        l->is_held = l->is_ending && (use == LEASE_DONE || r.delay_ms);
         if (!l->is_ending) continue;
-        leases[r.n_leases++] = (struct work_lease){.seq = l->seq, .token = l->token, .use = use};
+        leases[r.n_leases++] = (struct work_lease){
+            .seq = l->seq, .token = l->token, .use = use, .delay_ms = r.delay_ms};
         if (l->is_in_doubt) r.take = 0; /* as in attempt_locked */
     }
     if (!r.n_leases) return check_lost(set, err);
     r.leases = leases;
     r.answer = &answer;
     replog_status status = request_locked(w, &r, err);
+    bool is_refused = status == REPLOG_INVALID_ARGUMENT || status == REPLOG_FAILED_PRECONDITION;
     for (struct job_lease *l = set->leases; l < set->leases + set->n; l++) {
         if (!l->is_ending) continue;
         l->is_ending = false;
+        if (r.delay_ms && is_refused) continue;
+        l->is_held &= use == LEASE_DONE;
         l->is_in_doubt |= r.is_in_doubt;
         if (status) continue;
         const struct work_lease *lost = worker_find_lost(&answer, l);
@@ -286,10 +299,12 @@ static replog_status enter(replog_worker *w, const char *function, replog_error 
 }
 
 static replog_status end_present(replog_worker *w, const char *function, const size_t *index,
-                                 enum lease_use use, uint32_t timeout_ms, replog_error *err) {
+                                 enum lease_use use, uint32_t delay_ms, uint32_t timeout_ms,
+                                 replog_error *err) {
     replog_status status = enter(w, function, err);
     if (status) return status;
     const struct request r = {.take = use == LEASE_DONE && !index ? w->take : 0,
+                              .delay_ms = delay_ms,
                               .deadline_ms = client_deadline_ms(w->client, timeout_ms),
                               .is_patient = !timeout_ms && !w->client->has_timeout};
     struct job_set set;
@@ -300,25 +315,49 @@ static replog_status end_present(replog_worker *w, const char *function, const s
 }
 
 replog_status replog_worker_done(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, NULL, LEASE_DONE, timeout_ms, err);
+    return end_present(w, __func__, NULL, LEASE_DONE, 0, timeout_ms, err);
 }
 
 replog_status replog_worker_done_at(replog_worker *w, size_t index, uint32_t timeout_ms,
                                     replog_error *err) {
-    return end_present(w, __func__, &index, LEASE_DONE, timeout_ms, err);
+    return end_present(w, __func__, &index, LEASE_DONE, 0, timeout_ms, err);
 }
 
 replog_status replog_worker_release(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, NULL, LEASE_RELEASE, timeout_ms, err);
+    return end_present(w, __func__, NULL, LEASE_RELEASE, 0, timeout_ms, err);
 }
 
 replog_status replog_worker_release_at(replog_worker *w, size_t index, uint32_t timeout_ms,
                                        replog_error *err) {
-    return end_present(w, __func__, &index, LEASE_RELEASE, timeout_ms, err);
+    return end_present(w, __func__, &index, LEASE_RELEASE, 0, timeout_ms, err);
+}
+
+static replog_status release_later(replog_worker *w, const char *function, const size_t *index,
+                                   uint64_t delay_ms, uint32_t timeout_ms, replog_error *err) {
+    if (!w->log[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a delay needs a named log: release a job of the default log without one");
+    if (delay_ms > REPLOG_MAX_JOB_DELAY_MS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the delay of a job is %" PRIu64 " ms, limit %u (12 hours): finish the "
+                         "job with a record for later instead",
+                         delay_ms, REPLOG_MAX_JOB_DELAY_MS);
+    return end_present(w, function, index, LEASE_RELEASE, (uint32_t)MAX(delay_ms, 1), timeout_ms,
+                       err);
+}
+
+replog_status replog_worker_release_later(replog_worker *w, uint64_t delay_ms, uint32_t timeout_ms,
+                                          replog_error *err) {
+    return release_later(w, __func__, NULL, delay_ms, timeout_ms, err);
+}
+
+replog_status replog_worker_release_later_at(replog_worker *w, size_t index, uint64_t delay_ms,
+                                             uint32_t timeout_ms, replog_error *err) {
+    return release_later(w, __func__, &index, delay_ms, timeout_ms, err);
 }
 
 replog_status client_worker_give_back(replog_worker *w, replog_error *err) {
-    return end_present(w, __func__, NULL, LEASE_UNUSED, 0, err);
+    return end_present(w, __func__, NULL, LEASE_UNUSED, 0, 0, err);
 }
 
 /* ---- Finishing with results */
@@ -401,6 +440,12 @@ static bool grow_set(struct job_set *set, uint32_t capacity) {
     return leases != NULL;
 }
 
+static bool grow_locked(replog_worker *w, uint32_t capacity) {
+    replog_extras *extras = realloc(w->extras, capacity * sizeof *extras);
+    if (extras) w->extras = extras;
+    return extras && grow_set(&w->present, capacity) && grow_set(&w->ahead, capacity);
+}
+
 static replog_status take_locked(replog_worker *w, uint32_t take, bool waits, uint64_t deadline_ms,
                                  replog_error *err) {
     struct work_answer answer = {0};
@@ -409,8 +454,7 @@ static replog_status take_locked(replog_worker *w, uint32_t take, bool waits, ui
                         .deadline_ms = deadline_ms,
                         .is_patient = !w->client->has_timeout,
                         .answer = &answer};
-    if (take > w->capacity && !(grow_set(&w->present, take) && grow_set(&w->ahead, take)))
-        return error_no_memory(err, "jobs");
+    if (take > w->capacity && !grow_locked(w, take)) return error_no_memory(err, "jobs");
     w->capacity = MAX(w->capacity, take);
     w->take = take;
     while (!job_set_count_alive(&w->ahead)) {
@@ -431,6 +475,7 @@ static void hand_over_locked(replog_worker *w, replog_job *jobs) {
         const replog_job job = next_job(&reply);
         if (!lease_is_alive(&w->ahead.leases[i])) continue;
         jobs[w->present.n] = job;
+        w->extras[w->present.n] = (replog_extras){.received = reply.details};
         w->present.leases[w->present.n++] = w->ahead.leases[i];
     }
     w->present.reply = w->ahead.reply;
@@ -470,6 +515,21 @@ replog_status replog_worker_next_batch(replog_worker *w, bool wait, uint32_t tim
         return error_set(err, REPLOG_INVALID_ARGUMENT, "max_jobs is %zu, allowed are 1 to %u",
                          max_jobs, REPLOG_MAX_BATCH_JOBS);
     return next_jobs(w, wait, timeout_ms, jobs, (uint32_t)max_jobs, n_jobs, err);
+}
+
+/* Needs no lock, because only the application's thread changes these fields. */
+static bool has_job(const replog_worker *w, size_t index) {
+    return w->present.reply && index < w->present.n;
+}
+
+bool replog_worker_offset(const replog_worker *w, size_t index, uint64_t *offset) {
+    if (!has_job(w, index) || !w->extras[index].received.has_offset) return false;
+    *offset = w->extras[index].received.offset;
+    return true;
+}
+
+const replog_extras *replog_worker_extras(const replog_worker *w, size_t index) {
+    return has_job(w, index) && w->extras[index].received.flags ? &w->extras[index] : NULL;
 }
 
 /* ---- The life of a worker */
@@ -538,6 +598,7 @@ void replog_worker_close(replog_worker *w) {
     client_unref(c);
     blob_unref(w->ahead.reply);
     blob_unref(w->present.reply);
+    free(w->extras);
     free(w->ahead.leases);
     free(w->present.leases);
     free(w);

@@ -5,6 +5,7 @@
 #define CLIENT_LIB_JOB_WORKER_H
 
 #include "client/lib/client_impl.h"
+#include "client/lib/record_extras.h"
 #include "replog/worker.h"
 #include "wire/work.h"
 
@@ -33,6 +34,7 @@ struct replog_worker {
     /* The application has seen the jobs of `present`. Only one set has held leases, because the
      * next jobs only arrive when the present ones end. */
     struct job_set present, ahead;
+    replog_extras *extras;   /* of each present job; only for the application's thread */
     uint32_t take, capacity; /* the jobs that a call asks for, and that each set has memory for */
     bool is_batch;           /* `present` comes from replog_worker_next_batch */
     uint64_t cluster_id;

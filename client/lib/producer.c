@@ -10,6 +10,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/backlog.h"
+#include "client/lib/record_extras.h"
 
 enum { MAX_BYTES = 16 << 20, TIMEOUT_MS = 120000, BATCH_BYTES = 256 << 10, OVERHEAD_BYTES = 64 };
 
@@ -22,6 +23,8 @@ struct record {
     replog_op op;
     struct slice key, value;
     struct callback callback;
+    const replog_extras *extras; /* NULL: none */
+    size_t extras_bytes;
 };
 
 struct gathered {
@@ -137,7 +140,7 @@ static void on_result(void *user, replog_status status, const replog_append_resu
 /* ---- Sending */
 
 static size_t content_bytes(const struct record *r) {
-    return r->key.size_bytes + r->value.size_bytes;
+    return r->key.size_bytes + r->value.size_bytes + r->extras_bytes;
 }
 
 static bool has_room(const replog_producer *p, const struct record *r) {
@@ -165,7 +168,7 @@ static void wait_room_locked(replog_producer *p, const struct record *r) {
 /* Returns false if out of memory, and leaves the batch unchanged. */
 static bool gather_locked(struct gathered *b, const struct record *r) {
     if (!ARRAY_GROW(b->callbacks, b->n, b->capacity) ||
-        client_batch_add(b->item.records, r->op, r->key, r->value, NULL))
+        client_batch_add(b->item.records, r->op, r->key, r->value, r->extras, NULL))
         return false;
     b->callbacks[b->n++] = r->callback;
     b->n_without_callback += !r->callback.fn;
@@ -220,11 +223,28 @@ static replog_status not_taken(replog_status status, replog_error *err) {
     return status;
 }
 
-static replog_status send_record(replog_producer *p, const struct record *r, replog_error *err) {
+/* Checks the extras of a record, and notes their size. A route would divide the batch into parts,
+ * whose seqs do not follow the order of the sends. */
+static replog_status measure_extras(const replog_producer *p, struct record *r, replog_error *err) {
+    if (!p->log[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "headers, event times and TTLs are not for the default log: open the "
+                         "producer for a named log");
+    if (client_extras_route(r->extras))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a record of a producer cannot have a log, a delay or a due time: append "
+                         "it in a batch");
+    const struct extras fields = client_extras_fields(r->extras);
+    r->extras_bytes = extras_bytes(&fields);
+    return extras_check(&fields, r->op, r->key.size_bytes, r->value.size_bytes, err);
+}
+
+static replog_status send_record(replog_producer *p, struct record *r, replog_error *err) {
     replog_client *c = p->client;
     replog_status status = client_is_inherited(c)
                                ? client_inherited_error(c, err)
                                : client_check_record(r->op, r->key, r->value, err);
+    if (!status && !client_extras_are_empty(r->extras)) status = measure_extras(p, r, err);
     if (status) return not_taken(status, err);
     mutex_lock(&c->mu);
     wait_room_locked(p, r);
@@ -237,13 +257,27 @@ static replog_status send_record(replog_producer *p, const struct record *r, rep
 replog_status replog_producer_send(replog_producer *p, const void *key, size_t key_bytes,
                                    const void *value, size_t value_bytes, replog_send_fn fn,
                                    void *user, replog_error *err) {
-    const struct record r = {REPLOG_OP_PUT, {key, key_bytes}, {value, value_bytes}, {fn, user}};
+    return replog_producer_send_with(p, key, key_bytes, value, value_bytes, NULL, fn, user, err);
+}
+
+replog_status replog_producer_send_with(replog_producer *p, const void *key, size_t key_bytes,
+                                        const void *value, size_t value_bytes,
+                                        const replog_extras *extras, replog_send_fn fn, void *user,
+                                        replog_error *err) {
+    struct record r = {REPLOG_OP_PUT, {key, key_bytes}, {value, value_bytes},
+                       {fn, user},    extras,           0};
     return send_record(p, &r, err);
 }
 
 replog_status replog_producer_delete(replog_producer *p, const void *key, size_t key_bytes,
                                      replog_send_fn fn, void *user, replog_error *err) {
-    const struct record r = {REPLOG_OP_DELETE, {key, key_bytes}, {NULL, 0}, {fn, user}};
+    return replog_producer_delete_with(p, key, key_bytes, NULL, fn, user, err);
+}
+
+replog_status replog_producer_delete_with(replog_producer *p, const void *key, size_t key_bytes,
+                                          const replog_extras *extras, replog_send_fn fn,
+                                          void *user, replog_error *err) {
+    struct record r = {REPLOG_OP_DELETE, {key, key_bytes}, {NULL, 0}, {fn, user}, extras, 0};
     return send_record(p, &r, err);
 }
 

@@ -18,6 +18,9 @@ struct replog_reader {
     uint64_t log_id;               /* of the named log that the first reply came from; 0: none */
     uint64_t n_left;               /* of the option `count` */
     uint64_t truncated_before_us, n_seeks;
+    uint64_t from_offset;
+    bool has_from_offset;
+    bool has_record;  /* the last call of replog_reader_next has returned one */
     bool is_in_batch; /* the last record that was returned does not end its batch */
     bool seeks_time;  /* since_us may still lie ahead, so each call needs it */
     struct client_receiver receiver;
@@ -44,6 +47,8 @@ static void put_request(void *user, struct buffer *message) {
         request.consumer = (struct slice){(const uint8_t *)consumer, strlen(consumer)};
         request.since_us = r->options.since_us;
         request.from_end = r->options.from_end;
+        request.has_from_offset = r->has_from_offset;
+        request.from_offset = r->from_offset;
     }
     read_encode_request(message, &request);
 }
@@ -51,6 +56,7 @@ static void put_request(void *user, struct buffer *message) {
 /* Returns an option of the current call that version 0.1 does not know, or NULL. */
 static const char *newer_option(const replog_reader *r) {
     bool begins = r->records.next_seq == 0;
+    if (begins && r->has_from_offset) return "a read from an offset";
     if (r->position.name[0]) return "a consumer";
     if (r->key_prefix.size_bytes) return "a key prefix";
     if (begins && r->options.since_us) return "a read since a time";
@@ -176,6 +182,24 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
     return REPLOG_OK;
 }
 
+replog_status replog_reader_open_at_offset(replog_client *log, uint64_t offset,
+                                           const replog_read_options_v2 *options,
+                                           replog_reader **reader, replog_error *err) {
+    const replog_read_options *o = options ? &options->base : NULL;
+    if (!*client_log_of(log))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the default log has no offsets: read a named log, or from a seq");
+    if (o && (o->from_seq || o->since_us || o->from_end || o->consumer))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "only one of an offset, from_seq, since_us, from_end and consumer can be set");
+    replog_status status = replog_reader_open_v2(log, options, reader, err);
+    if (status) return status;
+    (*reader)->has_from_offset = true;
+    (*reader)->from_offset = offset;
+    return REPLOG_OK;
+}
+
 /* Moves the consumer over records without the key prefix, and over control records, unless the
  * application still has to process an earlier record. Otherwise a consumer whose key is rare would
  * hold the whole log. */
@@ -203,6 +227,7 @@ static void check_position(replog_reader *r) {
 replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_entry *entry,
                                  replog_error *err) {
     struct client_receiver *in = &r->receiver;
+    r->has_record = false;
     if (client_is_inherited(in->client)) return client_inherited_error(in->client, err);
     uint32_t limit_ms = timeout_ms ? timeout_ms : in->client->timeout_ms;
     uint64_t deadline_ms = 0; /* set before the first wait */
@@ -218,6 +243,7 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
                 r->returned_seq = entry->seq;
                 r->is_in_batch = !entry->ends_batch;
                 r->seeks_time = false;
+                r->has_record = true;
                 r->n_left--;
                 return REPLOG_OK;
             }
@@ -243,6 +269,16 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
     }
     if (err) *err = in->end;
     return in->ended;
+}
+
+bool replog_reader_offset(const replog_reader *r, uint64_t *offset) {
+    if (!r->has_record || !r->records.extras.received.has_offset) return false;
+    *offset = r->records.extras.received.offset;
+    return true;
+}
+
+const replog_extras *replog_reader_extras(const replog_reader *r) {
+    return r->has_record && r->records.extras.received.flags ? &r->records.extras : NULL;
 }
 
 replog_position replog_reader_position(const replog_reader *r) {

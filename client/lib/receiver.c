@@ -238,14 +238,15 @@ static void drop_queue(struct client_receiver *r) {
     r->queued_bytes = 0;
 }
 
-/* Checks a call once, before its first message is used. If the member has ignored a feature, drops
+/* Checks a call once, before its first message is used. If the member lacks a feature, drops
  * the call. That is final if no other member is left. A receiver that has had a suitable member
  * waits for unreachable ones: they may be restarting. */
 static void check_call_locked(struct client_receiver *r) {
     replog_client *c = r->client;
     struct receiver_call *call = r->call;
     if (!call || call->is_checked || !r->options.check_first) return;
-    if (!r->first && !(call->closed && call->status == REPLOG_OK)) return;
+    bool is_refused = call->cause == REPLOG_CAUSE_UNKNOWN_FIELD;
+    if (!r->first && !(call->closed && (call->status == REPLOG_OK || is_refused))) return;
     call->is_checked = true;
     const char *feature = r->options.check_first(r->options.user, r->first);
     if (!feature) return;
@@ -254,10 +255,12 @@ static void check_call_locked(struct client_receiver *r) {
     leave_call_locked(r);
     drop_queue(r);
     (void)client_unsupported(&why, feature, c->endpoints[endpoint].address,
-                             "its version ignores it");
+                             is_refused ? "its version refuses it" : "its version ignores it");
     client_note_failure_locked(c, endpoint, why.status, REPLOG_CAUSE_NONE, why.text);
     if (r->only >= 0 || client_all_tried_locked(c, &r->too_old, endpoint, !r->has_received))
-        client_receiver_finish(r, why.status, REPLOG_CAUSE_OLD_MEMBERS, why.text);
+        client_receiver_finish(r, why.status,
+                               is_refused ? REPLOG_CAUSE_UNKNOWN_FIELD : REPLOG_CAUSE_OLD_MEMBERS,
+                               why.text);
     retry_later_locked(r);
 }
 

@@ -4,7 +4,7 @@
 #ifndef CLIENT_LIB_RECORDS_H
 #define CLIENT_LIB_RECORDS_H
 
-#include "wire/read.h"
+#include "client/lib/record_extras.h"
 
 struct client_records {
     uint64_t next_seq; /* of the next record; 0: start with the first record of the log */
@@ -13,6 +13,7 @@ struct client_records {
     struct read_reply reply;
     struct buffer members;    /* text of the last CONFIG record */
     replog_consumer consumer; /* of the last CONSUMER record */
+    replog_extras extras;     /* of the last record */
 };
 
 /* Starts to iterate over a reply. The reply must stay in memory until client_records_next returns

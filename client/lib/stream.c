@@ -14,7 +14,8 @@
  *
  * Until a stream has answered an append to a named log, each such append goes alone, on a stream of
  * the service Logs. An older member, or a cluster without logs, then refuses no other append with
- * it. Afterwards all streams use that service. An append that finishes a job counts as named. */
+ * it. Afterwards all streams use that service. An append that finishes a job counts as named.
+ * Likewise, each append with extras goes alone until one has succeeded. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +24,6 @@
 #include "client/lib/client_impl.h"
 #include "client/lib/features.h"
 #include "wire/consumer.h"
-#include "wire/request.h"
 #include "wire/status.h"
 #include "wire/unary.h"
 
@@ -44,14 +44,7 @@ static void refuse(struct client_append *a, replog_status status, replog_cause c
                    const char *text) {
     replog_error why;
     if (a->has_log) {
-        struct slice log = request_log(a->records->data, a->records->size_bytes);
-        bool lacks_name =
-            status == REPLOG_FAILED_PRECONDITION || status == REPLOG_PERMISSION_DENIED;
-        if (lacks_name && log.size_bytes)
-            (void)error_caused(&why, status, cause, "log %.*s: %s", (int)log.size_bytes,
-                               (const char *)log.data, text);
-        else
-            (void)client_explain_log(&why, log, status, cause, text);
+        (void)client_explain_append(&why, a->records, status, cause, text);
         text = why.text;
         cause = replog_error_cause(&why);
     }
@@ -90,6 +83,7 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
     a->done = true;
     a->status = REPLOG_OK;
     note_answered_locked(lane, a);
+    if (a->has_extras && !a->reply.failed_condition) lane->client->has_extras = true;
     if (!a->reply.failed_condition) return true;
     reject(a, a->reply.failed_condition, a->reply.actual_seq);
     if (lane->client->halts_at_failure) client_halt_lane_locked(lane);
@@ -159,11 +153,11 @@ static struct rpc_piece encode_header_locked(struct client_lane *lane,
     return (struct rpc_piece){.data = b->data, .size_bytes = b->size_bytes};
 }
 
-/* Returns true if a member may well refuse the append, for its size or its log. If its call broke,
- * other appends of that call would fail with it. */
+/* Returns true if a member may well refuse the append, for its size, log or extras. If its call
+ * broke, other appends of that call would fail with it. */
 static bool goes_alone(const replog_client *c, const struct client_append *a) {
     return !client_settled(a) &&
-           (a->is_too_large || (a->has_log && !c->has_logs) ||
+           (a->is_too_large || (a->has_log && !c->has_logs) || (a->has_extras && !c->has_extras) ||
             (c->refused_above_bytes && a->records->size_bytes > c->refused_above_bytes));
 }
 
@@ -390,7 +384,8 @@ static enum verdict classify(const struct client_lane *lane, const struct client
     case REPLOG_RESOURCE_EXHAUSTED:
         return call->is_not_applied ? NO_SPACE : UNKNOWN;
     case REPLOG_FAILED_PRECONDITION:
-        if (call->is_foreign) return refused(lane, first, call);
+        if (call->is_foreign || call->cause.code == REPLOG_CAUSE_OLD_MEMBERS)
+            return refused(lane, first, call);
         /* Only a member can end a named session. Version 0.1 reports no outcome, and has none. */
         if (first->numbered && lane->client->session_name[0] && !call->has_outcome) return UNKNOWN;
         return first->numbered ? SESSION_LOST : REFUSED;

@@ -34,8 +34,8 @@ extern "C" {
 typedef struct replog_producer replog_producer;
 
 typedef struct replog_producer_options {
-    /* Limits the records without a result: keys, values, and 64 bytes for each. One larger record
-     * passes alone. 0 means 16 MiB. */
+    /* Limits the records without a result: keys, values, extras, and 64 bytes for each. One larger
+     * record passes alone. 0 means 16 MiB. */
     uint64_t max_bytes;
     /* Limits the wait for space, and the time from the first record of a batch to its result. 0
      * means 120000. */

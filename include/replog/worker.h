@@ -48,7 +48,7 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
  * Releases the previous job first, unless it has ended. Without `wait`, it only takes a job that is
  * available now. timeout_ms (0: the client's) limits the wait for a job and for a leader. A slow
  * reply may take longer, by up to the timeout of the client: giving it up would lose a lease. If
- * the client's options have no timeout, a reply gets another 35 s, for large jobs on slow links.
+ * the client's options have no timeout, a reply gets another 37 s, for large jobs on slow links.
  *
  *     NOT_FOUND            no job is available; only without `wait`
  *     DEADLINE_EXCEEDED    no job arrived in time; only with `wait`
@@ -62,7 +62,7 @@ replog_status replog_worker_next(replog_worker *worker, bool wait, uint32_t time
                                  replog_job *job, replog_error *err);
 /* Finishes the present job, and waits until that is committed. The same request leases the next
  * job, unless the worker was stopped. So call replog_worker_next or replog_worker_close soon.
- * Without timeout_ms and a timeout in the client's options, the reply also gets those 35 s.
+ * Without timeout_ms and a timeout in the client's options, the reply also gets those 37 s.
  *
  *     ABORTED              the lease was lost, and another worker may have the job
  *     UNAVAILABLE          no leader replied in time. The job may be finished; call it again

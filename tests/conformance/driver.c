@@ -9,8 +9,9 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "replog/get_many.h"
-#include "replog/producer.h"
-#include "replog/worker.h"
+#include "replog/logs.h"
+#include "replog/records.h"
+#include "replog/timers.h"
 
 enum {
     MAX_WORDS = 2 * REPLOG_MAX_GET_KEYS,
@@ -32,6 +33,8 @@ static struct buffer sent; /* the lines of its callbacks */
 static replog_worker *worker;
 static replog_job jobs[REPLOG_MAX_BATCH_JOBS];
 static size_t n_jobs;
+static replog_extras *extras, *last_extras; /* of the present item, and of the last record */
+static bool shows_extras;
 static replog_error err;
 static struct append appends[MAX_APPENDS];
 static size_t n_appends;
@@ -82,9 +85,89 @@ static void on_result(void *user, replog_status status, const replog_append_resu
         append->result = *result;
 }
 
-static void submit(char **items) {
+static bool is_item(const char *word) {
+    return word && word[strcspn(word, ":=")] == ':';
+}
+
+/* Sets `extras` to the options of an item; NULL: it has none. */
+static replog_status take_options(char *list, replog_error *why) {
+    replog_status status = REPLOG_OK;
+    replog_extras_clear(extras);
+    while (list && !status) {
+        char *value = strsep(&list, ","), *name = strsep(&value, "=");
+        if (strcmp(name, "time") == 0) replog_extras_set_event_time(extras, (int64_t)number(value));
+        if (strcmp(name, "ttl") == 0) status = replog_extras_set_ttl(extras, number(value), why);
+        if (strcmp(name, "delay") == 0)
+            status = replog_extras_set_delay(extras, number(value), why);
+        if (strcmp(name, "at") == 0)
+            status = replog_extras_set_due(extras, (int64_t)number(value), why);
+        if (strcmp(name, "log") == 0) status = replog_extras_set_log(extras, value, why);
+        if (strcmp(name, "h") != 0) continue;
+        name = strsep(&value, ":");
+        if (*value == '-') value = NULL;
+        status = replog_extras_add_header(extras, name, decode(name), value, decode(value), why);
+    }
+    if (status) why->outcome = REPLOG_OUTCOME_NOT_APPLIED;
+    return status;
+}
+
+/* Adds items to a batch. Conditions after the last one with a log go into the options. */
+static replog_status take_items(char **items, replog_batch *batch, replog_append_options *options,
+                                replog_error *why) {
     static replog_condition conditions[MAX_WORDS];
-    replog_append_options options = {.conditions = conditions};
+    replog_status status = REPLOG_OK;
+    uint32_t n = 0;
+    for (; is_item(*items) && !status; items++) {
+        char *list = *items, *rest = strsep(&list, ",");
+        char *kind = strsep(&rest, ":"), *key = strsep(&rest, ":");
+        if (strcmp(kind, "if") == 0) {
+            conditions[n++] = (replog_condition){key, decode(key), number(rest)};
+            for (uint32_t i = 0; list && i < n && !status; i++)
+                status = replog_batch_add_condition(
+                    batch, i + 1 == n ? list + strlen("log=") : NULL, &conditions[i], why);
+            if (list) n = 0;
+        } else if (!(status = take_options(list, why))) {
+            status = strcmp(kind, "put") == 0
+                         ? replog_batch_put_with(batch, key, decode(key), rest, decode(rest),
+                                                 extras, why)
+                         : replog_batch_delete_with(batch, key, decode(key), extras, why);
+        }
+    }
+    options->conditions = conditions;
+    options->n_conditions = n;
+    if (status) why->outcome = REPLOG_OUTCOME_NOT_APPLIED; /* the batch could not be built */
+    return status;
+}
+
+static void print_value(const char *before, const replog_header *h) {
+    printf("%s%s", before, h->value ? "x" : "-");
+    for (size_t i = 0; i < h->value_bytes; i++) printf("%02x", ((const uint8_t *)h->value)[i]);
+}
+
+/* Ends the line of a record or a job. `offset` may be NULL. */
+static void print_extras(const uint64_t *offset, const replog_extras *x) {
+    int64_t time_ms;
+    replog_header h;
+    if (shows_extras) {
+        offset ? printf(" %" PRIu64, *offset) : printf(" -");
+        replog_extras_event_time(x, &time_ms) ? printf(" %" PRId64, time_ms) : printf(" -");
+        replog_extras_ttl(x) ? printf(" %" PRIu64, replog_extras_ttl(x)) : printf(" -");
+        for (size_t at = 0; replog_extras_next_header(x, &at, &h);) {
+            print_bytes(h.name, h.name_bytes);
+            print_value(":", &h);
+        }
+    }
+    printf("\n");
+}
+
+static void find_header(char *name) {
+    replog_header h = {0};
+    (void)replog_extras_find_header(last_extras, name, decode(name), &h);
+    print_value("ok ", &h);
+}
+
+static void submit(char **items) {
+    replog_append_options options = {0};
     replog_batch *batch = replog_batch_new();
     CHECK(batch && n_appends < MAX_APPENDS);
     struct append *append = &appends[n_appends++];
@@ -94,18 +177,8 @@ static void submit(char **items) {
         options.ack = *ack == 'a'   ? REPLOG_ACK_ALL
                       : *ack == 'l' ? REPLOG_ACK_LEADER
                                     : REPLOG_ACK_QUORUM;
-    for (; *items && !strchr(*items, '='); items++) {
-        char *rest = *items, *kind = strsep(&rest, ":"), *key = strsep(&rest, ":");
-        if (strcmp(kind, "if") == 0)
-            conditions[options.n_conditions++] = (replog_condition){key, decode(key), number(rest)};
-        else if (strcmp(kind, "put") == 0)
-            replog_batch_put(batch, key, decode(key), rest, decode(rest), &append->error);
-        else
-            replog_batch_delete(batch, key, decode(key), &append->error);
-    }
-    if (append->error.status)
-        append->error.outcome = REPLOG_OUTCOME_NOT_APPLIED; /* the batch could not be built */
-    else if (replog_append_async(client, batch, &options, on_result, append, &err))
+    if (!take_items(items, batch, &options, &append->error) &&
+        replog_append_async(client, batch, &options, on_result, append, &err))
         append->error = err;
     replog_batch_free(batch);
     answer(REPLOG_OK);
@@ -147,8 +220,9 @@ static void get_many(char **words) {
     replog_value *values = NULL;
     size_t n = 0;
     uint64_t as_of_seq = 0;
-    for (; words[n]; n++) keys[n] = (replog_key){words[n], decode(words[n])};
-    replog_status status = replog_get_many(client, keys, n, false, 0, &values, &as_of_seq, &err);
+    bool is_stale = number(option(words, "stale"));
+    for (; words[n] && *words[n] == 'x'; n++) keys[n] = (replog_key){words[n], decode(words[n])};
+    replog_status status = replog_get_many(client, keys, n, is_stale, 0, &values, &as_of_seq, &err);
     for (size_t i = 0; !status && i < n; i++) {
         printf(values[i].value ? "value" : "absent\n");
         if (!values[i].value) continue;
@@ -180,8 +254,10 @@ static void send_records(char **items) {
     const char *count = option(items, "count");
     replog_send_fn fn = number(option(items, "silent")) ? NULL : on_sent;
     replog_status status = REPLOG_OK;
-    for (; *items && !strchr(*items, '='); items++) {
-        char *value = *items, *kind = strsep(&value, ":"), *prefix = strsep(&value, ":");
+    for (; is_item(*items) && !status; items++) {
+        char *list = *items, *value = strsep(&list, ",");
+        char *kind = strsep(&value, ":"), *prefix = strsep(&value, ":");
+        status = take_options(list, &err);
         size_t prefix_bytes = decode(prefix), value_bytes = decode(value);
         struct buffer key = {0};
         buffer_append(&key, prefix, prefix_bytes);
@@ -189,11 +265,11 @@ static void send_records(char **items) {
             key.size_bytes = prefix_bytes;
             if (count) buffer_printf(&key, "%" PRIu64, i);
             if (strcmp(kind, "put") == 0)
-                status = replog_producer_send(producer, key.data, key.size_bytes, value,
-                                              value_bytes, fn, &sent, &err);
+                status = replog_producer_send_with(producer, key.data, key.size_bytes, value,
+                                                   value_bytes, extras, fn, &sent, &err);
             else
-                status =
-                    replog_producer_delete(producer, key.data, key.size_bytes, fn, &sent, &err);
+                status = replog_producer_delete_with(producer, key.data, key.size_bytes, extras, fn,
+                                                     &sent, &err);
         }
         buffer_free(&key);
     }
@@ -227,7 +303,11 @@ static void take(char **words) {
         printf("job %" PRIu64, job->entry.seq);
         print_bytes(job->entry.key, job->entry.key_bytes);
         print_bytes(job->entry.value, job->entry.value_bytes);
-        printf(" %u\n", job->attempt);
+        printf(" %u", job->attempt);
+        size_t i = (size_t)(job - jobs);
+        uint64_t offset;
+        print_extras(replog_worker_offset(worker, i, &offset) ? &offset : NULL,
+                     replog_worker_extras(worker, i));
     }
     answer(status == REPLOG_NOT_FOUND || status == REPLOG_DEADLINE_EXCEEDED ? REPLOG_OK : status);
 }
@@ -240,6 +320,48 @@ static void finish(char **words) {
     for (size_t i = 0; i < n_jobs; i++)
         if (replog_worker_is_lost_at(worker, i)) printf("lost %" PRIu64 "\n", jobs[i].entry.seq);
     answer(status);
+}
+
+static void finish_with_results(char **items) {
+    replog_append_options options = {0};
+    replog_batch *batch = replog_batch_new();
+    CHECK(batch);
+    replog_status status = take_items(items, batch, &options, &err);
+    if (!status) status = replog_worker_append_at(worker, 0, client, batch, &options, NULL, &err);
+    replog_batch_free(batch);
+    answer(status);
+}
+
+static void release_later(char **words) {
+    answer(option(words, "one") ? replog_worker_release_later_at(worker, 0, number(*words), 0, &err)
+                                : replog_worker_release_later(worker, number(*words), 0, &err));
+}
+
+static void list_timers(void) {
+    static const char *const kinds[] = {"records", "expiry", "outdated"};
+    replog_timers *list = NULL;
+    replog_timer t;
+    replog_status status = replog_timers_open(client, &list, &err);
+    while (!status && !(status = replog_timers_next(list, 0, &t, &err))) {
+        printf("timer %" PRIu64 " %" PRIu64 " %s %u %" PRIu64, t.seq, t.due_us, kinds[t.kind],
+               t.records, t.bytes);
+        print_bytes(t.key, t.key_bytes);
+        printf("\n");
+    }
+    replog_timers_close(list);
+    answer(status == REPLOG_NOT_FOUND ? REPLOG_OK : status);
+}
+
+static void cancel_timer(const char *seq) {
+    replog_status status = replog_cancel_timer(client, number(seq), 0, &err);
+    bool is_absent = status && replog_error_cause(&err) == REPLOG_CAUSE_NO_TIMER;
+    if (answer(is_absent ? REPLOG_OK : status)) printf(" %d", !is_absent);
+}
+
+static void count_timers(const char *log) {
+    uint64_t n, size_bytes, late_ms;
+    if (answer(replog_count_timers(client, log, 0, &n, &size_bytes, &late_ms, &err)))
+        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64, n, size_bytes, late_ms);
 }
 
 static void scan(char **words) {
@@ -281,16 +403,22 @@ static void open_reader(char **words) {
                                          .since_us = number(option(words, "since")),
                                          .key_prefix = prefix,
                                          .key_prefix_bytes = decode(prefix)};
+    const replog_read_options_v2 all = {options, number(option(words, "count"))};
+    const char *offset = option(words, "offset");
     close_reader();
-    answer(replog_reader_open_v2(
-        client, &(replog_read_options_v2){options, number(option(words, "count"))}, &reader, &err));
+    answer(offset ? replog_reader_open_at_offset(client, number(offset), &all, &reader, &err)
+                  : replog_reader_open_v2(client, &all, &reader, &err));
 }
 
 static void print_record(const replog_entry *e) {
     printf("record %" PRIu64 " %s", e->seq, e->op == REPLOG_OP_PUT ? "put" : "delete");
     print_bytes(e->key, e->key_bytes);
     print_bytes(e->value, e->value_bytes);
-    printf(" %d\n", e->ends_batch);
+    printf(" %d", e->ends_batch);
+    uint64_t offset;
+    print_extras(replog_reader_offset(reader, &offset) ? &offset : NULL,
+                 replog_reader_extras(reader));
+    CHECK(!replog_extras_copy(last_extras, replog_reader_extras(reader), NULL));
 }
 
 static void next(char **words) {
@@ -485,6 +613,14 @@ static void run(char *line) {
     if (strcmp(name, "worker") == 0) open_worker(words[0]);
     if (strcmp(name, "take") == 0) take(words);
     if (strcmp(name, "finish") == 0) finish(words);
+    if (strcmp(name, "done") == 0) finish_with_results(words);
+    if (strcmp(name, "release") == 0) release_later(words);
+    if (strcmp(name, "extras") == 0) shows_extras = answer(REPLOG_OK);
+    if (strcmp(name, "header") == 0) find_header(words[0]);
+    if (strcmp(name, "timers") == 0) list_timers();
+    if (strcmp(name, "cancel-timer") == 0) cancel_timer(words[0]);
+    if (strcmp(name, "log-timers") == 0) count_timers(words[0]);
+    if (strcmp(name, "poll-batch") == 0) poll_record(words + 1);
     if (strcmp(name, "next-batch") == 0) next_batch(words);
     if (strcmp(name, "scan") == 0) scan(words);
     if (strcmp(name, "open") == 0) open_reader(words);
@@ -535,6 +671,9 @@ int main(int argc, char **argv) {
         return 1;
     }
     client = owner;
+    extras = replog_extras_new();
+    last_extras = replog_extras_new();
+    CHECK(extras && last_extras);
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) run(line);
     free(line);

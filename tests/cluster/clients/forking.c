@@ -5,7 +5,9 @@
 #include <dirent.h>
 #include <pthread.h>
 #include <replog/get_many.h>
-#include <replog/producer.h>
+#include <replog/logs.h>
+#include <replog/records.h>
+#include <replog/timers.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -104,6 +106,11 @@ static void use_inherited(replog_client *c, replog_client *log, replog_reader *r
     REFUSED(replog_list_logs(log, NULL, 0, &(replog_log_info *){0}, &(size_t){0}, &err));
     REFUSED(
         replog_get_many(log, &(replog_key){"k", 1}, 1, false, 0, &(replog_value *){0}, NULL, &err));
+    REFUSED(replog_create_log_at(c, "a", NULL, 1, 0, NULL, NULL, &err));
+    REFUSED(replog_count_timers(c, "a", 0, NULL, NULL, NULL, &err));
+    REFUSED(replog_timers_open(log, &(replog_timers *){0}, &err));
+    REFUSED(replog_cancel_timer(log, 1, 0, &err));
+    REFUSED(replog_reader_open_at_offset(log, 0, NULL, &reader, &err));
     REFUSED(replog_producer_open(log, NULL, &(replog_producer *){0}, &err));
     replog_client_close(log);
     REFUSED(replog_reader_flush(reader, 0, &err));
@@ -129,6 +136,9 @@ static void inherited(void) {
     REQUIRE(!replog_reader_next(reader, 0, &entry, &err));
     REQUIRE(!replog_scan_open(c, NULL, &scan, &err) && !replog_scan_next(scan, &pair, &err));
     REQUIRE(!replog_client_log(c, "a", &log, &err));
+    replog_timers *timers;
+    replog_worker *w;
+    REQUIRE(!replog_timers_open(log, &timers, &err) && !replog_worker_open(log, "w", &w, &err));
     replog_producer *p;
     REQUIRE(!replog_producer_open(c, NULL, &p, &err));
     for (const char *key = "xyz"; *key; key++)
@@ -137,6 +147,10 @@ static void inherited(void) {
         REQUIRE(count_sockets() == 0);
         REFUSED(replog_producer_send(p, "k", 1, "", 0, NULL, NULL, &err));
         REFUSED(replog_producer_delete(p, "k", 1, NULL, NULL, &err));
+        REFUSED(replog_timers_next(timers, 0, &(replog_timer){0}, &err));
+        replog_timers_close(timers);
+        REFUSED(replog_worker_release_later(w, 1, 0, &err));
+        REFUSED(replog_worker_release_later_at(w, 0, 1, 0, &err));
         REFUSED(replog_producer_flush(p, &err));
         REQUIRE(replog_producer_failures(p) == 0);
         REFUSED(replog_producer_close(p, &err));
