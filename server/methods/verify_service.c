@@ -21,7 +21,7 @@ enum phase {
 };
 
 /* The hashes of one member. Its callbacks write only here. */
-struct part {
+struct member_part {
     struct inspect_call inspect; /* must be the first field */
     struct verify *verify;
     struct rpc_call *call;
@@ -40,7 +40,7 @@ struct verify {
     bool only_logs;
     enum phase phase;
     struct snapshot_hash *own;
-    struct part parts[RAFT_MAX_MEMBERS];
+    struct member_part parts[RAFT_MAX_MEMBERS];
     uint32_t n_parts;
 };
 
@@ -51,7 +51,7 @@ static void unref(struct verify *v) {
     free(v);
 }
 
-static void end_part(struct part *p) {
+static void end_part(struct member_part *p) {
     atomic_store(&p->is_done, true);
     unref(p->verify);
 }
@@ -59,7 +59,7 @@ static void end_part(struct part *p) {
 /* ---- Hashes of other members */
 
 static void hash_arrived(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    struct part *p = rpc_call_user(call);
+    struct member_part *p = rpc_call_user(call);
     struct store_hash hash;
     if (!hash_decode_reply(bytes, size_bytes, &hash)) return;
     p->hash.chain = hash.chain;
@@ -67,7 +67,7 @@ static void hash_arrived(struct rpc_call *call, const uint8_t *bytes, size_t siz
 }
 
 static void hash_closed(struct rpc_call *call, replog_status status, const char *text) {
-    struct part *p = rpc_call_user(call);
+    struct member_part *p = rpc_call_user(call);
     if (status == REPLOG_CANCELLED)
         (void)snprintf(p->hash.error, sizeof p->hash.error, "does not answer, or its disk hangs");
     else if (status != REPLOG_OK)
@@ -77,7 +77,7 @@ static void hash_closed(struct rpc_call *call, replog_status status, const char 
 }
 
 static void chain_arrived(struct inspect_call *call, const struct member_report *report) {
-    struct part *p = (struct part *)(void *)call;
+    struct member_part *p = (struct member_part *)(void *)call;
     if (report && report->chain_seq == p->verify->seq)
         p->hash.chain = report->chain;
     else
@@ -86,7 +86,7 @@ static void chain_arrived(struct inspect_call *call, const struct member_report 
     end_part(p);
 }
 
-static void ask(struct verify *v, struct part *p) {
+static void ask(struct verify *v, struct member_part *p) {
     static const struct rpc_handlers handlers = {.message = hash_arrived, .closed = hash_closed};
     enum { INSPECT_MS = 5000 };
     struct rpc_channel *channel = replica_channel(v->s->replica, p->incarnation);
@@ -120,7 +120,7 @@ static void ask_all(struct verify *v) {
     for (uint32_t i = 0; i < view.config.n_members && v->n_parts < RAFT_MAX_MEMBERS; i++) {
         const struct config_member *m = &view.config.members[i];
         if (m->id == v->s->options.id) continue;
-        struct part *p = &v->parts[v->n_parts++];
+        struct member_part *p = &v->parts[v->n_parts++];
         p->verify = v;
         p->incarnation = m->incarnation;
         p->hash.id = m->id;
@@ -181,7 +181,7 @@ static enum transfer_state await_mark(struct verify *v, replog_error *err) {
 
 /* Computes the own hash. */
 static enum transfer_state hash_own(struct verify *v, replog_error *err) {
-    struct part *p = &v->parts[0];
+    struct member_part *p = &v->parts[0];
     struct store_hash hash = {0};
     struct wal_pos pos;
     enum transfer_state state = TRANSFER_LAST;
@@ -209,7 +209,7 @@ static enum transfer_state hash_own(struct verify *v, replog_error *err) {
 static void give_up_absent(struct verify *v) {
     struct replica_view view;
     replica_view(v->s->replica, &view);
-    for (struct part *p = v->parts; p < v->parts + v->n_parts; p++)
+    for (struct member_part *p = v->parts; p < v->parts + v->n_parts; p++)
         for (const struct replica_member *m = view.peers; m < view.peers + view.n_peers; m++)
             if (p->call && m->incarnation == p->incarnation && view.ready &&
                 (m->is_stalled || m->silence_ms >= SILENT_MS))

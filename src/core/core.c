@@ -546,6 +546,10 @@ const struct log_table *core_logs(const struct core *c) {
     return c->catalog.table;
 }
 
+uint64_t core_time_us(const struct core *c) {
+    return times_now_us(c);
+}
+
 void core_archive_view(const struct core *c, struct archive_view *out) {
     archiving_view(c, out);
 }

@@ -113,6 +113,8 @@ void core_view(const struct core *core, struct replica_view *out);
 const struct log_table *core_logs(const struct core *c);
 /* Takes time in proportion to the number of logs, on a leader with an archive. */
 void core_archive_view(const struct core *c, struct archive_view *out);
+/* Returns the cluster's time, in microseconds since 1970. */
+uint64_t core_time_us(const struct core *c);
 /* Returns the ages of the records, valid until the next event. */
 const struct ages *core_ages(const struct core *core);
 

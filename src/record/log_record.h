@@ -29,7 +29,7 @@ static inline void log_mark_add(struct log_mark *mark, struct log_mark part) {
 }
 
 enum log_change {
-    LOG_CREATE = 1,   /* the seq of the record becomes the id */
+    LOG_CREATE = 1,   /* its seq becomes the id, and mark.records the first offset */
     LOG_SET = 2,      /* changes the retention */
     LOG_DELETE = 3,   /* the log with `id` */
     LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */

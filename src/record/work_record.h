@@ -26,10 +26,16 @@ enum job_stage {
 struct job_state {
     uint64_t seq, time_us;
     uint64_t key_hash; /* 0: it has no order */
-    uint64_t token;    /* the seq of the WORK record with its lease; 0: it is not leased */
+    /* Leased: the seq of the WORK record with its lease. Pending, since LEVEL_EXTRAS: the timestamp
+     * at which a delay ends that its worker has chosen. Otherwise 0. */
+    uint64_t token;
     uint32_t attempts; /* leases so far */
     enum job_stage stage;
 };
+/* Returns the end of such a delay, or 0. */
+static inline uint64_t job_state_due_us(const struct job_state *job) {
+    return job->stage == JOB_PENDING ? job->token : 0;
+}
 void job_state_encode(const struct job_state *job, struct buffer *out);
 /* Decodes the next job. Returns false at the end, or if it is malformed, which sets c->failed. */
 bool job_state_next(struct cursor *c, struct job_state *job);

@@ -23,7 +23,7 @@ struct segment_file {
     struct segment_header header;
 };
 
-struct part {
+struct log_part {
     uint64_t offset, size_bytes; /* place in the file. Includes the header of a group, but not its
                                     padding */
     bool has_header;             /* false: `group` and `prev` are zero */
@@ -67,7 +67,7 @@ struct salvage_reader {
     bool is_complete;   /* all groups up to the limit of the scan belong to the log */
     bool has_trimmed;   /* the segment may begin below the first seq */
     struct wal_pos end; /* end of the segment's last block; seq UINT64_MAX: unknown */
-    struct part *parts;
+    struct log_part *parts;
     size_t n_parts, parts_capacity, next_part;
 
     /* The current part */
@@ -75,7 +75,7 @@ struct salvage_reader {
     size_t size_bytes;
     struct found_block *blocks;
     size_t n_blocks, blocks_capacity, next_block;
-    const struct part *later[NEXT_GROUPS];
+    const struct log_part *later[NEXT_GROUPS];
     size_t n_later;
 
     struct wal_pos pos;    /* end of the last block that was found */
@@ -120,7 +120,7 @@ static bool block_at(const struct salvage_reader *r, size_t at, struct block_hea
  * disk has misdirected or lost a write. Such blocks may be dropped ones that continue the chain. */
 static uint64_t stray_end(const struct salvage_reader *r, size_t at) {
     struct group_header group;
-    const struct part *part = &r->parts[r->next_part - 1];
+    const struct log_part *part = &r->parts[r->next_part - 1];
     size_t header = at - GROUP_HEADER_BYTES;
     if (at >= r->size_bytes || (!header && part->has_header)) return 0;
     /* A group in its right place is no part of its own if the file ends within its first page. */
@@ -148,7 +148,7 @@ static bool is_known(const struct salvage_reader *r, const struct wal_pos *pos) 
  * at the same position, so a stray one counts only within the group that holds the base. */
 static bool is_first(const struct salvage_reader *r, const struct search *s,
                      const struct block_header *h) {
-    const struct part *part = &r->parts[r->next_part - 1];
+    const struct log_part *part = &r->parts[r->next_part - 1];
     struct wal_pos begin = begin_of(h);
     if (!same_place(&begin, &r->manifest.base)) return false;
     return part->has_header ? part->prev.seq < begin.seq : r->has_trimmed && s->at >= s->stray_end;
@@ -221,8 +221,8 @@ static bool skip_damage(const struct salvage_reader *r, struct search *s) {
 }
 
 /* Fills the table of blocks. Sets *is_whole if there was no damage. */
-static replog_status find_blocks(struct salvage_reader *r, const struct part *part, bool *is_whole,
-                                 replog_error *err) {
+static replog_status find_blocks(struct salvage_reader *r, const struct log_part *part,
+                                 bool *is_whole, replog_error *err) {
     struct search s = {.at = GROUP_HEADER_BYTES,
                        .pos = part->has_header ? part->prev : r->pos,
                        .stray_end = stray_end(r, GROUP_HEADER_BYTES)};
@@ -263,7 +263,7 @@ static uint64_t durable_seq(const struct salvage_reader *r, size_t index) {
 /* Returns true if the part begins below the first seq, or lies before the group that holds it. An
  * open skips the latter, also if it is a damaged group without blocks. */
 static bool is_trimmed(const struct salvage_reader *r, size_t index) {
-    const struct part *part = &r->parts[index];
+    const struct log_part *part = &r->parts[index];
     uint64_t base_seq = r->manifest.base.seq;
     if (part->has_header) return part->prev.seq < base_seq;
     /* The next part has a header. */
@@ -272,7 +272,7 @@ static bool is_trimmed(const struct salvage_reader *r, size_t index) {
 
 /* Returns true if the part belongs to the log, and not to a torn write. */
 static bool is_in_log(const struct salvage_reader *r, size_t index, bool is_whole) {
-    const struct part *part = &r->parts[index];
+    const struct log_part *part = &r->parts[index];
     if (r->is_complete || is_trimmed(r, index)) return true;
     bool continues = part->prev.seq == r->pos.seq &&
                      (part->prev.chain == r->pos.chain || part->group.n_blocks == 0);
@@ -282,7 +282,7 @@ static bool is_in_log(const struct salvage_reader *r, size_t index, bool is_whol
 /* Reads the next part of the segment. */
 static replog_status load_part(struct salvage_reader *r, replog_error *err) {
     size_t index = r->next_part++;
-    const struct part *part = &r->parts[index];
+    const struct log_part *part = &r->parts[index];
     bool is_whole = false;
     if (r->pos.seq >= r->end.seq) return REPLOG_OK;
     replog_status status = scan_bytes(&r->scan, part->offset, part->size_bytes, &r->bytes, err);
@@ -304,7 +304,7 @@ static replog_status load_part(struct salvage_reader *r, replog_error *err) {
 }
 
 /* ---- Listing the parts of a segment */
-static replog_status add_part(struct salvage_reader *r, const struct part *part,
+static replog_status add_part(struct salvage_reader *r, const struct log_part *part,
                               replog_error *err) {
     if (!ARRAY_GROW(r->parts, r->n_parts, r->parts_capacity))
         return error_no_memory(err, "the groups of %s", r->scan.path.text);
@@ -317,11 +317,11 @@ static replog_status add_group(struct salvage_reader *r, const struct group_head
     const uint8_t *page;
     replog_status status = scan_bytes(&r->scan, group->offset, WAL_PAGE_BYTES, &page, err);
     if (status) return status;
-    struct part part = {group->offset,
-                        GROUP_HEADER_BYTES + (uint64_t)group->length,
-                        true,
-                        *group,
-                        {.seq = group->first_seq - 1}};
+    struct log_part part = {group->offset,
+                            GROUP_HEADER_BYTES + (uint64_t)group->length,
+                            true,
+                            *group,
+                            {.seq = group->first_seq - 1}};
     if (part.size_bytes > r->scan.limit - part.offset)
         part.size_bytes = r->scan.limit - part.offset;
     if (group->mark.seq == part.prev.seq)
@@ -335,7 +335,7 @@ static replog_status list_parts(struct salvage_reader *r, replog_error *err) {
     r->n_parts = r->next_part = 0;
     for (uint64_t at = SEGMENT_DATA_OFFSET;;) {
         struct group_header group;
-        struct part between = {.offset = at};
+        struct log_part between = {.offset = at};
         replog_status status = scan_find_header(&r->scan, &at, &group, err);
         if (status && status != REPLOG_NOT_FOUND) return status;
         bool is_end = status == REPLOG_NOT_FOUND;
@@ -389,7 +389,7 @@ static void find_end(struct salvage_reader *r, const struct segment_file *f) {
 }
 
 /* Returns the first group of the current segment, or NULL. */
-static const struct part *first_group(const struct salvage_reader *r) {
+static const struct log_part *first_group(const struct salvage_reader *r) {
     for (size_t i = 0; i < r->n_parts; i++)
         if (r->parts[i].has_header) return &r->parts[i];
     return NULL;
@@ -422,7 +422,7 @@ static replog_status enter_segment(struct salvage_reader *r, replog_error *err) 
     find_end(r, f);
     status = list_parts(r, err);
     if (status) return status;
-    const struct part *first = first_group(r);
+    const struct log_part *first = first_group(r);
     if (manifest_has_dropped(&r->manifest, f->number, first ? first->group.epoch : UINT64_MAX)) {
         r->n_parts = 0; /* truncation has dropped the segment */
         return REPLOG_OK;

@@ -175,21 +175,24 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     }
     bool is_absent;
     uint64_t id = find_lacking(c, level, &is_absent);
+    /* An append needs the cause: without one, FAILED_PRECONDITION means that its session is lost. */
+    const struct cause cause = level == LEVEL_EXTRAS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
     if (!id) {
         demand(c, level);
         if (w) return GATE_WAIT;
         fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the members prepare for %s: retry", feature);
     } else if (is_absent) {
         if (w && c->now_ms < min_u64(w->started_ms + ABSENT_MS, w->deadline_ms)) return GATE_WAIT;
-        fx_refuse(c, fx, token, w ? REPLOG_FAILED_PRECONDITION : REPLOG_UNAVAILABLE,
-                  "%s needs all members, and member %" PRIu64
-                  " is absent: start or remove it, then retry",
-                  feature, id);
+        fx_refuse_caused(c, fx, token, w ? REPLOG_FAILED_PRECONDITION : REPLOG_UNAVAILABLE, cause,
+                         "%s needs all members, and member %" PRIu64
+                         " is absent: start or remove it, then retry",
+                         feature, id);
     } else {
-        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
-                  "%s needs all members, and member %" PRIu64 " does not support %s: install this "
-                  "version there, without the setting feature_level, then retry",
-                  feature, id, level == LEVEL_LOGS ? "named logs" : "it");
+        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, cause,
+                         "%s needs all members, and member %" PRIu64
+                         " does not support %s: install this "
+                         "version there, without the setting feature_level, then retry",
+                         feature, id, level == LEVEL_LOGS ? "named logs" : "it");
     }
     return GATE_REFUSED;
 }

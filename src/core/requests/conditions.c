@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
+#include "core/common/waits.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
