@@ -134,6 +134,9 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     equal(list(call("GetMany", keys=[b"b", b"c"]).seqs), [seq, 0], "GetMany")
     use_consumers(call, seq)
     use_jobs(call)
+    later = call("Append", records=[{"value": b"v", "delay_ms": 1 << 30}]).first_seq
+    equal([timer.seq for timer in call("ListTimers").timers], [later], "ListTimers")
+    call("CancelTimer", seq=later)
     call("PreviewSetLog", retain_bytes=1)
     call("SetLog", retain_bytes=1 << 30)
     equal([(x.name, x.retain_bytes) for x in call("ListLogs").logs], [("orders", 1 << 30)], "logs")

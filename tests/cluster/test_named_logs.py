@@ -108,7 +108,7 @@ def test_bad_requests_change_nothing(t):
         before = len(logs.read("a")), len(logs.read(""))
         for bad, words in ((good + b"\x7a\x01a", "two logs"),
                            (good + b"\x68\x01", "unknown field 13"),
-                           (good + b"\x32\x02\x20\x01", "WriteRecord has the unknown field 4"),
+                           (good + b"\x32\x02\x70\x01", "WriteRecord has the unknown field 14"),
                            (good[:-1] + b" ", "invalid name"),
                            (good[:-3] + b"\x78\x01", "invalid name")):
             fails(lambda b=bad: logs.stream("Append", b), "INVALID_ARGUMENT", words)

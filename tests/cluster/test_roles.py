@@ -13,9 +13,9 @@ ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
 LOGS = ["Status", "ListLogs"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
-        "Work", "ListJobs", "RetryJobs", "SkipJob"]
+        "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
-          "CreateConsumer", "DeleteConsumer"]
+          "CreateConsumer", "DeleteConsumer", "CancelTimer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")
 TOKEN = "correct horse battery staple"
 

@@ -30,6 +30,7 @@ REQUESTS = {
     "PreviewSetLog": {"retain_ms": 1}, "GetMany": {"keys": [b"k"]},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
+    "ListTimers": {}, "CancelTimer": {"seq": 1},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {},
 }
@@ -182,6 +183,27 @@ def test_each_append_of_a_bundle_needs_its_right(t):
         equal(trailers_of(error).get("replog-outcome"), "not-applied", "the outcome")
         equal(shop.admin.seqs("ann/1")[-2:], seqs, "the end of the own log")
     equal(len(shop.admin.seqs("bob/1")), 1, "the records of the other log")
+
+
+def test_a_batch_needs_the_right_to_each_log(t):
+    shop = Shop(t)
+    shop.fill("ann/1", "ann/2", "bob/1", "shared")
+    own, seq = {"value": b"x", "log": "ann/2"}, shop.admin("Get", log="shared", key=b"k").seq
+    readable = [{"log": "shared", "key": b"k", "seq": seq}]
+    for node in (shop.leader, shop.follower):
+        ann = shop.caller("ann", node)
+        good = ann.pb.AppendRequest(log="ann/1", records=[{}, own], conditions=readable)
+        for more in ({"records": [{"log": "shared"}]}, {"records": [{"log": "bob/missing"}]},
+                     {"records": [{"log": "bob/1", "delay_ms": 1}]},
+                     {"conditions": [{"log": "bob/1"}]}):
+            bad = good.SerializeToString() + ann.pb.AppendRequest(**more).SerializeToString()
+            fails(lambda a=ann, b=bad: a.stream("Append", b), DENIED)
+            check(next(ann.stream("Append", good)).first_seq, "a condition needs only read")
+            call = ann.stream("AppendStream", good, bad)
+            check(next(call).first_seq, "the request before the denied one is answered")
+            fails(lambda c=call: c, DENIED)
+    equal([len(shop.admin.seqs(log)) for log in ("ann/1", "ann/2", "bob/1", "shared")],
+          [17, 17, 1, 1], "the records")
 
 
 def test_a_grant_permits_the_methods_of_its_level(t):

@@ -39,12 +39,14 @@ replog_fuzz(peer_message replog_wire)
 replog_fuzz(request replog_wire)
 replog_fuzz(unpack replog_rpc)
 replog_fuzz(many replog_wire)
+replog_fuzz(parts replog_state)
 replog_fuzz(text replog_client replog_server)
 replog_fuzz(options replog_server)
 replog_fuzz(s3 replog_server)
 replog_fuzz(access replog_server)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c)
+  ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c
+  ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
