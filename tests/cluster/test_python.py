@@ -45,6 +45,7 @@ def programs_of(t, document):
 
 def readme_programs(t):
     documents = "client/python/README.md", "README.md", "docs/use/throughput.md"
+    documents += "docs/use/records.md", "docs/use/timers.md"
     return [path for document in documents for path in programs_of(t, document)]
 
 
