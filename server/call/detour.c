@@ -46,7 +46,7 @@ struct slice detour_request(const struct passage *p, struct buffer *room) {
     if (p->detour.next_seq) {
         ask.from_seq = p->detour.next_seq;
         ask.since_us = 0;
-        ask.from_end = false;
+        ask.from_end = ask.has_from_offset = false;
         ask.consumer = (struct slice){0};
     }
     read_encode_request(room, &ask);

@@ -33,7 +33,7 @@ struct live_group {
     struct buffer records;
     uint64_t first_seq;
     replog_record last;
-    bool is_in_round, is_in_block;
+    bool is_in_round, is_in_block, has_extras;
     struct live_group *next_in_round, *next_in_block;
 };
 
@@ -247,17 +247,18 @@ uint64_t live_count(const struct live_logs *all) {
 
 /* ---- Finding the records of a round */
 
-static void encode_last(struct round *round, struct live_group *g, uint64_t time_us,
+static void encode_last(struct round *round, struct live_group *g, const struct source_block *b,
                         bool ends_batch) {
     size_t before_bytes = g->records.size_bytes;
     if (round->size_bytes > ROUND_BYTES) g->records.failed = true;
     if (g->records.failed) return;
-    read_encode_record(&g->records, &g->last, time_us, ends_batch);
+    read_encode_of_block(&g->records, &g->last, &b->header, b->offset, ends_batch);
+    g->has_extras |= (b->header.flags & BLOCK_EXTRAS) != 0;
     round->size_bytes += g->records.size_bytes - before_bytes;
 }
 
 static void add_record(struct round *round, struct slice *prefix, const replog_record *record,
-                       uint64_t time_us) {
+                       const struct source_block *b) {
     struct live_group *g = (struct live_group *)(void *)prefix;
     if (!g->is_in_round) {
         g->is_in_round = true;
@@ -266,7 +267,7 @@ static void add_record(struct round *round, struct slice *prefix, const replog_r
         round->groups = g;
     }
     if (g->is_in_block) {
-        encode_last(round, g, time_us, false);
+        encode_last(round, g, b, false);
     } else {
         g->is_in_block = true;
         g->next_in_block = round->of_block;
@@ -276,33 +277,33 @@ static void add_record(struct round *round, struct slice *prefix, const replog_r
 }
 
 static void add_control_locked(struct live *l, struct round *round, const replog_record *record,
-                               uint64_t time_us) {
+                               const struct source_block *b) {
     const struct prefix_set *set = &l->groups[true];
     struct slice value = {record->value, record->value_bytes};
     struct checkpoint_record c;
-    for (size_t i = 0; i < set->n; i++) add_record(round, set->items[i], record, time_us);
+    for (size_t i = 0; i < set->n; i++) add_record(round, set->items[i], record, b);
     if (record->op == REPLOG_OP_CHECKPOINT && checkpoint_decode(value, &c, NULL) == REPLOG_OK)
         l->dropped_seq = c.drop_upto < c.safe_seq ? c.drop_upto : c.safe_seq;
 }
 
-static void add_block_locked(struct live *l, struct round *round, const struct block_header *h,
-                             const uint8_t *block) {
+static void add_block_locked(struct live *l, struct round *round, const struct source_block *b) {
+    const struct block_header *h = &b->header;
     struct block_walk walk = {0};
     replog_record record;
-    while (block_next(block, h, &walk, &record)) {
+    while (block_next(b->bytes, h, &walk, &record)) {
         if (record.seq < l->next_seq) continue;
         if (!read_is_plain(&record)) {
-            add_control_locked(l, round, &record, h->timestamp_us);
+            add_control_locked(l, round, &record, b);
             continue;
         }
         for (const struct prefix_set *set = l->groups; set < l->groups + 2; set++) {
             struct slice key = {record.key, record.key_bytes}, *prefix;
             for (size_t end = set->n; end > 0 && (prefix = prefix_set_next(set, &key, &end));)
-                add_record(round, prefix, &record, h->timestamp_us);
+                add_record(round, prefix, &record, b);
         }
     }
     for (; round->of_block; round->of_block = round->of_block->next_in_block) {
-        encode_last(round, round->of_block, h->timestamp_us, true);
+        encode_last(round, round->of_block, b, true);
         round->of_block->is_in_block = false;
     }
     if (h->timestamp_us > round->time_us) round->time_us = h->timestamp_us;
@@ -333,7 +334,7 @@ static replog_status gather_locked(struct live *l, struct round *round) {
         searched_bytes += b.header.length;
         round->is_end = b.is_end;
         round->end_seq = max_u64(round->end_seq, b.last_seq + 1);
-        if (b.bytes) add_block_locked(l, round, &b.header, b.bytes);
+        if (b.bytes) add_block_locked(l, round, &b);
         /* With markers, a reply must not have a gap inside (send_group_locked). */
         if (!b.bytes && round->groups && l->groups[true].n > 0) break;
     }
@@ -354,6 +355,7 @@ static bool send_locked(struct live *l, struct live_reader *r, struct blob *reco
     advance_locked(l, &r->out, next_seq);
     unlist_locked(l, r);
     list_locked(l, r);
+    r->out.has_extras = records && r->group->has_extras;
     if (read_outlet_send(&r->out, records, &l->position, read_outlet_share(l->all->n_readers)))
         return true;
     hand_back_locked(l, r);
@@ -379,7 +381,7 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
             (void)send_locked(l, r, records, round->end_seq);
     }
     blob_unref(records);
-    g->is_in_round = false;
+    g->is_in_round = g->has_extras = false;
     remove_if_empty_locked(l, g);
 }
 

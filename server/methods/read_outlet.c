@@ -18,6 +18,7 @@ static void encode_position(struct read_outlet *o, struct buffer *out, uint64_t 
     if (!o->has_told_cluster) cluster_id = wal_identity(replica_log(replica)).cluster_id;
     if (!o->has_told_cluster) read_encode_start(out, 0, 0, o->ask.log_id);
     o->has_told_cluster = true;
+    if (o->has_extras) read_encode_has_extras(out);
     read_encode_position(out, max_u64(replica_readable_seq(replica), o->known_seq), next_seq,
                          cluster_id);
 }
@@ -66,6 +67,7 @@ bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer 
     } while (left_bytes > 0 && (status == REPLOG_OK || status == REPLOG_RESOURCE_EXHAUSTED));
     if (status == REPLOG_RESOURCE_EXHAUSTED) o->needs_writable = n_writable + 1;
     buffer_clear(own);
+    o->has_extras = false;
     o->sent_seq = o->next_seq;
     o->sent_ms = clock_mono_ms();
     return status == REPLOG_OK;

@@ -51,7 +51,7 @@ struct read {
 
     /* from here on: only used by the worker that runs the task */
     struct read_source source;
-    bool needs_index; /* constant */
+    bool needs_index;
     bool started, over;
     bool has_place;     /* the client or a time has fixed its first seq */
     bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
@@ -314,6 +314,27 @@ static bool find_place(struct read *r, uint64_t *index) {
     return true;
 }
 
+static void ask_index(struct read *r);
+
+/* Sets from_seq according to from_offset. */
+static enum run_result find_offset(struct read *r) {
+    struct read_request *ask = &r->live.out.ask;
+    replog_error err;
+    replog_status status = read_source_begin(&r->source, ask->log_id, &err);
+    if (status == REPLOG_OK && !r->needs_index && ask->from_offset > r->source.log.end.records) {
+        r->needs_index = true; /* even a local read must not reject an offset that exists */
+        ask_index(r);
+        return RUN_PARK;
+    }
+    if (status == REPLOG_OK)
+        status = read_source_find_offset(&r->source, ask->from_offset, &ask->from_seq, &err);
+    if (status == REPLOG_ABORTED) return RUN_AGAIN;
+    if (status != REPLOG_OK) return finish(r, status, cause_of_error(&err), err.text);
+    ask->log_id = r->source.log.id;
+    r->index_seq = max_u64(r->index_seq, own_index(r));
+    return ask->from_seq ? RUN_AGAIN : RUN_PARK;
+}
+
 /* Checks the requested range against the log. Returns false if the stream was ended. */
 static bool start(struct read *r) {
     struct read_outlet *o = &r->live.out;
@@ -321,7 +342,7 @@ static bool start(struct read *r) {
     r->started = true;
     r->has_place = o->ask.from_seq || o->ask.from_end || r->consumer[0];
     if (!find_place(r, &index) || !check_consumer(r)) return false;
-    o->sent_seq = o->ask.from_seq ? o->next_seq : 0;
+    o->sent_seq = o->ask.from_seq && !o->ask.has_from_offset ? o->next_seq : 0;
     if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0, 0);
     o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
     if (read_source_lacks(&r->source, o->next_seq)) {
@@ -396,7 +417,8 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
         read_source_close(&r->source);
         return;
     }
-    (void)read_encode_block(&r->chunk, b->bytes, h, &o->ask, o->next_seq, o->to_seq);
+    if (read_encode_block(&r->chunk, b->bytes, h, b->offset, &o->ask, o->next_seq, o->to_seq))
+        o->has_extras |= (h->flags & BLOCK_EXTRAS) != 0;
     o->next_seq = (b->last_seq < o->to_seq ? b->last_seq : o->to_seq) + 1; /* that may lie inside */
 }
 
@@ -537,7 +559,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (!indexed) return RUN_PARK;
     if (r->index_error.status != REPLOG_OK) {
-        if (r->index_error.status != REPLOG_UNAVAILABLE ||
+        if (r->index_error.status != REPLOG_UNAVAILABLE || o->ask.local ||
             !forward_instead(o->call, &r->index_error))
             server_refuse(s, o->call, &r->index_error, r->index_leader);
         return give_up(r);
@@ -548,6 +570,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, own_need(&o->ask))) return give_up(r);
+    if (o->ask.has_from_offset && !o->ask.from_seq) return find_offset(r);
     if (!r->started && !start(r)) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
@@ -613,7 +636,10 @@ static void ask_index(struct read *r) {
     }
     q->request.done = index_done;
     q->read = r;
-    r->refs++; /* needs no lock: no other thread can access the read yet */
+    mutex_lock(&r->lock);
+    r->refs++;
+    r->indexed = false;
+    mutex_unlock(&r->lock);
     struct core_event ev = {.type = CORE_EV_READ_INDEX,
                             .read_index = {.needs_names = r->consumer[0],
                                            .wait_applied = read_source_is_named(&r->source)}};

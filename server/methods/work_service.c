@@ -25,8 +25,11 @@ static void encode_reply(const struct unary *u, struct buffer *out) {
     const struct work_request *r = request_of(u);
     if (r->kind == WORK_RETRY) retry_jobs_encode_reply(out, r->n_changed);
     if (r->kind != WORK_LEASES) return;
-    for (const struct job_record *job = r->jobs; job; job = job->next)
-        work_encode_job(out, &job->record, job->time_us, job->attempt, job->token);
+    for (const struct job_record *job = r->jobs; job; job = job->next) {
+        const struct read_more more = {job->offset, job->extras};
+        work_encode_job(out, &job->record, r->log[0] ? &more : NULL, job->time_us, job->attempt,
+                        job->token);
+    }
     for (uint32_t i = 0; i < r->n_leases; i++)
         if (r->leases[i].is_lost) work_encode_lost(out, &r->leases[i]);
     work_encode_end(out, r->lease_ms, wal_identity(replica_log(u->s->replica)).cluster_id);

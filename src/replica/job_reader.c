@@ -34,10 +34,18 @@ static bool has_room(const struct walk *w) {
     return w->record_bytes < RECORD_BYTES && w->passed_bytes < PASSED_BYTES && !w->is_pending;
 }
 
-static replog_status copy(struct walk *w, const replog_record *r, uint64_t time_us) {
-    struct job_record *made = malloc(sizeof *made + r->key_bytes + r->value_bytes);
+static replog_status copy(struct walk *w, const replog_record *r, const struct source_block *b) {
+    struct extras extras = block_extras_of(r);
+    size_t data_bytes = r->key_bytes + r->value_bytes;
+    struct job_record *made = malloc(sizeof *made + data_bytes + extras.headers.size_bytes);
     if (!made) return error_no_memory(&w->fetch->error, "a job");
-    *made = (struct job_record){.record = *r, .time_us = time_us};
+    *made = (struct job_record){.record = *r,
+                                .extras = extras,
+                                .offset = b->offset + (r->seq - b->header.first_seq),
+                                .time_us = b->header.timestamp_us};
+    if (extras.headers.data)
+        made->extras.headers.data =
+            memcpy(made->bytes + data_bytes, extras.headers.data, extras.headers.size_bytes);
     memcpy(made->bytes, r->key, r->key_bytes);
     made->record.key = made->bytes;
     if (r->value) {
@@ -76,7 +84,7 @@ static replog_status read_listed(struct walk *w) {
         status = next_block(w, seq, &b);
         while (status == REPLOG_OK && b.bytes && block_next(b.bytes, &b.header, &at, &r)) {
             if (w->n_found == f->n_seqs || r.seq != f->seqs[w->n_found]) continue;
-            status = copy(w, &r, b.header.timestamp_us);
+            status = copy(w, &r, &b);
             w->n_found++;
         }
         if (b.last_seq >= seq) seq = b.last_seq + 1;
@@ -98,8 +106,7 @@ static replog_status take_new(struct walk *w, const struct source_block *b) {
         if (r.seq < f->next_seq) continue;
         f->next_seq = r.seq;
         if (f->n_new == f->max_new || w->record_bytes >= RECORD_BYTES) return REPLOG_OK;
-        replog_status status =
-            f->kind == FETCH_RECORDS ? copy(w, &r, b->header.timestamp_us) : REPLOG_OK;
+        replog_status status = f->kind == FETCH_RECORDS ? copy(w, &r, b) : REPLOG_OK;
         if (status != REPLOG_OK) return status;
         f->n_new++;
     }

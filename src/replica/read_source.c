@@ -1,5 +1,7 @@
 #include "replica/read_source.h"
 
+#include <inttypes.h>
+
 #include "base/error.h"
 
 void read_source_pause(struct read_source *s) {
@@ -65,6 +67,51 @@ replog_status read_source_find_time(struct read_source *s, uint64_t since_us, ui
     return checked(s, status, err);
 }
 
+static replog_status check_offset(const struct log_state *log, uint64_t offset, replog_error *err) {
+    bool is_below = offset < log->dropped.records;
+    if (!is_below && offset <= log->end.records) return REPLOG_OK;
+    return error_caused(err, REPLOG_OUT_OF_RANGE,
+                        is_below ? REPLOG_CAUSE_TRUNCATED : REPLOG_CAUSE_NONE,
+                        "offset %" PRIu64 " %s: begin at an offset from %" PRIu64 " to %" PRIu64
+                        ", the end of log %s",
+                        offset, is_below ? "was dropped" : "does not exist yet",
+                        log->dropped.records, log->end.records, log->name);
+}
+
+/* Reads up to the block with the offset. Only its blocks show the seqs within a piece. */
+static replog_status walk_to_offset(struct read_source *s, uint64_t from_seq, uint64_t offset,
+                                    uint64_t *seq, replog_error *err) {
+    for (struct source_block b = {0}; !b.is_end; from_seq = max_u64(from_seq, b.last_seq + 1)) {
+        replog_status status = read_source_next(s, from_seq, UINT64_MAX, &b, err);
+        if (status != REPLOG_OK || b.is_pending) return status;
+        if (!b.bytes || b.offset + block_data_count(&b.header) <= offset) continue;
+        if (b.offset > offset) break;
+        *seq = b.header.first_seq + (offset - b.offset);
+        return REPLOG_OK;
+    }
+    return error_set(err, REPLOG_UNAVAILABLE,
+                     "this member cannot find offset %" PRIu64 " of log %s: try another one",
+                     offset, s->log.name);
+}
+
+replog_status read_source_find_offset(struct read_source *s, uint64_t offset, uint64_t *seq,
+                                      replog_error *err) {
+    uint64_t first_offset = s->log.dropped.records;
+    struct history_place place;
+    struct store *store;
+    *seq = offset == first_offset ? s->log.first_seq : 0;
+    if (offset == s->log.end.records) *seq = s->log.last_seq + 1;
+    replog_status status = check_offset(&s->log, offset, err);
+    if (status != REPLOG_OK || *seq) return status;
+    status = replica_find_store(s->replica, &store, err);
+    if (status != REPLOG_OK) return status;
+    status = checked(s, history_find(store, &s->log, HISTORY_BY_COUNT, offset, &place, err), err);
+    if (status == REPLOG_OK) status = walk_to_offset(s, place.seq, offset, seq, err);
+    read_source_pause(s);
+    bool was_trimmed = s->log.dropped.records > first_offset;
+    return status != REPLOG_OK && was_trimmed ? REPLOG_ABORTED : status;
+}
+
 /* ---- Blocks */
 
 uint64_t read_source_last_seq(const struct read_source *s) {
@@ -88,6 +135,7 @@ static replog_status open_cold(struct read_source *s, struct store *store, uint6
         return checked(s, history_gap(s->log.name, seq, passed_seq, err), err);
     if (found != REPLOG_OK) return REPLOG_ABORTED;
     s->cold_end_seq = p.piece.last_seq;
+    s->cold_offset = p.before.records;
     return cold_cache_get(replica_cold_cache(s->replica), store, &p, s->waiter, &s->cold,
                           &s->cold_blocks, err);
 }
@@ -100,6 +148,8 @@ static replog_status next_cold(struct read_source *s, uint64_t seq, struct sourc
         if (status != REPLOG_OK) return status;
         s->cold_blocks.data += block->header.length;
         s->cold_blocks.size_bytes -= block->header.length;
+        block->offset = s->cold_offset;
+        s->cold_offset += block_data_count(&block->header);
         if (block_last_seq(&block->header) < max_u64(seq, s->log.first_seq)) continue;
         block->bytes = bytes;
         block->last_seq = block_last_seq(&block->header);
@@ -131,7 +181,10 @@ static replog_status next_stored(struct read_source *s, struct source_block *blo
     struct history_block b;
     replog_status status = checked(s, history_next(&s->stored, &b, err), err);
     if (status == REPLOG_OK)
-        *block = (struct source_block){b.header, b.bytes, block_last_seq(&b.header), false, false};
+        *block = (struct source_block){.header = b.header,
+                                       .bytes = b.bytes,
+                                       .last_seq = block_last_seq(&b.header),
+                                       .offset = b.before.records};
     if (status != REPLOG_NOT_FOUND) return status;
     block->last_seq = s->log.id ? s->stored.applied_seq : s->stored_end_seq;
     block->is_end = s->log.id != 0;

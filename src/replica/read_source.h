@@ -21,6 +21,7 @@ struct read_source {
     struct cold_span *cold; /* has a piece from the archive: its remaining blocks, and its end */
     struct slice cold_blocks;
     uint64_t cold_end_seq;
+    uint64_t cold_offset; /* of the first record in cold_blocks */
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {
@@ -39,6 +40,12 @@ replog_status read_source_begin(struct read_source *s, uint64_t id, replog_error
  * block may be new enough. */
 replog_status read_source_find_time(struct read_source *s, uint64_t since_us, uint64_t *seq,
                                     replog_error *err);
+/* Finds a seq from which the next record of a named log has that offset, which may be its end.
+ * Follows read_source_begin. Begin again after ABORTED, and when the waiter is woken after a *seq
+ * of 0. Has the errors of read_source_next. OUT_OF_RANGE has the cause `truncated` below the log.
+ * Above it, the error is only certain if the store has reached a read index. */
+replog_status read_source_find_offset(struct read_source *s, uint64_t offset, uint64_t *seq,
+                                      replog_error *err);
 
 /* Returns the seq up to which this member can read the log now. Does not wait for the disk. */
 uint64_t read_source_last_seq(const struct read_source *s);
@@ -50,6 +57,7 @@ struct source_block {
     uint64_t last_seq; /* its end */
     bool is_end;       /* the source has no more for now, and is closed if it is a named log */
     bool is_pending;   /* the block is on its way from the archive: call again later */
+    uint64_t offset;   /* of its first record, in a named log */
 };
 /* Returns the next block from `seq` on, which is the end of the last one plus 1. Reads the WAL only
  * up to readable_seq. If a gap ends below `seq`, there is nothing to pass. Errors:

@@ -13,6 +13,7 @@ enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log or piece count
 struct continuity_log {
     uint64_t id; /* must be the first field */
     uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
+    uint64_t next_offset, end_offset;
     uint64_t n_timers; /* that have not come yet */
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
@@ -28,8 +29,15 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
         return error_set(err, REPLOG_DATA_LOSS, "the store has too many logs, or a wrong order");
     if (!ARRAY_GROW(c->logs, c->n, c->capacity)) return error_no_memory(err, "a check of the logs");
     struct continuity_log *log = &c->logs[c->n++];
-    *log = (struct continuity_log){s.id,        s.first_seq,      s.dropped.bytes, s.last_seq,
-                                   s.end.bytes, s.archived.bytes, s.timers.n,      ""};
+    *log = (struct continuity_log){.id = s.id,
+                                   .next_seq = s.first_seq,
+                                   .next_bytes = s.dropped.bytes,
+                                   .last_seq = s.last_seq,
+                                   .end_bytes = s.end.bytes,
+                                   .archived_bytes = s.archived.bytes,
+                                   .next_offset = s.dropped.records,
+                                   .end_offset = s.end.records,
+                                   .n_timers = s.timers.n};
     memcpy(log->name, s.name, sizeof log->name);
     return REPLOG_OK;
 }
@@ -62,13 +70,18 @@ bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *stor
 
 /* A piece may begin or end before the log does. */
 static replog_status advance(struct continuity *c, struct continuity_log *log,
-                             struct log_mark before, uint64_t bytes, uint64_t first_seq,
+                             struct log_mark before, struct log_mark part, uint64_t first_seq,
                              uint64_t last_seq, replog_error *err) {
     if (before.bytes > log->next_bytes) {
         note_gap(c, log, before.bytes);
         return history_gap(log->name, log->next_seq, first_seq - 1, err);
     }
-    log->next_bytes = max_u64(log->next_bytes, before.bytes + bytes);
+    if (log->id && before.bytes == log->next_bytes && before.records != log->next_offset) {
+        note_gap(c, log, before.bytes + part.bytes);
+        return history_miscount(log->name, first_seq, err);
+    }
+    log->next_offset = max_u64(log->next_offset, before.records + part.records);
+    log->next_bytes = max_u64(log->next_bytes, before.bytes + part.bytes);
     log->next_seq = max_u64(log->next_seq, last_seq + 1);
     return REPLOG_OK;
 }
@@ -80,7 +93,7 @@ static replog_status add_piece(struct continuity *c, const struct store_op *entr
     replog_status status = archived_decode_piece(entry, &p, err);
     struct continuity_log *log = status ? NULL : find_log(c, p.log_id);
     if (!log) return status;
-    return advance(c, log, p.before, p.piece.part.bytes, p.piece.first_seq, p.piece.last_seq, err);
+    return advance(c, log, p.before, p.piece.part, p.piece.first_seq, p.piece.last_seq, err);
 }
 
 static replog_status add_block(struct continuity *c, const struct store_op *entry,
@@ -96,8 +109,8 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
         return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
                             "the store lacks the state of the log with the id %" PRIu64, b.log_id);
     }
-    return advance(c, log, b.before, b.header.length, b.header.first_seq, block_last_seq(&b.header),
-                   err);
+    return advance(c, log, b.before, log_mark_of(&b.header), b.header.first_seq,
+                   block_last_seq(&b.header), err);
 }
 
 static void add_timer(struct continuity *c, const struct store_op *entry) {
@@ -126,6 +139,10 @@ replog_status continuity_end(struct continuity *c, replog_error *err) {
             note_gap(c, log, 0);
             return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
                                 "the store has a wrong number of timers for log %s", log->name);
+        }
+        if (log->id && log->next_bytes == log->end_bytes && log->next_offset != log->end_offset) {
+            note_gap(c, log, 0);
+            return history_miscount(log->name, log->last_seq + 1, err);
         }
         if (log->next_bytes >= log->end_bytes) continue;
         note_gap(c, log, log->end_bytes);

@@ -1,6 +1,7 @@
 /* continuity.h: proves that a store, or a copy of it, has all blocks of each log. Seqs cannot show
  * that, because those of a log have gaps. Its bytes have none: each block, and each piece in the
- * archive, begins where the last one ends. A scan of everything also counts the timers.
+ * archive, begins where the last one ends. So do the offsets of a named log. A scan of everything
+ * also counts the timers.
  *
  * The functions return DATA_LOSS for a gap (history_gap), or for a malformed entry. Not
  * thread-safe. */

@@ -295,6 +295,11 @@ replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq
                         last_seq, log[0] ? "log " : "the default log", log);
 }
 
+replog_status history_miscount(const char *log, uint64_t seq, replog_error *err) {
+    return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
+                        "the store has a wrong offset at seq %" PRIu64 " of log %s", seq, log);
+}
+
 static replog_status read_block(struct history_cursor *c, struct history_block *block,
                                 replog_error *err) {
     struct store_op entry;
@@ -369,6 +374,7 @@ replog_status history_open(struct history_cursor *c, struct store *store,
     c->next_seq = max_u64(seq, log_state_local_seq(&c->log));
     if (status == REPLOG_OK) status = begin(c, true, err);
     c->next_bytes = c->first.before.bytes;
+    c->next_offset = c->first.before.records;
     return status ? status : check_beginning(c, err);
 }
 
@@ -382,6 +388,9 @@ replog_status history_next(struct history_cursor *c, struct history_block *block
         return missing(c, c->log.last_seq, err);
     if (status != REPLOG_OK) return status;
     if (block->before.bytes != c->next_bytes) return missing(c, block->header.first_seq - 1, err);
+    if (c->log.id && block->before.records != c->next_offset)
+        return history_miscount(c->log.name, block->header.first_seq, err);
+    c->next_offset += block_data_count(&block->header);
     c->next_seq = block_last_seq(&block->header) + 1;
     c->next_bytes += block->header.length;
     return REPLOG_OK;
@@ -454,6 +463,7 @@ static uint64_t measure(const struct log_state *state, const struct unit *u,
                         enum history_measure by) {
     if (by == HISTORY_BY_TIME) return u->piece.last_us;
     if (by == HISTORY_BY_BYTES) return u->before.bytes + u->piece.part.bytes;
+    if (by == HISTORY_BY_COUNT) return u->before.records + u->piece.part.records;
     return state->id ? u->piece.part.data_seq : u->piece.last_seq;
 }
 

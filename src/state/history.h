@@ -74,6 +74,8 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 /* Returns DATA_LOSS with CAUSE_STORE_GAP. */
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err);
+/* Does the same for a named log whose count of records before `seq` does not match its blocks. */
+replog_status history_miscount(const char *log, uint64_t seq, replog_error *err);
 
 struct history_block {
     uint64_t log_id;
@@ -93,6 +95,7 @@ struct history_cursor {
     uint64_t applied_seq;          /* it sees the store as of this seq */
     struct log_state log;          /* shortly before that */
     uint64_t next_seq, next_bytes; /* where the next block has to continue the log */
+    uint64_t next_offset;          /* likewise */
     struct history_block first;    /* if it has bytes, history_next has not returned it yet */
     bool is_empty;
 };
@@ -115,7 +118,8 @@ struct history_place {
 enum history_measure {
     HISTORY_BY_SEQ,   /* the last seq of a block; in a named log, that of its last PUT or DELETE */
     HISTORY_BY_BYTES, /* the bytes of its log up to its end */
-    HISTORY_BY_TIME   /* its timestamp */
+    HISTORY_BY_TIME,  /* its timestamp */
+    HISTORY_BY_COUNT  /* the offset after its last record */
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
  * log in `state`, and returns that end if there is none. A piece in the archive counts as one

@@ -5,19 +5,22 @@
 
 #include <stdlib.h>
 
+#include "record/extras.h"
 #include "record/work_record.h"
 
 /* A copy of a PUT or DELETE record, from malloc. */
 struct job_record {
     struct job_record *next;
     replog_record record; /* points to `bytes` */
+    struct extras extras; /* likewise */
+    uint64_t offset;      /* in a named log */
     uint64_t time_us;
     uint64_t token; /* of its lease, once it has one; likewise the next field */
     uint32_t attempt;
     uint8_t bytes[];
 };
 static inline size_t job_record_bytes(const struct job_record *r) {
-    return sizeof *r + r->record.key_bytes + r->record.value_bytes;
+    return sizeof *r + r->record.key_bytes + r->record.value_bytes + r->extras.headers.size_bytes;
 }
 /* Frees a list. */
 static inline void job_records_free(struct job_record *r) {

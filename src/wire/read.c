@@ -7,6 +7,7 @@
 #include "record/config.h"
 #include "record/control_record.h"
 #include "wire/consumer.h"
+#include "wire/header.h"
 #include "wire/request.h"
 
 /* ---- ReadRequest */
@@ -25,6 +26,8 @@ void read_encode_request(struct buffer *out, const struct read_request *request)
         pb_put_bytes(out, PB_READ_REQUEST_KEY_PREFIX, request->key_prefix.data,
                      request->key_prefix.size_bytes);
     pb_put_varint(out, PB_READ_REQUEST_FROM_END, request->from_end);
+    if (request->has_from_offset)
+        pb_put_present(out, PB_READ_REQUEST_FROM_OFFSET, request->from_offset);
     pb_put_varint(out, PB_READ_REQUEST_LOG_ID, request->log_id);
     pb_put_varint(out, PB_READ_REQUEST_CLUSTER_ID, request->cluster_id);
     request_encode_log(out, request->log);
@@ -46,6 +49,9 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
         return pb_get_u64(f, &request->since_us);
     case PB_READ_REQUEST_FROM_END:
         return pb_get_bool(f, &request->from_end);
+    case PB_READ_REQUEST_FROM_OFFSET:
+        request->has_from_offset = true;
+        return pb_get_u64(f, &request->from_offset);
     case PB_READ_REQUEST_LOG_ID:
         return pb_get_u64(f, &request->log_id);
     case PB_READ_REQUEST_CLUSTER_ID:
@@ -59,6 +65,21 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
     default:
         return true; /* unknown field: from a later version */
     }
+}
+
+static replog_status check_beginning(const struct read_request *request, replog_error *err) {
+    int n = (request->from_seq != 0) + (request->since_us != 0) + request->from_end +
+            (request->consumer.size_bytes > 0);
+    if (n + request->has_from_offset > 1)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "only one of from_seq, %ssince_us, from_end and consumer can be set",
+                         request->has_from_offset ? "from_offset, " : "");
+    if (request->has_from_offset && request->log.size_bytes == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the default log has no offsets: name a log, or read from a seq");
+    if (request->consumer.size_bytes > 0 && !name_is_valid(request->consumer))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, NAME_RULES);
+    return REPLOG_OK;
 }
 
 replog_status read_decode_request(const uint8_t *bytes, size_t size_bytes,
@@ -86,40 +107,75 @@ replog_status read_decode_request(const uint8_t *bytes, size_t size_bytes,
         return error_set(err, REPLOG_INVALID_ARGUMENT, "key_prefix has %zu bytes, limit %u",
                          request->key_prefix.size_bytes, REPLOG_MAX_KEY_BYTES);
     }
-    if ((request->from_seq != 0) + (request->since_us != 0) + request->from_end +
-            (request->consumer.size_bytes > 0) >
-        1) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "only one of from_seq, since_us, from_end and consumer can be set");
-    }
-    if (request->consumer.size_bytes > 0 && !name_is_valid(request->consumer))
-        return error_set(err, REPLOG_INVALID_ARGUMENT, NAME_RULES);
-    return REPLOG_OK;
+    return check_beginning(request, err);
 }
 
 /* ---- ReadReply: encoding */
 
 enum { FIXED64_FIELD_BYTES = 9 }; /* with a field number below 16 */
 
-static void encode_batch(struct buffer *out, uint64_t time_us, bool ends_batch) {
-    pb_put_fixed64(out, PB_RECORD_TIME_US, time_us);
-    pb_put_varint(out, PB_RECORD_ENDS_BATCH, ends_batch);
+/* The tags of these fields have two bytes. */
+static size_t extras_field_bytes(const struct extras *e) {
+    return header_all_bytes(PB_RECORD_HEADERS, e->headers) +
+           (e->flags & EXTRA_TIME ? 2 + pb_varint_bytes((uint64_t)e->time_ms) : 0) +
+           (e->ttl_ms ? 2 + pb_varint_bytes(e->ttl_ms) : 0) +
+           (e->flags & EXTRA_EMPTY_KEY ? 3u : 0u) + (e->flags & EXTRA_NULL_VALUE ? 3u : 0u);
 }
 
-/* Encodes a PUT, DELETE or COMMIT. Computes the size first, so that no byte is copied twice. */
-static void encode_plain(struct buffer *out, const replog_record *r, uint64_t time_us,
-                         bool ends_batch) {
+static void encode_extras(struct buffer *out, const struct extras *e) {
+    header_encode_all(out, PB_RECORD_HEADERS, e->headers);
+    if (e->flags & EXTRA_TIME) pb_put_present(out, PB_RECORD_EVENT_TIME_MS, (uint64_t)e->time_ms);
+    pb_put_varint(out, PB_RECORD_TTL_MS, e->ttl_ms);
+    pb_put_varint(out, PB_RECORD_EMPTY_KEY, (e->flags & EXTRA_EMPTY_KEY) != 0);
+    pb_put_varint(out, PB_RECORD_NULL_VALUE, (e->flags & EXTRA_NULL_VALUE) != 0);
+}
+
+/* Writes a tag of one byte and a varint. Returns their end. */
+static inline uint8_t *write_head(uint8_t *at, unsigned number, enum pb_wire_type type,
+                                  uint64_t value) {
+    *at++ = (uint8_t)(number << 3 | type);
+    for (; value > 0x7f; value >>= 7) *at++ = (uint8_t)(value | 0x80);
+    *at++ = (uint8_t)value;
+    return at;
+}
+
+static inline uint8_t *write_number(uint8_t *at, unsigned number, uint64_t value) {
+    return value ? write_head(at, number, PB_VARINT, value) : at;
+}
+
+static inline uint8_t *write_bytes(uint8_t *at, unsigned number, const void *data, size_t n) {
+    if (n == 0) return at;
+    at = write_head(at, number, PB_BYTES, n);
+    memcpy(at, data, n);
+    return at + n;
+}
+
+/* Encodes a PUT, DELETE or COMMIT. Computes the size first, so that no byte is copied twice, and
+ * the buffer grows once for a record without extras. */
+static void encode_plain(struct buffer *out, const replog_record *r, const struct read_more *more,
+                         uint64_t time_us, bool ends_batch) {
     size_t size_bytes = pb_varint_field_bytes(r->seq) + pb_varint_field_bytes(r->term) +
                         pb_varint_field_bytes((uint64_t)r->op) +
                         pb_bytes_field_bytes(r->key_bytes) + pb_bytes_field_bytes(r->value_bytes) +
-                        (time_us ? FIXED64_FIELD_BYTES : 0) + pb_varint_field_bytes(ends_batch);
-    pb_put_bytes_header(out, PB_READ_REPLY_RECORDS, size_bytes);
-    pb_put_varint(out, PB_RECORD_SEQ, r->seq);
-    pb_put_varint(out, PB_RECORD_TERM, r->term);
-    pb_put_varint(out, PB_RECORD_OP, (uint64_t)r->op);
-    if (r->key_bytes > 0) pb_put_bytes(out, PB_RECORD_KEY, r->key, r->key_bytes);
-    if (r->value_bytes > 0) pb_put_bytes(out, PB_RECORD_VALUE, r->value, r->value_bytes);
-    encode_batch(out, time_us, ends_batch);
+                        (time_us ? FIXED64_FIELD_BYTES : 0) + pb_varint_field_bytes(ends_batch) +
+                        (more ? 1 + pb_varint_bytes(more->offset) : 0);
+    size_t later_bytes = more && more->extras.flags ? extras_field_bytes(&more->extras) : 0;
+    uint8_t *at = buffer_extend(out, 1 + pb_varint_bytes(size_bytes + later_bytes) + size_bytes);
+    if (!at) return;
+    at = write_head(at, PB_READ_REPLY_RECORDS, PB_BYTES, size_bytes + later_bytes);
+    at = write_number(at, PB_RECORD_SEQ, r->seq);
+    at = write_number(at, PB_RECORD_TERM, r->term);
+    at = write_number(at, PB_RECORD_OP, (uint64_t)r->op);
+    at = write_bytes(at, PB_RECORD_KEY, r->key, r->key_bytes);
+    at = write_bytes(at, PB_RECORD_VALUE, r->value, r->value_bytes);
+    if (time_us) {
+        *at = PB_RECORD_TIME_US << 3 | PB_FIXED64;
+        put_u64(at + 1, time_us);
+        at += FIXED64_FIELD_BYTES;
+    }
+    at = write_number(at, PB_RECORD_ENDS_BATCH, ends_batch);
+    if (more) (void)write_head(at, PB_RECORD_OFFSET, PB_VARINT, more->offset);
+    if (later_bytes) encode_extras(out, &more->extras);
 }
 
 static void encode_members(struct buffer *out, struct slice value) {
@@ -173,7 +229,8 @@ static void encode_control(struct buffer *out, const replog_record *r, uint64_t 
     if (r->op == REPLOG_OP_CONSUMER) encode_consumer(out, value);
     if (r->op == REPLOG_OP_REJECTED && rejected_record_decode(value, &rejected, NULL) == REPLOG_OK)
         pb_put_varint(out, PB_RECORD_ACTUAL_SEQ, rejected.actual_seq);
-    encode_batch(out, time_us, ends_batch);
+    pb_put_fixed64(out, PB_RECORD_TIME_US, time_us);
+    pb_put_varint(out, PB_RECORD_ENDS_BATCH, ends_batch);
     pb_end(out, record);
 }
 
@@ -184,18 +241,27 @@ static bool is_wanted(const struct read_request *request, const replog_record *r
            (prefix->size_bytes == 0 || memcmp(r->key, prefix->data, prefix->size_bytes) == 0);
 }
 
-void read_encode_record(struct buffer *out, const replog_record *r, uint64_t time_us,
-                        bool ends_batch) {
+void read_encode_record(struct buffer *out, const replog_record *r, const struct read_more *more,
+                        uint64_t time_us, bool ends_batch) {
     if (read_is_plain(r) || r->op == REPLOG_OP_COMMIT)
-        encode_plain(out, r, time_us, ends_batch);
+        encode_plain(out, r, more, time_us, ends_batch);
     else
         encode_control(out, r, time_us, ends_batch);
 }
 
+void read_encode_of_block(struct buffer *out, const replog_record *r,
+                          const struct block_header *header, uint64_t first_offset,
+                          bool ends_batch) {
+    struct read_more more = {.offset = first_offset + (r->seq - header->first_seq)};
+    bool has_more = (header->flags & BLOCK_LOG) && read_is_plain(r);
+    if (header->flags & BLOCK_EXTRAS) more.extras = block_extras_of(r);
+    read_encode_record(out, r, has_more ? &more : NULL, header->timestamp_us, ends_batch);
+}
+
 /* Encodes each record when the next one is found, because the last one ends the batch. */
 size_t read_encode_block(struct buffer *out, const uint8_t *block,
-                         const struct block_header *header, const struct read_request *request,
-                         uint64_t from_seq, uint64_t to_seq) {
+                         const struct block_header *header, uint64_t first_offset,
+                         const struct read_request *request, uint64_t from_seq, uint64_t to_seq) {
     struct block_walk at = {0};
     replog_record record, last;
     size_t n = 0;
@@ -204,11 +270,15 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
         if (record.seq < from_seq || !is_wanted(request, &record)) continue;
         is_cut = record.seq > to_seq;
         if (is_cut) break;
-        if (n++ > 0) read_encode_record(out, &last, header->timestamp_us, false);
+        if (n++ > 0) read_encode_of_block(out, &last, header, first_offset, false);
         last = record;
     }
-    if (n > 0) read_encode_record(out, &last, header->timestamp_us, !is_cut);
+    if (n > 0) read_encode_of_block(out, &last, header, first_offset, !is_cut);
     return n;
+}
+
+void read_encode_has_extras(struct buffer *out) {
+    pb_put_varint(out, PB_READ_REPLY_EXTRAS, true);
 }
 
 void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next_seq,
@@ -232,6 +302,43 @@ static bool take_bytes(const struct pb_field *f, const void **data, size_t *size
     *data = f->bytes.data;
     *size_bytes = f->bytes.size_bytes;
     return true;
+}
+
+static bool take_flag(const struct pb_field *f, struct read_details *d, unsigned flag) {
+    d->flags = (uint8_t)(f->value ? d->flags | flag : d->flags & ~flag);
+    return f->wire_type == PB_VARINT;
+}
+
+static bool take_detail(const struct pb_field *f, struct read_details *d) {
+    struct record_header header;
+    switch (f->number) {
+    case PB_RECORD_HEADERS:
+        d->flags |= EXTRA_HEADERS;
+        return ++d->n_headers <= REPLOG_MAX_HEADERS && header_decode(f, &header);
+    case PB_RECORD_EVENT_TIME_MS:
+        d->flags |= EXTRA_TIME;
+        d->time_ms = (int64_t)f->value;
+        return f->wire_type == PB_VARINT;
+    case PB_RECORD_TTL_MS:
+        d->ttl_ms = f->value;
+        return take_flag(f, d, EXTRA_TTL);
+    case PB_RECORD_EMPTY_KEY:
+        return take_flag(f, d, EXTRA_EMPTY_KEY);
+    case PB_RECORD_NULL_VALUE:
+        return take_flag(f, d, EXTRA_NULL_VALUE);
+    default:
+        return true; /* members are decoded separately; unknown fields are from a later version */
+    }
+}
+
+bool read_next_header(struct slice *headers, struct record_header *header) {
+    struct pb_reader r = pb_read(headers->data, headers->size_bytes);
+    for (struct pb_field f; pb_next(&r, &f);) {
+        if (f.number != PB_RECORD_HEADERS) continue;
+        *headers = (struct slice){r.data, (size_t)(r.end - r.data)};
+        return header_decode(&f, header);
+    }
+    return false;
 }
 
 static bool take_record_field(const struct pb_field *f, struct read_record *record) {
@@ -265,8 +372,11 @@ static bool take_record_field(const struct pb_field *f, struct read_record *reco
     case PB_RECORD_CONSUMER:
         e->consumer = &record->consumer;
         return consumer_decode(f, &record->consumer);
+    case PB_RECORD_OFFSET:
+        record->details.has_offset = true;
+        return pb_get_u64(f, &record->details.offset);
     default:
-        return true; /* members are decoded separately; unknown fields are from a later version */
+        return take_detail(f, &record->details);
     }
 }
 
@@ -275,9 +385,11 @@ static bool decode_record(struct slice bytes, struct read_record *record) {
     struct pb_field f;
     replog_entry *e = &record->entry;
     *e = (replog_entry){.key = "", .value = ""};
+    record->details = (struct read_details){0};
     record->members = r;
     while (pb_next(&r, &f))
         if (!take_record_field(&f, record)) return false;
+    if (record->details.n_headers) record->details.headers = bytes;
     if (e->op == REPLOG_OP_DELETE) {
         e->value = NULL;
         e->value_bytes = 0;
@@ -304,6 +416,8 @@ bool read_decode_record(struct read_reply *reply, struct read_record *record) {
             ok = pb_get_fixed64(&f, &reply->truncated_before_us);
         } else if (f.number == PB_READ_REPLY_LOG_ID) {
             ok = pb_get_u64(&f, &reply->log_id);
+        } else if (f.number == PB_READ_REPLY_EXTRAS) {
+            ok = pb_get_bool(&f, &reply->has_extras);
         }
     }
     if (!ok) reply->at.failed = true;

@@ -13,7 +13,8 @@ struct read_request {
                                   record */
     bool follow, markers, local;
     uint64_t since_us; /* 0: no limit */
-    bool from_end;
+    bool from_end, has_from_offset;
+    uint64_t from_offset;
     uint64_t cluster_id;     /* of the cluster from which from_seq comes; 0: no check */
     uint64_t log_id;         /* the id that the named log must have; 0: no check */
     struct slice key_prefix; /* points into the request */
@@ -32,15 +33,28 @@ replog_status read_decode_request(const uint8_t *bytes, size_t size_bytes,
 static inline bool read_is_plain(const replog_record *r) {
     return r->op == REPLOG_OP_PUT || r->op == REPLOG_OP_DELETE;
 }
-/* Appends one record. ends_batch: the reader gets no later record of its block. */
-void read_encode_record(struct buffer *out, const replog_record *r, uint64_t time_us,
-                        bool ends_batch);
+/* The further fields of a PUT or DELETE in a named log. */
+struct read_more {
+    uint64_t offset;
+    struct extras extras;
+};
+/* Appends one record. `more` may be NULL. ends_batch: the reader gets no later record of its
+ * block. */
+void read_encode_record(struct buffer *out, const replog_record *r, const struct read_more *more,
+                        uint64_t time_us, bool ends_batch);
+/* Does the same for a record from block_next. first_offset is that of the block's first record, and
+ * counts only with BLOCK_LOG. */
+void read_encode_of_block(struct buffer *out, const replog_record *r,
+                          const struct block_header *header, uint64_t first_offset,
+                          bool ends_batch);
 /* Appends the records of a checked block with a seq in [from_seq, to_seq], and the key prefix of
  * the request. Includes control records only if request->markers is set. Returns the number of
  * records. */
 size_t read_encode_block(struct buffer *out, const uint8_t *block,
-                         const struct block_header *header, const struct read_request *request,
-                         uint64_t from_seq, uint64_t to_seq);
+                         const struct block_header *header, uint64_t first_offset,
+                         const struct read_request *request, uint64_t from_seq, uint64_t to_seq);
+/* Notes in a message that its records may have extras. */
+void read_encode_has_extras(struct buffer *out);
 /* Completes the message. `commit_seq` is the last seq that this member knows to be committed,
  * `next_seq` the one at which the next message continues. cluster_id 0: omitted. */
 void read_encode_position(struct buffer *out, uint64_t commit_seq, uint64_t next_seq,
@@ -52,7 +66,7 @@ void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
 
 enum {
     READ_MAX_REPLY_BYTES = 4 << 20, /* the default limit of gRPC clients */
-    READ_POSITION_BYTES = 44        /* at most, for read_encode_position and the id of a log */
+    READ_POSITION_BYTES = 46        /* at most, for the position, the id of a log, and `extras` */
 };
 /* The beginning of encoded records that one reply takes. */
 struct read_portion {
@@ -76,8 +90,22 @@ struct read_reply {
     struct pb_reader at;                       /* `failed` is set if the message is malformed */
     uint64_t commit_seq, next_seq, cluster_id; /* 0 until all records have been decoded */
     uint64_t consumer_as_of_seq, truncated_before_us, log_id; /* likewise */
+    bool has_extras;                                          /* likewise */
 };
+/* The fields of a decoded record that replog_entry lacks. Absent ones are zero. */
+struct read_details {
+    bool has_offset;
+    uint8_t flags; /* enum extra_flag */
+    uint32_t n_headers;
+    uint64_t offset, ttl_ms;
+    int64_t time_ms;
+    struct slice headers; /* for read_next_header; points into the message */
+};
+/* Takes the first header from a copy of those `headers`. Returns false at their end. */
+bool read_next_header(struct slice *headers, struct record_header *header);
+
 struct read_record {
+    struct read_details details;
     replog_entry entry;       /* points into the message; `members` is NULL */
     replog_consumer consumer; /* of a CONSUMER record: target of entry.consumer */
     struct pb_reader members; /* of a CONFIG record: for read_decode_member */

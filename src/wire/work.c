@@ -7,7 +7,6 @@
 #include "replog.pb-c.h"
 #include "wire/consumer.h"
 #include "wire/message.h"
-#include "wire/read.h"
 #include "wire/request.h"
 
 #define SAME(a, b) _Static_assert((int)(a) == (int)(b), #a " and " #b " share code")
@@ -16,6 +15,7 @@ SAME(PB_WORK_REQUEST_DONE + LEASE_RENEW, PB_WORK_REQUEST_RENEW);
 SAME(PB_WORK_REQUEST_DONE + LEASE_UNUSED, PB_WORK_REQUEST_UNUSED);
 SAME(PB_LOST_LEASE_SEQ, PB_LEASE_SEQ);
 SAME(PB_LOST_LEASE_TOKEN, PB_LEASE_TOKEN);
+SAME(PB_LOST_LEASE_FINISHED, PB_LEASE_DELAY_MS);
 SAME(PB_JOB_RECORD, PB_READ_REPLY_RECORDS);
 SAME(PB_LIST_JOBS_REQUEST_CONSUMER, PB_SKIP_JOB_REQUEST_CONSUMER);
 SAME(PB_LIST_JOBS_REQUEST_FROM_SEQ, PB_SKIP_JOB_REQUEST_SEQ);
@@ -27,23 +27,25 @@ SAME(JOB_PARKED, REPLOG_JOB_PARKED);
 
 /* ---- Leases */
 
+/* `last` is delay_ms of a Lease, or `finished` of a LostLease. */
 static void encode_lease(struct buffer *out, uint32_t number, const struct work_lease *lease,
-                         bool has_ended) {
+                         uint32_t last) {
     size_t content = pb_begin(out, number);
     pb_put_varint(out, PB_LEASE_SEQ, lease->seq);
     pb_put_varint(out, PB_LEASE_TOKEN, lease->token);
-    pb_put_varint(out, PB_LOST_LEASE_FINISHED, has_ended);
+    pb_put_varint(out, PB_LEASE_DELAY_MS, last);
     pb_end(out, content);
 }
 
-static bool decode_lease(const struct pb_field *field, struct work_lease *lease) {
+static bool decode_lease(const struct pb_field *field, struct work_lease *lease, uint64_t *last) {
     struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
     bool ok = field->wire_type == PB_BYTES;
     *lease = (struct work_lease){0};
+    *last = 0;
     for (struct pb_field f; ok && pb_next(&r, &f);) {
         if (f.number == PB_LEASE_SEQ) ok = pb_get_u64(&f, &lease->seq);
         if (f.number == PB_LEASE_TOKEN) ok = pb_get_u64(&f, &lease->token);
-        if (f.number == PB_LOST_LEASE_FINISHED) ok = pb_get_bool(&f, &lease->has_ended);
+        if (f.number == PB_LEASE_DELAY_MS) ok = pb_get_u64(&f, last);
     }
     return ok && !r.failed && lease->seq && lease->token;
 }
@@ -54,7 +56,8 @@ void work_encode_request(struct buffer *out, const struct work_ask *ask,
                          const struct work_lease *leases) {
     pb_put_text(out, PB_WORK_REQUEST_CONSUMER, ask->consumer);
     for (uint32_t i = 0; i < ask->n_leases; i++)
-        encode_lease(out, PB_WORK_REQUEST_DONE + (uint32_t)leases[i].use, &leases[i], false);
+        encode_lease(out, PB_WORK_REQUEST_DONE + (uint32_t)leases[i].use, &leases[i],
+                     leases[i].delay_ms);
     pb_put_varint(out, PB_WORK_REQUEST_TAKE, ask->take);
     pb_put_varint(out, PB_WORK_REQUEST_WAIT_MS, ask->wait_ms);
     pb_put_varint(out, PB_WORK_REQUEST_CLUSTER_ID, ask->cluster_id);
@@ -69,6 +72,25 @@ static bool take_request_field(const struct pb_field *f, struct work_ask *ask) {
     return f->number != PB_WORK_REQUEST_CLUSTER_ID || pb_get_u64(f, &ask->cluster_id);
 }
 
+static replog_status take_lease(const struct pb_field *f, struct work_lease *lease,
+                                replog_error *err) {
+    uint64_t delay_ms;
+    if (!decode_lease(f, lease, &delay_ms))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a lease needs the seq and the token of its job");
+    lease->use = (enum lease_use)(f->number - PB_WORK_REQUEST_DONE);
+    if (delay_ms && lease->use != LEASE_RELEASE)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "delay_ms is only for a lease in `release`: remove it from the others");
+    if (delay_ms > REPLOG_MAX_JOB_DELAY_MS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the delay of a job is %" PRIu64 " ms, limit %u (12 hours): finish the "
+                         "job with a record for later instead",
+                         delay_ms, REPLOG_MAX_JOB_DELAY_MS);
+    lease->delay_ms = (uint32_t)delay_ms;
+    return REPLOG_OK;
+}
+
 static replog_status check_limit(const char *what, uint32_t value, uint32_t limit,
                                  replog_error *err) {
     if (value <= limit) return REPLOG_OK;
@@ -79,6 +101,7 @@ static replog_status check_limit(const char *what, uint32_t value, uint32_t limi
 replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struct work_ask *ask,
                                   struct work_lease *leases, replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
+    bool has_delay = false;
     *ask = (struct work_ask){0};
     for (struct pb_field f; pb_next(&r, &f);) {
         struct work_lease lease;
@@ -87,16 +110,18 @@ replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struc
             r.failed = true;
             break;
         }
-        if (!decode_lease(&f, &lease))
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "a lease needs the seq and the token of its job");
-        lease.use = (enum lease_use)(f.number - PB_WORK_REQUEST_DONE);
+        replog_status status = take_lease(&f, &lease, err);
+        if (status != REPLOG_OK) return status;
+        has_delay |= lease.delay_ms > 0;
         if (leases) leases[ask->n_leases] = lease;
         ask->n_leases++;
     }
     if (r.failed) return error_set(err, REPLOG_INVALID_ARGUMENT, "malformed WorkRequest");
     if (!ask->consumer[0])
         return error_set(err, REPLOG_INVALID_ARGUMENT, "name the consumer: " NAME_RULES);
+    if (has_delay && request_log(bytes, size_bytes).size_bytes == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a delay needs a named log: release a job of the default log without one");
     replog_status status = check_limit("the number of leases", ask->n_leases, WORK_MAX_LEASES, err);
     if (status == REPLOG_OK) status = check_limit("take", ask->take, WORK_MAX_TAKE, err);
     return status ? status : check_limit("wait_ms", ask->wait_ms, WORK_MAX_WAIT_MS, err);
@@ -109,10 +134,10 @@ bool work_may_wait(struct slice request) {
 
 /* ---- WorkReply */
 
-void work_encode_job(struct buffer *out, const replog_record *record, uint64_t time_us,
-                     uint32_t attempt, uint64_t token) {
+void work_encode_job(struct buffer *out, const replog_record *record, const struct read_more *more,
+                     uint64_t time_us, uint32_t attempt, uint64_t token) {
     size_t content = pb_begin(out, PB_WORK_REPLY_JOBS);
-    read_encode_record(out, record, time_us, false);
+    read_encode_record(out, record, more, time_us, false);
     pb_put_varint(out, PB_JOB_ATTEMPT, attempt);
     pb_put_varint(out, PB_JOB_TOKEN, token);
     pb_end(out, content);
@@ -127,7 +152,8 @@ void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id)
     pb_put_varint(out, PB_WORK_REPLY_CLUSTER_ID, cluster_id);
 }
 
-static bool decode_job(const struct pb_field *field, replog_job *job) {
+static bool decode_job(const struct pb_field *field, replog_job *job,
+                       struct read_details *details) {
     struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
     struct read_record record;
     bool ok = field->wire_type == PB_BYTES;
@@ -140,6 +166,7 @@ static bool decode_job(const struct pb_field *field, replog_job *job) {
         if (f.number != PB_JOB_RECORD) continue;
         ok = read_decode_record(&(struct read_reply){.at = before}, &record);
         if (ok) job->entry = record.entry;
+        if (ok) *details = record.details;
     }
     job->entry.consumer = NULL;
     return ok && !r.failed && job->entry.seq && job->token;
@@ -148,9 +175,12 @@ static bool decode_job(const struct pb_field *field, replog_job *job) {
 enum work_part work_decode_part(struct work_reply *reply, replog_job *job,
                                 struct work_lease *lost) {
     bool ok = true;
+    uint64_t finished;
     for (struct pb_field f; ok && pb_next(&reply->at, &f);) {
-        if (f.number == PB_WORK_REPLY_JOBS && (ok = decode_job(&f, job))) return WORK_PART_JOB;
-        if (f.number == PB_WORK_REPLY_LOST && (ok = decode_lease(&f, lost))) {
+        if (f.number == PB_WORK_REPLY_JOBS && (ok = decode_job(&f, job, &reply->details)))
+            return WORK_PART_JOB;
+        if (f.number == PB_WORK_REPLY_LOST && (ok = decode_lease(&f, lost, &finished))) {
+            lost->has_ended = finished != 0;
             lost->is_lost = true;
             return WORK_PART_LOST;
         }

@@ -9,6 +9,7 @@
 #include "base/protobuf.h"
 #include "record/work_record.h"
 #include "replog/client.h"
+#include "wire/read.h"
 
 enum {
     WORK_MAX_LEASES = 1024,
@@ -25,6 +26,7 @@ struct work_lease {
     uint64_t seq, token;
     enum lease_use use;
     bool is_lost, has_ended; /* results: `lost` of the reply has it, and its `finished` */
+    uint32_t delay_ms;       /* of LEASE_RELEASE; 0: the usual delay */
 };
 
 struct work_ask {
@@ -41,9 +43,9 @@ replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struc
 /* Returns true if a request has wait_ms. */
 bool work_may_wait(struct slice request);
 
-/* Appends a part of a reply. The parts may have any order. */
-void work_encode_job(struct buffer *out, const replog_record *record, uint64_t time_us,
-                     uint32_t attempt, uint64_t token);
+/* Appends a part of a reply. The parts may have any order. `more` is NULL in the default log. */
+void work_encode_job(struct buffer *out, const replog_record *record, const struct read_more *more,
+                     uint64_t time_us, uint32_t attempt, uint64_t token);
 void work_encode_lost(struct buffer *out, const struct work_lease *lease);
 void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id);
 
@@ -52,6 +54,7 @@ struct work_reply {
     struct pb_reader at; /* `failed` is set if the message is malformed */
     uint32_t lease_ms;   /* complete after the last part, like the next one */
     uint64_t cluster_id;
+    struct read_details details; /* of the last job */
 };
 enum work_part { WORK_PART_END, WORK_PART_JOB, WORK_PART_LOST };
 /* Decodes the next job into *job, or the next lost lease into *lost. */

@@ -5,6 +5,7 @@
  *
  * A reply must complete the next append or end the call. Records must be in order of seq. Every
  * printed line must be one JSON object in UTF-8. */
+#include "base/hash.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/lib/client_impl.h"
@@ -14,6 +15,7 @@
 #include "wire/consumer.h"
 #include "wire/scan.h"
 #include "wire/unary.h"
+#include "wire/work.h"
 
 enum { SLOTS = 8 };
 
@@ -147,6 +149,29 @@ static void print(const replog_entry *e) {
 
 /* ---- Read */
 
+static void check_headers(struct read_details d) {
+    for (struct record_header h; read_next_header(&d.headers, &h); d.n_headers--)
+        (void)hash64(h.value.data, h.value.size_bytes);
+    CHECK(d.n_headers == 0);
+}
+
+/* Takes the bytes for a ReadReply, and for a WorkReply. */
+static void details(struct pb_reader at) {
+    struct read_reply of_read = {.at = at};
+    struct work_reply of_work = {.at = at};
+    for (struct read_record r; read_decode_record(&of_read, &r);) check_headers(r.details);
+    while (work_decode_part(&of_work, &(replog_job){0}, &(struct work_lease){0}))
+        check_headers(of_work.details);
+}
+
+/* Passes received extras on to a batch, which must count them as announced. */
+static void pass_on(const replog_extras *extras) {
+    replog_batch *batch = replog_batch_new();
+    if (replog_batch_put_with(batch, "k", 1, "", 0, extras, NULL) == REPLOG_OK)
+        CHECK(replog_batch_bytes(batch) == 9 + replog_extras_bytes(extras));
+    replog_batch_free(batch);
+}
+
 static void records(struct fuzz *f) {
     uint8_t kind = fuzz_u8(f);
     struct client_records r = {
@@ -157,6 +182,7 @@ static void records(struct fuzz *f) {
         uint8_t *exact = fuzz_exact(bytes.data, bytes.size_bytes);
         replog_entry e;
         replog_error err = {.text = ""};
+        details(pb_read(exact, bytes.size_bytes));
         client_records_begin(&r, exact, bytes.size_bytes);
         for (uint64_t before = r.next_seq;
              (status = client_records_next(&r, &e, &err)) == REPLOG_OK; before = r.next_seq) {
@@ -164,6 +190,7 @@ static void records(struct fuzz *f) {
             CHECK(!r.to_seq || e.seq <= r.to_seq);
             CHECK(!r.has_all || before == 0 || e.seq == before);
             print(&e);
+            pass_on(&r.extras);
         }
         CHECK(status == REPLOG_NOT_FOUND || err.text[0]);
         free(exact);

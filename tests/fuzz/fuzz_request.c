@@ -10,6 +10,7 @@
 #include "wire/consumer.h"
 #include "wire/read.h"
 #include "wire/scan.h"
+#include "wire/work.h"
 
 static void same_records(const uint8_t *block, const struct block_header *h,
                          const Replog__V1__AppendRequest *q) {
@@ -91,6 +92,8 @@ static void read_request_bytes(const uint8_t *bytes, size_t n) {
     if (!q) return;
     CHECK(q->from_seq == ask.from_seq && q->to_seq == ask.to_seq && !!q->follow == ask.follow);
     CHECK(!!q->markers == ask.markers && !!q->local == ask.local);
+    CHECK(!!q->by_offset_case == ask.has_from_offset);
+    CHECK(!ask.has_from_offset || (q->from_offset == ask.from_offset && ask.log.size_bytes));
     CHECK(q->since_us == ask.since_us && !!q->from_end == ask.from_end);
     CHECK(same_bytes(ask.key_prefix, q->key_prefix) && same_text(ask.consumer, q->consumer));
     replog__v1__read_request__free_unpacked(q, NULL);
@@ -108,6 +111,15 @@ static void scan_request_bytes(const uint8_t *bytes, size_t n) {
     CHECK(same_bytes(ask.prefix, q->prefix) && same_bytes(ask.from_key, q->from_key));
     CHECK(same_bytes(ask.to_key, q->to_key) && !!q->stale == ask.stale);
     replog__v1__scan_request__free_unpacked(q, NULL);
+}
+
+static void work_request_bytes(const uint8_t *bytes, size_t n) {
+    static struct work_lease leases[WORK_MAX_LEASES];
+    struct work_ask ask;
+    if (work_decode_request(bytes, n, &ask, NULL, NULL) != REPLOG_OK) return;
+    CHECK(work_decode_request(bytes, n, &ask, leases, NULL) == REPLOG_OK);
+    for (const struct work_lease *l = leases; l < leases + ask.n_leases; l++)
+        CHECK(l->delay_ms <= (l->use == LEASE_RELEASE ? REPLOG_MAX_JOB_DELAY_MS : 0));
 }
 
 /* ---- Consumers and sessions */
@@ -204,6 +216,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint8_t kind = fuzz_u8(&f) % (sizeof decode / sizeof decode[0]);
     uint8_t *bytes = fuzz_exact(f.data, f.left);
     decode[kind](bytes, f.left);
+    work_request_bytes(bytes, f.left);
     free(bytes);
     return 0;
 }

@@ -315,6 +315,9 @@ static void a_search_passes_a_gap_and_never_ends_too_late(void **state) {
                 history_find(copy, &a, HISTORY_BY_BYTES, wanted.before.bytes, &got, NULL),
                 REPLOG_OK);
             assert_memory_equal(&got, &wanted, sizeof got);
+            assert_int_equal(history_find(copy, &a, HISTORY_BY_COUNT, seq - 1, &got, NULL),
+                             REPLOG_OK);
+            assert_memory_equal(&got, &wanted, sizeof got);
             assert_int_equal(history_find(copy, &a, HISTORY_BY_TIME, 1000 * seq, &got, NULL),
                              REPLOG_OK);
             assert_int_equal(got.seq, seq == gap_seq ? seq : seq + 1); /* its time is unknown */
@@ -342,6 +345,31 @@ static void a_missing_or_outdated_state_of_a_log_is_a_gap(void **state) {
     }
 }
 
+static void a_wrong_offset_is_a_gap(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    for (unsigned i = 0; i < 3; i++) {
+        struct buffer key = {0}, value = {0};
+        struct store *copy = copy_store(s);
+        struct log_state a = state_of(s, "a");
+        if (i < 2) {
+            (i ? &a.end : &a.dropped)->records++;
+            history_put_name(&key, slice_of_text("a"), NULL);
+            history_put_state(&value, &a);
+        } else {
+            history_put_block_key(&key, 1, 5);
+            assert_false(copy->ops->get_log(copy, (struct slice){key.data, key.size_bytes}, &value,
+                                            &(uint64_t){0}, NULL));
+            value.data[8]--;
+        }
+        edit(copy, key, value);
+        struct continuity_gap gap = scan_to_gap(copy);
+        assert_false(continuity_gap_is_gone(&gap, copy));
+        if (i == 2) assert_int_equal(walk_all(copy), REPLOG_DATA_LOSS);
+        store_close(copy);
+    }
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
@@ -355,6 +383,7 @@ int main(void) {
         TEST(each_missing_piece_or_block_is_found_until_it_is_dropped),
         TEST(a_search_passes_a_gap_and_never_ends_too_late),
         TEST(a_missing_or_outdated_state_of_a_log_is_a_gap),
+        TEST(a_wrong_offset_is_a_gap),
         TEST(malformed_records_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

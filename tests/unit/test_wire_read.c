@@ -38,7 +38,7 @@ static Replog__V1__ReadReply *reply_of(const uint8_t *block, const struct block_
                                        bool markers, uint64_t from, uint64_t to, size_t expected) {
     struct buffer out = {0};
     struct read_request ask = {.markers = markers};
-    assert_int_equal(read_encode_block(&out, block, header, &ask, from, to), expected);
+    assert_int_equal(read_encode_block(&out, block, header, 0, &ask, from, to), expected);
     read_encode_position(&out, 1000, 2000, 3000);
     Replog__V1__ReadReply *r = reference_unpack(&replog__v1__read_reply__descriptor, &out);
     assert_true(r->commit_seq == 1000 && r->next_seq == 2000);
@@ -90,7 +90,7 @@ static void the_last_record_of_a_batch_is_marked(void **state) {
         struct read_request ask = {
             .markers = cases[i].markers,
             .key_prefix = {(const uint8_t *)cases[i].prefix, strlen(cases[i].prefix)}};
-        size_t n = read_encode_block(&out, blob->data, &header, &ask, 0, cases[i].to_seq);
+        size_t n = read_encode_block(&out, blob->data, &header, 0, &ask, 0, cases[i].to_seq);
         assert_int_equal(n, cases[i].n);
         Replog__V1__ReadReply *r = reference_unpack(&replog__v1__read_reply__descriptor, &out);
         assert_int_equal(r->n_records, n);
@@ -163,7 +163,7 @@ static struct read_record control_record(replog_op op, struct buffer *value, str
     struct read_request all = {.markers = true};
     struct read_record r;
     buffer_clear(out);
-    assert_int_equal(read_encode_block(out, blob->data, &header, &all, 0, UINT64_MAX), 1);
+    assert_int_equal(read_encode_block(out, blob->data, &header, 0, &all, 0, UINT64_MAX), 1);
     /* not reference_unpack: the fields are in another order */
     Replog__V1__ReadReply *p = replog__v1__read_reply__unpack(NULL, out->size_bytes, out->data);
     assert_non_null(p);
@@ -359,7 +359,7 @@ static void damaged_replies_are_safe(void **state) {
     struct blob *blob = make_batch(&header);
     struct buffer b = {0};
     struct read_request all = {.markers = true};
-    assert_int_equal(read_encode_block(&b, blob->data, &header, &all, 0, UINT64_MAX), 4);
+    assert_int_equal(read_encode_block(&b, blob->data, &header, 0, &all, 0, UINT64_MAX), 4);
     size_t config = pb_begin(&b, 1);
     pb_put_varint(&b, 1, 8);
     pb_put_varint(&b, 3, REPLOG_OP_CONFIG);
@@ -508,7 +508,7 @@ static void a_portion_has_the_whole_batches_that_fit(void **state) {
             replog_record r = {.seq = seq + i, .term = seq, .op = REPLOG_OP_PUT, .value = value};
             r.value_bytes = (uint32_t)rng_between(&rng, 0, sizeof value);
             ends_batch[i] = rng_between(&rng, 0, seed % 20) == 0;
-            read_encode_record(&all, &r, seed, ends_batch[i]);
+            read_encode_record(&all, &r, NULL, seed, ends_batch[i]);
             ends[i] = all.size_bytes;
         }
         check_portions(&all, ends, ends_batch, seq, rng_between(&rng, 1, 3000));
@@ -516,8 +516,81 @@ static void a_portion_has_the_whole_batches_that_fit(void **state) {
     }
     read_encode_start(&all, 0, 0, UINT64_MAX);
     read_encode_position(&all, UINT64_MAX, UINT64_MAX, UINT64_MAX);
+    read_encode_has_extras(&all);
     assert_int_equal(all.size_bytes, READ_POSITION_BYTES);
     buffer_free(&all);
+}
+
+static void only_the_data_of_a_named_log_has_offsets(void **state) {
+    (void)state;
+    struct block_header header;
+    struct blob *blob = make_batch(&header);
+    for (int is_named = 0; is_named < 2; is_named++, header.flags |= BLOCK_LOG) {
+        Replog__V1__ReadReply *r = reply_of(blob->data, &header, true, 301, UINT64_MAX, 3);
+        for (int i = 0; i < 3; i++) {
+            assert_int_equal(r->records[i]->place_case != 0, is_named && i < 2);
+            if (r->records[i]->place_case) assert_int_equal(r->records[i]->offset, i + 1);
+        }
+        replog__v1__read_reply__free_unpacked(r, NULL);
+    }
+    blob_unref(blob);
+}
+
+static void check_more(const struct read_more *more) {
+    const struct extras *e = &more->extras;
+    struct buffer b = {0}, headers = {0};
+    struct read_record got;
+    struct read_details *d = &got.details;
+    read_encode_record(&b, &(replog_record){.seq = 1, .op = REPLOG_OP_PUT}, more, 7, true);
+    read_encode_has_extras(&b);
+    struct read_reply reply = {.at = pb_read(b.data, b.size_bytes)};
+    assert_true(read_decode_record(&reply, &got) && d->has_offset && d->offset == more->offset);
+    assert_true(d->flags == e->flags && d->time_ms == e->time_ms && d->ttl_ms == e->ttl_ms);
+    for (struct record_header h; read_next_header(&d->headers, &h);)
+        assert_int_equal(extras_add_header(&headers, 0, &h, &err), REPLOG_OK);
+    assert_false(slice_compare((struct slice){headers.data, headers.size_bytes}, e->headers));
+    Replog__V1__ReadReply *r = reference_unpack(&replog__v1__read_reply__descriptor, &b);
+    assert_true(r->extras && r->records[0]->n_headers == d->n_headers);
+    assert_true(!r->records[0]->event_time_case || r->records[0]->event_time_ms == e->time_ms);
+    assert_true(!read_decode_record(&reply, &got) && !reply.at.failed && reply.has_extras);
+    replog__v1__read_reply__free_unpacked(r, NULL);
+    buffer_free(&headers);
+    buffer_free(&b);
+}
+
+static void all_combinations_of_extras_make_the_round_trip(void **state) {
+    (void)state;
+    static const uint8_t value[200];
+    static const int64_t numbers[] = {0, 128, -1, INT64_MIN};
+    const struct record_header sent[] = {
+        {text("a"), {value, sizeof value}, false}, {.is_null = false}, {.is_null = true}};
+    struct buffer headers = {0};
+    for (size_t i = 0; i < 3; i++) assert_false(extras_add_header(&headers, i, &sent[i], &err));
+    for (unsigned i = 0; i < 4 * 2 * EXTRA_NULL_VALUE; i++) {
+        struct extras e = {.flags = i / 4};
+        if (e.flags & EXTRA_TIME) e.time_ms = numbers[i % 4];
+        if (e.flags & EXTRA_TTL) e.ttl_ms = REPLOG_MAX_DELAY_MS;
+        if (e.flags & EXTRA_HEADERS) e.headers = (struct slice){headers.data, headers.size_bytes};
+        check_more(&(struct read_more){(uint64_t)numbers[i % 4], e});
+    }
+    buffer_free(&headers);
+}
+
+static void an_offset_needs_a_named_log_and_no_other_beginning(void **state) {
+    (void)state;
+    struct read_request got, asks[] = {{.log = text("a")},
+                                       {.log = text("")},
+                                       {.log = text("a"), .from_seq = 1},
+                                       {.log = text("a"), .consumer = text("c")}};
+    for (size_t i = 0; i < 4; i++) {
+        struct buffer b = {0};
+        asks[i].has_from_offset = true;
+        read_encode_request(&b, &asks[i]);
+        assert_int_equal(read_decode_request(b.data, b.size_bytes, &got, &err),
+                         i ? REPLOG_INVALID_ARGUMENT : REPLOG_OK);
+        assert_true(got.has_from_offset && got.from_offset == 0);
+        buffer_free(&b);
+    }
 }
 
 int main(void) {
@@ -539,6 +612,9 @@ int main(void) {
         cmocka_unit_test(a_read_has_one_beginning),
         cmocka_unit_test(read_requests_are_checked),
         cmocka_unit_test(damaged_requests_are_safe),
+        cmocka_unit_test(only_the_data_of_a_named_log_has_offsets),
+        cmocka_unit_test(all_combinations_of_extras_make_the_round_trip),
+        cmocka_unit_test(an_offset_needs_a_named_log_and_no_other_beginning),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@
 
 #include "base/hash.h"
 #include "wire/append.h"
+#include "wire/request.h"
 #include "wire/work.h"
 
 typedef bool decoder(uint8_t *bytes, size_t size_bytes);
@@ -74,14 +75,15 @@ static void replies_go_round(void **state) {
     struct work_lease lost = {.seq = 3, .token = 4, .has_ended = true};
     replog_job job;
     work_encode_job(
-        &b, &(replog_record){.seq = 5, .op = REPLOG_OP_PUT, .value = value, .value_bytes = 200}, 99,
-        2, 8);
+        &b, &(replog_record){.seq = 5, .op = REPLOG_OP_PUT, .value = value, .value_bytes = 200},
+        &(struct read_more){6, {.flags = EXTRA_TTL, .ttl_ms = 7}}, 99, 2, 8);
     work_encode_lost(&b, &lost);
     work_encode_end(&b, 1500, 77);
     struct work_reply reply = {.at = pb_read(b.data, b.size_bytes)};
     assert_int_equal(work_decode_part(&reply, &job, &lost), WORK_PART_JOB);
     assert_true(job.entry.seq == 5 && job.entry.time_us == 99 && job.attempt == 2 &&
                 job.token == 8);
+    assert_true(reply.details.offset == 6 && reply.details.ttl_ms == 7);
     assert_int_equal(job.entry.value_bytes, sizeof value);
     assert_memory_equal(job.entry.value, value, sizeof value);
     assert_int_equal(work_decode_part(&reply, &job, &lost), WORK_PART_LOST);
@@ -168,12 +170,34 @@ static void the_largest_append_carries_its_job(void **state) {
     }
 }
 
+static bool takes_delay(const char *log, enum lease_use use, uint32_t delay_ms) {
+    struct work_lease got, sent = {.seq = 7, .token = 9, .use = use, .delay_ms = delay_ms};
+    struct work_ask ask = {.consumer = "w", .n_leases = 1};
+    struct buffer b = {0};
+    work_encode_request(&b, &ask, &sent);
+    request_encode_log(&b, slice_of_text(log));
+    bool is_taken = work_decode_request(b.data, b.size_bytes, &ask, &got, NULL) == REPLOG_OK;
+    assert_true(!is_taken || (got.delay_ms == delay_ms && !got.has_ended));
+    assert_true(count_refused(is_request, b.data, b.size_bytes) > 0);
+    buffer_free(&b);
+    return is_taken;
+}
+
+static void only_a_release_in_a_named_log_has_a_delay(void **state) {
+    (void)state;
+    for (enum lease_use use = LEASE_DONE; use <= LEASE_UNUSED; use++)
+        assert_int_equal(takes_delay("a", use, REPLOG_MAX_JOB_DELAY_MS), use == LEASE_RELEASE);
+    assert_false(takes_delay("a", LEASE_RELEASE, REPLOG_MAX_JOB_DELAY_MS + 1));
+    assert_false(takes_delay("", LEASE_RELEASE, 1));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(requests_go_round),
         cmocka_unit_test(replies_go_round),
         cmocka_unit_test(records_go_round),
         cmocka_unit_test(the_largest_append_carries_its_job),
+        cmocka_unit_test(only_a_release_in_a_named_log_has_a_delay),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,8 @@ enum {
     PARKED_TIMES = REPLOG_MAX_PARKED_JOBS / REPLOG_MAX_OPEN_JOBS,
     FIRST_DELAY_MS = 1000, /* or the lease, if that is shorter; it doubles with each attempt */
     MAX_DELAY_MS = 300000,
+    AT_ONCE_MS = 1,         /* a time that has passed */
+    COMPARE_MS = 500,       /* a due time is compared this often, because the timestamps may jump */
     BLOCKED_BYTES = 2 << 20 /* beyond this size of records, blocked jobs do not keep theirs */
 };
 
@@ -35,6 +37,7 @@ static void note_ready(struct job_window *w, const struct job *job) {
 static void set_timer(struct job_window *w, struct job *job, uint64_t due_ms) {
     job->due_ms = due_ms;
     if (due_ms && due_ms < w->due_ms) w->due_ms = due_ms;
+    if (due_ms && job_state_due_us(&job->state)) w->needs_timestamp = true;
 }
 
 static uint64_t delay_ms(const struct job_window *w, uint32_t attempts) {
@@ -117,6 +120,8 @@ void job_window_load(struct job_window *w, const struct job_fetch *f, uint64_t n
             w->n_parked++;
         else if (job->state.stage == JOB_LEASED)
             job_window_renew(w, job, now_ms);
+        else if (job_state_due_us(&job->state))
+            set_timer(w, job, AT_ONCE_MS);
         else if (job->state.attempts)
             set_timer(w, job, now_ms + delay_ms(w, job->state.attempts));
     }
@@ -265,18 +270,20 @@ void job_window_renew(struct job_window *w, struct job *job, uint64_t now_ms) {
     set_timer(w, job, now_ms + w->consumer.lease_ms);
 }
 
-void job_window_release(struct job_window *w, struct job *job, uint64_t now_ms) {
+static void release(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us) {
     if (job->state.attempts >= w->consumer.attempts)
         set_stage(w, job, JOB_PARKED, 0, 0);
+    else if (due_us)
+        set_stage(w, job, JOB_PENDING, due_us, now_ms + 1);
     else
         set_stage(w, job, JOB_PENDING, 0, now_ms + delay_ms(w, job->state.attempts));
 }
 
 /* A full disk is no fault of the job, and would park all of them. But with only one attempt, a job
  * must never run twice. */
-void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms) {
+void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us) {
     if (job->lacks_space && w->consumer.attempts > 1) job->state.attempts--;
-    job_window_release(w, job, now_ms);
+    release(w, job, now_ms, due_us);
 }
 
 void job_window_give_back(struct job_window *w, struct job *job) {
@@ -306,15 +313,19 @@ void job_window_end(struct job_window *w, struct job *job, bool is_logged) {
     w->n--;
 }
 
-size_t job_window_expire(struct job_window *w, uint64_t now_ms) {
+size_t job_window_expire(struct job_window *w, uint64_t now_ms, uint64_t now_us) {
     size_t n_parked = w->n_parked;
     if (now_ms < w->due_ms) return 0;
     w->due_ms = UINT64_MAX;
+    w->needs_timestamp = false;
     for (struct job *job = w->jobs; job && job < w->jobs + first_new(w); job++) {
-        if (job->due_ms == 0 || job->due_ms > now_ms) {
+        uint64_t due_us = job->due_ms ? job_state_due_us(&job->state) : 0;
+        if (due_us > now_us) {
+            set_timer(w, job, now_ms + min_u64((due_us - now_us - 1) / 1000 + 1, COMPARE_MS));
+        } else if (job->due_ms == 0 || job->due_ms > now_ms) {
             set_timer(w, job, job->due_ms);
         } else if (job->state.stage == JOB_LEASED) {
-            job_window_release(w, job, now_ms);
+            release(w, job, now_ms, 0);
         } else {
             job->due_ms = 0;
             note_ready(w, job);

@@ -23,6 +23,7 @@ struct job_window {
     uint64_t fetch_us;            /* the time of the record at fetch_seq; 0: unknown */
     uint64_t passed, counted_seq; /* as in struct job_tally */
     uint64_t due_ms;              /* no timer ends before this time */
+    bool needs_timestamp;         /* a job may be waiting for its job_state_due_us */
     bool lacks_records;           /* a job could be leased if its record were in memory */
     uint64_t unreadable_seq;      /* as in the last fetch */
     size_t record_bytes;          /* of its records */
@@ -32,7 +33,7 @@ struct job_window {
 };
 
 /* Fills a window that has `consumer`, max_open and all_bytes, and is otherwise zero. Starts all
- * timers again. */
+ * timers again, except for the delays that workers have chosen. */
 void job_window_load(struct job_window *w, const struct job_fetch *f, uint64_t now_ms);
 /* Frees its memory, and makes it zero. */
 void job_window_clear(struct job_window *w);
@@ -61,18 +62,18 @@ bool job_window_has_ended(const struct job_window *w, uint64_t seq);
 struct job_record *job_window_lease(struct job_window *w, size_t *at, uint64_t token,
                                     uint64_t now_ms);
 void job_window_renew(struct job_window *w, struct job *job, uint64_t now_ms);
-/* Ends a lease. The job returns after a delay, or is parked after its last attempt. */
-void job_window_release(struct job_window *w, struct job *job, uint64_t now_ms);
-/* Does the same for a worker that reports a failure. */
-void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms);
+/* Ends the lease of a worker that reports a failure. The job is parked after its last attempt.
+ * Otherwise it returns at the timestamp due_us, or if that is 0 after the usual delay. */
+void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us);
 /* Ends a lease as if it had not been given. */
 void job_window_give_back(struct job_window *w, struct job *job);
 /* Lets a parked job begin again with its first attempt. */
 void job_window_retry(struct job_window *w, struct job *job);
 /* Removes a job for good. is_logged: the block of an append has its end already. */
 void job_window_end(struct job_window *w, struct job *job, bool is_logged);
-/* Ends the leases and delays that are due. Returns the number of jobs that it has parked. */
-size_t job_window_expire(struct job_window *w, uint64_t now_ms);
+/* Ends the leases and delays that are due. Returns the number of jobs that it has parked. With
+ * needs_timestamp, no later block of this leader may have a timestamp below now_us. */
+size_t job_window_expire(struct job_window *w, uint64_t now_ms, uint64_t now_us);
 
 /* Appends the value of a WORK record with all changes to `out`, and forgets them. Returns false,
  * and appends nothing, if there are none. */

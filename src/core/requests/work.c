@@ -10,12 +10,15 @@
 #include <stdio.h>
 
 #include "base/logger.h"
+#include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
+#include "core/common/times.h"
 #include "core/log/leadership.h"
 #include "core/requests/admission.h"
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
+#include "record/levels.h"
 
 enum {
     REPLY_BYTES = 1 << 20,    /* a reply gets no further job beyond this size */
@@ -27,9 +30,10 @@ enum {
 struct work_wait {
     struct work_wait *next;
     struct work_request *request;
-    uint64_t token, deadline_ms;
+    uint64_t token, started_ms, deadline_ms;
     uint64_t until_ms, last_ms;   /* it waits for new records, and for a fetch, until then */
     uint64_t commit_seq, end_seq; /* of the log at its arrival */
+    bool needs_level;             /* it has a delay, and has not passed upgrade_gate */
     bool is_applied;              /* to the window, except for `take` */
     size_t reply_bytes;
     uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
@@ -172,11 +176,13 @@ void work_request(struct core *c, const struct core_event *event, struct core_ef
     uint64_t last_ms = deadline_ms - min_u64(FETCH_MS, (deadline_ms - c->now_ms) / 4);
     *w = (struct work_wait){.request = r,
                             .token = event->token,
+                            .started_ms = c->now_ms,
                             .deadline_ms = deadline_ms,
                             .until_ms = until_ms,
                             .last_ms = min_u64(last_ms, until_ms + FETCH_MS),
                             .commit_seq = raft_commit(c->raft),
                             .end_seq = tail_end(&c->log.tail).seq};
+    for (uint32_t i = 0; i < r->n_leases; i++) w->needs_level |= r->leases[i].delay_ms > 0;
     c->work.n_waits++;
     struct job_queue *q = queue_of(c, r);
     if (!q) {
@@ -207,7 +213,8 @@ static void use_lease(struct core *c, struct job_queue *q, struct work_lease *le
         job_window_end(window, job, false);
         break;
     case LEASE_RELEASE:
-        job_window_fail(window, job, c->now_ms);
+        job_window_fail(window, job, c->now_ms,
+                        lease->delay_ms ? times_stamp(c) + lease->delay_ms * UINT64_C(1000) : 0);
         if (job->state.stage == JOB_PARKED) log_parked(c, q);
         break;
     case LEASE_RENEW:
@@ -273,6 +280,12 @@ static bool serve_request(struct core *c, struct job_queue *q, struct work_wait 
                       q->error[0] ? q->error : "retry");
         return w->status != REPLOG_OK;
     }
+    if (w->needs_level) {
+        if (c->now_ms >= w->deadline_ms)
+            SET_ERROR(w, REPLOG_UNAVAILABLE, "the members prepare for delays of jobs: retry");
+        q->due_ms = c->now_ms;
+        return w->status != REPLOG_OK;
+    }
     r->lease_ms = q->window.consumer.lease_ms;
     if (r->take == 0) return true;
     if (c->space.blocks_deletes) { /* leases would use up the space that truncation needs */
@@ -298,6 +311,33 @@ static bool serve_request(struct core *c, struct job_queue *q, struct work_wait 
 /* Keeps the next record below the limit of a value. One step can change all jobs of a queue. */
 static void limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx) {
     if (q->window.changes.size_bytes >= CHANGE_BYTES) job_queues_write(c, q, fx);
+}
+
+/* Returns false if the request was refused. */
+static bool ask_for_level(struct core *c, struct work_wait *w, struct core_effects *fx) {
+    const struct wait wait = {.started_ms = w->started_ms, .deadline_ms = w->deadline_ms};
+    enum upgrade_gate gate =
+        upgrade_gate(c, LEVEL_EXTRAS, "the first delay of a job", w->token, &wait, fx);
+    w->needs_level = gate != GATE_OPEN;
+    return gate != GATE_REFUSED;
+}
+
+/* Applies the timers and the new requests of a queue to its window. */
+static void apply_all(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    struct work_wait *w;
+    uint64_t now_us = q->window.needs_timestamp ? times_stamp(c) : 0;
+    limit_changes(c, q, fx);
+    if (job_window_expire(&q->window, c->now_ms, now_us) > 0) log_parked(c, q);
+    for (q->last_wait = &q->waits; (w = *q->last_wait);) {
+        if (w->needs_level && !ask_for_level(c, w, fx)) {
+            *q->last_wait = w->next;
+            end_wait(c, w);
+            continue;
+        }
+        limit_changes(c, q, fx);
+        if (!w->is_applied && !w->needs_level) apply(c, q, w);
+        q->last_wait = &w->next;
+    }
 }
 
 /* Removes the requests that can be decided from a queue, and returns them. */
@@ -335,14 +375,7 @@ static void serve(struct core *c, struct job_queue *q, struct core_effects *fx) 
         job_queues_remove(c, q);
         return;
     }
-    if (q->is_loaded) {
-        limit_changes(c, q, fx);
-        if (job_window_expire(&q->window, c->now_ms) > 0) log_parked(c, q);
-    }
-    for (w = q->waits; w && q->is_loaded; w = w->next) {
-        limit_changes(c, q, fx);
-        if (!w->is_applied) apply(c, q, w);
-    }
+    if (q->is_loaded) apply_all(c, q, fx);
     w = serve_requests(c, q, fx);
     if (q->is_loaded) {
         job_queues_write(c, q, fx);
