@@ -13,6 +13,10 @@ def test_handles_and_their_arguments(t: Test) -> None:
     t.run(*PYTHON, f"{CLIENTS}/python_logs.py", t.cluster(1).endpoints, timeout=55).ok()
 
 
+def test_options_of_records(t: Test) -> None:
+    t.run(*PYTHON, f"{CLIENTS}/python_records.py", t.cluster(1).endpoints, timeout=55).ok()
+
+
 def test_a_refused_log_does_not_block_others(t: Test) -> None:
     c = t.cluster(1)
     proxy = FaultyProxy(c[1])

@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import replog
@@ -26,17 +27,38 @@ def options_of(words):
     return dict(word.split("=", 1) for word in words)
 
 
+def item_of(item: str) -> tuple[list[str], dict[str, Any]]:
+    """Returns the fields of an item, and the keyword arguments for its options."""
+    fields, *words = item.split(",")
+    options: dict[str, Any] = {}
+    for name, text in (word.split("=", 1) for word in words):
+        if name == "h":
+            key, value = text.split(":")
+            options.setdefault("headers", []).append(
+                (decode(key).decode(), None if value == "-" else decode(value)))
+        elif name == "time":
+            options["event_time_ms"] = int(text)
+        elif name == "at":
+            options[name] = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(text))
+        else:
+            options[name] = text if name == "log" else int(text) / 1000
+    return fields.split(":"), options
+
+
 def append_of(items):
     """Returns the writes and the options of `submit`."""
     writes, conditions = [], []
-    for kind, key, *rest in (item.split(":") for item in items if "=" not in item):
-        if kind == "if":
-            conditions.append(replog.Condition(decode(key), int(rest[0])))
-        elif kind == "put":
-            writes.append(replog.put(decode(key), decode(rest[0])))
-        else:
-            writes.append(replog.delete(decode(key)))
-    return writes, {"conditions": conditions, **options_of(item for item in items if "=" in item)}
+    try:
+        for (kind, key, *rest), options in (item_of(item) for item in items if ":" in item):
+            if kind == "if":
+                conditions.append(replog.Condition(decode(key), int(rest[0]), **options))
+            elif kind == "put":
+                writes.append(replog.put(decode(key), decode(rest[0]), **options))
+            else:
+                writes.append(replog.delete(decode(key), **options))
+    except (TypeError, OverflowError, UnicodeError) as error:  # Python cannot express the item
+        raise replog.ReplogError("INVALID_ARGUMENT", str(error)) from error
+    return writes, {"conditions": conditions, **options_of(i for i in items if ":" not in i)}
 
 
 def scan_options(words):
@@ -50,6 +72,7 @@ def read_options(words):
     return {"start": replog.Position.from_text(o["at"]) if "at" in o else start,
             "consumer": o.get("consumer"), "prefix": decode(o.get("prefix", "x")),
             "since_us": int(o.get("since", 0)), "from_end": o.get("end") == "1",
+            "from_offset": int(o["offset"]) if "offset" in o else None,
             "count": int(o.get("count", 0)) or None, "follow": o.get("follow") == "1"}
 
 
@@ -60,8 +83,22 @@ def write_result(future):
         write_line("appended", future.result().first_seq, future.result().last_seq)
 
 
-def write_record(r):
-    write_line("record", r.seq, r.op.lower(), r.key, r.value, int(r.ends_batch))
+def extra_words(r: Any, shows_extras: bool) -> Words:
+    if not shows_extras:
+        return []
+    return [*("-" if n is None else n for n in (r.offset, r.event_time_ms, r.ttl_ms)),
+            *(f"x{name.encode().hex()}:{'-' if value is None else 'x' + value.hex()}"
+              for name, value in r.headers)]
+
+
+def write_record(r, shows_extras):
+    write_line("record", r.seq, r.op.lower(), r.key, r.value, int(r.ends_batch),
+               *extra_words(r, shows_extras))
+
+
+def header_words(record: replog.Record, name: str) -> Words:
+    value = record.header(decode(name).decode())
+    return ["-" if value is None else value]
 
 
 def position_words(position, words):
@@ -113,12 +150,12 @@ def producer_options(words: Sequence[str]) -> dict[str, Any]:
     return options
 
 
-def records_of(items: Sequence[str]) -> Iterator[tuple[bytes, bytes | None]]:
-    writes, options = append_of(items)
-    if "count" in options:
-        return ((b"%s%d" % (writes[0].key, n), writes[0].value)
-                for n in range(int(options["count"])))
-    return ((write.key, write.value) for write in writes)
+def records_of(items: Sequence[str]) -> Iterator[tuple[bytes, bytes | None, dict[str, Any]]]:
+    count = options_of(item for item in items if ":" not in item).get("count")
+    for (_, word, *rest), options in (item_of(item) for item in items if ":" in item):
+        key, value = decode(word), decode(rest[0]) if rest else None
+        for suffix in (b"%d" % n for n in range(int(count))) if count else [b""]:
+            yield key + suffix, value, options
 
 
 def write_sent(sent: Sent) -> replog.ReplogError | None:
@@ -164,10 +201,11 @@ class Commands:
         self.error, self.timeout_s, self.follows = None, timeout_s, False
         self.log, self.followers = client, []
         self.sent: Sent = deque()
+        self.shows_extras = False
 
     def submit(self, *items):
-        writes, options = append_of(items)
         try:
+            writes, options = append_of(items)
             future = self.log.submit(*writes, **options)
         except replog.ReplogError as error:
             future = Future()
@@ -195,16 +233,17 @@ class Commands:
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
 
-    def get_many(self, *keys: str) -> Words:
-        return write_pairs(self.log.get_many(map(decode, keys)))
+    def get_many(self, *words: str) -> Words:
+        keys = [decode(word) for word in words if "=" not in word]
+        return write_pairs(self.log.get_many(keys, stale="stale=1" in words))
 
     def producer(self, *words: str) -> None:
         self.stream = self.log.producer(**producer_options(words))
 
     def send(self, *items: str) -> None:
         on_done = None if "silent=1" in items else lambda *result: self.sent.append(result)
-        for key, value in records_of(items):
-            self.stream.send(key, value, on_done)
+        for key, value, options in records_of(items):
+            self.stream.send(key, value, on_done, **options)
 
     def flush(self, *words: str) -> None:
         end = self.stream.close if "close=1" in words else self.stream.flush
@@ -222,7 +261,8 @@ class Commands:
     def take(self, count: str, ms: str) -> None:
         self.batch = self.jobs.poll_batch(int(count), int(ms) / 1000)
         for job in self.batch or ():
-            write_line("job", job.seq, job.key, job.value, job.attempt)
+            write_line("job", job.seq, job.key, job.value, job.attempt,
+                       *extra_words(job, self.shows_extras))
 
     def finish(self, *words: str) -> None:
         try:
@@ -231,6 +271,30 @@ class Commands:
             self.batch.done()
         finally:
             write_lost(self.batch)
+
+    def done(self, *items: str) -> None:
+        writes, options = append_of(items)
+        self.batch[0].done(*writes, **options)
+
+    def release(self, ms: str, *words: str) -> None:
+        (self.batch[0] if "one=1" in words else self.batch).release(delay=int(ms) / 1000)
+
+    def extras(self) -> None:
+        self.shows_extras = True
+
+    def header(self, name: str) -> Words:
+        return header_words(self.record, name)
+
+    def timers(self) -> None:
+        for t in self.log.timers():
+            write_line("timer", t.seq, t.due_us, t.kind, t.records, t.bytes, t.key)
+
+    def cancel_timer(self, seq: str) -> Words:
+        return [int(self.log.cancel_timer(int(seq)))]
+
+    def log_timers(self, name: str) -> Words:
+        log, *_ = self.client.logs(name)
+        return log.timers, log.timer_bytes, log.timer_late_ms
 
     def scan(self, prefix, *words):
         with self.log.scan(decode(prefix), **scan_options(words)) as scan:
@@ -250,7 +314,8 @@ class Commands:
             record = self.reader.poll(self.timeout_s) if self.follows else next(self.reader, None)
             if not record:
                 return check_end(deadline)
-            write_record(record)
+            self.record = record
+            write_record(record, self.shows_extras)
 
     def next_batch(self, count: str) -> None:
         deadline = time.monotonic() + self.timeout_s
@@ -259,13 +324,17 @@ class Commands:
         else:
             records = next(self.reader.batches(int(count)), [])
         for record in records:
-            write_record(record)
+            write_record(record, self.shows_extras)
         if not records:
             check_end(deadline)
 
     def poll(self, ms):
         if record := self.reader.poll(int(ms) / 1000):
-            write_record(record)
+            write_record(record, self.shows_extras)
+
+    def poll_batch(self, count: str, ms: str) -> None:
+        for record in self.reader.poll_batch(int(count), int(ms) / 1000):
+            write_record(record, self.shows_extras)
 
     def position(self, *words):
         return position_words(self.reader.position, words)

@@ -29,10 +29,11 @@ class Commands:
         self.futures: list[asyncio.Future[replog.Appended]] = []
         self.followers: list[asyncio.Task[replog.aio.Reader]] = []
         self.sent: driver.Sent = deque()
+        self.shows_extras = False
 
     async def submit(self, *items: str) -> None:
-        writes, options = driver.append_of(items)
         try:
+            writes, options = driver.append_of(items)
             future = await self.log.submit(*writes, **options)
         except replog.ReplogError as error:
             future = asyncio.Future()
@@ -62,16 +63,17 @@ class Commands:
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
 
-    async def get_many(self, *keys: str) -> Words:
-        return driver.write_pairs(await self.log.get_many(map(decode, keys)))
+    async def get_many(self, *words: str) -> Words:
+        keys = [decode(word) for word in words if "=" not in word]
+        return driver.write_pairs(await self.log.get_many(keys, stale="stale=1" in words))
 
     async def producer(self, *words: str) -> None:
         self.stream = self.log.producer(**driver.producer_options(words))
 
     async def send(self, *items: str) -> None:
         on_done = None if "silent=1" in items else lambda *result: self.sent.append(result)
-        for key, value in driver.records_of(items):
-            await self.stream.send(key, value, on_done)
+        for key, value, options in driver.records_of(items):
+            await self.stream.send(key, value, on_done, **options)
 
     async def flush(self, *words: str) -> None:
         end = self.stream.close if "close=1" in words else self.stream.flush
@@ -89,7 +91,8 @@ class Commands:
     async def take(self, count: str, ms: str) -> None:
         self.batch = await self.jobs.poll_batch(int(count), int(ms) / 1000)
         for job in self.batch or ():
-            write_line("job", job.seq, job.key, job.value, job.attempt)
+            write_line("job", job.seq, job.key, job.value, job.attempt,
+                       *driver.extra_words(job, self.shows_extras))
 
     async def finish(self, *words: str) -> None:
         try:
@@ -98,6 +101,30 @@ class Commands:
             await self.batch.done()
         finally:
             driver.write_lost(self.batch)
+
+    async def done(self, *items: str) -> None:
+        writes, options = driver.append_of(items)
+        await self.batch[0].done(*writes, **options)
+
+    async def release(self, ms: str, *words: str) -> None:
+        await (self.batch[0] if "one=1" in words else self.batch).release(delay=int(ms) / 1000)
+
+    async def extras(self) -> None:
+        self.shows_extras = True
+
+    async def header(self, name: str) -> Words:
+        return driver.header_words(self.record, name)
+
+    async def timers(self) -> None:
+        async for t in self.log.timers():
+            write_line("timer", t.seq, t.due_us, t.kind, t.records, t.bytes, t.key)
+
+    async def cancel_timer(self, seq: str) -> Words:
+        return [int(await self.log.cancel_timer(int(seq)))]
+
+    async def log_timers(self, name: str) -> Words:
+        log, *_ = await self.client.logs(name)
+        return log.timers, log.timer_bytes, log.timer_late_ms
 
     async def scan(self, prefix: str, *words: str) -> Words:
         async with await self.log.scan(decode(prefix), **driver.scan_options(words)) as scan:
@@ -118,7 +145,8 @@ class Commands:
                             else anext(self.reader, None))
             if not record:
                 return driver.check_end(deadline)
-            driver.write_record(record)
+            self.record = record
+            driver.write_record(record, self.shows_extras)
 
     async def next_batch(self, count: str) -> None:
         deadline = time.monotonic() + self.timeout_s
@@ -127,13 +155,17 @@ class Commands:
         else:
             records = await anext(self.reader.batches(int(count)), [])
         for record in records:
-            driver.write_record(record)
+            driver.write_record(record, self.shows_extras)
         if not records:
             driver.check_end(deadline)
 
     async def poll(self, ms: str) -> None:
         if record := await self.reader.poll(int(ms) / 1000):
-            driver.write_record(record)
+            driver.write_record(record, self.shows_extras)
+
+    async def poll_batch(self, count: str, ms: str) -> None:
+        for record in await self.reader.poll_batch(int(count), int(ms) / 1000):
+            driver.write_record(record, self.shows_extras)
 
     async def position(self, *words: str) -> Words:
         return driver.position_words(self.reader.position, words)

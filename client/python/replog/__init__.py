@@ -14,13 +14,13 @@ from ._producer import Producer
 from ._reader import Reader, Scan
 from ._tls import Tls
 from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
-                     Position, Record, Session, Truncation)
+                     Position, Record, Session, Timer, Truncation)
 from ._worker import Job, JobBatch, Worker
 
 __all__ = [
     "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Holder", "Job",
     "JobBatch", "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome", "Pair", "Pairs",
     "Position", "Producer", "Reader", "Record", "ReplogError", "Scan", "Session",
-    "SessionTakenOver", "Status", "Tls", "TruncatedWarning", "Truncation", "Worker", "Write",
-    "delete", "put",
+    "SessionTakenOver", "Status", "Timer", "Tls", "TruncatedWarning", "Truncation", "Worker",
+    "Write", "delete", "put",
 ]

@@ -33,6 +33,24 @@ def message(kind: Callable[..., T], **fields: Any) -> T:
         raise
 
 
+def to_bytes(data: bytes | str, what: str = "a key or value") -> bytes:
+    """Encodes text as UTF-8. Raises TypeError for None and numbers."""
+    if type(data) is bytes:
+        return data
+    try:
+        return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    except TypeError:
+        raise TypeError(f"{what} must be str or bytes, not {type(data).__name__}: "
+                        "convert it, for example with json.dumps") from None
+
+
+def check_named(log: str, feature: str) -> None:
+    """Raises "INVALID_ARGUMENT" for the default log."""
+    if not log:
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"{feature} needs a named log: call it on client.log(name)")
+
+
 def checked_name(name: str, what: str = "the name of the log") -> str:
     """Returns a valid name, or raises "INVALID_ARGUMENT"."""
     if not (isinstance(name, str) and re.fullmatch(r"(?a)[\w.:/@+=#-]{1,128}", name)):

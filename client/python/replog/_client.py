@@ -1,6 +1,6 @@
 """The synchronous client."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Self
 
@@ -11,7 +11,8 @@ from ._io import Threads, run
 from ._producer import Producer
 from ._reader import Reader, Scan
 from ._tls import Tls
-from ._types import Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Session, Truncation
+from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Session, Timer,
+                     Truncation)
 from ._worker import Worker
 
 
@@ -34,6 +35,8 @@ class Log:
         It then has no session and no conditions, and is not repeated after an unknown outcome.
         With "all", it waits for every voter. Without a `session_name`, such appends have their own
         window and order, so that an absent member does not delay other appends.
+
+        Writes and conditions may name other named logs. If all do, a `Client` takes them, too.
 
         Raises:
             ConditionFailed: One of `conditions` does not hold.
@@ -106,7 +109,7 @@ class Log:
 
     def read(self, start: int | Position = 0, *, consumer: str | None = None, since_us: int = 0,
              from_end: bool = False, to_seq: int = 0, prefix: bytes | str = b"",
-             count: int | None = None, follow: bool = False,
+             count: int | None = None, follow: bool = False, from_offset: int | None = None,
              timeout: float | None = None) -> Reader:
         """Returns a reader of the log. Errors of the cluster are raised when it is read.
 
@@ -117,6 +120,7 @@ class Log:
                 later because it was truncated, the reader issues a `TruncatedWarning`.
             from_end: Waits for the end of the log, and begins there instead. The reader returns
                 all records that are appended after this call, or first raises an error.
+            from_offset: Begins at this offset of a named log instead.
             to_seq: The last seq; 0: the present end of the log, or no end with `follow`.
             prefix: Returns only records whose keys begin with it.
             count: Ends after this number of records, also within a batch.
@@ -124,7 +128,7 @@ class Log:
             timeout: The limit for each reply of a member; 3 seconds more with `follow`.
         """
         return run(self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
-                                   to_seq, prefix, count, follow, timeout))
+                                   to_seq, prefix, count, follow, from_offset, timeout))
 
     def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                         hold_limit_bytes: int = 0, shared: bool = False, ordered: bool = False,
@@ -180,6 +184,24 @@ class Log:
     def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
         """Ends an open or parked job without a worker. Raises "NOT_FOUND" if there is none."""
         run(self._core.skip_job(self._log_name, name, seq, timeout))
+
+    def timers(self, *, timeout: float | None = None) -> Iterator[Timer]:
+        """Iterates over the waiting timers of a named log, in the order in which they fire.
+
+        The timeout applies to each page of up to 1,000 timers. An error ends the iteration.
+        """
+        page: bytes | None = b""
+        while page is not None:
+            timers, page = run(self._core.timers(self._log_name, page, timeout))
+            yield from timers
+
+    def cancel_timer(self, seq: int, *, timeout: float | None = None) -> bool:
+        """Removes the records for later that have got `seq` from their append.
+
+        Returns false if no such timer waits. If an earlier attempt of this call may have cancelled
+        it, raises "NOT_FOUND" with the cause "no-timer" and the outcome "unknown" instead.
+        """
+        return run(self._core.cancel_timer(self._log_name, seq, timeout))
 
     def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
         """Requests that the records up to and including the seq `upto` be dropped.

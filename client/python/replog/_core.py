@@ -6,15 +6,15 @@ import dataclasses
 import sys
 import threading
 import weakref
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
-from ._batch import MAX_BATCH_BYTES, Ack, Condition, Write, check_size, encode, to_bytes
-from ._checks import (checked_count, checked_name, checked_number, checked_real, checked_s, message,
-                      shown)
+from ._batch import MAX_BATCH_BYTES, Ack, Condition, Write, check_size, encode
+from ._checks import (check_named, checked_count, checked_name, checked_number, checked_real,
+                      checked_s, message, shown, to_bytes)
 from ._commits import Commits
 from ._errors import ConditionFailed, LeaseLost, ReplogError, closed_error, no_log_error
 from ._io import Io, Threads, run
@@ -25,7 +25,7 @@ from ._reader import BaseReader, BaseScan
 from ._sender import Sender
 from ._tls import Tls
 from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
-                     Position, Session, Truncation)
+                     Position, Session, Timer, Truncation)
 from ._window import Append, Window
 
 AnyProducer = TypeVar("AnyProducer", bound=BaseProducer)
@@ -78,7 +78,7 @@ class Core:
     async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
                      ack: Ack, timeout: float | None, job: pb.JobLease | None = None) -> Any:
         """Returns the future of the append."""
-        options, records = encode(log, writes, conditions, ack, job)
+        options, records = encode(log, writes, conditions, ack, job, self)
         timeout_s = self._limit_s(timeout)
         is_for_all = ack == "all" and not self._name
         window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
@@ -123,21 +123,14 @@ class Core:
                        timeout: float | None) -> Pairs:
         if isinstance(keys, str | bytes) or not isinstance(keys, Iterable):
             raise TypeError(f"keys is {shown(keys)}: pass a list of keys")
-        if not log:
-            raise ReplogError("INVALID_ARGUMENT", "get_many needs a named log: call it on "
-                                                  "client.log(name)")
+        check_named(log, "get_many")
         wanted = list(map(to_bytes, keys))
         check_size("get_many", len(wanted), "keys", MAX_KEYS)
         check_size("get_many", sum(map(len, wanted)), "bytes of keys", MAX_BATCH_BYTES)
         request = message(pb.GetManyRequest, keys=wanted, stale=stale, log=log)
-        try:
+        with _needs_0_6("get_many"):
             reply = await self._members.call_new("GetMany", request, pb.GetManyReply,
                                                  self._limit_s(timeout))
-        except ReplogError as error:
-            if error.status != "UNIMPLEMENTED":
-                raise
-            raise ReplogError(error.status, "get_many needs version 0.6: upgrade all members",
-                              cause="old-members") from error
         if not len(wanted) == len(reply.values) == len(reply.seqs):
             raise ReplogError("INTERNAL", f"reply has {len(reply.values)} values and "
                                           f"{len(reply.seqs)} seqs for {len(wanted)} keys")
@@ -158,7 +151,7 @@ class Core:
 
     async def read(self, kind: type[AnyReader], log: str, start: int | Position,
                    consumer: str | None, since_us: int, from_end: bool, to_seq: int,
-                   prefix: bytes | str, count: int | None, follow: bool,
+                   prefix: bytes | str, count: int | None, follow: bool, from_offset: int | None,
                    timeout: float | None) -> AnyReader:
         at = _position("start", start)
         if sum(map(bool, (at.next_seq, consumer, since_us, from_end))) > 1:
@@ -167,6 +160,12 @@ class Core:
         request = message(pb.ReadRequest, from_seq=at.next_seq, cluster_id=at.cluster_id,
                           consumer=consumer, since_us=since_us, from_end=from_end, to_seq=to_seq,
                           key_prefix=to_bytes(prefix, "prefix"), follow=follow, log=log)
+        if from_offset is not None:
+            check_named(log, "read with from_offset")
+            if at.next_seq or consumer or since_us or from_end:
+                raise ReplogError("INVALID_ARGUMENT", "only one of start, consumer, since_us, "
+                                                      "from_end and from_offset can be set")
+            request.from_offset = checked_number("from_offset", from_offset)
         n_records, timeout_s, commits = checked_count("count", count), self._limit_s(timeout), None
         if consumer:
             with self._lock:
@@ -271,6 +270,33 @@ class Core:
         except ReplogError as error:
             if not _is_repetition(error, "no-job"):
                 raise
+
+    async def timers(self, log: str, page: bytes,
+                     timeout: float | None) -> tuple[list[Timer], bytes | None]:
+        """Returns the timers of one page, and the next page if there is one."""
+        check_named(log, "timers")
+        request = pb.ListTimersRequest(from_page=page, log=log)
+        with _needs_0_6("timers"):
+            reply = await self._members.call_new("ListTimers", request, pb.ListTimersReply,
+                                                 self._limit_s(timeout))
+        return list(map(_timer, reply.timers)), reply.next_page or None
+
+    async def cancel_timer(self, log: str, seq: int, timeout: float | None) -> bool:
+        check_named(log, "cancel_timer")
+        request = pb.CancelTimerRequest(seq=checked_number("seq", seq, 1), log=log)
+        try:
+            with _needs_0_6("cancel_timer"):
+                await self._members.call("CancelTimer", request, pb.CancelTimerReply,
+                                         self._limit_s(timeout), writes=True)
+        except ReplogError as error:
+            if _is_repetition(error, "no-timer"):
+                raise ReplogError(error.status, f"timer {seq} does not wait, but an earlier "
+                                  "attempt of this call may have cancelled it: look for its "
+                                  "records in the log", "unknown", error.cause) from None
+            if error.cause != "no-timer":
+                raise
+            return False
+        return True
 
     async def truncate(self, log: str, upto: int, timeout: float | None) -> Truncation:
         request = pb.TruncateRequest(upto=checked_number("upto", upto, 1), log=log)
@@ -483,6 +509,18 @@ class Core:
         return self._timeout_s if timeout is None else checked_s(timeout)
 
 
+@contextlib.contextmanager
+def _needs_0_6(function: str) -> Iterator[None]:
+    """Explains the error of a member that lacks a method."""
+    try:
+        yield
+    except ReplogError as error:
+        if error.status != "UNIMPLEMENTED":
+            raise
+        raise ReplogError(error.status, f"{function} needs version 0.6: upgrade all members",
+                          error.outcome, "old-members") from error
+
+
 def _may_be_lost(append: Append) -> bool:
     result = append.result
     if isinstance(result, ReplogError):
@@ -519,6 +557,11 @@ def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
 def _job_info(job: pb.JobInfo) -> JobInfo:
     return JobInfo(job.seq, "PARKED" if job.state == pb.PARKED else
                    "LEASED" if job.state == pb.LEASED else "PENDING", job.attempts, job.time_us)
+
+
+def _timer(t: pb.Timer) -> Timer:
+    return Timer(t.seq, t.due_us, "records" if t.kind == pb.TIMER_RECORDS else
+                 "expiry" if t.kind == pb.TIMER_EXPIRY else "outdated", t.records, t.bytes, t.key)
 
 
 def _log_info(info: pb.LogInfo) -> LogInfo:

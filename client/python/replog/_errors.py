@@ -52,9 +52,11 @@ class ConditionFailed(ReplogError):
     Attributes:
         key: The key of the first condition that did not hold.
         actual_seq: The seq that this condition would have needed; 0 if the key does not exist.
+        log: The name of the log that this condition has named, or None.
     """
 
     cause = "condition-failed"
+    log: str | None = None
 
     def __init__(self, key: bytes, actual_seq: int) -> None:
         super().__init__("ABORTED", f"condition does not hold: key {key[:100]!r} has seq "

@@ -120,13 +120,13 @@ class Slot:
         self._is_interrupted = True
         self._settle_soon()
 
-    async def end(self, leases: list[Lease], use: Use, timeout_s: float) -> None:
+    async def end(self, leases: list[Lease], use: Use, timeout_s: float, delay_ms: int) -> None:
         """Finishes or releases jobs for the program."""
         async with self._turn:
             for lease in leases:
                 lease.check_open()
             try:
-                await self._end(leases, use, timeout_s)
+                await self._end(leases, use, timeout_s, delay_ms)
             finally:
                 if use == "release":  # after a failure, the leases pass
                     self.forget(leases)
@@ -219,13 +219,15 @@ class Slot:
         self.forget(leases)
         if held := [lease for lease in leases if not lease.is_lost]:
             with contextlib.suppress(ReplogError):
-                await self._end(held, use, GIVE_BACK_S)
+                await self._end(held, use, GIVE_BACK_S, 0)
 
-    async def _end(self, leases: list[Lease], use: Use, timeout_s: float) -> None:
+    async def _end(self, leases: list[Lease], use: Use, timeout_s: float, delay_ms: int) -> None:
         """Repeats a call until a member processes it, or the time is over."""
         deadline, failures, in_doubt = monotonic() + timeout_s, 0, False
         while True:
             request = self._request(leases, use)
+            for released in request.release:
+                released.delay_ms = delay_ms
             # The jobs in each lost reply stay leased, and lose an attempt.
             if (use == "done" and self._wants_jobs() and set(leases).issuperset(self._leases)
                     and not any(lease.may_be_done for lease in leases)):

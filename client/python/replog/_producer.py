@@ -15,9 +15,10 @@ from itertools import takewhile
 from time import monotonic
 from typing import Any, NamedTuple, Self
 
-from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, plain_options, to_bytes
-from ._checks import checked_number, checked_s, checked_size, shown
+from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, plain_options
+from ._checks import check_named, checked_number, checked_s, checked_size, shown, to_bytes
 from ._errors import ReplogError, closed_error, copy_of
+from ._extras import Duration, Extras, Headers, checked_extras
 from ._fork import Owner, inherited_error
 from ._io import SIGNAL_S, Latch, Work, run
 from ._members import Members
@@ -136,7 +137,8 @@ class BaseProducer:
         self._failures: _Failures | None = None
         self._is_closed = False
 
-    def _offer(self, key: Any, value: Any, on_done: OnDone | None) -> _Record | None:
+    def _offer(self, key: Any, value: Any, on_done: OnDone | None,
+               extras: Extras | None) -> _Record | None:
         """Checks a record, and adds it to the open batch. Otherwise returns it, for `_send`."""
         if type(key) is not bytes:
             key = b"" if key is None else to_bytes(key, "key")
@@ -144,6 +146,10 @@ class BaseProducer:
             value = to_bytes(value, "value")
         if value is None or (size_bytes := len(key) + len(value)) > MAX_KEY_BYTES:
             size_bytes = check_record(key, value)
+        if extras is not None and extras.size_bytes:
+            check_named(self._log, "a producer with headers, event_time_ms or ttl")
+            key, value = extras.encode(key, value), None
+            size_bytes = max(size_bytes + extras.size_bytes, len(key))
         if on_done is not None and not callable(on_done):
             raise TypeError(f"on_done is {shown(on_done)}: pass a function of (error, seq)")
         if self._members.owner.is_inherited:
@@ -346,17 +352,22 @@ class Producer(BaseProducer):
     raises the failure of records without a callback, or the exception of a callback, once.
     """
 
-    def send(self, key: Data, value: Data, on_done: OnDone | None = None) -> None:
+    def send(self, key: Data, value: Data, on_done: OnDone | None = None, *,
+             headers: Headers | None = None, event_time_ms: int | None = None,
+             ttl: Duration | None = None) -> None:
         """Takes a record, and waits only while the producer is full.
 
         The key None is no key, and the value None deletes the key. `on_done(error, seq)` receives
         None and the seq, or a ReplogError and 0. Callbacks run in the order of the records on a
         thread of the client, and must not block. They may call `send`, which then does not wait.
+        `put` describes the options.
 
         If it raises an error, it has not taken the record: "INVALID_ARGUMENT" if that exceeds a
         limit, "RESOURCE_EXHAUSTED" if the producer stayed full, or an earlier failure.
         """
-        if record := self._offer(key, value, on_done):
+        extras = (None if headers is None and event_time_ms is None and ttl is None
+                  else checked_extras(headers, event_time_ms, ttl))
+        if record := self._offer(key, value, on_done, extras):
             run(self._send(record))
 
     def flush(self, *, timeout: float | None = None) -> None:

@@ -85,6 +85,8 @@ class BaseReader:
         self._members, self._request, self._commits = members, request, commits
         self._receiver = Receiver(members, "Read", bool(request.log),
                                   request.follow and not request.to_seq)
+        if request.HasField("from_offset"):
+            self._receiver.new_feature = "reads with from_offset"
         self._timeout_s = timeout_s + (HEARTBEAT_S if request.follow else 0)
         self._commit_timeout_s = commit_timeout_s
         self._waited_s = 0.0  # since the last reply
@@ -286,7 +288,7 @@ class BaseReader:
     def _accept(self, message: bytes) -> None:
         reply, old = pb.ReadReply.FromString(message), self._progress
         before, to_seq = old.received, self._request.to_seq or 1 << 64
-        records = decode_records(reply.records)
+        records = decode_records(reply)
         if records and (records[0].seq < before.next_seq or records[-1].seq > to_seq):
             records = [r for r in records if before.next_seq <= r.seq <= to_seq]
         # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
@@ -388,7 +390,13 @@ class Reader(BaseReader):
         return self
 
     def __next__(self) -> Record:
-        if self._has_next() or run(self._fill(inf)):
+        # This is `_has_next` and `_take`, without the cost of their calls.
+        progress = self._progress
+        n, records, cursor = progress.n_returned, progress.records, progress.cursor
+        if 0 < n < len(records) and not (self._is_closed or cursor.failure or cursor.is_moved
+                                         or self._members.owner.is_inherited):
+            progress.n_returned = n + 1; return records[n]  # noqa: E702
+        if run(self._fill(inf)):
             return self._take()
         self.close()
         raise StopIteration

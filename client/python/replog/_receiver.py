@@ -48,6 +48,7 @@ class Receiver:
         self.failure: ReplogError | None = None  # of the last attempt, until a reply arrives
         self.ended = False
         self.reads_ahead = False  # joins the small replies that a follower gets between two waits
+        self.new_feature = ""  # older members refuse the request for it, so others are tried
         self.full_s = 0.0  # for this time, all members have had too many readers
         self._members, self._method, self._is_endless = members, method, is_endless
         self._is_named = is_named
@@ -196,7 +197,11 @@ class Receiver:
         self._pause()
         if failure and failure.cause == "too-many-readers":
             self._refusal = failure
-        if failure and failure.status in REFUSALS:
+        if failure and failure.cause == "unknown-field" and self.new_feature:
+            self._refusal = ReplogError(
+                failure.status, unsupported(self.new_feature, failure.text).text,
+                cause=failure.cause)
+        elif failure and failure.status in REFUSALS:
             raise copy_of(failure, "not-applied")
         if not failure and not self._is_endless:
             self.close()

@@ -1,11 +1,17 @@
 """Converts records to and from messages. This runs for each record, and sets the client's speed."""
 
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Iterable, Sequence
+from typing import Any
 
 from . import replog_pb2 as pb
-from ._types import Record
+from ._types import Record, set_offset
 
 KEPT_LENGTHS = 8192
+
+
+class Encoded(bytes):
+    """An AppendRequest with one record. `encode_records` takes it as a key with the value None."""
 
 
 class _Heads(dict[int, bytes]):
@@ -35,6 +41,9 @@ def encode_records(records: Iterable[tuple[bytes, bytes | None]]) -> bytes:
     parts: list[bytes] = []
     for key, value in records:
         if value is None:
+            if type(key) is Encoded:
+                parts.append(key)
+                continue
             key_head, value = _DELETE[len(key)], b""
         else:
             key_head = _PUT[len(key)]
@@ -44,7 +53,56 @@ def encode_records(records: Iterable[tuple[bytes, bytes | None]]) -> bytes:
     return b"".join(parts)
 
 
-def decode_records(found: Iterable[pb.Record]) -> list[Record]:
+def decode_records(reply: pb.ReadReply) -> list[Record]:
+    """Returns the records of a reply without markers."""
+    found = reply.records
+    if not (found and found[0].HasField("offset")):
+        return _decode_plain(found)
+    offsets: Sequence[int] = range(found[0].offset, found[-1].offset + 1)
+    if len(offsets) == len(found):
+        records = _decode_consecutive(found)
+    else:
+        records, offsets = _decode_plain(found), [r.offset for r in found]
+    deque(map(set_offset, records, offsets), 0)  # is faster than a loop
+    if reply.extras:
+        for record, r in zip(records, found):
+            decode_extras(r, record.__dict__)
+    return records
+
+
+def decode_extras(r: pb.Record, attributes: dict[str, Any]) -> None:
+    """Adds the headers, the event time and the TTL to a record or job, if it has them."""
+    if headers := r.headers:
+        attributes["headers"] = tuple([(h.name, None if h.null_value else h.value)
+                                       for h in headers])
+    if r.HasField("event_time_ms"):
+        attributes["event_time_ms"] = r.event_time_ms
+    if ttl_ms := r.ttl_ms:
+        attributes["ttl_ms"] = ttl_ms
+
+
+def _decode_consecutive(found: Iterable[pb.Record]) -> list[Record]:
+    """Is `_decode_plain` with fewer reads of fields: a batch has one time, and consecutive seqs."""
+    records, new, delete = [], object.__new__, pb.DELETE
+    ends_batch, seq, time_us = True, 0, 0
+    for r in found:
+        if ends_batch:
+            seq, time_us = r.seq, r.time_us
+        else:
+            seq += 1
+        record, value = new(Record), r.value
+        fields = record.__dict__
+        fields["seq"] = seq
+        fields["op"] = "PUT" if value or r.op != delete else "DELETE"
+        fields["key"] = r.key
+        fields["value"] = value
+        fields["time_us"] = time_us
+        fields["ends_batch"] = ends_batch = r.ends_batch
+        records.append(record)
+    return records
+
+
+def _decode_plain(found: Iterable[pb.Record]) -> list[Record]:
     """Avoids the constructor of the frozen class, which would double the cost of reading."""
     records, new, delete = [], object.__new__, pb.DELETE
     for r in found:

@@ -376,7 +376,9 @@ class Sender:
                 and first and not first.in_doubt):
             return  # with a doubt, the leader's refusal of one log would end the session
         rejected = self._find_rejected_locked(failure, trailer)
-        is_lost = _is_lost(failure, trailer)
+        lacks_level = (rejected and rejected.needs_0_6 and trailer == "not-applied"
+                       and failure.cause in (None, "old-members"))
+        is_lost = _is_lost(failure, trailer) and not lacks_level
         is_taken = bool(rejected and failure.status == "ALREADY_EXISTS")
         # After a number that is not in the log, the server accepts no higher one of the session.
         is_gap = rejected and (is_lost or not (is_taken or rejected.in_doubt))
@@ -432,11 +434,15 @@ def _result_of(append: Append, reply: pb.AppendReply) -> Appended | ReplogError:
         return lease_lost_error(pb.AppendRequest.FromString(append.body).job.seq)
     if reply.no_kv:
         return ReplogError("FAILED_PRECONDITION", f"log {append.log} was created with no_kv, and "
-                                                  "keeps no keys: use a condition without a key",
-                           cause="no-kv")
+                                                  "keeps no keys: use a condition without a key, "
+                                                  "and no ttl", cause="no-kv")
     if reply.failed_condition:
-        conditions = pb.AppendRequest.FromString(append.body).conditions
-        return ConditionFailed(conditions[reply.failed_condition - 1].key, reply.actual_seq)
+        condition = pb.AppendRequest.FromString(append.body).conditions[reply.failed_condition - 1]
+        failure = ConditionFailed(condition.key, reply.actual_seq)
+        if condition.log:
+            failure.log = condition.log
+            failure.text += f" in log {condition.log}"
+        return failure
     return Appended(reply.first_seq, reply.last_seq)
 
 

@@ -1,11 +1,21 @@
 """Results of calls."""
 
+import builtins
 import re
-from dataclasses import dataclass, field
-from typing import Literal, Self
+from dataclasses import KW_ONLY, InitVar, dataclass, field
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self, TypeVar
 
 from ._checks import shown
 from ._errors import ReplogError
+
+HeaderPairs = tuple[tuple[str, bytes | None], ...]
+
+# An attribute that `replace` keeps, but that does not change `asdict`, `astuple` and `==`.
+if TYPE_CHECKING:
+    _T = TypeVar("_T")
+    _Added = Annotated[_T, None]
+else:
+    _Added = InitVar
 
 
 @dataclass(frozen=True)
@@ -15,6 +25,9 @@ class Appended:
     Attributes:
         first_seq: The seq of the first write. Write number i, from 0, has first_seq + i.
         last_seq: The seq of the COMMIT record, which follows the writes.
+
+    Writes for several logs or times are first grouped into parts, in the order of their first
+    writes. Each part ends with a COMMIT, which has a seq of its own.
     """
 
     first_seq: int
@@ -55,13 +68,44 @@ class Pairs(list[Pair | None]):
     as_of_seq = 0
 
 
+class _WithOffset:
+    """Keeps the offset of a record in a slot, so that `vars` has the same keys in all logs."""
+
+    __slots__ = ("_offset",)
+
+    @property
+    def offset(self) -> int | None:
+        return getattr(self, "_offset", None)
+
+    @offset.setter
+    def offset(self, offset: int | None) -> None:
+        set_offset(self, offset)
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "offset": self.offset}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        for name, value in state.items():
+            object.__setattr__(self, name, value)
+
+
+set_offset = vars(_WithOffset)["_offset"].__set__
+
+
 @dataclass(frozen=True)
-class Record:
+class Record(_WithOffset):
     """A committed write at `seq` in the log. The value of a "DELETE" is empty.
 
     Attributes:
         time_us: The time of the append, in microseconds since 1970. It never decreases.
         ends_batch: True if the reader returns no further record of the same batch.
+        offset: The number of earlier records that its log has ever had. None in the default log,
+            and from members before version 0.6.
+        headers: Pairs of a name and a value, in their order.
+        event_time_ms: The time that its writer has given it, or None.
+        ttl_ms: The TTL that its writer has given it, or None.
+
+    The last four are no fields of the dataclass, so `==`, `repr` and `asdict` leave them out.
     """
 
     seq: int
@@ -70,6 +114,51 @@ class Record:
     value: bytes
     time_us: int
     ends_batch: bool
+    _: KW_ONLY
+    offset: _Added[int | None] = None
+    headers: _Added[HeaderPairs] = ()
+    event_time_ms: _Added[int | None] = None
+    ttl_ms: _Added[int | None] = None
+
+    def __post_init__(self, *added: Any) -> None:
+        for name, value in zip(("offset", "headers", "event_time_ms", "ttl_ms"), added):
+            if value not in (None, ()):
+                object.__setattr__(self, name, value)
+
+    def header(self, name: str) -> bytes | None:
+        """Returns the value of the last header with this name, or None."""
+        return last_header(self.headers, name)
+
+
+delattr(Record, "offset")  # the default of the argument would hide the property
+
+
+def last_header(headers: HeaderPairs, name: str) -> bytes | None:
+    """Is `header` of records and jobs."""
+    if not isinstance(name, str):
+        raise TypeError(f"name is {shown(name)}: pass a str")
+    return dict(headers).get(name)
+
+
+@dataclass(frozen=True)
+class Timer:
+    """Records for later, or the end of a TTL. From `Log.timers`.
+
+    Attributes:
+        seq: The seq that its first record has got from the append.
+        due_us: In microseconds since 1970.
+        kind: "outdated" is an expiry without an effect, because its key was written again.
+        records: The number of its puts and deletes.
+        key: The key of the first one.
+        bytes: Its share of `LogInfo.timer_bytes`.
+    """
+
+    seq: int
+    due_us: int
+    kind: Literal["records", "expiry", "outdated"]
+    records: int
+    bytes: int
+    key: builtins.bytes
 
 
 @dataclass(frozen=True)
@@ -210,6 +299,10 @@ class LogInfo:
             Like the next two, it is 0 except from `Client.logs`, and before version 0.5.
         held_bytes: The part of `bytes` that consumers hold back from retention or truncation.
         archived_bytes: The part of `bytes` that is in the archive, and not on the disks.
+        timers: The number of its waiting timers. Like the next two, it is 0 except from
+            `Client.logs`, and before version 0.6.
+        timer_bytes: Their size, in addition to `bytes`.
+        timer_late_ms: The time for which the first one has been due.
     """
 
     name: str
@@ -231,3 +324,6 @@ class LogInfo:
     key_bytes: int = 0
     held_bytes: int = 0
     archived_bytes: int = 0
+    timers: int = 0
+    timer_bytes: int = 0
+    timer_late_ms: int = 0

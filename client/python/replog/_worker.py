@@ -13,9 +13,11 @@ from ._batch import Condition, Write
 from ._checks import checked_real, checked_size
 from ._core import Core
 from ._errors import LeaseLost, ReplogError
+from ._extras import MAX_JOB_DELAY, Duration, duration_ms
 from ._io import run
 from ._leases import MAX_JOBS, Lease, Slot, Use, close_slots
-from ._types import Appended
+from ._records import decode_extras
+from ._types import Appended, HeaderPairs, last_header
 
 if TYPE_CHECKING:
     from . import aio
@@ -25,10 +27,14 @@ if TYPE_CHECKING:
 class BaseJob:
     """The fields and the protocol of a job."""
 
+    headers: HeaderPairs = ()
+    event_time_ms: int | None = None
+    ttl_ms: int | None = None
+
     def __init__(self, worker: "BaseWorker", lease: Lease) -> None:
         self._worker, self._lease = worker, lease  # the worker stays open while its job exists
         self._core, self._slot = worker._core, worker._slot
-        self._has_results = False  # `done` was called with some; a plain one would drop them
+        self._needs_release = False  # a plain `done` would drop its results or its delay
         self._n_ending = 0  # running calls that end it singly, which its batch must not overtake
         record = lease.job.record
         self.id: str = f"{record.seq}-{record.time_us}"
@@ -39,6 +45,8 @@ class BaseJob:
         self.time_us: int = record.time_us
         self.attempt: int = lease.job.attempt
         self.token: int = lease.job.token
+        self.offset: int | None = record.offset if record.HasField("offset") else None
+        decode_extras(record, self.__dict__)
 
     def __repr__(self) -> str:
         return f"Job(seq={self.seq}, op={self.op!r}, key={self.key!r}, attempt={self.attempt})"
@@ -48,9 +56,17 @@ class BaseJob:
         """True once the cluster has refused the lease. The work is then in vain."""
         return self._lease.is_lost
 
+    def header(self, name: str) -> bytes | None:
+        """Returns the value of the last header with this name, or None."""
+        return last_header(self.headers, name)
+
+    async def _release(self, delay: Duration | None, timeout: float | None) -> None:
+        self._needs_release |= delay is not None
+        await self._end("release", timeout, _delay_ms(self._slot, delay))
+
     async def _done(self, writes: Sequence[Write], log: "Log | aio.Log | None",
                     conditions: Sequence[Condition], timeout: float | None) -> Appended | None:
-        self._has_results |= bool(writes or conditions)
+        self._needs_release |= bool(writes or conditions)
         if log is not None and getattr(log, "_core", None) is not self._core:
             raise TypeError(f"log is {log!r}: pass the client of the worker, or client.log(name)")
         if not (writes or conditions):
@@ -78,12 +94,13 @@ class BaseJob:
         lease.is_ended, lease.is_given_back, lease.is_lost = True, False, is_lost
         self._slot.tasks.post(partial(self._slot.forget, [lease]))
 
-    async def _end(self, use: Use, timeout: float | None) -> None:
+    async def _end(self, use: Use, timeout: float | None, delay_ms: int = 0) -> None:
         timeout_s = self._core._limit_s(timeout)
         self._lease.check_open()
         try:
             self._n_ending += 1
-            await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s))
+            await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s,
+                                               delay_ms))
         finally:
             self._n_ending -= 1
 
@@ -93,11 +110,20 @@ class BaseJob:
     async def _leave(self, exception_type: type[BaseException] | None) -> None:
         if self._is_ended_by_program() or self._slot.members.owner.is_other():
             return
-        if exception_type is None and not self._has_results:
+        if exception_type is None and not self._needs_release:
             await self._end("done", None)
         else:
             with contextlib.suppress(ReplogError):  # it would hide the first failure
                 await self._end("release", None)
+
+
+def _delay_ms(slot: Slot, delay: Duration | None) -> int:
+    """Returns the field of a release, in which 0 is the usual delay."""
+    if delay is None:
+        return 0
+    if not slot.log:
+        raise ReplogError("INVALID_ARGUMENT", "a release with a delay needs a named log: omit it")
+    return max(duration_ms("delay", delay, MAX_JOB_DELAY), 1)
 
 
 AnyJob = TypeVar("AnyJob", bound=BaseJob)
@@ -127,21 +153,27 @@ class BaseJobBatch(Sequence[AnyJob]):
     def __getitem__(self, index: int | slice) -> AnyJob | Sequence[AnyJob]:
         return self._jobs[index]
 
-    async def _end(self, jobs: Sequence[AnyJob], use: Use, timeout: float | None) -> None:
+    async def _release(self, delay: Duration | None, timeout: float | None) -> None:
+        for job in self:
+            job._needs_release |= delay is not None
+        await self._end(self, "release", timeout, _delay_ms(self._slot, delay))
+
+    async def _end(self, jobs: Sequence[AnyJob], use: Use, timeout: float | None,
+                   delay_ms: int = 0) -> None:
         timeout_s = self._core._limit_s(timeout)
         if leases := [job._lease for job in jobs
                       if not (job._n_ending or job._is_ended_by_program())]:
             leases[0].check_open()
-            await self._slot.tasks.run(partial(self._slot.end, leases, use, timeout_s))
+            await self._slot.tasks.run(partial(self._slot.end, leases, use, timeout_s, delay_ms))
 
     async def _leave(self, exception_type: type[BaseException] | None) -> None:
         if self._slot.members.owner.is_other():
             return
         with contextlib.suppress(ReplogError):  # it would hide the first failure
-            await self._end([job for job in self if exception_type or job._has_results], "release",
-                            None)
+            await self._end([job for job in self if exception_type or job._needs_release],
+                            "release", None)
         if exception_type is None:
-            await self._end([job for job in self if not job._has_results], "done", None)
+            await self._end([job for job in self if not job._needs_release], "done", None)
 
 
 class BaseWorker:
@@ -225,9 +257,12 @@ class Job(BaseJob):
         """
         return run(self._done(writes, log, conditions, timeout))
 
-    def release(self, *, timeout: float | None = None) -> None:
-        """Reports a failure: the job returns after a delay, or is parked. May raise LeaseLost."""
-        run(self._end("release", timeout))
+    def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
+        """Reports a failure: the job returns after a delay, or is parked. May raise LeaseLost.
+
+        In a named log, `delay` replaces the usual one: seconds or a timedelta, up to 12 hours.
+        """
+        run(self._release(delay, timeout))
 
     def __enter__(self) -> Self:
         return self
@@ -247,9 +282,9 @@ class JobBatch(BaseJobBatch[Job]):
         """Finishes all jobs that have not ended singly, and leases the next batch."""
         run(self._end(self, "done", timeout))
 
-    def release(self, *, timeout: float | None = None) -> None:
-        """Releases all jobs that have not ended singly."""
-        run(self._end(self, "release", timeout))
+    def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
+        """Releases all jobs that have not ended singly. `delay` is as in `Job.release`."""
+        run(self._release(delay, timeout))
 
     def __enter__(self) -> Self:
         return self

@@ -13,13 +13,14 @@ from typing import Self, TypeVar
 from ._batch import Ack, Condition, Write
 from ._checks import checked_name, checked_number, checked_real, checked_size
 from ._core import Core
+from ._extras import Duration, Headers, checked_extras
 from ._leases import MAX_JOBS
 from ._loop import Loop
 from ._producer import BaseProducer, Data, OnDone
 from ._reader import BaseReader, BaseScan
 from ._tls import Tls
 from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Record, Session,
-                     Truncation)
+                     Timer, Truncation)
 from ._worker import BaseJob, BaseJobBatch, BaseWorker
 
 __all__ = ["Client", "Job", "JobBatch", "Log", "Producer", "Reader", "Scan", "Worker"]
@@ -45,12 +46,16 @@ class Producer(BaseProducer):
 
     _turn_at = 0.0
 
-    async def send(self, key: Data, value: Data, on_done: OnDone | None = None) -> None:
+    async def send(self, key: Data, value: Data, on_done: OnDone | None = None, *,
+                   headers: Headers | None = None, event_time_ms: int | None = None,
+                   ttl: Duration | None = None) -> None:
         """Takes a record, and waits only while the producer is full. `on_done` is not async.
 
         If it is cancelled, it may have taken the record, which then gets its result as usual.
         """
-        if record := self._offer(key, value, on_done):
+        extras = (None if headers is None and event_time_ms is None and ttl is None
+                  else checked_extras(headers, event_time_ms, ttl))
+        if record := self._offer(key, value, on_done, extras):
             await self._send(record)
         if monotonic() > self._turn_at:
             await asyncio.sleep(0)
@@ -157,9 +162,9 @@ class Job(BaseJob):
         """
         return await self._done(writes, log, conditions, timeout)
 
-    async def release(self, *, timeout: float | None = None) -> None:
+    async def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
         """Reports a failure: the job returns after a delay, or is parked."""
-        await self._end("release", timeout)
+        await self._release(delay, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -175,9 +180,9 @@ class JobBatch(BaseJobBatch[Job]):
         """Finishes all jobs that have not ended singly, and leases the next batch."""
         await self._end(self, "done", timeout)
 
-    async def release(self, *, timeout: float | None = None) -> None:
+    async def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
         """Releases all jobs that have not ended singly."""
-        await self._end(self, "release", timeout)
+        await self._release(delay, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -289,10 +294,10 @@ class Log:
     async def read(self, start: int | Position = 0, *, consumer: str | None = None,
                    since_us: int = 0, from_end: bool = False, to_seq: int = 0,
                    prefix: bytes | str = b"", count: int | None = None, follow: bool = False,
-                   timeout: float | None = None) -> Reader:
+                   from_offset: int | None = None, timeout: float | None = None) -> Reader:
         """Returns a reader of the log. With `from_end`, it gets all records after this call."""
         return await self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
-                                     to_seq, prefix, count, follow, timeout)
+                                     to_seq, prefix, count, follow, from_offset, timeout)
 
     async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                               hold_limit_bytes: int = 0, shared: bool = False,
@@ -332,6 +337,18 @@ class Log:
     async def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
         """Ends an open or parked job without a worker."""
         await self._core.skip_job(self._log_name, name, seq, timeout)
+
+    async def timers(self, *, timeout: float | None = None) -> AsyncIterator[Timer]:
+        """Iterates over the waiting timers of a named log, in the order in which they fire."""
+        page: bytes | None = b""
+        while page is not None:
+            timers, page = await self._core.timers(self._log_name, page, timeout)
+            for timer in timers:
+                yield timer
+
+    async def cancel_timer(self, seq: int, *, timeout: float | None = None) -> bool:
+        """Removes records for later. Returns false if no such timer waits."""
+        return await self._core.cancel_timer(self._log_name, seq, timeout)
 
     async def truncate(self, upto: int, *, timeout: float | None = None) -> Truncation:
         """Requests that the records up to and including the seq `upto` be dropped."""
