@@ -57,7 +57,7 @@ replog_status client_explain_log(replog_error *err, struct slice log, replog_sta
 
 enum { LISTED_BYTES = 2 * REPLOG_MAX_NAME_BYTES + 16 };
 
-/* Writes the different logs of a request as "a, b". Returns false if it has only the log `first`. */
+/* Writes the different logs of a request as "a, b". Returns false if it has only `first`. */
 static bool list_logs(const struct blob *request, struct slice first, char list[LISTED_BYTES]) {
     struct slice seen[LISTED_BYTES / 2] = {first}, log;
     struct pb_reader at = pb_read(request->data, request->size_bytes);

@@ -435,7 +435,8 @@ static bool is_timeout(replog_status status) {
 
 static void poll_record(char **words) {
     replog_entry e;
-    replog_status status = replog_reader_next(reader, (uint32_t)number(*words), &e, &err);
+    uint32_t ms = (uint32_t)max_u64(number(*words), 1); /* 0 would mean the client's timeout */
+    replog_status status = replog_reader_next(reader, ms, &e, &err);
     if (!status) print_record(&e);
     answer(status == REPLOG_NOT_FOUND || is_timeout(status) ? REPLOG_OK : status);
 }
