@@ -1,10 +1,12 @@
 """Tests timers and batches over several logs with plain gRPC, mostly at their limits."""
 
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import check, equal, sound, wait
 from named_logs import Logs
+from small_disks import fill, small_cluster
 from stock_grpc import fails, grpc, trailers_of
 
 DAY_MS = 86_400_000
@@ -135,6 +137,18 @@ def test_timers_of_many_logs_fire_after_a_crash(t):
     logs = Logs(t, c[1])
     for log in names:
         equal([(r.offset, r.value) for r in drain(logs, log)], [(0, b"0"), (1, b"1500")], log)
+
+
+def test_timers_wait_for_disk_space(t):
+    c = small_cluster(t, disks=(1, 2, 3))
+    logs = Logs(t, c.leader())
+    logs.create("a")
+    append(logs, "a", {"value": b"later", "delay_ms": 15000})
+    ballasts = [fill(os.path.dirname(node.dir), 2) for node in c.nodes]
+    wait(lambda: logs.info("a").timer_late_ms > 1500, 40, "the timer is late")
+    for ballast in ballasts:
+        os.unlink(ballast)
+    equal([r.value for r in drain(logs, "a")], [b"later"], "the records")
 
 
 def test_timers_fire_without_syncs(t):
