@@ -1,4 +1,6 @@
 /* Creates, changes, deletes and lists named logs. */
+#include "client/lib/logs.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,13 +9,14 @@
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 #include "client/lib/probe.h"
-#include "wire/logs.h"
+#include "replog/logs.h"
 
 /* Makes a call of CreateLog or SetLog. */
 static replog_status change(replog_client *client, const char *method, const char *name,
                             const struct log_record *record, uint32_t timeout_ms,
                             replog_log_info *info, bool *created, replog_error *err) {
     replog_status status = client_check_log_name(name, err);
+    if (!status) status = change_log_check(record, err);
     if (status) return status;
     struct buffer request = {0};
     struct client_reply reply;
@@ -33,7 +36,14 @@ static replog_status change(replog_client *client, const char *method, const cha
 replog_status replog_create_log(replog_client *client, const char *name,
                                 const replog_log_settings *settings, uint32_t timeout_ms,
                                 replog_log_info *info, bool *created, replog_error *err) {
-    struct log_record record = {.change = LOG_CREATE};
+    return replog_create_log_at(client, name, settings, 0, timeout_ms, info, created, err);
+}
+
+replog_status replog_create_log_at(replog_client *client, const char *name,
+                                   const replog_log_settings *settings, uint64_t first_offset,
+                                   uint32_t timeout_ms, replog_log_info *info, bool *created,
+                                   replog_error *err) {
+    struct log_record record = {.change = LOG_CREATE, .mark.records = first_offset};
     if (settings) {
         record.retain_ms = settings->retain_ms;
         record.retain_bytes = settings->retain_bytes;
@@ -77,7 +87,7 @@ replog_status replog_set_log(replog_client *client, const char *name, const uint
 
 struct list {
     struct list_logs_request request; /* for the next page */
-    replog_log_info_v2 *logs;         /* has room for one more, after the first page */
+    struct listed_log *logs;          /* has room for one more, after the first page */
     size_t n, capacity;
     bool has_more;
 };
@@ -101,7 +111,7 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
     l->has_more = false;
     while (valid && (has_room = ARRAY_GROW(l->logs, l->n, l->capacity)) &&
            list_logs_decode(&at, &l->logs[l->n], &l->has_more)) {
-        const char *name = l->logs[l->n++].base.name;
+        const char *name = l->logs[l->n++].info.base.name;
         valid = strcmp(name, l->request.after) > 0;
         memcpy(l->request.after, name, sizeof l->request.after);
     }
@@ -110,8 +120,8 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
     return status || has_room ? status : error_no_memory(err, "the list");
 }
 
-replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uint32_t timeout_ms,
-                                  replog_log_info_v2 **logs, size_t *n, replog_error *err) {
+replog_status client_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               struct listed_log **logs, size_t *n, replog_error *err) {
     struct list l = {.has_more = true};
     if (!prefix) prefix = "";
     if (*prefix && !name_is_valid(slice_of_text(prefix)))
@@ -129,38 +139,71 @@ replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uin
     return REPLOG_OK;
 }
 
-replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
-                               replog_log_info **logs, size_t *n, replog_error *err) {
-    replog_log_info_v2 *all = NULL;
-    replog_status status = replog_list_logs_v2(client, prefix, timeout_ms, &all, n, err);
-    if (status) return status;
-    *logs = (replog_log_info *)(void *)all;
-    for (size_t i = 1; all && i < *n; i++) memmove(*logs + i, &all[i].base, sizeof **logs);
-    return REPLOG_OK;
+/* Keeps the first size_bytes of each log, and returns the same memory as an array of those. */
+static void *narrow(struct listed_log *logs, size_t n, size_t size_bytes) {
+    for (size_t i = 1; logs && i < n; i++)
+        memmove((char *)logs + i * size_bytes, &logs[i], size_bytes);
+    return logs;
 }
 
-/* ---- Deleting */
+replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                                  replog_log_info_v2 **logs, size_t *n, replog_error *err) {
+    struct listed_log *all = NULL;
+    replog_status status = client_list_logs(client, prefix, timeout_ms, &all, n, err);
+    if (!status) *logs = narrow(all, *n, sizeof **logs);
+    return status;
+}
+
+replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               replog_log_info **logs, size_t *n, replog_error *err) {
+    struct listed_log *all = NULL;
+    replog_status status = client_list_logs(client, prefix, timeout_ms, &all, n, err);
+    if (!status) *logs = narrow(all, *n, sizeof **logs);
+    return status;
+}
+
+/* ---- One log */
 
 /* No log has this id. The cluster then reports whether the log or the right to it is missing. */
 #define NO_ID UINT64_MAX
 
-static replog_status find_id(replog_client *client, const char *name, uint64_t deadline_ms,
-                             uint64_t *id, replog_error *err) {
+/* Checks the name, and finds its log. A log that is not listed gets NO_ID. */
+static replog_status find_log(replog_client *client, const char *name, uint64_t deadline_ms,
+                              struct listed_log *log, replog_error *err) {
     struct list l = {.request.limit = 1};
+    replog_status status = client_check_log_name(name, err);
+    if (status) return status;
     snprintf(l.request.prefix, sizeof l.request.prefix, "%s", name);
-    replog_status status = add_page(client, &l, deadline_ms, err);
-    *id = l.n && strcmp(l.logs[0].base.name, name) == 0 ? l.logs[0].base.id : NO_ID;
+    status = add_page(client, &l, deadline_ms, err);
+    *log = (struct listed_log){.info.base.id = NO_ID};
+    if (l.n && strcmp(l.logs[0].info.base.name, name) == 0) *log = l.logs[0];
     free(l.logs);
     return status;
 }
 
+replog_status replog_count_timers(replog_client *client, const char *name, uint32_t timeout_ms,
+                                  uint64_t *timers, uint64_t *timer_bytes, uint64_t *timer_late_ms,
+                                  replog_error *err) {
+    struct listed_log log;
+    replog_status status =
+        find_log(client, name, client_deadline_ms(client, timeout_ms), &log, err);
+    if (status) return status;
+    if (log.info.base.id == NO_ID)
+        return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
+                            "there is no log %s, or no grant for it: see 'replog log list'", name);
+    if (timers) *timers = log.timers.n;
+    if (timer_bytes) *timer_bytes = log.timers.bytes;
+    if (timer_late_ms) *timer_late_ms = log.timers.late_ms;
+    return REPLOG_OK;
+}
+
 replog_status replog_delete_log(replog_client *client, const char *name, bool force,
                                 uint32_t timeout_ms, replog_error *err) {
-    struct log_record record = {.change = LOG_DELETE};
+    struct listed_log log;
     uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
-    replog_status status = client_check_log_name(name, err);
-    if (!status) status = find_id(client, name, deadline_ms, &record.id, err);
+    replog_status status = find_log(client, name, deadline_ms, &log, err);
     if (status) return status;
+    const struct log_record record = {.change = LOG_DELETE, .id = log.info.base.id};
     struct buffer request = {0};
     struct client_reply reply = {0};
     change_log_encode_request(&request, &record, force);

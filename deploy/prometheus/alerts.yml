@@ -216,6 +216,17 @@ groups:
           summary: "Records of a named log were dropped before a consumer had processed them."
           runbook: docs/operate/runbooks.md#a-consumer-is-lost
 
+      # A member that lags still has timers that the leader has ended.
+      - alert: ReplogTimersLate
+        expr: >-
+          max by (cluster) (replog_named_logs_timer_late_seconds
+            and on (cluster, instance) replog_role{role="leader"} == 1) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Records for later, or expiries of keys, are more than 5 seconds late."
+          runbook: docs/operate/runbooks.md#timers-are-late
+
       - alert: ReplogArchiveFails
         expr: replog_archive_condition{condition=~"failing|suspended"} == 1
         for: 5m

@@ -623,6 +623,31 @@ tests:
               summary: The certificate of a1 has less than 14 days left.
               runbook: docs/operate/runbooks.md#a-certificate-expires
 
+  - name: timers are late; a burst and a follower do not count
+    interval: 1m
+    input_series:
+      - series: replog_named_logs_timer_late_seconds{cluster="a",instance="a1"}
+        values: 6+60x30
+      - series: replog_role{cluster="a",instance="a1",role="leader"}
+        values: 1x30
+      - series: replog_named_logs_timer_late_seconds{cluster="b",instance="b1"}
+        values: 30 90 0.1x30
+      - series: replog_role{cluster="b",instance="b1",role="leader"}
+        values: 1x30
+      - series: replog_named_logs_timer_late_seconds{cluster="c",instance="c1"}
+        values: 6+60x30
+      - series: replog_role{cluster="c",instance="c1",role="leader"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ReplogTimersLate, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogTimersLate
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: Records for later, or expiries of keys, are more than 5 seconds late.
+              runbook: docs/operate/runbooks.md#timers-are-late
+
   - name: the archive fails, lags or is damaged; a short outage does not count
     interval: 1m
     input_series:

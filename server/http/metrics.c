@@ -168,6 +168,17 @@ static void put_consumers(struct buffer *out, struct server *s) {
                       l->consumer.name, l->consumer.next_seq);
 }
 
+/* Writes the name and the labels of a log's series. */
+static void put_log_series(struct buffer *out, const char *name, const replog_log_info *log,
+                           bool with_names) {
+    buffer_printf(out, "replog_%s{log_id=\"%" PRIu64 "\"", name, log->id);
+    if (with_names) buffer_printf(out, ",log=\"%s\"", log->name);
+    buffer_u8(out, '}');
+}
+
+/* A count of records begins at the log's first offset. Above this, a double would hide its rate. */
+#define COUNTER_WRAP (UINT64_C(1) << 53)
+
 static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f, bool with_names) {
     static const struct {
         const char *name, *type, *help;
@@ -176,11 +187,14 @@ static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f,
          "Size of a named log, for 32 logs: the largest, the busiest and those with most lag."},
         {"named_log_records", "gauge", "Records in each of those logs."},
         {"named_log_appended_bytes_total", "counter", "Bytes appended to it since its creation."},
-        {"named_log_appended_records_total", "counter", "Records appended to it likewise."},
+        {"named_log_appended_records_total", "counter",
+         "Records appended to it likewise, plus its first offset."},
         {"named_log_lag_records", "gauge", "Records that its slowest consumer has to process."},
         {"named_log_held_bytes", "gauge",
          "What its consumers hold back from retention or truncation; 0 on a follower."},
         {"named_log_key_bytes", "gauge", "Estimated disk space of its keys and their values."},
+        {"named_log_timers", "gauge", "Its waiting timers."},
+        {"named_log_timer_bytes", "gauge", "Their size, in addition to that of the log."},
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         head(out, families[i].name, families[i].type, families[i].help);
@@ -188,14 +202,21 @@ static void put_logs_one_by_one(struct buffer *out, const struct log_figures *f,
             const uint64_t values[] = {l->bytes,
                                        l->records,
                                        l->appended_bytes,
-                                       l->appended_records,
+                                       l->appended_records % COUNTER_WRAP,
                                        l->lag,
                                        f->held_bytes[l - f->logs],
-                                       f->key_bytes[l - f->logs]};
-            buffer_printf(out, "replog_%s{log_id=\"%" PRIu64 "\"", families[i].name, l->id);
-            if (with_names) buffer_printf(out, ",log=\"%s\"", l->name);
-            buffer_printf(out, "} %" PRIu64 "\n", values[i]);
+                                       f->key_bytes[l - f->logs],
+                                       f->timers[l - f->logs].n,
+                                       f->timers[l - f->logs].bytes};
+            put_log_series(out, families[i].name, l, with_names);
+            buffer_printf(out, " %" PRIu64 "\n", values[i]);
         }
+    }
+    head(out, "named_log_timer_late_seconds", "gauge",
+         "For how long its first timer has been due.");
+    for (unsigned i = 0; i < f->n; i++) {
+        put_log_series(out, "named_log_timer_late_seconds", &f->logs[i], with_names);
+        buffer_printf(out, " %.3f\n", (double)f->timers[i].late_ms / 1000);
     }
 }
 
@@ -214,6 +235,11 @@ static void put_named_logs(struct buffer *out, struct server *s) {
           f.bytes_per_s);
     gauge(out, "named_logs_records_per_second", "Records appended to them, likewise.",
           f.records_per_s);
+    gauge(out, "named_logs_timers", "Waiting timers of all named logs.", f.all_timers.n);
+    gauge(out, "named_logs_timer_bytes", "Size of those timers.", f.all_timers.bytes);
+    head(out, "named_logs_timer_late_seconds", "gauge", "For how long the first one has been due.");
+    buffer_printf(out, "replog_named_logs_timer_late_seconds %.3f\n",
+                  (double)f.all_timers.late_ms / 1000);
     gauge(out, "carried_bytes", "Size of the default log's part in the store.", f.carried_bytes);
     put_logs_one_by_one(out, &f, s->options.http_log_names);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "replica/log_figures.h"
 #include "server/call/access.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
@@ -66,9 +67,12 @@ static struct unary *take_change(struct unary *u, struct slice request, enum log
 static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
                    enum log_change what) {
     bool is_forced;
+    replog_error err;
     struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
                                   (struct slice){bytes, size_bytes}, what, &is_forced);
-    if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
+    if (u && change_log_check(&u->change, &err) != REPLOG_OK)
+        unary_refuse(u, err.status, err.text);
+    else if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
         unary_ask(
             u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, is_forced}});
 }
@@ -152,7 +156,9 @@ enum { MEASURED_HOLDS = 32 }; /* in one reply */
 struct listed {
     replog_log_info_v2 info;
     struct log_cut cut;
+    struct timer_figures timers;
     uint64_t slowest_seq;
+    uint64_t time_us;          /* of the cluster */
     uint64_t unmeasured_bytes; /* held_at_most, until info.held_bytes is set */
 };
 
@@ -181,10 +187,12 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
     }
 }
 
-/* Adds the size of the keys, and the lag. */
+/* Adds the size of the keys, the lateness of the timers, and the lag. */
 static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
     const struct log_state *log = &l->cut.log;
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
+    replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
+    if (status != REPLOG_OK) return status;
     return replica_count_from(r, log, l->slowest_seq, &l->info.base.lag, err);
 }
 
@@ -201,7 +209,7 @@ static void measure_all(struct task *task) {
             unary_fail(u, &err);
             return;
         }
-        list_logs_encode(&out, &logs[i].info);
+        list_logs_encode(&out, &(struct listed_log){logs[i].info, logs[i].timers});
     }
     list_logs_encode_end(&out, n > limit);
     unary_answer(u, &out);
@@ -234,7 +242,9 @@ static void listed(struct replica_request *request, const struct replica_reply *
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
         struct listed one = {.info.archived_bytes = log_state_archived_bytes(&log->state),
-                             .slowest_seq = log_slowest_seq(log)};
+                             .timers = {log->state.timers.n, log->state.timers.bytes, 0},
+                             .slowest_seq = log_slowest_seq(log),
+                             .time_us = reply->read_index.time_us};
         log_describe(log, reply->read_index.now_ms, &one.info.base);
         cuts_ask(&log->state, log->consumers, reply->read_index.ages, reply->read_index.now_ms,
                  &one.cut);

@@ -51,6 +51,7 @@ const NOTABLE = {
   store_filled: "finished copying the store",
   store_filling: "began to copy the store",
   store_lagging: "has a store that is far behind its log",
+  timers_failed: "could not read its timers",
 };
 const ROUTINE = {
   address_reached: "reached {address}",

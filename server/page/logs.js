@@ -1,15 +1,24 @@
 // The named logs: a table of those that the member reports, and the totals of all.
 import { byId, el, prose, update } from "./dom.js";
-import { bytes, count } from "./format.js";
+import { bytes, count, duration } from "./format.js";
 
 /**
  * @typedef {{bytes: number, key_bytes: number, records: number, records_per_s: number,
- *   bytes_per_s: number}} Figures
+ *   bytes_per_s: number, timers: number, timer_bytes: number, timer_late_ms: number}} Figures
  * @typedef {Figures & {id: number, name?: string, lag: number}} Log
  * @typedef {Figures & {count: number, lagging: number, logs: Log[]}} AllLogs
  */
 
 const HEADINGS = ["Log", "Size", "Keys", "Records", "Records/s", "Bytes/s", "Lag"];
+const LATE_MS = 1000; // less lateness is normal
+
+/** @param {Figures} figures */
+function timerLine({ timers, timer_bytes: size, timer_late_ms: lateMs }) {
+  const isLate = lateMs >= LATE_MS;
+  return timers > 0 && el("p", { class: isLate ? "warning" : "muted" },
+    `${count(timers)} timer${timers === 1 ? "" : "s"}, ${bytes(size)}`,
+    isLate && `, ${duration(lateMs)} late`);
+}
 
 /**
  * @param {string | number} key
@@ -21,7 +30,7 @@ function row(key, name, figures, lag) {
   const cells = [bytes(figures.bytes), `~${bytes(figures.key_bytes)}`, count(figures.records),
     count(figures.records_per_s), bytes(figures.bytes_per_s), lag];
   return el("tr", { "data-key": key },
-    el("th", { scope: "row" }, name), cells.map((text) => el("td", {}, text)));
+    el("th", { scope: "row" }, name, timerLine(figures)), cells.map((text) => el("td", {}, text)));
 }
 
 /** @param {AllLogs} all */

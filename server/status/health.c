@@ -12,6 +12,7 @@
 enum {
     FAR_US = 10000,
     FAR_FACTOR = 4,         /* see advise_place */
+    VERY_LATE_MS = 60000,   /* of timers; an election or a burst of timers causes less */
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
 
@@ -395,6 +396,11 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     } else if (!is_settled) {
         set_state(h, "lagging", "info", "Keep all members running until the change is complete.");
         add(h, "The members are changing");
+    } else if (s->timer_late_ms >= VERY_LATE_MS) {
+        set_state(
+            h, "timers_late", "warning",
+            "'replog log list' shows the logs. Check the load of the leader, and search its log for timers_failed.");
+        add(h, "Timers are %" PRIu64 " min late", s->timer_late_ms / 60000);
     } else if (s->n_logs > LOG_FIGURES_MANY) {
         set_state(
             h, MANY_LOGS, "warning",

@@ -238,7 +238,8 @@ static void answer(struct status_op *op) {
                             .config = &op->members,
                             .config_seq = op->view.config_seq,
                             .n_logs = logs.n_logs,
-                            .group = logs.group};
+                            .group = logs.group,
+                            .timer_late_ms = logs.all_timers.late_ms};
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)
         if (op->answered[i]) survey.reports[i] = &op->reports[i];

@@ -104,6 +104,12 @@ static void put_amounts(struct buffer *b, uint64_t records, uint64_t bytes, uint
     json_number_member(b, "bytes_per_s", bytes_per_s);
 }
 
+static void put_timers(struct buffer *b, const struct timer_figures *timers) {
+    json_number_member(b, "timers", timers->n);
+    json_number_member(b, "timer_bytes", timers->bytes);
+    json_number_member(b, "timer_late_ms", timers->late_ms);
+}
+
 static void put_named_logs(struct buffer *b, struct replica *replica, bool with_names) {
     struct log_figures f;
     replica_log_figures(replica, &f);
@@ -114,6 +120,7 @@ static void put_named_logs(struct buffer *b, struct replica *replica, bool with_
     json_number_member(b, "lagging", f.n_lagging);
     put_amounts(b, f.records, f.bytes, f.records_per_s, f.bytes_per_s);
     json_number_member(b, "key_bytes", f.all_key_bytes);
+    put_timers(b, &f.all_timers);
     json_member(b, "logs");
     buffer_u8(b, '[');
     for (const replog_log_info *l = f.logs; l < f.logs + f.n; l++) {
@@ -123,6 +130,7 @@ static void put_named_logs(struct buffer *b, struct replica *replica, bool with_
         put_amounts(b, l->records, l->bytes, l->records_per_s, l->bytes_per_s);
         json_number_member(b, "key_bytes", f.key_bytes[l - f.logs]);
         json_number_member(b, "lag", l->lag);
+        put_timers(b, &f.timers[l - f.logs]);
         buffer_u8(b, '}');
     }
     buffer_printf(b, "]}");

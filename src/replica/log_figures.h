@@ -1,11 +1,12 @@
 /* log_figures.h: the sizes, rates and lags of the named logs, for the page and the metrics. The run
  * loop chooses some logs, and a read worker counts their lags in the store. That worker also
- * estimates the keys of all logs, some at a time. Every member does that with its own table, so it
- * causes no traffic. */
+ * sweeps over all logs, some at a time, to estimate their keys and to find late timers. Every
+ * member does that with its own table, so it causes no traffic. */
 #ifndef REPLICA_LOG_FIGURES_H
 #define REPLICA_LOG_FIGURES_H
 
 #include "replica/replica.h"
+#include "wire/logs.h"
 
 enum { LOG_FIGURES_MAX = 32 };
 enum { LOG_FIGURES_MANY = REPLOG_MAX_LOGS * 9 / 10 }; /* above this number, the health warns */
@@ -14,15 +15,23 @@ struct log_figures {
     /* Of all named logs. A log lags if one of its consumers has records to process. */
     uint64_t n_logs, n_lagging, n_lost_consumers, records, bytes, records_per_s, bytes_per_s;
     uint64_t all_key_bytes;
+    struct timer_figures all_timers; /* the sums, and the highest lateness */
     struct log_group group; /* the largest one; only with more than LOG_FIGURES_MANY logs */
     uint64_t carried_bytes; /* of the default log's blocks in the store */
-    /* The logs with most lag or held bytes, the busiest and the largest ones, in equal parts.
-     * Sorted by size with keys, the largest first. */
+    /* The logs with most lag, held bytes or lateness, the busiest and the largest ones, in equal
+     * parts. Sorted by size with keys and timers, the largest first. */
     replog_log_info logs[LOG_FIGURES_MAX];
     uint64_t held_bytes[LOG_FIGURES_MAX]; /* by their consumers; only a leader knows them */
     uint64_t key_bytes[LOG_FIGURES_MAX];  /* estimates of the disk space */
+    struct timer_figures timers[LOG_FIGURES_MAX];
     unsigned n;
 };
+
+/* Finds for how long the first timer of a log has been due at the cluster's time_us. May wait for
+ * the disk. If a read fails, *late_ms is an upper bound. Reports damage to the replica instead of
+ * returning it. */
+replog_status log_figures_late_ms(struct replica *r, const struct log_state *log, uint64_t time_us,
+                                  uint64_t *late_ms, replog_error *err);
 
 struct log_meter;
 

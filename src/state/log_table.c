@@ -214,6 +214,7 @@ static struct named_log *insert(struct log_table *t, const struct log_state *sta
         return NULL;
     }
     *log = (struct named_log){.state = *state, .consumers = consumers};
+    log->samples[0].records = log->samples[1].records = state->end.records; /* not appended now */
     bound_consumers(log);
     struct slot slot = {log_name_hash(slice_of_text(state->name)), log};
     memmove(&t->by_name[name_at + 1], &t->by_name[name_at], (t->n - name_at) * sizeof slot);
@@ -267,7 +268,9 @@ static enum log_verdict create(struct log_table *t, struct slice name, uint64_t 
                               .retain_ms = r->retain_ms,
                               .retain_bytes = r->retain_bytes,
                               .first_seq = seq + 1,
-                              .last_seq = seq};
+                              .last_seq = seq,
+                              .dropped.records = r->mark.records, /* the first offset */
+                              .end.records = r->mark.records};
     memcpy(state.name, name.data, name.size_bytes);
     return insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name),
                   find_hash(t, hash))

@@ -1,8 +1,12 @@
 #include "wire/logs.h"
 
+#include <inttypes.h>
+
+#include "base/error.h"
 #include "record/control_record.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
+#include "replog/logs.h"
 #include "wire/message.h"
 
 /* ---- LogInfo */
@@ -16,20 +20,23 @@
     X(appended_records)                                                                            \
     X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag) X(lost_consumers)
 
-static void encode_info(struct buffer *out, uint32_t number, const replog_log_info_v2 *all) {
+static void encode_info(struct buffer *out, uint32_t number, const struct listed_log *log) {
+    const replog_log_info_v2 *all = &log->info;
     const replog_log_info *info = &all->base;
     Replog__V1__LogInfo m =
         MESSAGE(log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
                 .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv,
                 .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
-                .archived_bytes = all->archived_bytes);
+                .archived_bytes = all->archived_bytes, .timers = log->timers.n,
+                .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms);
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
 #undef PUT
     message_pack_field(out, number, &m.base);
 }
 
-static bool decode_listed(const struct pb_field *field, replog_log_info_v2 *all) {
+static bool decode_listed(const struct pb_field *field, struct listed_log *log) {
+    replog_log_info_v2 *all = &log->info;
     replog_log_info *info = &all->base;
     struct unpacked u = {.accepts = name_is_valid};
     if (field->wire_type != PB_BYTES) return false;
@@ -39,6 +46,7 @@ static bool decode_listed(const struct pb_field *field, replog_log_info_v2 *all)
                                 .key_bytes = m->key_bytes,
                                 .held_bytes = m->held_bytes,
                                 .archived_bytes = m->archived_bytes};
+    log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
     MESSAGE_TEXT(info->name, m->name);
 #define TAKE(field) info->field = m->field;
     NUMBERS(TAKE)
@@ -47,9 +55,9 @@ static bool decode_listed(const struct pb_field *field, replog_log_info_v2 *all)
 }
 
 static bool decode_info(const struct pb_field *field, replog_log_info *info) {
-    replog_log_info_v2 all;
+    struct listed_log all;
     if (!decode_listed(field, &all)) return false;
-    *info = all.base;
+    *info = all.info.base;
     return true;
 }
 
@@ -58,7 +66,8 @@ static bool decode_info(const struct pb_field *field, replog_log_info *info) {
 void change_log_encode_request(struct buffer *out, const struct log_record *r, bool force) {
     if (r->change == LOG_CREATE)
         MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
-                     .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0);
+                     .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0,
+                     .first_offset = r->mark.records);
     if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
     if (r->change != LOG_SET) return;
     Replog__V1__SetLogRequest m =
@@ -81,6 +90,7 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->retain_ms = m->retain_ms;
         r->retain_bytes = m->retain_bytes;
         r->flags = m->no_kv ? LOG_NO_KV : 0;
+        r->mark.records = m->first_offset;
     } else if (change == LOG_SET) {
         const Replog__V1__SetLogRequest *m = MESSAGE_UNPACK(&u, set_log_request, bytes, size_bytes);
         r->retain_ms = m->retain_ms;
@@ -96,11 +106,18 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
     return message_finish(&u);
 }
 
+replog_status change_log_check(const struct log_record *r, replog_error *err) {
+    if (r->mark.records <= REPLOG_MAX_FIRST_OFFSET) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "first_offset is %" PRIu64 ", limit %llu: choose a lower one", r->mark.records,
+                     REPLOG_MAX_FIRST_OFFSET);
+}
+
 _Static_assert((int)PB_CREATE_LOG_REPLY_INFO == (int)PB_SET_LOG_REPLY_INFO,
                "one codec serves both replies");
 
 void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created) {
-    encode_info(out, PB_CREATE_LOG_REPLY_INFO, &(replog_log_info_v2){.base = *info});
+    encode_info(out, PB_CREATE_LOG_REPLY_INFO, &(struct listed_log){.info.base = *info});
     pb_put_varint(out, PB_CREATE_LOG_REPLY_CREATED, is_created);
 }
 
@@ -119,7 +136,7 @@ bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log
 /* ---- PreviewSetLog */
 
 void log_preview_encode(struct buffer *out, const struct log_preview *p) {
-    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &(replog_log_info_v2){.base = p->info});
+    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &(struct listed_log){.info.base = p->info});
     MESSAGE_PACK(out, preview_set_log_reply, .records = p->records, .bytes = p->bytes,
                  .upto_seq = p->upto_seq, .held_records = p->held_records);
 }
@@ -160,20 +177,20 @@ bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
     return message_finish(&u);
 }
 
-void list_logs_encode(struct buffer *out, const replog_log_info_v2 *info) {
-    encode_info(out, PB_LIST_LOGS_REPLY_LOGS, info);
+void list_logs_encode(struct buffer *out, const struct listed_log *log) {
+    encode_info(out, PB_LIST_LOGS_REPLY_LOGS, log);
 }
 
 void list_logs_encode_end(struct buffer *out, bool has_more) {
     pb_put_varint(out, PB_LIST_LOGS_REPLY_MORE, has_more);
 }
 
-bool list_logs_decode(struct pb_reader *at, replog_log_info_v2 *info, bool *has_more) {
+bool list_logs_decode(struct pb_reader *at, struct listed_log *log, bool *has_more) {
     bool ok = true;
     for (struct pb_field f; ok && pb_next(at, &f);) {
         if (f.number == PB_LIST_LOGS_REPLY_MORE) ok = pb_get_bool(&f, has_more);
         if (f.number != PB_LIST_LOGS_REPLY_LOGS) continue;
-        if (decode_listed(&f, info)) return true;
+        if (decode_listed(&f, log)) return true;
         ok = false;
     }
     at->failed |= !ok;

@@ -15,6 +15,8 @@
 void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
 bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
                                struct log_record *record, bool *force);
+/* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high. */
+replog_status change_log_check(const struct log_record *record, replog_error *err);
 /* Encodes the reply to CreateLog or SetLog. */
 void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created);
 bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
@@ -40,12 +42,22 @@ struct list_logs_request {
 void list_logs_encode_request(struct buffer *out, const struct list_logs_request *request);
 bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
                               struct list_logs_request *request);
+
+struct timer_figures {
+    uint64_t n, bytes;
+    uint64_t late_ms; /* for how long the first timer has been due */
+};
+enum { TIMERS_LATE_MS = 1000 }; /* less lateness is normal */
+struct listed_log {
+    replog_log_info_v2 info;
+    struct timer_figures timers;
+};
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
-void list_logs_encode(struct buffer *out, const replog_log_info_v2 *info);
+void list_logs_encode(struct buffer *out, const struct listed_log *log);
 void list_logs_encode_end(struct buffer *out, bool has_more);
 /* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end,
  * or if the reply is malformed; at->failed is then set. Sets *has_more when it passes that
  * field. */
-bool list_logs_decode(struct pb_reader *at, replog_log_info_v2 *info, bool *has_more);
+bool list_logs_decode(struct pb_reader *at, struct listed_log *log, bool *has_more);
 
 #endif

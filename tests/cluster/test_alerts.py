@@ -123,6 +123,15 @@ def fill_a_disk(t, c, alerts):
     yield from alerts.fires("ReplogDiskFull")
 
 
+def delay_timers(t, c, alerts):
+    logs = Logs(t, channel=tls_channel(Certificates(t, f"keys-{alerts.cluster}"), c[1], "client"))
+    logs.create("mail")
+    logs("Append", log="mail",
+         records=[logs.pb.WriteRecord(delay_ms=500 * i) for i in range(1, 61)])
+    fill(os.path.dirname(c[1].dir), RESERVE_MIB // 4)
+    yield from alerts.fires("ReplogTimersLate")
+
+
 def damage_the_log(t, c, alerts):
     node, value = c[1], "v" * 1000
     acks = c.append_lines([f"k{i}\t{value}" for i in range(9000)], batch=100)
@@ -171,7 +180,7 @@ def lose_the_archive(t, c, alerts):
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
-             stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1}
+             stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1}
 
 
 def new_cluster(t, keys, name, size):

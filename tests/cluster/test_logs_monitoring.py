@@ -53,7 +53,7 @@ def test_the_figures_have_the_logs_that_matter_and_totals_of_all(t: Test) -> Non
           "the first logs")
     equal((len(shown["logs"]), shown["count"], shown["lagging"], shown["bytes"]),
           (32, 41, 1, sum(i.bytes for i in infos.values())), "the totals")
-    equal(len([series for series in values if "log_id=" in series]), 32 * 7, "series")
+    equal(len([series for series in values if "log_id=" in series]), 32 * 10, "series")
     equal([values[f'replog_named_log_{name}{{log_id="{log_id}",log="small"}}']
            for name in ("bytes", "records", "appended_records_total", "lag_records")],
           [infos["small"].bytes, 3, 3, 2], "the metrics of the log that lags")

@@ -64,6 +64,17 @@ static void many_logs_hide_no_finding_about_members(void **state) {
     expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
 }
 
+static void late_timers_are_a_warning_unless_a_member_has_a_finding(void **state) {
+    (void)state;
+    begin("vvv");
+    survey.timer_late_ms = 59999;
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    survey.timer_late_ms++;
+    expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
+    survey.reports[2] = NULL;
+    expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
+}
+
 static void a_change_counts_the_weaker_set(void **state) {
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
@@ -222,6 +233,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
         cmocka_unit_test(many_logs_hide_no_finding_about_members),
+        cmocka_unit_test(late_timers_are_a_warning_unless_a_member_has_a_finding),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/lib/logs.h"
 #include "client/lib/probe.h"
 
 const char help_log[] =
@@ -23,8 +24,10 @@ const char help_log[] =
     "  set     changes the given limits of the retention, and prints what that drops\n"
     "  list    shows the size, records, records per second, lag and retention of each log\n"
     "          whose name begins with PREFIX. It does not show the default log. KEYS\n"
-    "          estimates the disk space of its keys and values, in addition to SIZE\n"
-    "  delete  deletes a log with its records, keys and consumers. This cannot be undone\n"
+    "          estimates the disk space of its keys and values, in addition to SIZE.\n"
+    "          Waiting timers follow the retention, with their size and lateness\n"
+    "  delete  deletes a log with its records, keys, timers and consumers. This cannot\n"
+    "          be undone\n"
     "  copy    copies a log from any cluster; 'replog log copy --help' has its options\n"
     "\n"
     "      --retain-ms T        drops records that are older than T, as in 90m or 7d.\n"
@@ -46,7 +49,7 @@ const char help_log[] =
     "  first_seq                it has no record before this seq\n"
     "  last_seq                 its last PUT or DELETE; 0: there was none\n"
     "  records, bytes           its PUT and DELETE records, and their size with headers\n"
-    "  appended_records         all records since its creation\n"
+    "  appended_records         all records since its creation, plus its first offset\n"
     "  appended_bytes           their size\n"
     "  records_per_s            the rate of appends in the last 5 to 10 seconds\n"
     "  bytes_per_s              the same in bytes\n"
@@ -56,6 +59,9 @@ const char help_log[] =
     "  key_bytes                only list: the estimated disk space of its keys and values\n"
     "  held_bytes               only list: the part of bytes that only consumers keep\n"
     "  archived_bytes           only list: the part of bytes that has moved to the archive\n"
+    "  timers                   only list: its waiting timers, for records and for expiries\n"
+    "  timer_bytes              only list: their size, in addition to bytes\n"
+    "  timer_late_ms            only list: for how long the first one has been due\n"
     "  created                  only create: false if the log existed\n"
     "  drops.records            only set: the records that exceed the new retention\n"
     "  drops.bytes              their size\n"
@@ -177,17 +183,38 @@ static void put_row(struct buffer *b, const replog_log_info_v2 *all, int name_wi
     if (log->lost_consumers) buffer_printf(b, "; lost consumers: %" PRIu32, log->lost_consumers);
 }
 
+static void put_timers(struct buffer *b, const struct timer_figures *timers) {
+    char size[SIZE_BYTES];
+    if (timers->n == 0) return;
+    buffer_printf(b, "; %" PRIu64 " timer%s, %s", timers->n, timers->n == 1 ? "" : "s",
+                  format_size("", timers->bytes, size));
+    if (timers->late_ms >= TIMERS_LATE_MS)
+        buffer_printf(b, ", %" PRIu64 " s late", timers->late_ms / 1000);
+}
+
+static void put_listed_json(struct buffer *b, const struct listed_log *log) {
+    begin_json(b, &log->info.base);
+    json_number_member(b, "lag", log->info.base.lag);
+    json_number_member(b, "key_bytes", log->info.key_bytes);
+    json_number_member(b, "held_bytes", log->info.held_bytes);
+    json_number_member(b, "archived_bytes", log->info.archived_bytes);
+    json_number_member(b, "timers", log->timers.n);
+    json_number_member(b, "timer_bytes", log->timers.bytes);
+    json_number_member(b, "timer_late_ms", log->timers.late_ms);
+    buffer_u8(b, '}');
+}
+
 /* ---- Commands */
 
 static int list_logs(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
-    replog_log_info_v2 *logs;
+    struct listed_log *logs;
     size_t n, width = strlen("NAME");
     replog_error err;
-    if (replog_list_logs_v2(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
+    if (client_list_logs(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
         return cli_failed(err.status, err.text);
     for (size_t i = 0; i < n; i++)
-        if (strlen(logs[i].base.name) > width) width = strlen(logs[i].base.name);
+        if (strlen(logs[i].info.base.name) > width) width = strlen(logs[i].info.base.name);
     if (!cli->json && n)
         printf("%-*s %11s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "KEYS",
                "RECORDS", "RATE", "LAG");
@@ -195,14 +222,10 @@ static int list_logs(const struct log_cmd *cmd) {
     for (size_t i = 0; i < n; i++) {
         buffer_clear(&line);
         if (cli->json) {
-            begin_json(&line, &logs[i].base);
-            buffer_printf(&line,
-                          ",\"lag\":%" PRIu64 ",\"key_bytes\":%" PRIu64 ",\"held_bytes\":%" PRIu64
-                          ",\"archived_bytes\":%" PRIu64 "}",
-                          logs[i].base.lag, logs[i].key_bytes, logs[i].held_bytes,
-                          logs[i].archived_bytes);
+            put_listed_json(&line, &logs[i]);
         } else {
-            put_row(&line, &logs[i], (int)width);
+            put_row(&line, &logs[i].info, (int)width);
+            put_timers(&line, &logs[i].timers);
         }
         if (!cli_print(&line)) break;
     }

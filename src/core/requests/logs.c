@@ -1,7 +1,7 @@
 /* The leader appends a LOG record for each request, and every member applies it to its table when
  * it is committed (log_table.h). The answer follows from that. Four requests need more:
  *
- * - The first CREATE waits until LEVEL_LOGS is in force.
+ * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free them may
  *   create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
@@ -119,13 +119,20 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
     return w->context != 0;
 }
 
+static uint32_t needed_level(const struct wait *w) {
+    return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
+}
+
 void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct wait w = wait_of(c, event);
     w.log.record = *event->log.record;
     (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
     if (!is_possible(c, event, &w.log.record, fx)) return;
+    /* An existing log keeps its offsets, so its CREATE must not raise the level. */
+    if (catalog_find(c, slice_of_text(w.name))) w.log.record.mark.records = 0;
     const struct named_log *log = find_created(c, event);
-    if (log ? !confirm(c, &w, &log->state, fx) : core_has_logs(c) && !append(c, &w, fx)) return;
+    bool has_level = upgrade_has_level(c, needed_level(&w));
+    if (log ? !confirm(c, &w, &log->state, fx) : has_level && !append(c, &w, fx)) return;
     waits_add(c, WAIT_LOG, &w);
 }
 
@@ -205,7 +212,10 @@ void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
 
 static bool await_level(struct core *c, struct wait *w, struct core_effects *fx) {
     if (w->seq || w->context) return false;
-    enum upgrade_gate gate = upgrade_gate(c, LEVEL_LOGS, "the first named log", w->token, w, fx);
+    uint32_t level = needed_level(w);
+    const char *feature =
+        level == LEVEL_LOGS ? "the first named log" : "a log that begins above offset 0";
+    enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);
     return gate == GATE_OPEN ? !append(c, w, fx) : gate == GATE_REFUSED;
 }
 

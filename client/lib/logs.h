@@ -1,0 +1,11 @@
+/* logs.h: all figures of the named logs, for the command line. Not a public interface. */
+#ifndef CLIENT_LIB_LOGS_H
+#define CLIENT_LIB_LOGS_H
+
+#include "wire/logs.h"
+
+/* Does the same as replog_list_logs_v2, and also returns the timers of each log. */
+replog_status client_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
+                               struct listed_log **logs, size_t *n, replog_error *err);
+
+#endif

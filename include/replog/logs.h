@@ -1,0 +1,45 @@
+/* replog/logs.h: the figures of a named log's timers, and logs that begin at an offset. The other
+ * functions for named logs are in replog/client.h.
+ *
+ *     uint64_t timers, late_ms;
+ *     if (replog_count_timers(client, "mail", 0, &timers, NULL, &late_ms, &err)) die(err.text);
+ *     if (late_ms > 60000) puts("the timers of mail are late"); */
+#ifndef REPLOG_LOGS_H
+#define REPLOG_LOGS_H
+
+#include "replog/client.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Returns the number of timers that wait in a log, their size in addition to the log's `bytes`, and
+ * for how long the first one has been due. Each of the three pointers may be NULL. Members before
+ * version 0.6 have no timers, and report 0.
+ *
+ *     NOT_FOUND  there is no such log, or the caller has no grant for it */
+replog_status replog_count_timers(replog_client *client, const char *name, uint32_t timeout_ms,
+                                  uint64_t *timers, uint64_t *timer_bytes, uint64_t *timer_late_ms,
+                                  replog_error *err);
+
+#define REPLOG_MAX_FIRST_OFFSET 4611686018427387903ull /* below 2 to the power of 62 */
+
+/* Does the same as replog_create_log, but the first record of a new log gets the offset
+ * first_offset. A copy of another log can thus keep its offsets. An existing log does not change.
+ * In both cases, info->appended_records is the offset of the next record.
+ *
+ * The first use of an offset above 0 needs all members, and versions before 0.6 cannot take part
+ * afterwards.
+ *
+ *     INVALID_ARGUMENT     first_offset exceeds REPLOG_MAX_FIRST_OFFSET; or, with the cause
+ *                          REPLOG_CAUSE_UNKNOWN_FIELD, the member that was asked is too old
+ *     FAILED_PRECONDITION  this is the first use, and a member is absent or too old */
+replog_status replog_create_log_at(replog_client *client, const char *name,
+                                   const replog_log_settings *settings, uint64_t first_offset,
+                                   uint32_t timeout_ms, replog_log_info *info, bool *created,
+                                   replog_error *err);
+
+#ifdef __cplusplus
+}
+#endif
+#endif
