@@ -54,6 +54,15 @@ void backup_put_begin(struct buffer *out, uint64_t cluster_id, uint64_t now_us, 
     end_item(out, start);
 }
 
+void backup_announce_block(struct buffer *out, const uint8_t *bytes, const struct block_header *h) {
+    struct config config;
+    if (!config_find_in_block(bytes, h, &config) || config.level < LEVEL_EXTRAS) return;
+    size_t start = begin_item(out, BACKUP_LEVEL);
+    level_encode(level_to_copy(config.level), out);
+    if (!out->failed) put_u16(out->data + start + 12, 3);
+    end_item(out, start);
+}
+
 size_t backup_begin_entries(struct buffer *out) {
     return begin_item(out, BACKUP_ENTRIES);
 }
@@ -165,7 +174,7 @@ static replog_status read_item(struct backup_reader *r, bool *is_block, replog_e
     bool is_own = memcmp(header + 8, magic, 4) == 0;
     if (!r->has_begun && !is_own)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "this is not a backup of replog");
-    if (is_own && get_u16(header + 12) > 2)
+    if (is_own && get_u16(header + 12) > 3)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the backup has format version %d: use a later version of replog",
                          get_u16(header + 12));
@@ -290,6 +299,10 @@ static replog_status take_item(struct backup_reader *r, struct backup_item *item
         return take_store(r, &item->bytes, err);
     case BACKUP_END:
         return take_end(r, &item->bytes, err);
+    case BACKUP_LEVEL:
+        return item->bytes.size_bytes == LEVEL_BYTES
+                   ? level_check(item->bytes.data, "the backup", err)
+                   : damaged(r, err, "a level is malformed");
     default:
         return damaged(r, err, "an item has an unknown type");
     }

@@ -4,7 +4,7 @@
  *   offset size
  *     0     8  hash: XXH3-64 of bytes 8 .. length
  *     8     4  magic "RLK1"
- *    12     2  format version: 1, or 2
+ *    12     2  format version: 1 or 2; 3 for LEVEL
  *    14     2  type: enum backup_type
  *    16     4  length in bytes, including this header
  *    20        BEGIN      cluster id (8), time of the backup (8), position before the log (24).
@@ -15,6 +15,8 @@
  *              STORE      position as of which the store was sent (24), number and hash of its
  *                         entries (16)
  *              END        position of the last block (24)
+ *              LEVEL      like the level of BEGIN. Precedes each CONFIG from LEVEL_EXTRAS on, so
+ *                         that an older program stops there, and takes no block for damage
  *
  * Positions have a seq, a term and a chain value; times are microseconds since 1970. All integers
  * are little-endian. The order of the items is
@@ -38,12 +40,15 @@ enum backup_type {
     BACKUP_BEGIN = 1,
     BACKUP_ENTRIES = 2,
     BACKUP_STORE = 3,
-    BACKUP_END = 4
+    BACKUP_END = 4,
+    BACKUP_LEVEL = 5
 };
 enum { BACKUP_HEADER_BYTES = 20, BACKUP_MAX_ITEM_BYTES = 16 << 20 };
 
 /* ---- Writing: each function appends one item. */
 
+/* Appends the LEVEL that has to precede a block, if it needs one. */
+void backup_announce_block(struct buffer *out, const uint8_t *bytes, const struct block_header *h);
 /* Appends BEGIN. `level` is the feature level of the cluster. */
 void backup_put_begin(struct buffer *out, uint64_t cluster_id, uint64_t now_us, struct wal_pos base,
                       uint32_t level);

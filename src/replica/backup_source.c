@@ -24,6 +24,7 @@ replog_status backup_source_add_blocks(struct backup_source *s, size_t max_bytes
         const uint8_t *bytes;
         status = wal_reader_next(s->reader, s->limit_seq, &h, &bytes, err);
         if (status != REPLOG_OK) break;
+        if (s->phase != BACKUP_NOT_BEGUN) backup_announce_block(&s->bytes, bytes, &h);
         buffer_append(&s->bytes, bytes, h.length);
         if (s->bytes.failed) return error_no_memory(err, "a backup");
         s->pos = (struct wal_pos){block_last_seq(&h), h.term, h.hash};

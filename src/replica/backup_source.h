@@ -42,7 +42,7 @@ void backup_source_begin(struct backup_source *s, struct wal_pos base);
  * lags. Not for BACKUP_NEW_LOG. */
 replog_status backup_source_advance(struct backup_source *s, replog_error *err);
 /* Appends blocks after `pos` up to limit_seq, until it has added about max_bytes. NOT_FOUND: there
- * is none. */
+ * is none. Only a source that has begun adds LEVEL items. */
 replog_status backup_source_add_blocks(struct backup_source *s, size_t max_bytes,
                                        replog_error *err);
 /* Releases everything. The source is then as new. */
