@@ -39,7 +39,8 @@ def later(logs: Logs, log: str, *delays_ms: int, size: int = 1) -> Any:
 
 
 def row(t: Test, c: Cluster, log: str) -> str:
-    return str(t.run(t.replog, "-e", c.endpoints, "log", "list", log).ok().out.splitlines()[1], "ascii")
+    result = t.run(t.replog, "-e", c.endpoints, "log", "list", log).ok()
+    return str(result.out.splitlines()[1], "ascii")
 
 
 def restart(t: Test, c: Cluster, *options: str) -> Logs:
