@@ -22,6 +22,7 @@ static const char usage[] =
     "  read        prints the records of the log; --follow waits for new ones\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
     "  work        runs a command for each job of a shared consumer\n"
+    "  timer       lists and cancels records for later, and shows when keys expire\n"
     "  log         creates, changes, lists, copies and deletes named logs\n"
     "  session     sessions with a name, for processes that replace each other\n"
     "  checkpoint  makes every member flush its store\n"
@@ -47,7 +48,8 @@ static const char usage[] =
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
     "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
     "      --log NAME        the named log for append, get, scan, read, consumer, work,\n"
-    "                        truncate and bench (default: REPLOG_LOG, else the default log)\n"
+    "                        timer, truncate and bench (default: REPLOG_LOG, else the\n"
+    "                        default log)\n"
     "      --json            prints one JSON object in each line\n"
     "      --tls-ca FILE     authorities that have signed the members' certificates;\n"
     "                        makes the connection encrypted\n"
@@ -89,6 +91,7 @@ static const struct command commands[] = {
     {"read", cmd_read, help_read, ONE_LOG},
     {"consumer", cmd_consumer, help_consumer, ONE_LOG},
     {"work", cmd_work, help_work, ONE_LOG},
+    {"timer", cmd_timer, help_timer, ONE_LOG},
     {"log", cmd_log, help_log, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},

@@ -73,6 +73,13 @@ def records(c, run):
         run("log", *line.split())
     run("log copy", "b", "--from", c.endpoints, "--from-default-log")
     run("get", "k", "k", "--log", "b")
+    run("append", "--log", "b", "--header", "a=b", "--header", "c=\udcff", "--time", "now",
+        "--ttl", "1d", "\udcff", "v")
+    run("append", "--log", "b", "--file", "-", "--format", "json",
+        stdin=b'{"key":"","value":"","empty_key":true,"null_value":true}')
+    later = c.cli("append", "--log", "b", "--delay", "1d", "k", "v").ok().json[0]["last_seq"]
+    for line in ("read", "timer list", f"timer cancel {later}"):
+        run(*line.split(), "--log", "b")
     run("consumer", "create", "w", "--shared", "--attempts", "1")
     c.cli("work", "w", "--until-empty", "--", "false").ok()
     seq = c.cli("consumer", "jobs", "w").ok().json[0]["seq"]

@@ -204,15 +204,17 @@ def test_a_skip_up_to_an_odd_line_divides_no_batch_unnoticed(t):
         equal(result.text.count("may divide an atomic batch"), warnings, "warnings")
 
 
-def test_a_json_line_of_another_log_causes_one_warning(t: Test) -> None:
+def test_a_json_line_goes_to_the_log_that_it_names(t: Test) -> None:
     c = t.cluster(1)
-    c.cli("log", "create", "a").ok()
-    own, other = put("k", log="a"), put("k", log="b")
-    equal(load(c, encode(own, put("k", log=7)), *JSON, "--log", "a").ok().text, "", "its own log")
-    for options, line, target in ((["--log", "a"], 2, "the log a"), ([], 1, "the default log")):
-        text = load(c, encode(own, other, other), *JSON, *options).ok().text
-        check(text.count("warning") == 1 and f"line {line} names" in text and target in text, text)
-    equal(len(c.read("--log", "a")), 5, "the records of the log")
+    for log in "ab":
+        c.cli("log", "create", log).ok()
+    lines = encode(put("1", log="a"), put("2", log="b"), put("3", log=None))
+    for options in (["--log", "a"], []):
+        equal(load(c, lines, *JSON, *options).ok().text, "", "warnings")
+    text = load(c, encode(put("4", log=7), put("5", log={})), *JSON, "--log", "a").ok().text
+    check(text.count("warning") == 1 and 'line 1: "log" is ignored' in text, text)
+    equal(["".join(r["key"] for r in c.read("--log", log)) for log in "ab"] + keys(c),
+          ["13145", "22", "3"], "the keys of the logs")
 
 
 def test_letter_case_does_not_change_the_meaning_of_json(t: Test) -> None:

@@ -9,7 +9,7 @@ from command_line import commands
 from harness import Cluster, Result, Test, check, equal, spawn, wait
 from http_port import scrape
 
-TAKE_LOG = {"append", "get", "scan", "read", "consumer", "work", "truncate", "bench"}
+TAKE_LOG = {"append", "get", "scan", "read", "consumer", "work", "timer", "truncate", "bench"}
 DOWN = "127.0.0.1:1"
 
 

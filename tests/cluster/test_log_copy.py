@@ -165,7 +165,9 @@ def test_empty_logs_other_names_and_the_default_log(t):
     equal(copy(source, target, log="empty").ok().json[0]["records"], 0, "records of an empty log")
     for _ in range(2):
         copy(source, target, "--from-default-log", log="d").ok()
-        equal(content(target, "d"), content(source, None), "the copy of the default log")
+        records, keys = content(source, None)
+        equal(content(target, "d"), [[{**r, "offset": n} for n, r in enumerate(records, 1)], keys],
+              "the copy of the default log")
         source.append("new", "2")
 
 
@@ -273,6 +275,50 @@ def test_the_source_changes_during_the_copy(t):
     append(source, [(b"old00999-0", None), (b"old00000-0", b"later")])
     held.release(0)
     equal(content(target), before, "the copy")
+
+
+def test_a_killed_copy_keeps_the_offsets(t):
+    source, target = clusters(t)
+    append(source, [(b"", b"dropped")] * 7)
+    fill(source, b"old")
+    drop_all(source)
+    fill(source, b"new")
+    for _ in range(3):
+        HeldCopy(source, target).kill()
+    equal(complete(source, target)["same_offsets"], True, "same_offsets")
+
+
+def test_offsets_stay_if_an_old_key_is_written_after_it_was_counted(t):
+    source, target = clusters(t)
+    append(source, [(b"", b"dropped"), (b"stays", b"1"), (b"changes", b"1")])
+    drop_all(source)
+
+    class Writer(Proxy):
+        """Writes the key when the copy opens its session, which is between its two scans."""
+
+        def copy(self, incoming, outgoing):
+            with contextlib.suppress(OSError):
+                while data := incoming.recv(1 << 16):
+                    if b"log-copy/" in data and not info(source)["records"]:
+                        append(source, [(b"changes", b"2")])
+                    outgoing.sendall(data)
+            shut_down(outgoing)
+
+    got = copy(source, target, at=Writer(target.leader()).address).ok().json[0]
+    equal((got["old_keys"], got["records"], got["same_offsets"]), (1, 1, True), "the result")
+    complete(source, target)
+
+
+def test_offsets_differ_while_a_member_is_absent(t):
+    source, target = clusters(t, "--no-kv", sizes=(1, 3))
+    append(source, [(b"", b"dropped")])
+    drop_all(source)
+    append(source, [(b"", b"v")])
+    target.cli("log", "create", "first").ok()
+    target.others(target.leader())[0].stop()
+    for _ in range(2):
+        check("1 in the source is 0" in copy(source, target, call_ms=2500).ok().text, "the warning")
+    equal([r["offset"] for r in target.read("--log", "a")], [0], "the offsets")
 
 
 def test_the_source_drops_records_between_two_runs(t):

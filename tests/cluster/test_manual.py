@@ -106,7 +106,7 @@ fi
 COMPLETIONS = r"""replog app<end >
 replog -e 127.0.0.1:1,[::1]:2 --json mem<ber >rep<lace >
 replog --timeout read tr<uncate >--u<pto >
-replog append --a<ck >q<uorum >
+replog append --ac<k >q<uorum >
 replog append --ack=l<eader >
 replog append --file da<ta\ file >
 replog append --file data\ f<ile >--b<atch >
@@ -117,6 +117,7 @@ replog member remove 4 --l<>
 replog --log read tr<uncate >--l<og >
 replog log cr<eate >orders --no<-kv >
 replog log set orders --no<>
+replog --log a ti<mer >l<ist >--li<mit >
 replog log co<py >orders --from-l<og >
 replog backup v<erify >da<ta\ file >
 replog wal salvage old d<isk/>

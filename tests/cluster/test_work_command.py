@@ -69,6 +69,7 @@ def test_the_command_gets_the_value_and_the_variables_of_each_job(t: Test) -> No
         found = dict(re.findall(rb"REPLOG_JOB_(\w+)=([^\0]*)",
                                 Path(t.dir, f"env{seq}").read_bytes()))
         check(int(found.pop(b"TOKEN")) > seq, "the token")
+        equal(int(found.pop(b"OFFSET")), list(times).index(seq), "the offset")
         wanted = {b"KEY_B64": base64.b64encode(key)} if b"\0" in key else {b"KEY": key}
         equal(found, {b"SEQ": b"%d" % seq, b"OP": b"DELETE" if key == b"d" else b"PUT",
                       b"ID": b"%d-%d" % (seq, times[seq]), b"ATTEMPT": b"1", **wanted},

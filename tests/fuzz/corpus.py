@@ -451,6 +451,11 @@ def programs(corpus):
                b'\1{"op":"PUT","key":"k","value_b64":"/w==","ends_batch":false}\r\n'
                b'{"op":"COMMIT","ends_batch":true}\n{"op":"DELETE","key":"k"}\n'
                b'{"key":"k","value":"\\u0000","seq":1}\n{"as_of_seq":1}\n')
+    corpus.add("append_file", "extras",
+               b'\1{"key":"k","value":"v","log":"a","event_time_ms":-1,"ttl_ms":5e3,"at_ms":7,'
+               b'"headers":[{"name":"","value":null},{"name_b64":"YQ==","value_b64":"/w=="}]}\n'
+               b'{"key":"","value":"","empty_key":true,"null_value":true,"delay_ms":1,'
+               b'"if":[{"log":"b","key":"k","seq":0},{"key_b64":"","seq":9}]}\n')
     corpus.add("append_file", "single", b"\0a\tb\nc\td\n")
     corpus.add("append_file", "nul", b"\5a\0b\t\0\n\n\n\t\t\n\r\n")
     for side in (0, 1):  # new keys, a PING, the end of the stream; and a handshake in small pieces

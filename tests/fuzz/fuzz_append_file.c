@@ -2,6 +2,7 @@
  * size, and the rest is the file. With --format bytes, its lines must arrive as records, in order,
  * in batches of that size. In the other formats, batches must not depend on the size of reads.
  * Each input runs with and without --skip-blank. */
+#include "client/cli/common/extras_json.h"
 #include "client/cli/data/append_file.h"
 #include "client/lib/client_impl.h"
 #include "fuzz.h"
@@ -121,10 +122,35 @@ static void check_formats(uint8_t choice, bool skips_blank, struct fuzz f) {
     compare_reads(APPEND_JSON, choice, skips_blank, f);
 }
 
+static void export_extras(struct buffer *out, const replog_extras *extras) {
+    buffer_printf(out, "{\"key\":\"\",\"value\":\"\"");
+    extras_json_members(out, extras);
+    buffer_u8(out, '}');
+}
+
+/* Checks that the extras of the first line stay the same through an export and an import. */
+static void check_export(struct fuzz f) {
+    const struct append_defaults defaults = {.log = "a"};
+    struct append_line line = {0};
+    struct buffer first = {0}, second = {0};
+    struct slice text = next_line(&(struct expected){.data = f.data, .left = f.left});
+    if (append_json_parse(text, &defaults, &line, NULL) == REPLOG_OK) {
+        export_extras(&first, line.extras);
+        text = (struct slice){first.data, first.size_bytes};
+        CHECK(append_json_parse(text, &defaults, &line, NULL) == REPLOG_OK);
+        export_extras(&second, line.extras);
+        CHECK(slice_compare(text, (struct slice){second.data, second.size_bytes}) == 0);
+    }
+    append_line_free(&line);
+    buffer_free(&first);
+    buffer_free(&second);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     uint8_t choice = fuzz_u8(&f);
     check_formats(choice, false, f);
     check_formats(choice, true, f);
+    if (f.left) check_export(f);
     return 0;
 }

@@ -54,6 +54,7 @@ int cmd_wal(struct cli *cli, int argc, char **argv);
 int cmd_dev(struct cli *cli, int argc, char **argv);
 int cmd_consumer(struct cli *cli, int argc, char **argv);
 int cmd_work(struct cli *cli, int argc, char **argv);
+int cmd_timer(struct cli *cli, int argc, char **argv);
 int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
 int cmd_log_level(struct cli *cli, int argc, char **argv);
@@ -67,12 +68,12 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
-    help_log[], help_work[], help_archive[];
+    help_log[], help_work[], help_archive[], help_timer[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
  * -1 after the last one, '?' after an error message. Sets cli->help if the caller must print the
- * help text. `own` has at most 20 options and a zero entry. */
+ * help text. `own` has at most 22 options and a zero entry. */
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own);
 /* Returns the `releases` of a command for long_options_next. Static storage. */
 const char *const *cli_released_options(const char *command);
@@ -93,6 +94,8 @@ bool cli_set_log(struct cli *cli, const char *name);
 /* Parses a time (base/time_text.h), and warns of assumptions. Returns false after an error
  * message. */
 bool cli_time(const char *name, const char *text, uint64_t *time_us);
+/* Does the same for --at, but rejects a duration. Rounds up to milliseconds, at least 1. */
+bool cli_due_time(const char *text, uint64_t *at_ms);
 /* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
 bool cli_ack(const char *text, replog_ack *ack);
 /* Sets the name of the running command, for error messages. The string is borrowed. */

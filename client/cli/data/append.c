@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/error.h"
+#include "client/cli/data/append_extras.h"
 #include "client/cli/data/import.h"
 
 const char help_append[] =
@@ -14,6 +15,8 @@ const char help_append[] =
     "       replog append [--ack LEVEL] [--if-seq N | --if-absent] --delete KEY\n"
     "       replog append [--ack LEVEL] --file FILE|- [--format FORMAT] [--skip N]\n"
     "                     [--skip-blank] [--batch N] [--whole-batches]\n"
+    "       replog append [--header NAME=VALUE]... [--time TIME] [--ttl T]\n"
+    "                     [--delay T | --at TIME] KEY VALUE\n"
     "\n"
     "Appends records to the log and waits until they are acknowledged. With an empty\n"
     "KEY the record is only in the log, not in the store. The word after KEY is VALUE,\n"
@@ -44,6 +47,21 @@ const char help_append[] =
     "      --timeout MS  for each append, including its retries\n"
     "      --json        prints an object for each append. Does not concern the input\n"
     "\n"
+    "The next options need a named log. With --file, they apply to each record.\n"
+    "\n"
+    "      --header NAME=VALUE  adds a header; may be repeated, also with the same NAME\n"
+    "      --time TIME   the time of the event, like 2026-12-21T14:05:00Z, now, '1h ago', or\n"
+    "                    seconds or milliseconds since 1970. With a duration such as 5s or\n"
+    "                    5000, this option is short for --timeout\n"
+    "      --ttl T       deletes KEY after T, like 30s or 7d, unless it is written again\n"
+    "      --delay T     the record enters the log after T, with a new seq. Until then,\n"
+    "                    'replog timer' can list and cancel it. A T without a unit counts ms\n"
+    "      --at TIME     the same at TIME; a past one means at once\n"
+    "\n"
+    "A line of --format json may have \"log\", \"headers\", \"event_time_ms\", \"ttl_ms\",\n"
+    "\"delay_ms\" and \"at_ms\", and conditions for its batch, as in\n"
+    "\"if\":[{\"log\":\"a\",\"key\":\"k\",\"seq\":0}]. A batch over several logs is atomic, too.\n"
+    "\n"
     "After a failure or Ctrl-C, --file waits up to 10 seconds for appends in flight, and\n"
     "names the --skip with which it is safe to continue. Without that option, a repeated\n"
     "command appends its records again.\n"
@@ -60,6 +78,7 @@ struct append_cmd {
     const char *file_option; /* a given option that needs --file */
     bool if_absent, has_if_seq;
     uint64_t if_seq;
+    struct extra_options extras;
     struct import_options options;
 };
 
@@ -77,9 +96,10 @@ static int append_one(struct append_cmd *cmd, const char *key, const void *value
                                      .single = true,
                                      .conditions = &condition,
                                      .n_conditions = cmd->if_absent || cmd->has_if_seq};
-    replog_status status = value
-                               ? replog_batch_put(batch, key, strlen(key), value, value_bytes, &err)
-                               : replog_batch_delete(batch, key, strlen(key), &err);
+    const replog_extras *extras = cmd->options.defaults.all;
+    replog_status status =
+        value ? replog_batch_put_with(batch, key, strlen(key), value, value_bytes, extras, &err)
+              : replog_batch_delete_with(batch, key, strlen(key), extras, &err);
     if (!status) status = replog_append(cmd->cli->client, batch, &options, &result, &err);
     struct buffer line = {0};
     if (!status && !import_print_result(&line, &result, cmd->cli->json))
@@ -122,6 +142,15 @@ static int append_from(struct append_cmd *cmd, const char *path) {
     return status;
 }
 
+static int run(struct append_cmd *cmd) {
+    (void)signal(SIGPIPE, SIG_IGN); /* the outcome must be reported even if the output is closed */
+    if (cmd->file) return append_from(cmd, cmd->file);
+    if (cmd->value_file) return append_from(cmd, cmd->value_file);
+    if (cmd->delete_key) return append_one(cmd, cmd->delete_key, NULL, 0);
+    CHECK(cmd->key && cmd->value);
+    return append_one(cmd, cmd->key, cmd->value, strlen(cmd->value));
+}
+
 /* ---- The command line. Functions that return false have printed an error message. */
 
 static bool parse_format(const char *text, enum append_format *format) {
@@ -133,6 +162,15 @@ static bool parse_format(const char *text, enum append_format *format) {
     }
     cli_usage("append", "--format needs tsv, json or bytes, got '%s'", text);
     return false;
+}
+
+static bool set_extra_option(struct append_cmd *cmd, int option) {
+    if (option == 'H') return append_extras_take_header(&cmd->extras, optarg);
+    if (option == 'T') append_extras_take_time(&cmd->extras, cmd->cli, optarg);
+    if (option == 'L') cmd->extras.ttl = optarg;
+    if (option == 'D') cmd->extras.delay = optarg;
+    if (option == 'A') cmd->extras.at = optarg;
+    return option != '?';
 }
 
 static bool set_option(struct append_cmd *cmd, int option) {
@@ -174,19 +212,29 @@ static bool set_option(struct append_cmd *cmd, int option) {
         cmd->options.has_format = true;
         return parse_format(optarg, &cmd->options.format);
     default:
-        return false;
+        return set_extra_option(cmd, option);
     }
 }
 
 /* Parses options from argv[1] on. With `leading`, stops at the first other word. */
 static bool parse_options(struct append_cmd *cmd, int argc, char **argv, bool leading) {
-    static const struct option own[] = {
-        {"file", required_argument, NULL, 'f'},    {"value-file", required_argument, NULL, 'v'},
-        {"format", required_argument, NULL, 'F'},  {"skip", required_argument, NULL, 'k'},
-        {"skip-blank", no_argument, NULL, 'B'},    {"batch", required_argument, NULL, 'b'},
-        {"whole-batches", no_argument, NULL, 'w'}, {"ack", required_argument, NULL, 'a'},
-        {"delete", required_argument, NULL, 'd'},  {"if-seq", required_argument, NULL, 's'},
-        {"if-absent", no_argument, NULL, 'n'},     {0}};
+    static const struct option own[] = {{"file", required_argument, NULL, 'f'},
+                                        {"value-file", required_argument, NULL, 'v'},
+                                        {"format", required_argument, NULL, 'F'},
+                                        {"skip", required_argument, NULL, 'k'},
+                                        {"skip-blank", no_argument, NULL, 'B'},
+                                        {"batch", required_argument, NULL, 'b'},
+                                        {"whole-batches", no_argument, NULL, 'w'},
+                                        {"ack", required_argument, NULL, 'a'},
+                                        {"delete", required_argument, NULL, 'd'},
+                                        {"if-seq", required_argument, NULL, 's'},
+                                        {"if-absent", no_argument, NULL, 'n'},
+                                        {"header", required_argument, NULL, 'H'},
+                                        {"time", required_argument, NULL, 'T'},
+                                        {"ttl", required_argument, NULL, 'L'},
+                                        {"delay", required_argument, NULL, 'D'},
+                                        {"at", required_argument, NULL, 'A'},
+                                        {0}};
     bool is_valid = true;
     optind = 0;
     if (leading) setenv("POSIXLY_CORRECT", "1", 1);
@@ -230,6 +278,7 @@ static bool parse_adjacent_pair(struct append_cmd *cmd, int argc, char **argv) {
 
 /* Parses all other forms, in which options may stand anywhere. Returns the exit status. */
 static int parse_other_forms(struct append_cmd *cmd, int argc, char **argv) {
+    cmd->extras = (struct extra_options){0}; /* these options are parsed again */
     if (!parse_options(cmd, argc, argv, false)) return CLI_USAGE;
     if (cmd->cli->help) return CLI_DONE;
     int left = argc - optind;
@@ -259,10 +308,13 @@ int cmd_append(struct cli *cli, int argc, char **argv) {
         return cli_usage("append", "--if-seq and --if-absent need --ack quorum or all");
     if (cmd.file_option && !cmd.file)
         return cli_usage("append", "%s needs --file", cmd.file_option);
-    (void)signal(SIGPIPE, SIG_IGN); /* the outcome must be reported even if the output is closed */
-    if (cmd.file) return append_from(&cmd, cmd.file);
-    if (cmd.value_file) return append_from(&cmd, cmd.value_file);
-    if (cmd.delete_key) return append_one(&cmd, cmd.delete_key, NULL, 0);
-    CHECK(cmd.key && cmd.value);
-    return append_one(&cmd, cmd.key, cmd.value, strlen(cmd.value));
+    if (cmd.extras.ttl && cmd.delete_key)
+        return cli_usage("append", "--ttl and --delete exclude each other: use --delay");
+    struct append_defaults *defaults = &cmd.options.defaults;
+    defaults->log = cli->log;
+    bool is_named = cli->log || cmd.options.format == APPEND_JSON;
+    int status = append_extras_parse(&cmd.extras, cli, is_named, defaults) ? run(&cmd) : CLI_USAGE;
+    replog_extras_free(defaults->all);
+    replog_extras_free(defaults->immediate);
+    return status;
 }

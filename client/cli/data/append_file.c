@@ -1,6 +1,7 @@
 #include "client/cli/data/append_file.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -11,8 +12,9 @@ enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
 
 static replog_status send_batch(struct append_file *f, bool single, replog_error *err) {
     bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
+    if (goes_on && f->may_be_rejected && f->await) goes_on = f->await(f->user);
     replog_batch_clear(f->batch);
-    f->in_exported_batch = false;
+    f->in_exported_batch = f->may_be_rejected = false;
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
 
@@ -24,24 +26,50 @@ replog_status append_file_flush(struct append_file *f, replog_error *err) {
     return append_file_can_flush(f) ? send_batch(f, f->batch_records == 1, err) : REPLOG_OK;
 }
 
+static struct slice contents(const struct buffer *b) {
+    return (struct slice){b->data, b->size_bytes};
+}
+
+/* Sets may_be_rejected if the log of the current line may be missing, or unfit for its TTL. */
+static replog_status note_log(struct append_file *f, replog_error *err) {
+    bool has_ttl = replog_extras_ttl(f->parsed.extras) != 0;
+    if (!f->logs) f->logs = json_object();
+    const json_t *known = json_object_get(f->logs, f->parsed.log);
+    if (known && (json_is_true(known) || !has_ttl)) return REPLOG_OK;
+    f->may_be_rejected = true;
+    if (json_object_size(f->logs) > REPLOG_MAX_LOGS) json_object_clear(f->logs);
+    return json_object_set_new(f->logs, f->parsed.log, json_boolean(has_ttl))
+               ? error_no_memory(err, "the names of logs")
+               : REPLOG_OK;
+}
+
+static replog_status add_conditions(struct append_file *f, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    for (size_t i = 0; !status && i < f->parsed.n_conditions; i++) {
+        const struct line_condition *c = &f->parsed.conditions[i];
+        const replog_condition condition = {c->key.data, c->key.size_bytes, c->seq};
+        status = replog_batch_add_condition(f->batch, c->log[0] ? c->log : NULL, &condition, err);
+        f->may_be_rejected = true;
+    }
+    return status;
+}
+
 /* Adds the record of the current line; a DELETE if `value` is NULL. */
 static replog_status add_record(struct append_file *f, struct slice key, const struct slice *value,
-                                replog_error *err) {
+                                const replog_extras *extras, replog_error *err) {
     if (!f->batch) f->batch = replog_batch_new();
     if (!f->batch) return error_no_memory(err, "a batch");
-    replog_status status = value ? replog_batch_put(f->batch, key.data, key.size_bytes, value->data,
-                                                    value->size_bytes, err)
-                                 : replog_batch_delete(f->batch, key.data, key.size_bytes, err);
+    replog_status status =
+        value ? replog_batch_put_with(f->batch, key.data, key.size_bytes, value->data,
+                                      value->size_bytes, extras, err)
+              : replog_batch_delete_with(f->batch, key.data, key.size_bytes, extras, err);
+    if (!status) status = add_conditions(f, err);
     if (status) return status;
     f->batch_last_line = f->lines;
     return replog_batch_count(f->batch) < f->batch_records ? REPLOG_OK : append_file_flush(f, err);
 }
 
 /* ---- Formats */
-
-static struct slice contents(const struct buffer *b) {
-    return (struct slice){b->data, b->size_bytes};
-}
 
 static bool begins_with(struct slice text, const char *prefix) {
     size_t n = strlen(prefix);
@@ -151,7 +179,7 @@ static replog_status take_tsv(struct append_file *f, struct slice text, replog_e
     if (is_blank(f, text)) warn_of_blank(f);
     if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
     (void)split(&text, '\t', &key);
-    return add_record(f, key, &text, err);
+    return add_record(f, key, &text, f->defaults.all, err);
 }
 
 static replog_status take_json_record(struct append_file *f, replog_error *err) {
@@ -164,28 +192,25 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
         if (status) return status;
         f->in_exported_batch = true;
     }
+    replog_status status = line->log[0] || f->defaults.log ? note_log(f, err) : REPLOG_OK;
+    if (status) return status;
     struct slice value = contents(&line->value);
     return add_record(f, contents(&line->key), line->kind == APPEND_LINE_DELETE ? NULL : &value,
-                      err);
+                      line->extras, err);
 }
 
-/* `wal dump` prints the records of all logs, with the field "log". */
-static void warn_of_other_log(struct append_file *f) {
-    const char *log = f->parsed.log;
-    if (f->is_recognized || !log[0] || (f->log && strcmp(log, f->log) == 0)) return;
-    char advice[400];
-    (void)snprintf(advice, sizeof advice,
-                   "line %" PRIu64 " names another log, but the field \"log\" is ignored: all "
-                   "records go to %s%s. Import each log by itself, with --log NAME",
-                   f->lines, f->log ? "the log " : "the default log", f->log ? f->log : "");
+static void warn_of_field(struct append_file *f) {
+    if (f->is_recognized || !f->parsed.warning) return;
+    char advice[200];
+    (void)snprintf(advice, sizeof advice, "line %" PRIu64 ": %s", f->lines, f->parsed.warning);
     advise(f, advice);
 }
 
 static replog_status take_json(struct append_file *f, struct slice text, replog_error *err) {
     const struct append_line *line = &f->parsed;
-    replog_status status = append_json_parse(text, &f->parsed, err);
+    replog_status status = append_json_parse(text, &f->defaults, &f->parsed, err);
     if (status || line->kind == APPEND_LINE_EMPTY) return status;
-    warn_of_other_log(f);
+    warn_of_field(f);
     if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
     if (line->kind == APPEND_LINE_SCAN_END)
         f->in_scan = false;
@@ -201,7 +226,7 @@ static replog_status take_json(struct append_file *f, struct slice text, replog_
 static replog_status skip_line(struct append_file *f, struct slice text, replog_error *err) {
     const struct append_line *line = &f->parsed;
     if (f->format != APPEND_JSON) return REPLOG_OK;
-    bool is_sound = append_json_parse(text, &f->parsed, NULL) == REPLOG_OK;
+    bool is_sound = append_json_parse(text, &f->defaults, &f->parsed, NULL) == REPLOG_OK;
     if (!is_sound || line->kind != APPEND_LINE_EMPTY) {
         f->in_scan = f->has_scan = is_sound && line->kind == APPEND_LINE_SCAN_PAIR;
         f->is_skip_unclear = !is_sound || !line->has_ends_batch;
@@ -301,6 +326,6 @@ replog_status append_file_end(struct append_file *f, replog_error *err) {
 void append_file_free(struct append_file *f) {
     replog_batch_free(f->batch);
     buffer_free(&f->text);
-    buffer_free(&f->parsed.key);
-    buffer_free(&f->parsed.value);
+    json_decref(f->logs);
+    append_line_free(&f->parsed);
 }

@@ -15,11 +15,14 @@ struct append_file {
     enum append_format format;
     uint64_t batch_records, skip_lines;
     bool skips_blank; /* blank lines become no records, but keep their numbers */
-    const char *log;  /* that gets the records; NULL: the default log */
+    struct append_defaults defaults;
     void *user;
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */
     bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
+    /* Waits for the outcome of all batches, and returns like `send`. It follows a batch that the
+     * cluster may reject while it accepts the next ones, which would leave a gap. May be NULL. */
+    bool (*await)(void *user);
     /* Receives at most two warnings: advice on the format or on skip_lines, and the first
      * blank line of APPEND_TSV that becomes a record. May be NULL. */
     void (*warn)(const char *text);
@@ -35,6 +38,8 @@ struct append_file {
     bool has_wrong_skip;   /* skip_lines is the cause of the error */
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
     bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
+    bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
+    struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
     replog_batch *batch;
     struct buffer text; /* the incomplete line */
     struct append_line parsed;

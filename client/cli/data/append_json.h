@@ -3,7 +3,7 @@
 #define CLIENT_CLI_DATA_APPEND_JSON_H
 
 #include "base/bytes.h"
-#include "replog/client.h"
+#include "replog/records.h"
 
 enum append_line_kind {
     APPEND_LINE_EMPTY,
@@ -14,16 +14,37 @@ enum append_line_kind {
     APPEND_LINE_SCAN_END
 };
 
-/* Begins as all zero, and can be reused. The owner frees both buffers. */
+/* The options of the command that concern each record. */
+struct append_defaults {
+    const char *log; /* NULL: the default log */
+    /* Both are NULL without such options. `immediate` lacks the delay and the due time. */
+    replog_extras *all, *immediate;
+};
+
+struct line_condition {
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: that of the defaults */
+    struct buffer key;
+    uint64_t seq;
+};
+
+/* Begins as all zero, and can be reused. */
 struct append_line {
     enum append_line_kind kind;
     bool has_ends_batch, ends_batch;
+    const char *warning; /* static; NULL: none */
+
+    /* The rest is only valid for a record. */
     struct buffer key, value;
-    char log[REPLOG_MAX_NAME_BYTES + 1]; /* the field "log"; empty if it is absent or too long */
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: that of the defaults */
+    replog_extras *extras;               /* with the log, and those of the defaults */
+    struct line_condition conditions[REPLOG_MAX_CONDITIONS];
+    size_t n_conditions;
 };
 
 /* Parses a line without its line end. INVALID_ARGUMENT: the text names the wrong part. */
-replog_status append_json_parse(struct slice text, struct append_line *line, replog_error *err);
+replog_status append_json_parse(struct slice text, const struct append_defaults *defaults,
+                                struct append_line *line, replog_error *err);
+void append_line_free(struct append_line *line);
 /* Returns the operation that replog_op_name calls `name`, or 0. */
 int append_op_named(struct slice name);
 

@@ -179,6 +179,10 @@ static bool send_batch(void *user, const replog_batch *batch, bool single, uint6
     return false;
 }
 
+static bool await_batches(void *user) {
+    return wait_for_window(user, 0, UINT64_MAX);
+}
+
 /* ---- Reading */
 
 /* Waits for input, and reads it like read(2). Fails with EAGAIN if none arrives until `until_ms`,
@@ -287,9 +291,10 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
                                .batch_records = options->batch_records,
                                .skip_lines = options->skip_lines,
                                .skips_blank = options->skips_blank,
-                               .log = cli->log,
+                               .defaults = options->defaults,
                                .user = &im,
                                .send = send_batch,
+                               .await = await_batches,
                                .warn = print_warning,
                                .has_format = options->has_format};
     replog_error input_error = {0};

@@ -12,6 +12,7 @@ struct import_options {
     bool skips_blank;   /* blank lines become no records */
     uint64_t batch_records, skip_lines;
     replog_ack ack;
+    struct append_defaults defaults;
 };
 
 /* Appends the lines of `fd`, and returns the exit status. Opens and closes cli->client. After a

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -11,46 +10,22 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/json.h"
-
-#define PREFIX "REPLOG_JOB_"
-
-enum { N_VARIABLES = 6 };
-
-/* Writes the N_VARIABLES of a job, each with a NUL at its end. */
-static void write_variables(struct buffer *b, const replog_job *job) {
-    const replog_entry *e = &job->entry;
-    char id[REPLOG_JOB_ID_BYTES];
-    buffer_printf(b, PREFIX "ID=%s%c", replog_job_id(job, id), 0);
-    buffer_printf(b, PREFIX "SEQ=%" PRIu64 "%c" PREFIX "OP=%s%c", e->seq, 0, replog_op_name(e->op),
-                  0);
-    buffer_printf(b, PREFIX "ATTEMPT=%" PRIu32 "%c" PREFIX "TOKEN=%" PRIu64 "%c", job->attempt, 0,
-                  job->token, 0);
-    if (e->key_bytes && memchr(e->key, 0, e->key_bytes)) {
-        struct buffer quoted = {0};
-        json_base64(&quoted, e->key, e->key_bytes);
-        buffer_printf(b, PREFIX "KEY_B64=");
-        if (!quoted.failed) buffer_append(b, quoted.data + 1, quoted.size_bytes - 2);
-        b->failed |= quoted.failed;
-        buffer_free(&quoted);
-    } else {
-        buffer_printf(b, PREFIX "KEY=");
-        if (e->key_bytes) buffer_append(b, e->key, e->key_bytes);
-    }
-    buffer_u8(b, 0);
-}
+#include "client/cli/data/job_variables.h"
 
 /* Returns the environment with these variables instead of inherited ones; NULL if out of memory.
  * The caller frees it. setenv would disturb the threads of the library. */
 static char **environment_with(const struct buffer *variables) {
     size_t n = 0;
     while (environ[n]) n++;
-    char **all = variables->failed ? NULL : calloc(n + N_VARIABLES + 1, sizeof *all);
+    if (variables->failed) return NULL;
+    char *first = (char *)variables->data, *end = first + variables->size_bytes;
+    for (char *text = first; text < end; text += strlen(text) + 1) n++;
+    char **all = calloc(n + 1, sizeof *all);
     if (!all) return NULL;
-    char *text = (char *)variables->data;
-    for (n = 0; n < N_VARIABLES; text += strlen(text) + 1) all[n++] = text;
+    n = 0;
+    for (char *text = first; text < end; text += strlen(text) + 1) all[n++] = text;
     for (char **old = environ; *old; old++)
-        if (strncmp(*old, PREFIX, strlen(PREFIX)) != 0) all[n++] = *old;
+        if (strncmp(*old, JOB_PREFIX, strlen(JOB_PREFIX)) != 0) all[n++] = *old;
     return all;
 }
 
@@ -106,12 +81,13 @@ static int spawn(const struct start *s, pid_t *pid) {
     return cause;
 }
 
-replog_status job_process_start(char *const *argv, const replog_job *job, const sigset_t *mask,
-                                pid_t *pid, replog_error *err) {
+replog_status job_process_start(char *const *argv, const replog_worker *worker,
+                                const replog_job *job, const sigset_t *mask, pid_t *pid,
+                                replog_error *err) {
     struct start s = {.argv = argv, .mask = mask, .input = open_value(&job->entry)};
     if (s.input < 0) return error_errno(err, errno, "cannot store the input of %.200s", argv[0]);
     struct buffer variables = {0};
-    write_variables(&variables, job);
+    job_variables_write(&variables, worker, job);
     s.environment = environment_with(&variables);
     int cause = s.environment ? spawn(&s, pid) : ENOMEM;
     free(s.environment);

@@ -4,6 +4,9 @@
  * the records of the source. An old key is one whose last record the source has dropped. No later
  * record has such a key. The target drops these PUTs before it gets the first record.
  *
+ * To keep the offsets, a new target begins at the source's first offset minus its old keys. A scan
+ * counts these beforehand. Empty PUTs stand in for those that are written again before the copy.
+ *
  * The target always holds a prefix of that sequence, so no position is saved. Each run compares as
  * many records as the target has ever had, and appends the others. A named session ends the appends
  * of earlier runs before that. */
@@ -19,6 +22,8 @@
 #include "client/cli/common/cli.h"
 #include "client/lib/halt.h"
 #include "client/lib/probe.h"
+#include "replog/logs.h"
+#include "replog/records.h"
 
 static const char help[] =
     "usage: replog log copy NAME --from LIST [--from-log NAME | --from-default-log]\n"
@@ -26,7 +31,8 @@ static const char help[] =
     "\n"
     "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
     "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
-    "get new seqs and times. Consumers are not copied. The source is only read.\n"
+    "get new seqs and times, but keep their offsets, headers and event times. Consumers,\n"
+    "timers and TTLs are not copied. The source is only read.\n"
     "\n"
     "NAME is created with the settings of the source, or must never have had a record. No\n"
     "other program may use it during the copy. After an interruption, run the same command\n"
@@ -49,6 +55,7 @@ static const char help[] =
     "  as_of_seq        the copy shows the source as of this seq of its cluster\n"
     "  records, keys    the numbers that the source had then\n"
     "  old_keys         the keys among these whose records the source had dropped\n"
+    "  same_offsets     true if the source has offsets, and the copy has the same ones\n"
     "  found_records    the records that were in the target before this run\n"
     "  dropped_records  the records that the target has dropped during this run\n";
 
@@ -85,6 +92,11 @@ struct copy {
     replog_log_info original, found; /* source and target at the start of this run */
     replog_session session;          /* as the last run has left it */
     uint64_t as_of_seq, old_keys, dropped_records;
+    uint64_t first_offset;  /* of the target's first old key */
+    uint64_t counted_keys;  /* the old keys that this run has left offsets for */
+    uint64_t timers;        /* that wait in the source */
+    bool is_offset_refused; /* the target's cluster cannot begin a log at an offset */
+    replog_extras *extras;
     struct digest keys, records; /* of the source, so far */
     replog_batch *batch;
     struct window window;
@@ -104,12 +116,34 @@ static void digest_pair(struct digest *d, const replog_pair *p) {
     digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
 }
 
-static void digest_entry(struct digest *d, const replog_entry *e) {
+/* Adds the last record of a reader, without its TTL. */
+static void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e) {
+    const replog_extras *extras = replog_reader_extras(reader);
     digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
+    if (!extras) return;
+    struct digest all = *d;
+    replog_header h;
+    int64_t time_ms = 0;
+    for (size_t at = 0; replog_extras_next_header(extras, &at, &h);)
+        digest_add(&all, !h.value, h.name, h.name_bytes, h.value, h.value_bytes);
+    uint64_t flags = 2u * replog_extras_event_time(extras, &time_ms) +
+                     4u * replog_extras_empty_key(extras) + 8u * replog_extras_null_value(extras);
+    if (flags) digest_add(&all, flags, "", 0, &time_ms, sizeof time_ms);
+    d->hash = all.hash;
 }
 
-static uint64_t dropped_of(const replog_log_info *log) {
+/* Returns the offset of the first record that a log still has. */
+static uint64_t start_of(const replog_log_info *log) {
     return log->appended_records - log->records;
+}
+
+static bool has_dropped(const replog_log_info *log) {
+    return log->appended_bytes > log->bytes;
+}
+
+/* Returns the offset that the first record of the source has in the target. */
+static uint64_t start_of_copy(const struct copy *c) {
+    return c->first_offset + max_u64(c->old_keys, c->counted_keys);
 }
 
 /* Shows the progress of a step. `total` is 0 if it is unknown. */
@@ -195,7 +229,11 @@ static replog_status open_source(struct copy *c) {
     if (!c->from_log) return find_default_log(c);
     client_use_log(c->source, c->from_log);
     status = find_log(c, c->source, c->from_log, &c->original);
-    if (status || c->original.id) return status;
+    if (status) return status;
+    if (c->original.id)
+        return explain(
+            c, c->source,
+            replog_count_timers(c->source, c->from_log, 0, &c->timers, NULL, NULL, &c->err));
     return error_set(&c->err, REPLOG_NOT_FOUND,
                      "source: there is no log %s, or the caller has no grant for it", c->from_log);
 }
@@ -219,15 +257,57 @@ static bool exceeds(const struct copy *c, const replog_log_settings *settings) {
     return settings->retain_bytes && c->original.bytes > settings->retain_bytes;
 }
 
+/* Returns the offset at which a copy of a log begins: start_of it, minus its old keys. */
+static replog_status find_first_offset(struct copy *c, replog_client *client,
+                                       const replog_log_info *log, uint64_t *offset) {
+    *offset = start_of(log);
+    if (!has_dropped(log) || log->settings.no_kv) return REPLOG_OK;
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = replog_scan_open(client, NULL, &scan, &c->err);
+    for (uint64_t n = 0; !status; n++) {
+        status = replog_scan_next(scan, &pair, &c->err);
+        if (!status && pair.seq < log->first_seq && *offset) --*offset;
+        show(c, "counting keys", n, 0);
+    }
+    replog_scan_close(scan);
+    return explain_end(c, client, status);
+}
+
+/* Creates the target at that offset, or at 0 if a member is old or absent. */
+static replog_status create_target(struct copy *c, const replog_log_settings *settings,
+                                   uint64_t offset) {
+    bool is_new = false;
+    replog_status status =
+        replog_create_log_at(c->target, c->name, settings, offset, 0, NULL, &is_new, &c->err);
+    if (!status && is_new) c->counted_keys = start_of(&c->original) - offset;
+    if (!status || !offset) return status;
+    c->is_offset_refused = status == REPLOG_FAILED_PRECONDITION ||
+                           replog_error_cause(&c->err) == REPLOG_CAUSE_UNKNOWN_FIELD;
+    if (!c->is_offset_refused) return status;
+    return replog_create_log(c->target, c->name, settings, 0, NULL, NULL, &c->err);
+}
+
+/* Sets c->first_offset. After a trim, it can only be derived: it is then `wanted`, or else 0. */
+static replog_status locate_target(struct copy *c, uint64_t wanted) {
+    replog_status status = find_log(c, c->target, c->name, &c->found);
+    if (status || (has_dropped(&c->found) && !wanted)) return status;
+    status = find_first_offset(c, c->target, &c->found, &c->first_offset);
+    if (has_dropped(&c->found) && c->first_offset != wanted) c->first_offset = 0;
+    return status;
+}
+
 /* Creates the target if necessary, and ends the appends of earlier runs. */
 static replog_status claim_target(struct copy *c) {
     replog_log_settings settings = c->original.settings;
     if (exceeds(c, &settings)) settings.retain_bytes = 0;
     replog_log_info log;
+    uint64_t offset = 0;
     replog_status status = find_log(c, c->target, c->name, &log);
+    if (!status) status = find_first_offset(c, c->source, &c->original, &offset);
     if (status) return status;
     if (!log.id)
-        status = replog_create_log(c->target, c->name, &settings, 0, NULL, NULL, &c->err);
+        status = create_target(c, &settings, offset);
     else if (log.id == c->original.id &&
              replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
         return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
@@ -237,7 +317,7 @@ static replog_status claim_target(struct copy *c) {
                          "only the %s log has --no-kv: " START_AGAIN,
                          settings.no_kv ? "source" : "target");
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
-    return status ? explain(c, c->target, status) : find_log(c, c->target, c->name, &c->found);
+    return status ? explain(c, c->target, status) : locate_target(c, offset);
 }
 
 /* ---- Appending */
@@ -382,7 +462,7 @@ static replog_status copy_keys(struct copy *c) {
         end = replog_scan_next(scan, &pair, &c->err);
         if (end) break;
         bool is_old = pair.seq < c->original.first_seq;
-        if (c->old_keys < c->found.appended_records)
+        if (c->first_offset + c->old_keys < c->found.appended_records)
             status = compare_key(c, &follower, &pair, is_old);
         else if (is_old)
             status = append_key(c, &pair);
@@ -394,13 +474,15 @@ static replog_status copy_keys(struct copy *c) {
     if (!status) c->as_of_seq = replog_scan_as_of(scan);
     replog_scan_close(scan);
     replog_scan_close(follower.scan);
+    for (uint64_t n = c->old_keys; !status && n < c->counted_keys; n++)
+        status = append_key(c, &(replog_pair){0});
     return status || !replog_batch_count(c->batch) ? status : send_batch(c, false);
 }
 
 /* Drops the PUTs of the old keys, so that readers get only the records of the source. */
 static replog_status drop_key_records(struct copy *c) {
-    if (dropped_of(&c->found) == c->old_keys) return REPLOG_OK;
-    if (c->found.appended_records > c->old_keys)
+    if (start_of(&c->found) == start_of_copy(c)) return REPLOG_OK;
+    if (c->found.appended_records > start_of_copy(c))
         return refuse_target(c, "it has dropped other records than the source");
     replog_log_info log;
     replog_status status = check_droppable(c);
@@ -433,7 +515,7 @@ static replog_status read_target(struct copy *c, const replog_log_info *log,
 
 /* Returns the number of the source's records that the target had before this run. */
 static uint64_t found_records(const struct copy *c) {
-    return max_u64(c->found.appended_records, c->old_keys) - c->old_keys;
+    return max_u64(c->found.appended_records, start_of_copy(c)) - start_of_copy(c);
 }
 
 /* Adds the next record of the target to `seen`, which must then equal the digest of the source. */
@@ -442,7 +524,7 @@ static replog_status compare_record(struct copy *c, replog_reader **reader, stru
     replog_status status = *reader ? REPLOG_OK : read_target(c, &c->found, reader);
     if (!status) status = replog_reader_next(*reader, 0, &entry, &c->err);
     if (status) return explain(c, c->target, status);
-    digest_entry(seen, &entry);
+    digest_entry(seen, *reader, &entry);
     show(c, "comparing records", seen->count, found_records(c));
     if (seen->hash == c->records.hash) return REPLOG_OK;
     char reason[80];
@@ -451,11 +533,19 @@ static replog_status compare_record(struct copy *c, replog_reader **reader, stru
     return refuse_target(c, reason);
 }
 
-static replog_status append_record(struct copy *c, const replog_entry *e) {
+/* Omits the TTL: if it has ended, the source also has its DELETE. */
+static replog_status append_record(struct copy *c, const replog_entry *e,
+                                   const replog_extras *extras) {
+    if (replog_extras_ttl(extras)) {
+        if (replog_extras_copy(c->extras, extras, &c->err)) return c->err.status;
+        replog_extras_clear_ttl(c->extras);
+        extras = c->extras;
+    }
     replog_status status =
         e->op == REPLOG_OP_DELETE
-            ? replog_batch_delete(c->batch, e->key, e->key_bytes, &c->err)
-            : replog_batch_put(c->batch, e->key, e->key_bytes, e->value, e->value_bytes, &c->err);
+            ? replog_batch_delete_with(c->batch, e->key, e->key_bytes, extras, &c->err)
+            : replog_batch_put_with(c->batch, e->key, e->key_bytes, e->value, e->value_bytes,
+                                    extras, &c->err);
     if (status || !e->ends_batch) return status;
     show(c, "copying records", c->records.count, c->original.records);
     return send_batch(c, replog_batch_count(c->batch) == 1);
@@ -472,9 +562,10 @@ static replog_status copy_records(struct copy *c) {
     while (!status && !end) {
         end = replog_reader_next(reader, 0, &entry, &c->err);
         if (end) break;
-        digest_entry(&c->records, &entry);
-        status = seen.count < found_records(c) ? compare_record(c, &target, &seen)
-                                               : append_record(c, &entry);
+        digest_entry(&c->records, reader, &entry);
+        status = seen.count < found_records(c)
+                     ? compare_record(c, &target, &seen)
+                     : append_record(c, &entry, replog_reader_extras(reader));
     }
     replog_reader_close(reader);
     replog_reader_close(target);
@@ -492,7 +583,7 @@ static replog_status digest_target_records(struct copy *c, const replog_log_info
     replog_status status = read_target(c, log, &reader);
     while (!status) {
         status = replog_reader_next(reader, 0, &entry, &c->err);
-        if (!status) digest_entry(d, &entry);
+        if (!status) digest_entry(d, reader, &entry);
         show(c, "verifying records", d->count, log->records);
     }
     replog_reader_close(reader);
@@ -522,9 +613,9 @@ static replog_status verify(struct copy *c) {
     if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
     if (!status) status = check_target(c, &log);
     if (status) return status;
-    c->dropped_records = dropped_of(&log) - c->old_keys;
+    c->dropped_records = start_of(&log) - start_of_copy(c);
     bool has_records = c->records.count >= c->original.records &&
-                       log.appended_records == c->old_keys + c->records.count &&
+                       log.appended_records == start_of_copy(c) + c->records.count &&
                        (c->dropped_records || records.hash == c->records.hash);
     if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
     return error_set(&c->err, REPLOG_DATA_LOSS,
@@ -536,7 +627,8 @@ static replog_status verify(struct copy *c) {
 /* ---- The command */
 
 static replog_status run(struct copy *c, const struct cli *cli) {
-    replog_status status = c->batch ? open_source(c) : error_no_memory(&c->err, "a batch");
+    replog_status status =
+        c->batch && c->extras ? open_source(c) : error_no_memory(&c->err, "a batch");
     if (!status) status = connect_target(c, cli);
     if (!status) status = claim_target(c);
     if (status) return status;
@@ -550,8 +642,22 @@ static replog_status run(struct copy *c, const struct cli *cli) {
     return status;
 }
 
-static int print_result(const struct copy *c, bool json) {
-    struct buffer line = {0};
+static bool has_same_offsets(const struct copy *c) {
+    return c->from_log && start_of_copy(c) == start_of(&c->original);
+}
+
+static void print_warnings(const struct copy *c) {
+    if (c->from_log && !has_same_offsets(c))
+        fprintf(stderr,
+                "replog: warning: the offsets differ: %" PRIu64 " in the source is %" PRIu64
+                " in the copy. To keep them, copy to a log that does not exist yet%s\n",
+                start_of(&c->original), start_of_copy(c),
+                c->is_offset_refused ? ", while all members run version 0.6 or later" : "");
+    if (c->timers)
+        fprintf(stderr,
+                "replog: warning: the waiting timers of the source (%" PRIu64 ") were not copied: "
+                "the copy lacks its records for later, and no key expires there\n",
+                c->timers);
     if (c->dropped_records)
         fprintf(stderr,
                 "replog: warning: log %s has already dropped %" PRIu64 " of the copied records, "
@@ -570,6 +676,11 @@ static int print_result(const struct copy *c, bool json) {
             c->name, c->original.settings.retain_bytes);
     if (c->original.consumers)
         fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
+}
+
+static int print_result(const struct copy *c, bool json) {
+    struct buffer line = {0};
+    print_warnings(c);
     if (json) {
         buffer_u8(&line, '{');
         json_text_member(&line, "name", c->name);
@@ -579,6 +690,7 @@ static int print_result(const struct copy *c, bool json) {
         json_number_member(&line, "old_keys", c->old_keys);
         json_number_member(&line, "found_records", found_records(c));
         json_number_member(&line, "dropped_records", c->dropped_records);
+        buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
         buffer_u8(&line, '}');
     } else {
         buffer_printf(&line,
@@ -638,6 +750,7 @@ int cmd_log_copy(struct cli *cli, int argc, char **argv) {
         return CLI_DONE;
     }
     c.batch = replog_batch_new();
+    c.extras = replog_extras_new();
     cond_init(&c.window.answer);
     progress_start(&c.progress);
     replog_status status = run(&c, cli);
@@ -647,6 +760,7 @@ int cmd_log_copy(struct cli *cli, int argc, char **argv) {
     replog_client_close(c.target);
     cond_destroy(&c.window.answer);
     replog_batch_free(c.batch);
+    replog_extras_free(c.extras);
     if (is_usage) return cli_usage(NULL, "%s", c.err.text);
     return status ? cli_failed(status, c.err.text) : print_result(&c, cli->json);
 }

@@ -7,18 +7,20 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/extras_json.h"
 #include "client/cli/common/terminal.h"
 #include "replog/get_many.h"
 
 const char help_read[] =
-    "usage: replog read [--from SEQ | --since TIME | --new | --consumer NAME] [--to SEQ]\n"
-    "                   [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
+    "usage: replog read [--from SEQ | --from-offset N | --since TIME | --new | --consumer NAME]\n"
+    "                   [--to SEQ] [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
     "\n"
     "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
     "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
     "\n"
     "      --from SEQ    first record (default: the first one in the log). CLUSTER:SEQ, the\n"
     "                    position that a program has saved, fails in another cluster\n"
+    "      --from-offset N  begins at this offset of a named log; its first record ever has 0\n"
     "      --since TIME  begins with the first batch that was appended then or later; TIME\n"
     "                    is like 2026-12-21T14:05:00Z, 2026-12-21 14:05 or 2026-12-21 (local\n"
     "                    time), 1h (ago), seconds since 1970, or a time_us\n"
@@ -43,6 +45,14 @@ const char help_read[] =
     "  ends_batch           true for the last record of an append\n"
     "  key, value           strings. A DELETE has no value\n"
     "  key_b64, value_b64   in Base64, instead of a key or value that is not UTF-8\n"
+    "  offset               in a named log: the number of PUT and DELETE records before it\n"
+    "  headers[].name       the name of a header. This and the next fields only if present\n"
+    "  headers[].value      its value: a string, or null\n"
+    "  headers[].value_b64  in Base64, instead of a value that is not UTF-8\n"
+    "  event_time_ms        the producer's time, in milliseconds since 1970\n"
+    "  ttl_ms               the time after which the key expires\n"
+    "  empty_key            true if the key is empty instead of missing, as Kafka permits\n"
+    "  null_value           true if the value is missing instead of empty, likewise\n"
     "  safe_seq, drop_upto  CHECKPOINT: the possible and the requested truncation\n"
     "  members[].id         CONFIG: the number of a member\n"
     "  members[].address    CONFIG: its address\n"
@@ -139,13 +149,28 @@ static void report(const replog_reader *reader, struct notes *n, uint64_t *next_
     *next_seq = 0;
 }
 
-static int read_records(struct cli *cli, const replog_read_options_v2 *all) {
+/* Adds the offset and the extras of the reader's last record to its JSON object. */
+static void extend_object(struct buffer *line, const replog_reader *reader) {
+    uint64_t offset;
+    if (line->failed) return;
+    line->size_bytes--; /* the closing brace */
+    if (replog_reader_offset(reader, &offset)) json_number_member(line, "offset", offset);
+    const replog_extras *extras = replog_reader_extras(reader);
+    if (extras) extras_json_members(line, extras);
+    buffer_u8(line, '}');
+}
+
+/* Prints the records from *offset on; if that is NULL, from the beginning in the options. */
+static int read_records(struct cli *cli, const replog_read_options_v2 *all,
+                        const uint64_t *offset) {
     const replog_read_options *o = &all->base;
     struct notes notes = {0};
     replog_reader *reader;
     replog_entry entry;
     replog_error err;
-    replog_status status = replog_reader_open_v2(cli->client, all, &reader, &err);
+    replog_status status =
+        offset ? replog_reader_open_at_offset(cli->client, *offset, all, &reader, &err)
+               : replog_reader_open_v2(cli->client, all, &reader, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -172,6 +197,7 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all) {
         if (status) break;
         buffer_clear(&line);
         cli_entry(&line, &entry, cli->json);
+        if (cli->json && cli->log) extend_object(&line, reader);
         printed = cli_print(&line);
         unflushed = true;
         if (entry.ends_batch || records + 1 == all->count)
@@ -229,10 +255,11 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"prefix", required_argument, NULL, 'p'},
                                         {"consumer", required_argument, NULL, 'c'},
                                         {"count", required_argument, NULL, 'C'},
+                                        {"from-offset", required_argument, NULL, 'o'},
                                         {0}};
     replog_read_options o = {0};
-    uint64_t count = 0;
-    bool node = false;
+    uint64_t count = 0, offset = 0;
+    bool node = false, has_offset = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'f' && !parse_from(optarg, &o)) return CLI_USAGE;
@@ -246,6 +273,9 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         }
         if (option == 'C' && !cli_number("--count", optarg, 1, UINT64_MAX, &count))
             return CLI_USAGE;
+        if (option == 'o' && !cli_number("--from-offset", optarg, 0, UINT64_MAX, &offset))
+            return CLI_USAGE;
+        if (option == 'o') has_offset = true;
         if (option == 'c') o.consumer = optarg;
         if (option == 'N') o.from_end = true;
         if (option == 'F') o.follow = true;
@@ -254,8 +284,11 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
-    if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) > 1)
-        return cli_usage("read", "use only one of --from, --since, --new and --consumer");
+    if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) + has_offset > 1)
+        return cli_usage("read",
+                         "use only one of --from, --from-offset, --since, --new and --consumer");
+    if (has_offset && !cli->log)
+        return cli_usage("read", "--from-offset needs a named log: add --log");
     if (!o.follow && o.since_us > clock_wall_us())
         fprintf(stderr, "replog: warning: the time of --since lies in the future\n");
     if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
@@ -267,7 +300,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    return read_records(cli, &(replog_read_options_v2){o, count});
+    return read_records(cli, &(replog_read_options_v2){o, count}, has_offset ? &offset : NULL);
 }
 
 static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,

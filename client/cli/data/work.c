@@ -40,6 +40,12 @@ const char help_work[] =
     "  REPLOG_JOB_KEY_B64  only set in that case: the key in base64\n"
     "  REPLOG_JOB_ATTEMPT  1 for the first lease of the job\n"
     "  REPLOG_JOB_TOKEN    a number that rises with each lease of the job\n"
+    "  REPLOG_JOB_OFFSET   the offset of the record. This and the next ones only if present\n"
+    "  REPLOG_JOB_EVENT_TIME_MS  the producer's time, in milliseconds since 1970\n"
+    "  REPLOG_JOB_HEADERS  all headers, as the array of 'replog read --json'. If that needs\n"
+    "                      128 KiB, they have name_b64 and value_b64 instead\n"
+    "  REPLOG_JOB_HEADER_NAME  the last value of a header, if it is text without control\n"
+    "                      characters. NAME has upper case, digits, and _ for - and .\n"
     "\n"
     "JSON: the worker prints nothing. Standard output belongs to COMMAND.\n"
     "\n"
@@ -143,7 +149,7 @@ static int run_job(struct work *w, const replog_job *job) {
     replog_error err;
     pid_t pid;
     int status;
-    if (job_process_start(w->command, job, &w->old_mask, &pid, &err)) {
+    if (job_process_start(w->command, w->worker, job, &w->old_mask, &pid, &err)) {
         (void)client_worker_give_back(w->worker, NULL);
         return cli_failed(err.status, err.text);
     }

@@ -12,15 +12,18 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/load.h"
 #include "client/cli/dev/load_clients.h"
+#include "client/cli/dev/load_extras.h"
 #include "client/cli/dev/load_logs.h"
 #include "client/cli/dev/load_readers.h"
 #include "client/cli/dev/load_store.h"
 
+#pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_bench[] =
     "usage: replog bench [--size B] [--batch N] [--inflight N] [--rate R] [--seconds S]\n"
     "                    [--warmup S] [--ack LEVEL] [--keyed | --if-absent] [--values KIND]\n"
     "                    [--clients N] [--logs N] [--readers N] [--idle-readers N]\n"
     "                    [--fill [FROM:]N] [--get N] [--read] [--dir DIR]\n"
+    "                    [--headers N] [--parts N] [--at TIME]\n"
     "\n"
     "Measures how many appends the cluster takes: N appends are in flight, and each\n"
     "answer starts the next one. With --rate, R appends are due every second, however\n"
@@ -48,10 +51,13 @@ const char help_bench[] =
     "      --logs N      spreads the appends over the named logs NAME/0 to NAME/N-1, where\n"
     "                    NAME is that of --log, else bench. It creates missing ones, and\n"
     "                    does not delete them. Readers are divided among the logs\n"
+    "      --parts N     divides each batch over N of these logs\n"
+    "      --headers N   headers of about 24 bytes in each record; needs a named log\n"
     "      --readers N   further clients that follow the appends; each must get them all\n"
     "      --idle-readers N  further clients that follow key prefixes without traffic\n"
     "      --fill [FROM:]N  writes N scattered keys instead; FROM skips those that\n"
     "                    an earlier --fill FROM has written\n"
+    "      --at TIME     with --fill: record i of a batch (up to 64) is a timer for TIME + i ms\n"
     "      --get N       gets random ones of the first N keys of --fill instead; with\n"
     "                    --fill, one thread does so during it, and for S seconds after it\n"
     "      --read        reads the log from its first record instead, for up to S seconds\n"
@@ -315,6 +321,7 @@ static replog_status run_appends(struct bench *b, const replog_client_options *o
     b->load.json = b->values && strcmp(b->values, "json") == 0;
     if (!status && b->n_logs)
         status = bench_logs_open(&b->load, b->cli->log ? b->cli->log : "bench", b->n_logs, err);
+    if (!status) status = bench_extras_create(&b->load, err);
     if (!status) status = append_with_readers(b, err);
     bench_logs_close(&b->load);
     for (uint64_t i = 1; i < n; i++) replog_client_close(b->load.clients[i]);
@@ -323,6 +330,7 @@ static replog_status run_appends(struct bench *b, const replog_client_options *o
 
 static replog_status run_fill(struct bench *b, replog_error *err) {
     replog_client *getter = NULL; /* its gets must not queue after the appends */
+    if (bench_extras_create(&b->load, err)) return err->status;
     if (b->keys.get_to && cli_open_client(b->cli, NULL, &getter, err)) return err->status;
     replog_status status = bench_fill(&b->load, &b->keys, getter, &b->figures, &b->gets, err);
     replog_client_close(getter);
@@ -342,6 +350,7 @@ static int run_load(struct bench *b) {
     replog_status status = b->keys.fill_to  ? run_fill(b, &err)
                            : b->keys.get_to ? bench_get(&b->load, &b->keys, &b->figures, &err)
                                             : run_appends(b, &o, &err);
+    bench_extras_free(&b->load);
     free(b->load.clients);
     return status ? cli_failed(status, err.text) : report(b);
 }
@@ -356,25 +365,18 @@ static int run_reads(struct bench *b) {
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
-static const struct option own[] = {{"size", required_argument, NULL, 's'},
-                                    {"batch", required_argument, NULL, 'b'},
-                                    {"inflight", required_argument, NULL, 'i'},
-                                    {"rate", required_argument, NULL, 'R'},
-                                    {"seconds", required_argument, NULL, 'S'},
-                                    {"warmup", required_argument, NULL, 'w'},
-                                    {"ack", required_argument, NULL, 'a'},
-                                    {"keyed", no_argument, NULL, 'k'},
-                                    {"if-absent", no_argument, NULL, 'A'},
-                                    {"read", no_argument, NULL, 'r'},
-                                    {"dir", required_argument, NULL, 'd'},
-                                    {"clients", required_argument, NULL, 'c'},
-                                    {"logs", required_argument, NULL, 'L'},
-                                    {"readers", required_argument, NULL, 'F'},
-                                    {"idle-readers", required_argument, NULL, 'I'},
-                                    {"fill", required_argument, NULL, 'f'},
-                                    {"get", required_argument, NULL, 'g'},
-                                    {"values", required_argument, NULL, 'v'},
-                                    {0}};
+static const struct option own[] = {
+    {"size", required_argument, NULL, 's'},         {"batch", required_argument, NULL, 'b'},
+    {"inflight", required_argument, NULL, 'i'},     {"rate", required_argument, NULL, 'R'},
+    {"seconds", required_argument, NULL, 'S'},      {"warmup", required_argument, NULL, 'w'},
+    {"ack", required_argument, NULL, 'a'},          {"keyed", no_argument, NULL, 'k'},
+    {"if-absent", no_argument, NULL, 'A'},          {"read", no_argument, NULL, 'r'},
+    {"dir", required_argument, NULL, 'd'},          {"clients", required_argument, NULL, 'c'},
+    {"logs", required_argument, NULL, 'L'},         {"readers", required_argument, NULL, 'F'},
+    {"idle-readers", required_argument, NULL, 'I'}, {"fill", required_argument, NULL, 'f'},
+    {"get", required_argument, NULL, 'g'},          {"values", required_argument, NULL, 'v'},
+    {"headers", required_argument, NULL, 'H'},      {"parts", required_argument, NULL, 'P'},
+    {"at", required_argument, NULL, 'T'},           {0}};
 
 static bool take_fill(struct bench_keys *keys, const char *text) {
     const char *colon = strchr(text, ':');
@@ -427,6 +429,12 @@ static bool take_option(struct bench *b, int option) {
         return take_fill(&b->keys, optarg);
     case 'g':
         return cli_number("--get", optarg, 1, MAX_KEYS, &b->keys.get_to);
+    case 'H':
+        return cli_number("--headers", optarg, 0, REPLOG_MAX_HEADERS, &load->n_headers);
+    case 'P':
+        return cli_number("--parts", optarg, 1, REPLOG_MAX_PARTS, &load->n_parts);
+    case 'T':
+        return cli_due_time(optarg, &load->at_ms);
     default:
         return false;
     }
@@ -441,7 +449,9 @@ static const char *other_option(const bool *given, const char *accepted) {
 
 /* Rejects options that contradict each other. `given` is indexed by their letters. */
 static int check_options(const struct bench *b, const bool *given) {
-    const char *other = other_option(given, b->read ? "rS" : b->keys.fill_to ? "fgsbiaS" : "gbiSw");
+    const char *other = other_option(given, b->read           ? "rS"
+                                            : b->keys.fill_to ? "fgsbiaSHT"
+                                                              : "gbiSw");
     if (other && b->read)
         return cli_usage("bench", "--%s is for %s, not for --read", other,
                          strcmp(other, "get") ? "appends" : "the store");
@@ -468,11 +478,24 @@ static int check_options(const struct bench *b, const bool *given) {
     return CLI_DONE;
 }
 
+static int check_extras(const struct bench *b) {
+    const struct bench_load *load = &b->load;
+    if ((load->n_headers || load->at_ms) && !b->cli->log && !b->n_logs)
+        return cli_usage("bench", "--headers and --at need a named log: add --log");
+    if (load->n_parts > 1 && load->n_parts > min_u64(b->n_logs, load->batch))
+        return cli_usage("bench", "--parts needs --logs and --batch of at least %" PRIu64,
+                         load->n_parts);
+    if (load->at_ms && (!b->keys.fill_to || b->keys.get_to || load->batch > REPLOG_MAX_PARTS))
+        return cli_usage("bench", "--at needs --fill without --get, and a --batch of at most %u",
+                         REPLOG_MAX_PARTS);
+    return CLI_DONE;
+}
+
 /* Derives the load from the options, with the defaults that depend on other options. */
 static void complete_load(struct bench *b) {
     struct bench_load *load = &b->load;
     const char *tmp = getenv("TMPDIR");
-    if (!load->batch) load->batch = b->keys.fill_to ? 100 : 1;
+    if (!load->batch) load->batch = load->at_ms ? REPLOG_MAX_PARTS : b->keys.fill_to ? 100 : 1;
     if (!load->inflight)
         load->inflight = b->keys.fill_to  ? 16
                          : b->keys.get_to ? 32
@@ -490,14 +513,15 @@ static void complete_load(struct bench *b) {
 int cmd_bench(struct cli *cli, int argc, char **argv) {
     static struct bench b;
     bool given[128] = {false};
-    b = (struct bench){.cli = cli, .load = {.size_bytes = 1024}, .seconds = 5, .warmup_s = 1};
+    b = (struct bench){
+        .cli = cli, .load = {.size_bytes = 1024, .n_parts = 1}, .seconds = 5, .warmup_s = 1};
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (!take_option(&b, option)) return CLI_USAGE;
         given[option] = true;
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("bench", "unexpected argument '%s'", argv[optind]);
-    if (check_options(&b, given)) return CLI_USAGE;
+    if (check_options(&b, given) || check_extras(&b)) return CLI_USAGE;
     complete_load(&b);
     cli_catch_signals();
     return b.read ? run_reads(&b) : run_load(&b);

@@ -55,16 +55,33 @@ static size_t write_key(const struct run *r, uint64_t number, uint64_t i, char k
     return (size_t)snprintf(key, KEY_BYTES, "bench-%016" PRIx64, rng_next(&state));
 }
 
-static bool fill(const struct run *r, replog_batch *batch, uint64_t number, const char *value,
+/* Returns the extras of record i of a batch, whose first part belongs to the log of `target`. */
+static const replog_extras *extras_of(const struct bench_load *load, uint64_t target, uint64_t i) {
+    return load->extras[(target + i * load->n_parts / load->batch) % load->n_extras];
+}
+
+/* Adds the records of an acknowledged batch to the counts of their logs. */
+static void count_parts(const struct bench_load *load, uint64_t target) {
+    for (uint64_t part = 0, begin = 0; part < load->n_parts; part++) {
+        uint64_t end = ((part + 1) * load->batch + load->n_parts - 1) / load->n_parts;
+        load->log_acknowledged[(target + part) % load->n_logs] += end - begin;
+        begin = end;
+    }
+}
+
+static bool fill(const struct run *r, const struct slot *slot, const char *value,
                  replog_error *err) {
     const struct bench_load *load = r->load;
+    replog_batch *batch = slot->batch;
+    uint64_t number = slot->number;
     replog_batch_clear(batch);
     for (uint64_t i = 0; i < load->batch; i++) {
         char key[KEY_BYTES];
         size_t key_bytes = load->keyed ? write_key(r, number, i, key) : 0;
         uint64_t state = number * load->batch + i;
         size_t at = load->varies && value == r->value ? rng_next(&state) % POOL_BYTES : 0;
-        if (replog_batch_put(batch, key, key_bytes, value + at, load->size_bytes, err))
+        const replog_extras *extras = load->extras ? extras_of(load, slot->target, i) : NULL;
+        if (replog_batch_put_with(batch, key, key_bytes, value + at, load->size_bytes, extras, err))
             return false;
     }
     return true;
@@ -76,7 +93,7 @@ static bool fill_stamped(struct run *r, const struct slot *slot, replog_error *e
     struct bench_stamp stamp = {.tag = r->load->tag, .due_ns = measured ? slot->due_ns : 0};
     mutex_lock(&r->mu);
     memcpy(r->stamped, &stamp, sizeof stamp);
-    bool ok = fill(r, slot->batch, slot->number, r->stamped, err);
+    bool ok = fill(r, slot, r->stamped, err);
     mutex_unlock(&r->mu);
     return ok;
 }
@@ -133,8 +150,7 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
     mutex_lock(&r->mu);
     if (!status) {
         r->figures->acknowledged += r->load->batch;
-        if (r->load->logs)
-            r->load->log_acknowledged[slot->target % r->load->n_logs] += r->load->batch;
+        if (r->load->logs) count_parts(r->load, slot->target);
         r->counted[slot->client] += counted;
         if (result->last_seq > r->last_seq) r->last_seq = result->last_seq;
     }
@@ -154,9 +170,9 @@ static void start(struct slot *slot, uint64_t due_ns) {
     replog_error err;
     slot->due_ns = due_ns;
     slot->number += r->n_slots;
-    bool ok = r->load->tag
-                  ? fill_stamped(r, slot, &err)
-                  : slot->batch == r->plain || fill(r, slot->batch, slot->number, r->value, &err);
+    slot->target = target_of(r->load, slot->client, r->load->rate ? r->n_sent : slot->number);
+    bool ok = r->load->tag ? fill_stamped(r, slot, &err)
+                           : slot->batch == r->plain || fill(r, slot, r->value, &err);
     char key[KEY_BYTES];
     replog_condition is_absent = {.key = key};
     replog_append_options options = r->load->append;
@@ -165,7 +181,6 @@ static void start(struct slot *slot, uint64_t due_ns) {
         options.conditions = &is_absent;
         options.n_conditions = 1;
     }
-    slot->target = target_of(r->load, slot->client, r->load->rate ? r->n_sent : slot->number);
     replog_client *client = target_at(r->load, slot->target);
     if (ok && !replog_append_async(client, slot->batch, &options, on_answer, slot, &err)) return;
     note_error(r, &err);
@@ -291,7 +306,7 @@ static bool prepare(struct run *r, replog_error *err) {
         slot->batch = replog_batch_new();
         if (!slot->batch) return false;
     }
-    return fill(r, r->plain, 0, r->value, err);
+    return fill(r, &(struct slot){.batch = r->plain}, r->value, err);
 }
 
 /* The state at the last progress line, for the rate since then. */
@@ -338,7 +353,8 @@ static uint64_t wait_for_end(struct run *r) {
 }
 
 uint64_t bench_append_bytes(const struct bench_load *load) {
-    return load->batch * (load->size_bytes + 128);
+    uint64_t name_bytes = load->n_parts > 1 ? REPLOG_MAX_NAME_BYTES : 0;
+    return load->batch * (load->size_bytes + 128 + 40 * load->n_headers + name_bytes);
 }
 
 void bench_drain(const struct bench_load *load) {

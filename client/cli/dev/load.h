@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "client/cli/common/histogram.h"
-#include "replog/client.h"
+#include "replog/records.h"
 
 struct bench_load {
     replog_client **clients;
@@ -25,6 +25,12 @@ struct bench_load {
     const char *log_prefix;
     uint64_t n_logs;            /* handle i belongs to log i % n_logs */
     uint64_t *log_acknowledged; /* records of each log; a run adds its own */
+    uint64_t n_headers;         /* of each record */
+    uint64_t n_parts;           /* successive logs that share a batch; at least 1 */
+    uint64_t at_ms;             /* the due time of the first record of each batch; 0: none */
+    /* With parts, those of each log; with at_ms, of each record of a batch; otherwise up to one. */
+    replog_extras **extras;
+    uint64_t n_extras;
     replog_append_options append;
     uint64_t size_bytes; /* of a value */
     uint64_t batch;      /* records in one append */

@@ -172,7 +172,10 @@ static replog_status send_keys(struct import *im, replog_batch *batch, uint64_t 
         char key[KEY_BYTES];
         uint64_t seed = ~number, state = rng_next(&seed);
         for (uint64_t i = 0; i * 8 < load->size_bytes; i++) value[i] = rng_next(&state);
-        if (replog_batch_put(batch, key, write_key(number, key), value, load->size_bytes, err))
+        const replog_extras *extras =
+            load->extras ? load->extras[(number - first) % load->n_extras] : NULL;
+        if (replog_batch_put_with(batch, key, write_key(number, key), value, load->size_bytes,
+                                  extras, err))
             return err->status;
     }
     struct sent *sent = malloc(sizeof *sent);

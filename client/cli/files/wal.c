@@ -8,7 +8,9 @@
 #include "base/error.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/extras_json.h"
 #include "record/archive_record.h"
+#include "record/block_parts.h"
 #include "record/control_record.h"
 #include "record/levels.h"
 #include "record/log_record.h"
@@ -35,7 +37,9 @@ const char help_wal[] =
     "and a CARRY record copies old blocks of the default log into the store. A WORK record\n"
     "lists jobs of a shared consumer as SEQ:STATE:ATTEMPTS, and its seq is the token of its\n"
     "leases. The last record of a batch that finishes a job has a field with that job.\n"
-    "An ARCHIVE record changes the list of objects in the archive.\n"
+    "An ARCHIVE record changes the list of objects in the archive. Headers and the like\n"
+    "follow extras= as JSON. A record for later appears twice: with timer=set, and with\n"
+    "timer=fired when it enters its log.\n"
     "      --from SEQ  first record\n"
     "      --follow    waits for new records at the end of the log, until interrupted\n"
     "If the log is damaged, verify and dump end with DATA_LOSS and exit status 1; dump\n"
@@ -70,6 +74,9 @@ const char help_wal[] =
     "named log also has its name in \"log\". A LOG record has \"change\": create, set, delete,\n"
     "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
     "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n"
+    "Records have no offset, but a create may have first_offset. \"timer\" is set, fired,\n"
+    "expired, cancelled or outdated. It comes with due_us, and with at_ms or timer_seq,\n"
+    "the last seq of the records that have set it.\n"
     "An ARCHIVE record has \"change\", and after_seq and upto_seq for add and rewrite.\n"
     "A WORK record has consumer_name, next_seq, the numbers open and parked, and the text\n"
     "jobs. The end of a job's results has job_seq, job_token, job_consumer and job_log.\n";
@@ -240,6 +247,7 @@ struct dump {
     struct cli *cli;
     uint64_t from;
     struct buffer line, members;
+    size_t plain_bytes; /* of the line before add_fields */
     bool stdout_gone;
 };
 
@@ -273,6 +281,7 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
     if (creates || (r.flags & LOG_SETS_MS)) add_number(d, "retain_ms", r.retain_ms);
     if (creates || (r.flags & LOG_SETS_BYTES)) add_number(d, "retain_bytes", r.retain_bytes);
     if (creates) add_number(d, "no_kv", (r.flags & LOG_NO_KV) != 0);
+    if (creates && r.mark.records) add_number(d, "first_offset", r.mark.records);
     if (r.seq) add_number(d, "upto_seq", r.change == LOG_TRIM ? r.seq - 1 : r.seq);
     return REPLOG_OK;
 }
@@ -332,37 +341,88 @@ static void add_name(struct dump *d, const char *field, struct slice name) {
     add_text(d, field, text);
 }
 
+/* Begins a further field of a text line. */
+static void begin_field(struct dump *d) {
+    if (d->cli->json || d->line.failed) return;
+    if (d->line.size_bytes > d->plain_bytes) d->line.size_bytes--; /* the last space */
+    buffer_u8(&d->line, '\t');
+}
+
+/* Converts stored extras to those that a reader would return. */
+static replog_status to_extras(struct extras stored, replog_extras *extras, replog_error *err) {
+    replog_status status =
+        stored.ttl_ms ? replog_extras_set_ttl(extras, stored.ttl_ms, err) : REPLOG_OK;
+    if (stored.flags & EXTRA_TIME) replog_extras_set_event_time(extras, stored.time_ms);
+    replog_extras_set_empty_key(extras, stored.flags & EXTRA_EMPTY_KEY);
+    replog_extras_set_null_value(extras, stored.flags & EXTRA_NULL_VALUE);
+    for (struct record_header h; !status && extras_next_header(&stored.headers, &h);)
+        status = replog_extras_add_header(extras, (const char *)h.name.data, h.name.size_bytes,
+                                          h.is_null ? NULL : h.value.data, h.value.size_bytes, err);
+    return status;
+}
+
+static replog_status add_extras(struct dump *d, struct extras stored, replog_error *err) {
+    if (!stored.flags) return REPLOG_OK;
+    replog_extras *extras = replog_extras_new();
+    replog_status status =
+        extras ? to_extras(stored, extras, err) : error_no_memory(err, "a record");
+    begin_field(d);
+    if (!d->cli->json) buffer_printf(&d->line, "extras={");
+    extras_json_members(&d->line, extras);
+    if (!d->cli->json) buffer_printf(&d->line, "} ");
+    replog_extras_free(extras);
+    return status;
+}
+
+static void add_timer(struct dump *d, const struct block_header *header, const struct part *part) {
+    static const char *const names[] = {
+        [PART_AT] = "set",          [PART_AFTER] = "set",           [PART_FIRED] = "fired",
+        [PART_EXPIRED] = "expired", [PART_CANCELLED] = "cancelled", [PART_OUTDATED] = "outdated"};
+    uint64_t due_us = part->time_us + (part->kind == PART_AFTER ? header->timestamp_us : 0);
+    if (part->kind == PART_AT) due_us = max_u64(due_us, header->timestamp_us);
+    begin_field(d);
+    add_text(d, "timer", names[part->kind]);
+    add_number(d, "due_us", due_us);
+    if (part_ends_timer(part))
+        add_number(d, "timer_seq", part->timer_seq);
+    else if (d->cli->json) /* an import must not append the record early */
+        add_number(d, "at_ms", (due_us + 999) / 1000);
+}
+
 static void add_job(struct dump *d, struct block_job job) {
-    if (!d->cli->json) buffer_u8(&d->line, '\t');
+    begin_field(d);
     add_number(d, "job_seq", job.seq);
     add_number(d, "job_token", job.token);
     add_name(d, "job_consumer", job.consumer);
     if (job.log.size_bytes) add_name(d, "job_log", job.log);
 }
 
-/* Extends the line of a record from a block with BLOCK_LOG or BLOCK_JOB. As text, the job and the
- * name of the log are further fields. */
+/* Extends the line of a record from a block with BLOCK_LOG or BLOCK_JOB. As text, the extras, the
+ * timer, the job and the name of the log are further fields. `part` is zero without BLOCK_PARTS. */
 static replog_status add_fields(struct dump *d, const replog_record *record,
                                 const struct block_header *header, const uint8_t *bytes,
-                                replog_error *err) {
-    struct slice log = {0};
+                                const struct part *part, replog_error *err) {
+    struct slice log = part->log;
     struct buffer *b = &d->line;
     replog_status status = REPLOG_OK;
     if (b->failed) return error_no_memory(err, "a record");
-    if (header->flags & BLOCK_LOG) log = block_log_name(bytes, header->length);
+    if ((header->flags & BLOCK_LOG) && !log.size_bytes) log = block_log_name(bytes, header->length);
     if (d->cli->json) b->size_bytes--; /* the closing brace */
-    size_t plain_bytes = b->size_bytes;
+    d->plain_bytes = b->size_bytes;
     if (record->op == REPLOG_OP_LOG) status = add_change(d, record, err);
     if (record->op == REPLOG_OP_CARRY) status = add_carry(d, record, err);
     if (record->op == REPLOG_OP_ARCHIVE) status = add_archive(d, record, err);
     if (record->op == REPLOG_OP_WORK) status = add_work(d, record, err);
+    if (!status && (header->flags & BLOCK_EXTRAS))
+        status = add_extras(d, block_extras_of(record), err);
+    if (part->kind != PART_PLAIN) add_timer(d, header, part);
     if ((header->flags & BLOCK_JOB) && record->seq == block_last_seq(header))
         add_job(d, block_job_of(bytes, header->length, header->flags));
     if (d->cli->json) {
         if (log.size_bytes) add_name(d, "log", log);
         buffer_u8(b, '}');
     } else {
-        if (b->size_bytes > plain_bytes) b->size_bytes--; /* the last space */
+        if (b->size_bytes > d->plain_bytes) b->size_bytes--; /* the last space */
         if (log.size_bytes)
             buffer_printf(b, "\tlog=%.*s", (int)log.size_bytes, (const char *)log.data);
     }
@@ -372,9 +432,13 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
 static replog_status dump_block(struct dump *d, const struct block_header *header,
                                 const uint8_t *bytes, replog_error *err) {
     struct block_walk at = {0};
+    struct part_walk parts = {0};
+    struct part part = {0};
     replog_record record;
     while (!d->stdout_gone && block_next(bytes, header, &at, &record)) {
         replog_entry e;
+        if ((header->flags & BLOCK_PARTS) && record.seq >= part.first_seq + part.n_records)
+            (void)parts_next(bytes, header, &parts, &part);
         if (record.seq < d->from) continue;
         replog_status status = to_entry(&record, &d->members, &e, err);
         if (status) return status;
@@ -383,7 +447,7 @@ static replog_status dump_block(struct dump *d, const struct block_header *heade
         buffer_clear(&d->line);
         cli_entry(&d->line, &e, d->cli->json);
         if (header->flags & (BLOCK_LOG | BLOCK_JOB))
-            status = add_fields(d, &record, header, bytes, err);
+            status = add_fields(d, &record, header, bytes, &part, err);
         if (status) return status;
         d->stdout_gone = !cli_print(&d->line);
     }

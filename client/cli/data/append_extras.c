@@ -1,0 +1,113 @@
+#include "client/cli/data/append_extras.h"
+
+enum {
+    PLAUSIBLE_MS = 1000,
+    SECONDS_DIGITS = 10 /* of a time since 1970 */
+};
+
+/* Returns true for REPLOG_OK. Otherwise prints the error. */
+static bool accepts(const char *option, replog_status status, const replog_error *err) {
+    if (status) cli_usage(NULL, "%s: %s", option, err->text);
+    return !status;
+}
+
+bool append_extras_take_header(struct extra_options *o, const char *text) {
+    if (o->n_headers < REPLOG_MAX_HEADERS) {
+        o->headers[o->n_headers++] = text;
+        return true;
+    }
+    cli_usage(NULL, "more than %u headers: move some into the value", REPLOG_MAX_HEADERS);
+    return false;
+}
+
+static bool add_header(replog_extras *extras, const char *text) {
+    replog_error err;
+    size_t name_bytes = strcspn(text, "=");
+    if (!text[name_bytes]) {
+        cli_usage(NULL, "--header needs NAME=VALUE, got '%.200s'", text);
+        return false;
+    }
+    const char *value = text + name_bytes + 1;
+    return accepts("--header",
+                   replog_extras_add_header(extras, text, name_bytes, value, strlen(value), &err),
+                   &err);
+}
+
+/* Sets the timeout and returns true if --timeout accepts the text. Prints nothing. */
+static bool try_timeout(struct cli *cli, const char *text) {
+    uint64_t ms;
+    if (quantity_parse(text, UNIT_MS, 1, UINT32_MAX, &ms, NULL)) return false;
+    cli->timeout_ms = (uint32_t)ms;
+    return true;
+}
+
+void append_extras_take_time(struct extra_options *o, struct cli *cli, const char *text) {
+    bool is_seconds =
+        strspn(text, "0123456789") == SECONDS_DIGITS && !text[strspn(text, "0123456789.")];
+    if (!is_seconds && try_timeout(cli, text))
+        o->time_as_timeout = text;
+    else
+        o->time = text;
+}
+
+static bool set_time(replog_extras *extras, const char *text) {
+    uint64_t time_us;
+    if (!cli_time("--time", text, &time_us)) return false;
+    replog_extras_set_event_time(extras, (int64_t)(time_us / 1000));
+    if (time_us || strcmp(text, "0") == 0) return true;
+    cli_usage(NULL, "--time must be 0, or after the beginning of 1970: for earlier times, use "
+                    "\"event_time_ms\" with --format json");
+    return false;
+}
+
+static bool parse_duration(const char *option, const char *text, uint64_t low, uint64_t *ms) {
+    if (!cli_quantity(option, text, UNIT_MS, low, REPLOG_MAX_DELAY_MS, ms)) return false;
+    cli_doubt(option, text, UNIT_MS, PLAUSIBLE_MS);
+    return true;
+}
+
+static bool set_immediate(const struct extra_options *o, replog_extras *extras) {
+    replog_error err;
+    uint64_t ms;
+    for (size_t i = 0; i < o->n_headers; i++)
+        if (!add_header(extras, o->headers[i])) return false;
+    if (o->time && !set_time(extras, o->time)) return false;
+    return !o->ttl || (parse_duration("--ttl", o->ttl, 1, &ms) &&
+                       accepts("--ttl", replog_extras_set_ttl(extras, ms, &err), &err));
+}
+
+static bool set_timer(const struct extra_options *o, replog_extras *extras) {
+    replog_error err;
+    uint64_t ms;
+    if (o->delay)
+        return parse_duration("--delay", o->delay, 0, &ms) &&
+               accepts("--delay", replog_extras_set_delay(extras, ms, &err), &err);
+    return !o->at || (cli_due_time(o->at, &ms) &&
+                      accepts("--at", replog_extras_set_due(extras, (int64_t)ms, &err), &err));
+}
+
+bool append_extras_parse(struct extra_options *o, struct cli *cli, bool is_named,
+                         struct append_defaults *defaults) {
+    replog_error err;
+    if (o->time && !is_named && try_timeout(cli, o->time)) o->time = NULL;
+    if (o->time_as_timeout && is_named)
+        fprintf(stderr,
+                "replog: warning: --time %s means --timeout: write an event time as a date, or "
+                "like '1h ago'\n",
+                o->time_as_timeout);
+    if (!o->n_headers && !o->time && !o->ttl && !o->delay && !o->at) return true;
+    defaults->immediate = replog_extras_new();
+    defaults->all = replog_extras_new();
+    if (!is_named)
+        cli_usage(NULL, "--header, --time, --ttl, --delay and --at need a named log: add --log");
+    else if (o->delay && o->at)
+        cli_usage(NULL, "--delay and --at exclude each other");
+    else if (!defaults->immediate || !defaults->all)
+        cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    else
+        return set_immediate(o, defaults->immediate) &&
+               accepts("--header", replog_extras_copy(defaults->all, defaults->immediate, &err),
+                       &err) &&
+               set_timer(o, defaults->all);
+    return false;
+}
