@@ -36,6 +36,34 @@ const results = [], callbacks = [];
 let log = client, reader, records, outcome, cause, follows, waiting, followers = [];
 let listSize; // of the reader's loop; undefined: it returns single records
 let producer, newWorker, jobLoop, batchSize, batch;
+let showsExtras, lastRecord;
+
+const isItem = (word) => /^(put|delete|if):/.test(word);
+
+/** Returns the kind, the key, the value or seq, and the options of an item. */
+function parseItem(item) {
+  const [head, ...words] = item.split(","), [kind, key, rest] = head.split(":"), options = {};
+  for (const [name, value] of words.map((word) => word.split(/=(.*)/s))) {
+    if (name === "h") {
+      const [header, data] = value.split(":");
+      (options.headers ??= []).push([`${bytes(header)}`, data === "-" ? null : bytes(data)]);
+    } else if (name === "time") options.eventTimeMs = BigInt(value);
+    else if (name === "at") options.at = new Date(Number(value));
+    else if (name === "log") options.log = value;
+    else options[`${name}Ms`] = Number(value);
+  }
+  return [kind, bytes(key), rest, words.length ? options : undefined];
+}
+
+/** Returns the arguments of `append` or `done`. */
+function parseBatch(words, further) {
+  const writes = [], conditions = [];
+  for (const [kind, key, rest, options] of words.filter(isItem).map(parseItem)) {
+    if (kind === "if") conditions.push({ key, seq: BigInt(rest), ...options });
+    else writes.push(kind === "put" ? put(key, bytes(rest), options) : del(key, options));
+  }
+  return [writes, { conditions, ...further }];
+}
 
 /** Returns the value of a promise, or undefined after an optional time limit. */
 function within(limitMs, promise) {
@@ -77,8 +105,16 @@ function printFailure(error) {
   print("failed", error.status, error.outcome, error.actualSeq ?? 0, error.message);
 }
 
-const printRecord = (r) =>
-  print("record", r.seq, r.op.toLowerCase(), hex(r.key), hex(r.value), Number(r.endsBatch));
+const hexOrNone = (data) => (data ? hex(data) : "-");
+const extrasOf = (r) => (!showsExtras ? [] : [r.offset ?? "-", r.eventTimeMs ?? "-", r.ttlMs ?? "-",
+  ...r.headers.map(([name, value]) => `${hex(Buffer.from(name))}:${hexOrNone(value)}`)]);
+
+function printRecord(r) {
+  lastRecord = r;
+  print("record", r.seq, r.op.toLowerCase(), hex(r.key), hex(r.value), Number(r.endsBatch),
+    ...extrasOf(r));
+}
+
 const loopOf = (source) => source[Symbol.asyncIterator]();
 const awaitRecord = (loop) => loop.next().then(() => ({ loop }), (error) => ({ error }));
 
@@ -103,14 +139,9 @@ const drops = [
 // Each command returns the words after "ok".
 const commands = {
   async submit(...words) {
-    const { ack } = settings(words), items = words.filter((word) => !word.startsWith("ack="));
-    const writes = [], conditions = [];
-    for (const [kind, key, rest] of items.map((item) => item.split(":"))) {
-      if (kind === "if") conditions.push({ key: bytes(key), seq: BigInt(rest) });
-      else writes.push(kind === "put" ? put(bytes(key), bytes(rest)) : del(bytes(key)));
-    }
+    const { ack } = settings(words);
     const target = log, ready = target.ready();
-    results.push(ready.then(() => target.append(writes, { conditions, ack })).then(
+    results.push(ready.then(() => target.append(...parseBatch(words, { ack }))).then(
       (result) => ["appended", result.firstSeq, result.lastSeq],
       (error) => error));
     await Promise.allSettled([ready]);
@@ -133,23 +164,26 @@ const commands = {
     if (!pair) throw new ReplogError("NOT_FOUND", "no such key", undefined, { code: "no-key" });
     return [hex(pair.value), pair.seq];
   },
-  async "get-many"(...keys) {
-    const pairs = await log.getMany(keys.map(bytes));
+  async "get-many"(...words) {
+    const keys = words.filter((word) => !word.includes("=")).map(bytes);
+    const pairs = await log.getMany(keys, { stale: words.includes("stale=1") });
     for (const pair of pairs) print(...(pair ? ["value", hex(pair.value), pair.seq] : ["absent"]));
     return [pairs.asOfSeq];
   },
   producer(...words) {
-    const { max_bytes: size, timeout_ms: ms } = settings(words);
-    producer = log.producer({ maxBytes: optional(size), timeoutMs: optional(ms) });
+    const { max_bytes: size, batch_bytes: limit, timeout_ms: ms } = settings(words);
+    producer = log.producer(
+      { maxBytes: optional(size), batchBytes: optional(limit), timeoutMs: optional(ms) });
   },
   async send(...words) {
     const { count, silent } = settings(words);
     const onDone = silent === "1" ? undefined : (error, seq) => callbacks.push(error ?? seq);
-    for (const item of words.filter((word) => !word.includes("="))) {
-      const [kind, first, second] = item.split(":");
-      const key = bytes(first), value = kind === "put" ? bytes(second) : null;
-      for (let i = 0; i < Number(count ?? 1); i++)
-        await producer.send(count ? Buffer.concat([key, Buffer.from(`${i}`)]) : key, value, onDone);
+    for (const [kind, key, rest, options] of words.filter(isItem).map(parseItem)) {
+      const value = kind === "put" ? bytes(rest) : null;
+      for (let i = 0; i < Number(count ?? 1); i++) {
+        const numbered = count ? Buffer.concat([key, Buffer.from(`${i}`)]) : key;
+        await producer.send(numbered, value, options, onDone);
+      }
     }
   },
   async flush(...words) {
@@ -177,7 +211,8 @@ const commands = {
     } finally {
       if (!batch) await endJobLoop();
     }
-    for (const job of batch ?? []) print("job", job.seq, hex(job.key), hex(job.value), job.attempt);
+    for (const job of batch ?? [])
+      print("job", job.seq, hex(job.key), hex(job.value), job.attempt, ...extrasOf(job));
   },
   async finish(...words) {
     try {
@@ -191,6 +226,23 @@ const commands = {
       for (const job of batch) if (job.lost) print("lost", job.seq);
     }
   },
+  async done(...words) {
+    await batch[0].done(...parseBatch(words));
+  },
+  release: (ms, one) => (one === "one=1" ? batch[0] : batch).release({ delayMs: Number(ms) }),
+  extras() {
+    showsExtras = true;
+  },
+  header: (name) => [hexOrNone(lastRecord.header(`${bytes(name)}`))],
+  async timers() {
+    for await (const t of log.timers())
+      print("timer", t.seq, t.dueUs, t.kind, t.records, t.bytes, hex(t.key));
+  },
+  "cancel-timer": async (seq) => [Number(await log.cancelTimer(BigInt(seq)))],
+  async "log-timers"(name) {
+    const info = (await client.logs(name)).find((l) => l.name === name);
+    return [info.timers, info.timerBytes, info.timerLateMs];
+  },
   async scan(prefix, ...words) {
     const { limit, reverse } = settings(words);
     const scan =
@@ -199,8 +251,8 @@ const commands = {
     return [scan.asOfSeq];
   },
   async open(...words) {
-    const { from = 0, cluster = 0, consumer, prefix = "x", follow, since = 0, end, count, at } =
-      settings(words);
+    const { from = 0, cluster = 0, consumer, prefix = "x", follow, since = 0, end, count, at,
+      offset } = settings(words);
     const { clusterId, nextSeq } =
       at === undefined ? { clusterId: BigInt(cluster), nextSeq: BigInt(from) } : parsePosition(at);
     const old = reader;
@@ -208,6 +260,7 @@ const commands = {
     follows = follow === "1";
     await old?.close();
     reader = log.read({ fromSeq: nextSeq, clusterId, consumer,
+      fromOffset: offset && BigInt(offset),
       prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
       count: optional(count) });
     await reader.ready().catch(() => {}); // `next` tries again, and reports the error
@@ -230,6 +283,7 @@ const commands = {
     const step = await nextStep(limitMs);
     if (step?.value) printRecord(step.value);
   },
+  "poll-batch": (_, limitMs) => commands.poll(limitMs),
   position(...words) {
     const { position } = reader;
     if (settings(words).text) return [formatPosition(position)];

@@ -42,14 +42,20 @@ function concernsOneLog(error: ReplogError): boolean {
     && ["NOT_FOUND", "PERMISSION_DENIED", "UNIMPLEMENTED"].includes(error.status);
 }
 
+/** Returns true if an old or absent member prevents the extras of an append. Its session lives. */
+function concernsExtras(error: ReplogError): boolean {
+  return error instanceof MemberError && error.outcome === "not-applied" && isRefusal(error)
+    && (error.code === "unknown-field" || error.code === "old-members");
+}
+
 /** Returns the result of an append according to its reply. */
 function resultOf({ log = "", jobSeq = 0n }: Pending, reply: Replies["AppendStream"]) {
   if (reply.noLog) return noLog(log);
   if (reply.noLease) return new LeaseLost(jobSeq);
   if (reply.noKv) {
     return new ReplogError("FAILED_PRECONDITION",
-      `log ${log} keeps no keys (noKv): use only a condition with an empty key`, "not-applied",
-      { code: "no-kv" });
+      `log ${log} keeps no keys (noKv): use only a condition with an empty key, and no ttlMs`,
+      "not-applied", { code: "no-kv" });
   }
   if (reply.failedCondition) return new ConditionFailed(reply.failedCondition - 1, reply.actualSeq);
   return { firstSeq: reply.firstSeq, lastSeq: reply.lastSeq };
@@ -303,14 +309,15 @@ export class Appender {
   }
 
   /**
-   * Fails the first append alone, if its log was refused. Returns false for any other error. If its
-   * number may be in the log, the next append skips it: see `#closeGap`.
+   * Fails the first append alone, if its log or its extras were refused. Returns false for any
+   * other error. If its number may be in the log, the next append skips it: see `#closeGap`.
    */
   #refuseLog(error: ReplogError, service: Service): boolean {
     const { active } = this.window, [first] = active;
     const isOld = error.status === "UNIMPLEMENTED";
     const delaysNamed = error.status === "PERMISSION_DENIED" && active.some((p) => p.needsLogs);
-    if (!concernsOneLog(error) || (service === "Log" && !delaysNamed)) return false;
+    const failsAlone = concernsOneLog(error) || concernsExtras(error);
+    if (!failsAlone || (service === "Log" && !delaysNamed)) return false;
     const isGap = first.isNumbered && !first.isUnknown;
     this.#endCall(error, (p) => isOld || p === first || (isGap && p.isNumbered));
     this.#service = "Log";

@@ -21,6 +21,7 @@ const MAX_MEMBERS = 64;
 const NEAR_MS = 25; // if a connection takes longer, the other members are tried
 const FAR_MS = 30000; // a slower member is avoided for this time
 const FORWARD_MS = 30000; // an unreachable leader is tried again after this time
+const READS: Method[] = ["Get", "GetMany", "ListConsumers", "ListLogs", "ListJobs", "ListTimers"];
 
 /**
  * - "long": a read, a scan or the wait for a job, which must leave streams to the other calls.
@@ -163,7 +164,7 @@ export class Cluster {
     const { deadlineMs = performance.now() + this.timeoutMs } = options;
     const tried = new Set<string>(); // since a member has lacked the method
     const service = serviceOf(method, fields);
-    const writes = !["Get", "GetMany", "ListConsumers", "ListLogs", "ListJobs"].includes(method);
+    const writes = !READS.includes(method);
     const backoff = new Backoff();
     let outcome: Outcome = earlier ?? "not-applied";
     for (;;) {

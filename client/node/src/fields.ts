@@ -15,6 +15,8 @@ export interface SizedWrite {
   keyBytes: number;
   value: Bytes;
   valueBytes: number;
+  /** Its further fields, encoded, and their share of the limit of a batch. */
+  extras: { fields: Uint8Array; countedBytes: number } | undefined;
 }
 
 /** Returns the size of a field, with its tag and length. The content must be below 256 MiB. */
@@ -39,11 +41,11 @@ function writeField(target: Buffer, at: number, tag: number, data: Bytes, length
   return at + length;
 }
 
-function innerBytes({ keyBytes, valueBytes }: SizedWrite): number {
-  return OP_BYTES + fieldBytes(keyBytes) + fieldBytes(valueBytes);
+function innerBytes({ keyBytes, valueBytes, extras }: SizedWrite): number {
+  return OP_BYTES + fieldBytes(keyBytes) + fieldBytes(valueBytes) + (extras?.fields.length ?? 0);
 }
 
-/** Returns the size of an encoded write. The limit of a batch never counts more for it. */
+/** Returns the size of an encoded write. The limit of a batch counts more only for extras. */
 export function recordBytes(write: SizedWrite): number {
   return fieldBytes(innerBytes(write));
 }
@@ -54,7 +56,10 @@ export function writeRecord(target: Buffer, at: number, write: SizedWrite): numb
   target[at++] = OP;
   target[at++] = write.isDelete ? DELETE : PUT;
   at = writeField(target, at, KEY, write.key, write.keyBytes);
-  return writeField(target, at, VALUE, write.value, write.valueBytes);
+  at = writeField(target, at, VALUE, write.value, write.valueBytes);
+  if (!write.extras) return at;
+  target.set(write.extras.fields, at);
+  return at + write.extras.fields.length;
 }
 
 /** Returns the message for one append, or the bundle for several. `header` has the session. */

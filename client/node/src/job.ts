@@ -1,10 +1,15 @@
 import { invalid, LeaseLost, validate } from "./errors.js";
 import type { HeldLease, Leases } from "./leases.js";
 import type { Log } from "./log.js";
-import { checked } from "./options.js";
+import { checked, checkedPlain, durationMs } from "./options.js";
 import type { Use } from "./queue.js";
-import type { AppendResult, Condition, LogRecord, Write } from "./types.js";
+import { allowShadowing } from "./record.js";
+import type {
+  AppendResult, Condition, Header, ReadRecord, RecordExtras, ReleaseOptions, Write,
+} from "./types.js";
 import type { JobLease, Replies } from "./wire.js";
+
+const MAX_DELAY_MS = 12 * 3600 * 1000;
 
 /** Options for the results of a job. */
 export interface DoneOptions {
@@ -21,8 +26,16 @@ export interface DoneOptions {
 export type AppendResults =
   (writes: readonly Write[], options: DoneOptions, job: JobLease) => Promise<AppendResult>;
 
+/** Returns the delay for a request, in which 0 would mean the usual one. */
+function delayOf(options: ReleaseOptions, leases: Leases): number | undefined {
+  const { delayMs } = checkedPlain("release", options);
+  if (delayMs === undefined) return undefined;
+  validate(leases.taker.queue.log, "delayMs needs a consumer of a named log: omit it");
+  return durationMs("delayMs", delayMs, 0, MAX_DELAY_MS) || 1;
+}
+
 /** A record that is leased to one worker. The client renews the lease until the job ends. */
-export class Job implements Omit<LogRecord, "endsBatch"> {
+export class Job implements Omit<ReadRecord, "endsBatch"> {
   /** An idempotency key for other systems. Unlike `seq`, it is not reused after a restore. */
   readonly id: string;
   readonly seq: bigint;
@@ -35,6 +48,7 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
   readonly attempt: number;
   /** Identifies the lease, and rises with each one of this job. */
   readonly token: bigint;
+  readonly #extras: RecordExtras;
   readonly #lease: HeldLease;
   readonly #leases: Leases;
   readonly #append: AppendResults;
@@ -50,9 +64,30 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
     this.timeUs = record.timeUs;
     this.attempt = attempt;
     this.token = token;
+    this.#extras = record;
     this.#lease = lease;
     this.#leases = leases;
     this.#append = append;
+  }
+
+  get offset(): bigint | undefined {
+    return this.#extras.offset;
+  }
+
+  get eventTimeMs(): bigint | undefined {
+    return this.#extras.eventTimeMs;
+  }
+
+  get ttlMs(): number | undefined {
+    return this.#extras.ttlMs;
+  }
+
+  get headers(): readonly Header[] {
+    return this.#extras.headers;
+  }
+
+  header(name: string): Buffer | null | undefined {
+    return this.#extras.header(name);
   }
 
   /** True once the client knows that the lease is lost. Another worker may have the job. */
@@ -90,24 +125,25 @@ export class Job implements Omit<LogRecord, "endsBatch"> {
    * Reports that this attempt has failed. The job returns after a delay, or is parked.
    * @throws LeaseLost, or another ReplogError.
    */
-  async release(): Promise<void> {
-    await this.#end("release");
+  async release(options: ReleaseOptions = {}): Promise<void> {
+    await this.#end("release", delayOf(options, this.#leases));
   }
 
-  #end(use: Use): Promise<undefined> {
-    return this.#leases.endOne(this.#lease, () => this.#leases.send(use, [this.#lease]));
+  #end(use: Use, delayMs?: number): Promise<undefined> {
+    return this.#leases.endOne(this.#lease, () => this.#leases.send(use, [this.#lease], delayMs));
   }
 }
+allowShadowing(Job);
 
 /**
- * Jobs that were leased together. Its methods end all that have not ended singly, in one call. If
+ * Jobs that were leased together. Its methods end all that have not ended yet, in one call. If
  * any job is `lost`, they still end the others, and then throw {@link LeaseLost}.
  */
 export interface JobBatch extends ReadonlyArray<Job> {
   /** Finishes the jobs. The same call leases the next batch. */
   done(): Promise<void>;
   /** Reports that this attempt of each job has failed. */
-  release(): Promise<void>;
+  release(options?: ReleaseOptions): Promise<void>;
 }
 
 /**
@@ -115,8 +151,8 @@ export interface JobBatch extends ReadonlyArray<Job> {
  * @internal
  */
 export function batchOf(jobs: Job[], leases: Leases): JobBatch {
-  const end = async (use: Use) => {
-    await leases.endRest(use);
+  const end = async (use: Use, delayMs?: number) => {
+    await leases.endRest(use, delayMs);
     const lost = jobs.filter((job) => job.lost);
     if (!lost.length) return;
     throw new LeaseLost(lost[0].seq, `the batch has lost ${lost.length} of ${jobs.length} jobs, `
@@ -126,6 +162,7 @@ export function batchOf(jobs: Job[], leases: Leases): JobBatch {
     if (results[0] !== undefined) throw invalid("a batch takes no results: pass them to job.done");
     await end("done");
   };
-  const methods = { done: { value: done }, release: { value: () => end("release") } };
+  const release = async (options: ReleaseOptions = {}) => end("release", delayOf(options, leases));
+  const methods = { done: { value: done }, release: { value: release } };
   return Object.defineProperties([...jobs], methods) as Job[] & JobBatch;
 }

@@ -46,7 +46,7 @@ export class Leases {
   readonly #waiters = new Waiters();
   #timer?: NodeJS.Timeout;
   #isInDoubt = false; // a failed call may have ended leases, and leased further jobs
-  #hasEnded = false; // by `endRest` or `close`
+  #isGivenBack = false; // `close` has ended leases that the program had not ended
 
   constructor(readonly taker: Taker, { jobs, leaseMs }: Replies["Work"]) {
     this.all = jobs.map(({ record, token }) => new HeldLease(record.seq, token));
@@ -74,31 +74,33 @@ export class Leases {
    * Ends all open leases in one call. "done" leaves out those that are ending singly: if that
    * fails, their jobs must not finish without their results.
    */
-  async endRest(use: Use): Promise<void> {
+  async endRest(use: Use, delayMs?: number): Promise<void> {
     const single = new Set(this.all.filter((lease) => use === "done" && lease.isEndingSingly));
     while (this.#isEnding) await this.#waiters.until(() => !this.#isEnding);
     this.taker.queue.cluster.checkOpen();
-    if (this.#hasEnded) throw alreadyEnded(`the batch of job ${this.all[0].seq}`);
-    const { open } = this, rest = open.filter((lease) => !single.has(lease));
-    await this.#end(rest, async () => {
-      if (rest.length) await this.send(use, rest);
-      this.#hasEnded = rest.length === open.length;
-    });
+    if (this.#isGivenBack) throw alreadyEnded(`the batch of job ${this.all[0].seq}`);
+    const rest = this.open.filter((lease) => !single.has(lease));
+    if (rest.length) await this.#end(rest, () => this.send(use, rest, delayMs));
   }
 
   /** Ends the leases that the program has not ended. If this fails, they pass by themselves. */
   async close(use: Use): Promise<void> {
-    if (this.#isEnding || this.open.length) await this.endRest(use).catch(expected);
-    this.#hasEnded = true;
+    while (this.#isEnding) await this.#waiters.until(() => !this.#isEnding);
+    if (this.open.length) {
+      const ending = this.endRest(use);
+      this.#isGivenBack = true;
+      await ending.catch(expected);
+    }
     for (const lease of this.all) lease.isRenewed = false;
     clearTimeout(this.#timer);
   }
 
   /** Makes the call that ends leases. The one that finishes the last jobs leases the next ones. */
-  async send(use: Use, leases: HeldLease[]): Promise<undefined> {
+  async send(use: Use, leases: HeldLease[], delayMs?: number): Promise<undefined> {
     const { taker } = this, isLast = leases.length === this.open.length;
     const take = use === "done" && isLast && !this.#isInDoubt ? taker.wanted() : 0;
-    const { reply, lostSeqs } = await taker.queue.end(use, leases, take);
+    const sent = delayMs ? leases.map(({ seq, token }) => ({ seq, token, delayMs })) : leases;
+    const { reply, lostSeqs } = await taker.queue.end(use, sent, take);
     if (take) taker.keep(reply);
     for (const lease of leases) if (lostSeqs.has(lease.seq)) lease.lose(new LeaseLost(lease.seq));
   }

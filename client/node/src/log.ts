@@ -1,8 +1,8 @@
 import type { Appender } from "./appender.js";
-import { BatchEncoder } from "./batch.js";
+import { BatchEncoder, type Encoded } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import {
-  expected, type Outcome, positive, ReplogError, validate, validateRange,
+  expected, type Outcome, positive, ReplogError, validate, validateName, validateRange,
 } from "./errors.js";
 import { getMany } from "./keys.js";
 import { checked } from "./options.js";
@@ -10,10 +10,12 @@ import { validatePosition } from "./position.js";
 import { Producer } from "./producer.js";
 import { Queue } from "./queue.js";
 import { Reader, Scan } from "./reader.js";
+import { cancelTimer, listTimers } from "./timers.js";
 import type { Turns } from "./turns.js";
 import type {
-  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, ListedConsumer, Pair,
-  Pairs, Position, ProducerOptions, ReadOptions, ScanOptions, Truncation, WorkOptions, Write,
+  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, ListedConsumer,
+  LogReference, Pair, Pairs, Position, ProducerOptions, ReadOptions, ScanOptions, Timer, Truncation,
+  WorkOptions, Write,
 } from "./types.js";
 import { bytes, type JobLease, type Method, type Replies, validateUint64 } from "./wire.js";
 import { Worker } from "./worker.js";
@@ -56,7 +58,7 @@ export class Log {
   constructor(shared: Shared, name?: string) {
     this.#shared = shared;
     this.#name = name;
-    this.#encoder = new BatchEncoder(name);
+    this.#encoder = new BatchEncoder(name, (log) => this.#nameOf(log));
   }
 
   /**
@@ -74,6 +76,7 @@ export class Log {
     const { cluster, producers } = this.#shared;
     return new Producer({
       name: this.#name ? `log ${this.#name}` : "the default log",
+      isNamed: !!this.#name,
       busy: producers,
       checkOpen: () => cluster.checkOpen(),
       append: async (records, timeoutMs) =>
@@ -93,14 +96,14 @@ export class Log {
     }
   }
 
-  #submit(body: Buffer, options: AppendOptions, job?: JobLease): Promise<AppendResult> {
+  #submit(batch: Encoded, options: AppendOptions, job?: JobLease): Promise<AppendResult> {
     const { cluster, appender, allAppender, placing } = this.#shared, { ack, conditions } = options;
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? cluster.timeoutMs);
     const isPatient = (options.timeoutMs ?? cluster.options.timeoutMs) === undefined;
     return (ack === "all" ? allAppender : appender).append({
-      log: this.#name,
+      log: batch.log,
       jobSeq: job?.seq,
-      body,
+      body: batch.body,
       hasConditions: !!conditions?.length,
       isNumbered: ack !== "leader",
       timeoutMs,
@@ -251,6 +254,30 @@ export class Log {
     validateUint64({ upto });
     validate(upto, `upto is ${upto}: pass the seq of the last record to drop, from 1n`);
     return this.#call("Truncate", { upto });
+  }
+
+  /** Iterates over the timers of a named log, in the order in which they fire. */
+  timers(): AsyncGenerator<Timer, void> {
+    return listTimers(this.#shared.cluster, this.#name);
+  }
+
+  /**
+   * Removes records for later. Returns false if no such records wait.
+   * @throws the code "no-timer" with the outcome "unknown", if an attempt without a reply may have
+   * removed them.
+   */
+  cancelTimer(seq: bigint): Promise<boolean> {
+    return cancelTimer(this.#shared.cluster, this.#name, seq);
+  }
+
+  #nameOf(log: LogReference): string {
+    if (log instanceof Log) {
+      validate(log.#name && log.#shared === this.#shared,
+        "log must be a named log of the same client: pass its name, or client.log(name)");
+      return log.#name;
+    }
+    validateName("log name", log);
+    return log;
   }
 
   #queue(consumer: string): Queue {

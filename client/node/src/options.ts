@@ -2,8 +2,8 @@
 import { invalid, shown, typeOf, validate } from "./errors.js";
 import type { DoneOptions } from "./job.js";
 import type {
-  AppendOptions, ClientOptions, ConsumerOptions, LogOptions, ProducerOptions, ReadOptions,
-  Retention, ScanOptions, Tls, WorkOptions,
+  AppendOptions, ClientOptions, ConsumerOptions, DeleteOptions, LogOptions, ProducerOptions,
+  ReadOptions, ReleaseOptions, Retention, ScanOptions, SendOptions, Tls, WorkOptions, WriteOptions,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -17,18 +17,22 @@ const KNOWN = {
   tls: names<Tls>({ ca: 1, cert: 1, key: 1 }),
   append: names<AppendOptions>({ ack: 1, conditions: 1, timeoutMs: 1 }),
   producer: names<ProducerOptions>({ maxBytes: 1, batchBytes: 1, timeoutMs: 1 }),
+  put: names<WriteOptions>({ headers: 1, eventTimeMs: 1, ttlMs: 1, delayMs: 1, at: 1, log: 1 }),
+  del: names<DeleteOptions>({ headers: 1, eventTimeMs: 1, delayMs: 1, at: 1, log: 1 }),
+  send: names<SendOptions>({ headers: 1, eventTimeMs: 1, ttlMs: 1 }),
   get: ["stale"],
   getMany: ["stale"],
   scan: names<ScanOptions>({ prefix: 1, fromKey: 1, toKey: 1, stale: 1, limit: 1, reverse: 1 }),
   read: names<ReadOptions>({
     fromSeq: 1, clusterId: 1, consumer: 1, sinceUs: 1, fromEnd: 1, toSeq: 1, follow: 1, prefix: 1,
-    count: 1, signal: 1,
+    count: 1, signal: 1, fromOffset: 1,
   }),
   createConsumer: names<ConsumerOptions>({
     nextSeq: 1, hold: 1, holdLimitBytes: 1, shared: 1, ordered: 1, leaseMs: 1, attempts: 1,
   }),
   work: names<WorkOptions>({ signal: 1 }),
   done: names<DoneOptions>({ log: 1, conditions: 1 }),
+  release: names<ReleaseOptions>({ delayMs: 1 }),
   commitPosition: ["seek"],
   createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
   setLog: names<Retention>({ retainMs: 1, retainBytes: 1 }),
@@ -64,4 +68,24 @@ export function checked<T>(owner: keyof typeof KNOWN, options: T): T {
     validateType(name, value);
   }
   return options;
+}
+
+/** Returns true for an object without a class, also from a sandbox such as Jest. */
+export function isPlainObject(value: unknown): boolean {
+  return !!value && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
+}
+
+/** Works like `checked`, but also rejects a Date or a log, which look like empty options. */
+export function checkedPlain<T>(owner: keyof typeof KNOWN, options: T): T {
+  if (isPlainObject(options)) return checked(owner, options);
+  throw invalid(
+    `options of ${owner} are ${typeOf(options)}: pass any of { ${KNOWN[owner].join(", ")} }`);
+}
+
+/** Returns a duration, rounded up, or throws INVALID_ARGUMENT. */
+export function durationMs(name: string, value: number, minMs: number, maxMs: number): number {
+  if (typeof value === "number" && value >= 0 && Math.ceil(value) >= minMs && value <= maxMs)
+    return Math.ceil(value);
+  throw invalid(
+    `${name} is ${shown(value, "number")}: pass a number from ${minMs} to ${maxMs}, or omit it`);
 }

@@ -2,9 +2,11 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { MAX_BATCH_BYTES, MAX_WRITES, sized } from "./batch.js";
 import { expected, invalid, positive, ReplogError, typeOf } from "./errors.js";
 import { watchRecords } from "./exit.js";
+import { addExtras } from "./extras.js";
 import { recordBytes, type SizedWrite, writeRecord } from "./fields.js";
+import { checkedPlain } from "./options.js";
 import { Waiters } from "./time.js";
-import type { AppendResult, Bytes, ProducerOptions } from "./types.js";
+import type { AppendResult, Bytes, ProducerOptions, SendOptions } from "./types.js";
 import { Unreported } from "./unreported.js";
 
 const RECORD_OVERHEAD_BYTES = 64; // for its callback
@@ -31,6 +33,7 @@ export type OnDone = (error: ReplogError | null, seq: bigint) => void;
 export interface Outlet {
   /** The log, for messages. */
   name: string;
+  isNamed: boolean;
   /** The producers of the client that have records without a result. */
   busy: Set<Producer>;
   checkOpen(): void;
@@ -42,6 +45,8 @@ interface Batch {
   /** One element for each record. */
   callbacks: (OnDone | undefined)[];
   sizeBytes: number;
+  /** What the limit of a batch may count for extras, beyond `sizeBytes`. */
+  surplusBytes: number;
   result?: AppendResult | ReplogError;
 }
 
@@ -51,6 +56,7 @@ interface WaitingSend {
   end(error?: ReplogError): void;
 }
 
+const newBatch = (): Batch => ({ callbacks: [], sizeBytes: 0, surplusBytes: 0 });
 const copy = (data: Bytes) => (typeof data === "string" ? data : Buffer.from(data));
 
 /**
@@ -66,7 +72,7 @@ export class Producer {
   readonly #waiters = new Waiters();
   readonly #inFlight: Batch[] = [];
   readonly #waiting = new Set<WaitingSend>();
-  #gathered: Batch = { callbacks: [], sizeBytes: 0 };
+  #gathered = newBatch();
   #buffer = EMPTY; // begins with the gathered records
   #usedBytes = 0; // of `maxBytes`
   #waitingBytes = 0;
@@ -97,13 +103,23 @@ export class Producer {
    * or `close` rejects with a failure of the record. So it does with an exception of `onDone`.
    * @throws RESOURCE_EXHAUSTED, without a promise, if sends of 64 MiB already wait for space.
    */
-  send(key: Bytes | null, value: Bytes | null, onDone?: OnDone): Promise<void> {
+  send(key: Bytes | null, value: Bytes | null, onDone?: OnDone): Promise<void>;
+  /** Takes a record with headers, an event time or a TTL. */
+  send(
+    key: Bytes | null, value: Bytes | null, options?: SendOptions, onDone?: OnDone,
+  ): Promise<void>;
+  send(
+    key: Bytes | null, value: Bytes | null, options?: SendOptions | OnDone, onDone?: OnDone,
+  ): Promise<void> {
     let write: SizedWrite;
     try {
       this.#unreported.check();
       if (this.#isClosed) throw new ReplogError("CANCELLED", "producer was closed");
       this.#outlet.checkOpen();
       write = sized(value === null, key === null ? "" : key, value === null ? "" : value);
+      if (typeof options === "function" && onDone === undefined) onDone = options;
+      else if (options !== undefined)
+        addExtras(write, checkedPlain("send", options as SendOptions), this.#outlet.isNamed);
       if (onDone !== undefined && typeof onDone !== "function")
         throw invalid(`onDone is ${typeOf(onDone)}: pass a function (error, seq), or omit it`);
       if (this.#isInCallback && !this.#hasSpace(write)) throw this.#noSpace("inside onDone");
@@ -193,9 +209,10 @@ export class Producer {
   }
 
   #take(write: SizedWrite, onDone?: OnDone): void {
-    const sizeBytes = recordBytes(write);
-    if (this.#gathered.sizeBytes + sizeBytes > this.#batchBytes
-      || this.#gathered.callbacks.length === MAX_WRITES) this.#submit();
+    const sizeBytes = recordBytes(write), { extras } = write, before = this.#gathered;
+    const surplusBytes = extras ? Math.max(0, extras.countedBytes - extras.fields.length) : 0;
+    if (before.sizeBytes + before.surplusBytes + sizeBytes + surplusBytes > this.#batchBytes
+      || before.callbacks.length === MAX_WRITES) this.#submit();
     const batch = this.#gathered, end = batch.sizeBytes + sizeBytes;
     if (end > this.#buffer.length) {
       const larger = Buffer.allocUnsafe(2 * end);
@@ -203,6 +220,7 @@ export class Producer {
       this.#buffer = larger;
     }
     batch.sizeBytes = writeRecord(this.#buffer, batch.sizeBytes, write);
+    batch.surplusBytes += surplusBytes;
     batch.callbacks.push(onDone);
     this.#usedBytes += sizeBytes + RECORD_OVERHEAD_BYTES;
     this.#taken++;
@@ -226,7 +244,7 @@ export class Producer {
   #submit(): void {
     const batch = this.#gathered;
     if (!batch.callbacks.length) return;
-    this.#gathered = { callbacks: [], sizeBytes: 0 };
+    this.#gathered = newBatch();
     this.#inFlight.push(batch);
     this.#turnByMs = 0;
     const records = this.#buffer.subarray(0, batch.sizeBytes);

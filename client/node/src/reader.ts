@@ -5,7 +5,7 @@ import { itemLimit, ReplogError, validate } from "./errors.js";
 import { filtersOf } from "./features.js";
 import { abort, abortWith, onAbort, owned } from "./loops.js";
 import { receive } from "./receiver.js";
-import type { Bytes, LogRecord, Pair, Position, ReadOptions, ScanOptions } from "./types.js";
+import type { Bytes, Pair, Position, ReadOptions, ReadRecord, ScanOptions } from "./types.js";
 import { bytes, type Fields, type Replies, validateUint64 } from "./wire.js";
 
 const CLOCKS_DIFFER_MS = 60000; // at most, between this machine and the leader
@@ -27,7 +27,7 @@ const copy = (name: string, data: Bytes) => Buffer.from(bytes(name, data));
  * - RESOURCE_EXHAUSTED: the client has 16,384 running loops of readers and scans.
  * - DATA_LOSS: the next record is damaged on every member.
  */
-export class Reader implements AsyncIterable<LogRecord> {
+export class Reader implements AsyncIterable<ReadRecord> {
   readonly #cluster: Cluster;
   readonly #log?: string;
   readonly #options: ReadOptions & { keyPrefix: Uint8Array };
@@ -51,12 +51,14 @@ export class Reader implements AsyncIterable<LogRecord> {
    */
   constructor(cluster: Cluster, log: string | undefined, options: ReadOptions,
     onPlacing: (placing: Promise<void>) => void) {
-    const { fromSeq = 0n, clusterId = 0n, toSeq, sinceUs, fromEnd, consumer } = options;
+    const { fromSeq = 0n, fromOffset, clusterId = 0n, toSeq, sinceUs, fromEnd, consumer } = options;
     validate(typeof sinceUs !== "number",
       "sinceUs must be a bigint in microseconds, such as BigInt(Date.now()) * 1000n");
-    validateUint64({ fromSeq, clusterId, toSeq, sinceUs });
-    validate([fromSeq, consumer, sinceUs, fromEnd].filter(Boolean).length <= 1,
-      "only one of fromSeq, consumer, sinceUs and fromEnd can be set");
+    validateUint64({ fromSeq, fromOffset, clusterId, toSeq, sinceUs });
+    const hasOffset = fromOffset !== undefined;
+    validate(log || !hasOffset, "fromOffset needs a named log: call client.log(name).read()");
+    validate([fromSeq, hasOffset, consumer, sinceUs, fromEnd].filter(Boolean).length <= 1,
+      "only one of fromSeq, fromOffset, consumer, sinceUs and fromEnd can be set");
     validate(!toSeq || fromSeq <= toSeq, `fromSeq ${fromSeq} is greater than toSeq ${toSeq}`);
     this.#cluster = cluster;
     this.#log = log;
@@ -130,7 +132,7 @@ export class Reader implements AsyncIterable<LogRecord> {
   }
 
   /** Iterates over the records from the current position. */
-  [Symbol.asyncIterator](): AsyncGenerator<LogRecord, void> {
+  [Symbol.asyncIterator](): AsyncGenerator<ReadRecord, void> {
     return owned((end) => this.#loop(end, (unread) => this.#take(unread)));
   }
 
@@ -138,7 +140,7 @@ export class Reader implements AsyncIterable<LogRecord> {
    * Iterates over non-empty arrays of the records that have arrived, and waits only for the first
    * one. The position is then after the last one, which need not have `endsBatch`.
    */
-  batches(maxRecords = 1000): AsyncGenerator<LogRecord[], void> {
+  batches(maxRecords = 1000): AsyncGenerator<ReadRecord[], void> {
     const limit = itemLimit("maxRecords", maxRecords);
     return owned((end) => this.#loop(end, (unread) => {
       const records = [];
@@ -149,7 +151,9 @@ export class Reader implements AsyncIterable<LogRecord> {
   }
 
   /** `take` makes an item from the unread records of a reply, which are in reverse order. */
-  async *#loop<T>(end: AbortController, take: (unread: LogRecord[]) => T): AsyncGenerator<T, void> {
+  async *#loop<T>(
+    end: AbortController, take: (unread: ReadRecord[]) => T,
+  ): AsyncGenerator<T, void> {
     const { signal } = end, mustStop = () => signal.aborted || this.#mustStop;
     abortWith(end, this.#closing.signal, this.#options.signal);
     try {
@@ -182,7 +186,7 @@ export class Reader implements AsyncIterable<LogRecord> {
   }
 
   /** Removes and returns the next record, and moves the position past it. */
-  #take(unread: LogRecord[]): LogRecord {
+  #take(unread: ReadRecord[]): ReadRecord {
     const record = unread.pop()!, { seq, endsBatch } = record;
     this.#returnedSeq = seq;
     this.#position.nextSeq = seq + 1n;
@@ -273,7 +277,8 @@ export class Reader implements AsyncIterable<LogRecord> {
 
   /** Returns the filters of the current call, if its first reply shows that they were ignored. */
   #ignored(first?: Replies["Read"]): string | undefined {
-    const { keyPrefix: prefix, clusterId } = this.#options;
+    const { keyPrefix: prefix, clusterId, fromOffset } = this.#options;
+    if (fromOffset !== undefined) return undefined; // older members refuse such a read
     const filters = filtersOf(this.#begins ? this.#options : { prefix, clusterId });
     // No version replies to a fromSeq at the end of the log.
     const isSupported = first ? first.clusterId : !this.#begins;

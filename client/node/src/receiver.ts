@@ -50,6 +50,12 @@ class Outage {
     return (this.#patience?.deadlineMs ?? Infinity) - performance.now();
   }
 
+  /** Notes that a member lacks a feature. Returns a failure after which the others are tried. */
+  noteOld(feature: string, { address }: Member): ReplogError {
+    this.refusal = unsupported(feature, `${address} runs an older version`);
+    return new ReplogError("UNAVAILABLE", this.refusal.message);
+  }
+
   /** Pauses before the next attempt, or throws if there is none. */
   async note(failure: ReplogError, address: string): Promise<void> {
     const { cluster } = this;
@@ -131,10 +137,7 @@ export async function* receive<M extends "Read" | "Scan">(
           const heartbeatMs = isQuiet && !isFirst ? QUIET_HEARTBEAT_MS : HEARTBEAT_MS;
           const data = await call.next(limitMs() + (follow ? heartbeatMs : 0)).finally(stop);
           const reply = data && decode(method, data), feature = isFirst && ignored?.(reply);
-          if (feature) {
-            outage.refusal = unsupported(feature, `${member.address} runs an older version`);
-            throw new ReplogError("UNAVAILABLE", outage.refusal.message);
-          }
+          if (feature) throw outage.noteOld(feature, member);
           if (!reply) return;
           outage.end();
           yield reply;
@@ -142,6 +145,8 @@ export async function* receive<M extends "Read" | "Scan">(
       } catch (error) {
         call?.cancel();
         failure = expected(error);
+        if (failure.code === "unknown-field" && fields.fromOffset !== undefined)
+          failure = outage.noteOld("reads with fromOffset", member);
         if (!signal.aborted) await outage.note(failure, member.address);
       }
     }

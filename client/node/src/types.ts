@@ -1,3 +1,5 @@
+import type { Log } from "./log.js";
+
 /** A key or a value. A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
@@ -37,11 +39,43 @@ export interface ClientOptions {
   clusterId?: bigint;
 }
 
+/** A named log: its name, or the result of `client.log(name)`. */
+export type LogReference = string | Log;
+
+/** The headers of a write. Pairs may repeat a name. null differs from an empty value. */
+export type GivenHeaders =
+  Readonly<Record<string, Bytes | null>> | Iterable<readonly [string, Bytes | null]>;
+
+/** Options of a record of a producer. They need a named log. */
+export interface SendOptions {
+  /** At most 1,024, with 64 KiB in all. */
+  headers?: GivenHeaders;
+  /** The time of the event, in milliseconds since 1970. It is only stored and returned. */
+  eventTimeMs?: number | bigint;
+  /** Deletes the key this long after the record has entered its log, unless it is written again. */
+  ttlMs?: number;
+}
+
+/** Options of `put`. They need a named log. */
+export interface WriteOptions extends SendOptions {
+  /** The record enters its log after this time, with a new seq. 0: no delay. */
+  delayMs?: number;
+  /** The record enters its log at this time, with a new seq. A past time means at once. */
+  at?: Date;
+  /** Default: the log of the append. */
+  log?: LogReference;
+}
+
+/** Options of `del`. */
+export type DeleteOptions = Omit<WriteOptions, "ttlMs">;
+
 /** One record of a batch, from `put` or `del`. */
 export interface Write {
   op: "PUT" | "DELETE";
   key: Bytes;
   value: Bytes;
+  /** @internal */
+  writeOptions?: WriteOptions;
 }
 
 /** "The last record that wrote this key has this seq." */
@@ -50,6 +84,8 @@ export interface Condition {
   key: Bytes;
   /** 0n: the key does not exist. */
   seq: bigint;
+  /** Default: the log of the append. */
+  log?: LogReference;
 }
 
 /**
@@ -85,9 +121,12 @@ export interface ProducerOptions {
 
 /** The place of a batch in the log. */
 export interface AppendResult {
-  /** The seq of the first write. The other writes follow without gaps. */
+  /**
+   * The seq of the first write. The others follow without gaps, if all have the same log and time.
+   * Otherwise they are grouped into parts, and each part ends with a COMMIT record.
+   */
   firstSeq: bigint;
-  /** The seq of the COMMIT record after the writes. */
+  /** The seq of the last COMMIT record. */
   lastSeq: bigint;
 }
 
@@ -122,6 +161,38 @@ export interface LogRecord extends Pair {
   endsBatch: boolean;
 }
 
+/** A header that was read. */
+export type Header = readonly [name: string, value: Buffer | null];
+
+/** Further fields of a record or job. They are getters, which a copy of the object lacks. */
+export interface RecordExtras {
+  /** Its number in a named log, from 0n. Undefined in the default log, and before version 0.6. */
+  readonly offset: bigint | undefined;
+  /** In the order in which they were written. */
+  readonly headers: readonly Header[];
+  /** Returns the value of the last header with this name, or undefined. */
+  header(name: string): Buffer | null | undefined;
+  readonly eventTimeMs: bigint | undefined;
+  readonly ttlMs: number | undefined;
+}
+
+/** A record that a reader returns. */
+export interface ReadRecord extends LogRecord, RecordExtras {}
+
+/** Records for later, or the end of a TTL. */
+export interface Timer {
+  /** The seq that its first record has got from the append. */
+  seq: bigint;
+  /** In microseconds since 1970. */
+  dueUs: bigint;
+  /** "outdated": an expiry without an effect, because its key was written again. */
+  kind: "records" | "expiry" | "outdated";
+  records: number;
+  bytes: number;
+  /** The key of its first record. */
+  key: Buffer;
+}
+
 /** A position in the log of one cluster. */
 export interface Position {
   /** 0n: unknown, because no member has replied yet. */
@@ -130,10 +201,12 @@ export interface Position {
   nextSeq: bigint;
 }
 
-/** Selects records. At most one of `fromSeq`, `consumer`, `sinceUs` and `fromEnd` may be set. */
+/** Selects records. Set at most one of fromSeq, fromOffset, consumer, sinceUs and fromEnd. */
 export interface ReadOptions {
   /** The first seq. Default: the beginning of the log. */
   fromSeq?: bigint;
+  /** The first offset, in a named log. OUT_OF_RANGE: it was dropped, or is above the next one. */
+  fromOffset?: bigint;
   /** The cluster from which `fromSeq` comes. Any other one fails with FAILED_PRECONDITION. */
   clusterId?: bigint;
   /** Begins at the position of this consumer, which must exist. */
@@ -234,6 +307,12 @@ export interface WorkOptions {
   signal?: AbortSignal;
 }
 
+/** Options for the release of a job or batch. */
+export interface ReleaseOptions {
+  /** In a named log: replaces the usual delay before the next attempt. At most 12 hours. */
+  delayMs?: number;
+}
+
 /** A member or a consumer for which truncation waits. */
 export interface Holder {
   /** The id of a member. 0n: a consumer. */
@@ -300,4 +379,10 @@ export interface LogInfo extends Required<LogOptions> {
   heldBytes: bigint;
   /** The part of `bytes` that is in the archive, and not on the disks. Only from `logs`. */
   archivedBytes: bigint;
+  /** The number of its waiting timers, of all kinds. Only from `logs`. */
+  timers: bigint;
+  /** Their size, in addition to `bytes`. Only from `logs`. */
+  timerBytes: bigint;
+  /** For how long the first one has been due. Only from `logs`. */
+  timerLateMs: bigint;
 }

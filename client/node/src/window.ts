@@ -4,7 +4,7 @@ import type { AppendResult } from "./types.js";
 
 /** An append as the program has submitted it. */
 export interface Submission {
-  /** The name of its log, which is also in `body`. Undefined: the default log. */
+  /** The names of its logs, for messages. Undefined: the default log. */
   log?: string;
   /** The job that it finishes, which is also in `body`. */
   jobSeq?: bigint;

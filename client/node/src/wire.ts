@@ -2,14 +2,18 @@
 import { isUint8Array } from "node:util/types";
 import { type Long, Root } from "protobufjs/light";
 import { invalid, shown, typeOf, validate } from "./errors.js";
+import { takePlainRecords } from "./plain.js";
+import { type RawRecord, ReceivedRecord, toBigint } from "./record.js";
 import type {
-  AppendResult, Bytes, JobInfo, ListedConsumer, LogInfo, LogRecord, Pair, Position, Session,
+  AppendResult, Bytes, JobInfo, ListedConsumer, LogInfo, Pair, Position, ReadRecord, Session, Timer,
   Truncation,
 } from "./types.js";
 
 export interface Lease {
   seq: bigint;
   token: bigint;
+  /** Only in a release. */
+  delayMs?: number;
 }
 
 /** The field `job` of an append. */
@@ -27,7 +31,7 @@ export interface Replies {
     noLease: boolean; bundleBytes: number; furtherSeqs: bigint[];
   };
   Read: Position & {
-    records: LogRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
+    records: ReadRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
   };
   Get: Pair;
   GetMany: { values: Buffer[]; seqs: bigint[]; asOfSeq: bigint };
@@ -42,7 +46,7 @@ export interface Replies {
   DeleteLog: object;
   ListLogs: { logs: LogInfo[]; more: boolean };
   Work: {
-    jobs: { record: LogRecord; attempt: number; token: bigint }[];
+    jobs: { record: ReadRecord; attempt: number; token: bigint }[];
     lost: { seq: bigint; finished: boolean }[];
     leaseMs: number;
     clusterId: bigint;
@@ -50,6 +54,8 @@ export interface Replies {
   ListJobs: { jobs: JobInfo[]; nextSeq: bigint };
   RetryJobs: { retried: bigint };
   SkipJob: object;
+  ListTimers: { timers: (Omit<Timer, "kind"> & { kind: string | number })[]; nextPage: Buffer };
+  CancelTimer: object;
 }
 export type Method = keyof Replies;
 export type Service = "Log" | "Logs";
@@ -75,35 +81,17 @@ export function encode(method: Method, fields: object): Buffer {
   return type.encode(type.fromObject(fields)).finish() as Buffer;
 }
 
-/** A Record as protobufjs decodes it. */
-interface RawRecord {
-  seq: Long;
-  op: number;
-  key: Buffer;
-  value: Buffer;
-  timeUs: Long;
-  endsBatch: boolean;
+const WRITE_RECORD = root.lookupType("replog.v1.WriteRecord");
+
+/** Encodes fields of a WriteRecord. */
+export function encodeWrite(fields: object): Uint8Array {
+  return WRITE_RECORD.encode(WRITE_RECORD.fromObject(fields)).finish();
 }
 
-const OPS = root.lookupEnum("replog.v1.Op").valuesById;
-const EMPTY = Buffer.alloc(0);
-const scratch = new DataView(new ArrayBuffer(8));
+const OPS = root.lookupEnum("replog.v1.Op").valuesById as Record<number, ReadRecord["op"]>;
 
-function toBigint({ low, high }: Long): bigint {
-  scratch.setInt32(0, high);
-  scratch.setInt32(4, low);
-  return scratch.getBigUint64(0);
-}
-
-function toRecord({ seq, op, key, value, timeUs, endsBatch }: RawRecord): LogRecord {
-  return {
-    seq: toBigint(seq),
-    op: OPS[op] as LogRecord["op"],
-    key: key.length ? key : EMPTY, // a missing field is a plain array
-    value: value.length ? value : EMPTY,
-    timeUs: toBigint(timeUs),
-    endsBatch,
-  };
+function toRecord(raw: RawRecord): ReadRecord {
+  return ReceivedRecord.from(raw, OPS[raw.op]);
 }
 
 function toJob({ record, attempt, token }: { record: RawRecord; attempt: number; token: Long }) {
@@ -120,11 +108,13 @@ const LISTS: { [M in Method]?: [keyof Replies[M] & string, (item: never) => unkn
 
 /** Decodes a reply. All 64-bit numbers become bigints. */
 export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
-  const type = methods[method].resolvedResponseType!, message = type.decode(data);
+  const plain = method === "Read" ? takePlainRecords(data) : undefined;
+  const type = methods[method].resolvedResponseType!, message = type.decode(plain?.rest ?? data);
   const list = LISTS[method], items: never[] = list && Reflect.get(message, list[0]);
   if (list) Reflect.set(message, list[0], []);
   const reply = type.toObject(message, { longs: BigInt, enums: String, defaults: true });
   if (list) reply[list[0]] = items.map(list[1]);
+  if (plain) reply.records = plain.records.concat(reply.records);
   return reply as Replies[M];
 }
 

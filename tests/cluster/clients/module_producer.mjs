@@ -52,7 +52,8 @@ const scenarios = {
     for (const options of [{ max_bytes: 1 }, { maxBytes: 0 }, { batchBytes: 2 ** 22 }, 5])
       assert.throws(() => client.producer(options), invalid);
     const log = await named("mistakes"), producer = sendSome(log.producer());
-    for (const call of [["k"], [undefined, "v"], [null, null], [put("k", "v")], ["k", "v", {}],
+    for (const call of [["k"], [undefined, "v"], [null, null], [put("k", "v")], ["k", "v", 1],
+      ["k", "v", {}, {}], ["k", "v", { delayMs: 1 }], ["k", "v", () => {}, {}],
       ["ä".repeat(32769), ""], ["k", Buffer.alloc(2 ** 20 + 1)]])
       await assert.rejects(producer.send(...call), invalid);
     await producer.close();
