@@ -59,6 +59,9 @@ static void check_blocks(const struct sim_member *m, const char *name, struct sl
     for (size_t at = 0; at < content.size_bytes; at += h.length) {
         CHECK(block_peek(content.data + at, content.size_bytes - at, &h, NULL) == REPLOG_OK);
         size_t i = watch_truth_find(w, block_last_seq(&h));
+        /* A part has the hash of its whole block as its chain. The oracle checks it at its ADD. */
+        if (i < w->n_truth && w->truth[i].end.chain == h.prev_chain && strstr(name, "/logs/"))
+            continue;
         if (i < w->n_truth ? w->truth[i].end.chain != h.hash : !(m->damage & SIM_DISK_DAMAGED))
             sim_fail(m->sim,
                      "[archive-put] member %" PRIu64 " writes seq %" PRIu64 " to %s, which is not "

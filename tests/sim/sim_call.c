@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/cause.h"
 #include "base/check.h"
 #include "wire/request.h"
 
@@ -41,6 +42,8 @@ static void on_reply(struct rpc_call *call, const uint8_t *bytes, size_t size_by
 static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
     struct sim_caller *c = rpc_call_user(call);
     const char *outcome = rpc_call_metadata(call, "replog-outcome");
+    const char *cause = rpc_call_metadata(call, "replog-cause");
+    c->cause = cause ? (replog_cause)cause_parse(cause).code : REPLOG_CAUSE_NONE;
     c->is_over = true;
     c->is_not_applied = outcome && strcmp(outcome, "not-applied") == 0;
     c->status = status;

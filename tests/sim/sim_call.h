@@ -23,6 +23,7 @@ struct sim_caller {
     bool is_over;
     bool is_not_applied; /* the member has reported that the call has changed nothing */
     replog_status status;
+    replog_cause cause;
     char text[300];
 };
 

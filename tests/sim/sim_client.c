@@ -14,10 +14,11 @@
 #include "sim_names.h"
 #include "sim_rpc.h"
 #include "sim_scan.h"
+#include "sim_timers.h"
 
 enum {
     MAX_WRITERS = 4,
-    MAX_CLIENTS = MAX_WRITERS + 4,
+    MAX_CLIENTS = MAX_WRITERS + 5,
     LOOK_US = 5000,       /* how often a main thread checks whether its tasks have ended */
     DEAD_US = 2000000000, /* the clock of a killed process jumps ahead by this, which ends all its
                              waits */
@@ -278,6 +279,10 @@ void sim_clients_start(struct sim *sim) {
         struct sim_client *c = client_new(sim, false);
         sim_archive_begin(sim);
         sim_thread_start(&c->process, sim_archive_main, c);
+    }
+    if (sim->has_extras) {
+        struct sim_client *c = client_new(sim, false);
+        sim_thread_start(&c->process, sim_timers_main, c);
     }
     sim_intruder_start(sim);
 }

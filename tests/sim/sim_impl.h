@@ -46,6 +46,7 @@ struct sim {
     bool wants_logs;    /* a client has asked for a named log */
     bool wants_jobs;    /* or for a shared consumer */
     bool wants_archive; /* or for the archive */
+    bool wants_extras;  /* or for a feature of LEVEL_EXTRAS */
     bool no_init;       /* nobody runs `replog init` when members start */
     bool unchecked;     /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
@@ -70,6 +71,7 @@ struct sim {
     bool has_logs;         /* a client uses named logs */
     bool has_jobs;         /* another one uses shared consumers */
     bool has_bulk;         /* both also use bundles, a producer, batches of jobs, and GetMany */
+    bool has_extras;       /* both also use extras, parts, timers and first offsets */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

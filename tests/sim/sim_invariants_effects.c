@@ -50,6 +50,9 @@ static void check_success(const struct core *c, const struct replica_reply *repl
             EQUAL("an acknowledged append is in the log", raft_term_at(r, reply->append.last_seq),
                   reply->append.term);
     }
+    if (ev->type == CORE_EV_CANCEL_TIMER)
+        ORDERED("an acknowledged cancellation is committed", ev->cancel_timer.seq + 1,
+                reply->append.last_seq, r->commit);
     if (ev->type == CORE_EV_OPEN_SESSION)
         ORDERED("an opened session is committed", reply->open_session.session, r->commit);
     if (ev->type == CORE_EV_READ_INDEX)
@@ -71,6 +74,8 @@ static bool *task_of_effect(struct outstanding *open, const struct core_effect *
         return &open->find_cuts;
     case CORE_FX_GATHER:
         return &open->gather;
+    case CORE_FX_FIND_TIMERS:
+        return &open->find_timers;
     case CORE_FX_FETCH:
         return &open->fetch[e->fetch.slot];
     default:
@@ -85,6 +90,7 @@ static void note_event(struct outstanding *open, const struct core_event *ev) {
     if (ev->type == CORE_EV_SEEDED) open->seed = false;
     if (ev->type == CORE_EV_CUTS_FOUND) open->find_cuts = false;
     if (ev->type == CORE_EV_GATHERED) open->gather = false;
+    if (ev->type == CORE_EV_TIMERS_FOUND) open->find_timers = false;
     if (ev->type == CORE_EV_FETCHED) open->fetch[ev->fetched] = false;
 }
 
@@ -95,6 +101,7 @@ static void check_awaited(const struct core *c, const struct outstanding *open) 
     EQUAL(rule, open->seed, c->seeding.is_running);
     EQUAL(rule, open->find_cuts, c->keeper.n_cuts > 0);
     EQUAL(rule, open->gather, c->carry.is_running);
+    EQUAL(rule, open->find_timers, c->timers.is_searching);
     for (unsigned i = 0; i < JOB_FETCHES; i++)
         EQUAL(rule, open->fetch[i], c->jobs.slots[i].is_used);
 }
@@ -144,6 +151,13 @@ static void check_effect(const struct core *c, const struct core_before *before,
     case CORE_FX_FEED:
         ORDERED("followers are fed from the durable log", c->log.base.seq + 1, e->feed.seq,
                 e->feed.limit_seq, r->persisted);
+        break;
+    case CORE_FX_FIND_TIMERS:
+        ALWAYS("only a leader searches timers, for a round of its term",
+               r->role == RAFT_LEADER && c->timers.term == r->term &&
+                   e->find_timers == c->timers.round);
+        ORDERED("timers are searched in a current store", c->timers.wanted_seq,
+                c->replay.applied_seq);
         break;
     case CORE_FX_SEND:
         if (e->send.msg.kind == PEER_RAFT) check_message(r, &e->send.msg);

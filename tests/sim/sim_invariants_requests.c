@@ -17,6 +17,29 @@ static void check_counters(const struct core *c) {
         ALWAYS("requests for jobs are counted", !c->work.decided && !c->work.reply_bytes);
 }
 
+static void check_timers(const struct core *c) {
+    const struct timers *t = &c->timers;
+    const struct timer_search *round = t->round;
+    const struct waits *waits = &c->waits[WAIT_TIMER];
+    for (size_t i = 0; i < waits->n; i++) {
+        const struct wait *w = &waits->items[i];
+        if (w->timer.number)
+            ALWAYS("a chosen cancellation is in the running round",
+                   round && w->timer.number <= round->n_cancels &&
+                       round->cancels[w->timer.number - 1].seq == w->timer.seq);
+    }
+    if (!round) {
+        ALWAYS("only a round of timers waits for the store", !t->is_searching && !t->wanted_seq);
+        return;
+    }
+    ALWAYS("a round of timers has a task", round->n_logs + round->n_cancels > 0);
+    ORDERED("no later block is stamped before the time of a round", round->now_us,
+            c->times.last_us);
+    if (c->role == RAFT_LEADER && t->term == c->raft->term)
+        ORDERED("a round of timers waits for a seq of the log", 1, t->wanted_seq,
+                c->raft->log.last_seq);
+}
+
 void invariants_requests(const struct core *c, uint64_t n_unanswered) {
     const struct pending_queue *q = c->admission.waiting;
     size_t n_appends = q[ACK_QUORUM].n + q[ACK_LEADER].n + q[ACK_ALL].n, n_waits = c->work.n_waits;
@@ -25,6 +48,7 @@ void invariants_requests(const struct core *c, uint64_t n_unanswered) {
     ORDERED("a request waits in the core until its only reply", n_waits, n_unanswered,
             n_waits + n_appends + c->conditions.n + c->reads.n + (c->handover.token != 0));
     check_counters(c);
+    check_timers(c);
     if (c->role == RAFT_LEADER) return;
     EQUAL("only a leader has waiting appends and changes", n_appends + n_waits,
           c->waits[WAIT_INIT].n);
@@ -76,7 +100,8 @@ size_t invariants_waits(const struct core *c) {
 static void check_job(const struct core *c, const struct job_window *w, const struct job *job) {
     const struct job_state *s = &job->state;
     ALWAYS("an ended job leaves the window", s->stage != JOB_ENDED);
-    EQUAL("only a leased job has a token", s->stage == JOB_LEASED, s->token != 0);
+    if (s->stage != JOB_PENDING) /* its token is the end of its delay */
+        EQUAL("only a leased job has a token", s->stage == JOB_LEASED, s->token != 0);
     ORDERED("the attempts of a job are limited", s->attempts, w->consumer.attempts);
     if (job->due_ms) ORDERED("the window wakes for each timer", w->due_ms, job->due_ms);
     if (s->stage == JOB_NEW) ALWAYS("a new job has its record", job->record && !s->attempts);

@@ -107,6 +107,11 @@ static void check_log(const struct log_state *s, uint64_t commit_seq) {
             s->end.bytes);
     ORDERED("dropped, archived and local records add up", s->dropped.records, local.records,
             s->end.records);
+    ALWAYS("timers have a size and a floor",
+           !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.floor.seq);
+    if (s->timers.n)
+        ORDERED("timers are committed records of their named log", 1, s->id,
+                s->timers.floor.seq - 1, commit_seq - 1);
 }
 
 static size_t check_uncommitted(const struct core *c) {
@@ -128,6 +133,8 @@ static size_t check_uncommitted(const struct core *c) {
         const struct named_block *b = &k->blocks[i];
         ORDERED("pending blocks of named logs are uncommitted, and in the log", seq + 1,
                 b->first_seq, b->last_seq, end_seq);
+        ALWAYS("a pending part has records, or changes timers",
+               b->part.records || b->timers.added.n || b->timers.ended_bytes);
         seq = b->last_seq;
     }
     return l->n_records + k->n - k->first;

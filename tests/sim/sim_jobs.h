@@ -26,6 +26,8 @@ struct sim_worker {
 
 /* Returns a log that often has a shared consumer. */
 unsigned sim_jobs_draw_log(struct sim_tenant *t);
+/* Returns the delay for a release, or 0. Each request for a lease has the same one. */
+uint32_t sim_jobs_delay_ms(struct sim *sim, unsigned log, uint64_t token);
 /* Waits until the oracle knows what members have answered about jobs. Returns false if it never
  * will. */
 bool sim_jobs_catch_up(struct sim *sim);

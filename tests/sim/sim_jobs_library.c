@@ -3,7 +3,9 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "replog/timers.h"
 #include "replog/worker.h"
+#include "sim_extras.h"
 #include "sim_impl.h"
 #include "sim_jobs.h"
 
@@ -49,6 +51,7 @@ static void leave_jobs(struct library_worker *w) {
 static bool take_jobs(struct library_worker *w) {
     struct sim_tenant *t = w->tenant;
     replog_job jobs[MOST_IN_BATCH];
+    struct sim_details details[MOST_IN_BATCH];
     replog_error err = {.text = ""};
     size_t n = 1;
     leave_jobs(w);
@@ -62,12 +65,15 @@ static bool take_jobs(struct library_worker *w) {
     if (status != REPLOG_OK) return false;
     for (const replog_job *job = jobs; job < jobs + n; job++) {
         sim_note(t->sim, t->caller.who, "library gets job, token", job->entry.seq, job->token);
+        details[w->n] = sim_details_of_job(w->worker, w->n);
         w->leases[w->n++] = (struct work_lease){.seq = job->entry.seq, .token = job->token};
     }
     if (!sim_jobs_catch_up(t->sim)) return false;
-    sim_oracle_work_answered(
-        t->sim, &(struct sim_work){
-                    .before.log = w->log, .take = take, .jobs = jobs, .n_jobs = (uint32_t)n});
+    sim_oracle_work_answered(t->sim, &(struct sim_work){.before.log = w->log,
+                                                        .take = take,
+                                                        .jobs = jobs,
+                                                        .details = details,
+                                                        .n_jobs = (uint32_t)n});
     return true;
 }
 
@@ -91,8 +97,16 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
     replog_error err = {.text = ""};
     replog_status status;
     bool is_done = use == LEASE_DONE, has_lost = false;
-    for (size_t i = first; i < end; i++) works[i] = announce(w, i, use);
-    if (end - first == w->n)
+    uint32_t delay_ms = is_done ? 0 : sim_jobs_delay_ms(t->sim, w->log, w->leases[first].token);
+    for (size_t i = first; i < end; i++) {
+        w->leases[i].delay_ms = delay_ms;
+        works[i] = announce(w, i, use);
+    }
+    if (delay_ms && end - first == w->n)
+        status = replog_worker_release_later(w->worker, delay_ms, 0, &err);
+    else if (delay_ms)
+        status = replog_worker_release_later_at(w->worker, first, delay_ms, 0, &err);
+    else if (end - first == w->n)
         status = (is_done ? replog_worker_done : replog_worker_release)(w->worker, 0, &err);
     else
         status =
@@ -100,11 +114,12 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
     sim_trace(t->sim, t->caller.who, "ends job %" PRIu64 " with use %d: %s %s",
               w->leases[first].seq, use, replog_status_name(status), err.text);
     bool has_result = status == REPLOG_OK || status == REPLOG_ABORTED;
+    bool is_kept = delay_ms && status == REPLOG_FAILED_PRECONDITION; /* the level is too low */
     bool is_known = has_result && sim_jobs_catch_up(t->sim);
     for (size_t i = first; i < end; i++) {
         has_lost |= w->leases[i].is_lost = replog_worker_is_lost_at(w->worker, i);
         if (is_known) sim_oracle_work_answered(t->sim, &works[i]);
-        if (has_result || !is_done) w->leases[i].seq = 0;
+        if (has_result || (!is_done && !is_kept)) w->leases[i].seq = 0;
     }
     if (has_result && has_lost != (status == REPLOG_ABORTED))
         sim_fail(t->sim, "[job-batch] the lost leases contradict the result %s",
@@ -113,21 +128,21 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
 
 static void append_results(struct library_worker *w, size_t i) {
     struct sim_tenant *t = w->tenant;
-    const struct sim_append a = {
-        .lane = {.who = t->caller.who, .life = t->n_sessions << 8 | t->number},
-        .ack = REPLOG_ACK_QUORUM,
-        .numbered = true,
-        .log = t->sim->has_logs ? (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS) : 0,
-        .job = {w->log, w->leases[i].seq, w->leases[i].token},
-        .n_records = 1,
-        .value_max = 100,
-        .percent_keyed = 50};
-    uint32_t append = sim_oracle_append(t->sim, &a);
+    struct sim_append a = {.lane = {.who = t->caller.who, .life = t->n_sessions << 8 | t->number},
+                           .ack = REPLOG_ACK_QUORUM,
+                           .numbered = true,
+                           .log =
+                               t->sim->has_logs ? (unsigned)sim_tenant_pick(t, 0, SIM_N_LOGS) : 0,
+                           .job = {w->log, w->leases[i].seq, w->leases[i].token},
+                           .n_records = 1,
+                           .value_max = 100,
+                           .percent_keyed = 50};
+    uint32_t append = sim_logs_make_append(t, &a);
     replog_batch *batch = replog_batch_new();
     replog_append_result result;
     replog_error err = {.text = ""};
     CHECK(batch);
-    sim_oracle_fill(t->sim, append, batch);
+    sim_logs_fill(t->sim, append, batch);
     sim_oracle_results_sent(t->sim, a.job);
     replog_status status =
         w->has_batch

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "sim_extras.h"
 #include "sim_impl.h"
 #include "sim_jobs.h"
 
@@ -22,6 +23,12 @@ bool sim_jobs_catch_up(struct sim *sim) {
     }
     (void)sim_excuse(sim, EXCUSE_UNSEEN, !sim_has_lost(sim));
     return false;
+}
+
+uint32_t sim_jobs_delay_ms(struct sim *sim, unsigned log, uint64_t token) {
+    if (!sim->has_extras || !log || token % 4 == 0) return 0;
+    sim->wants_extras = true;
+    return 1 + (uint32_t)(hash64(&token, sizeof token) % (token % 4 == 1 ? 50 : 2 * SIM_NEAR_MS));
 }
 
 /* ---- One call */
@@ -47,7 +54,8 @@ static void send_work(struct sim_worker *w, const struct sim_work *work, uint32_
 }
 
 /* Stores the jobs of the reply, and marks the lost leases. Returns the number of jobs. */
-static uint32_t decode_reply(struct sim_worker *w, replog_job jobs[WORK_MAX_TAKE + 1]) {
+static uint32_t decode_reply(struct sim_worker *w, replog_job jobs[WORK_MAX_TAKE + 1],
+                             struct sim_details *details) {
     const struct sim_caller *c = &w->tenant->caller;
     struct work_reply reply = {.at = pb_read(c->replies[0]->data, c->replies[0]->size_bytes)};
     struct work_lease lost, *l;
@@ -55,6 +63,7 @@ static uint32_t decode_reply(struct sim_worker *w, replog_job jobs[WORK_MAX_TAKE
     for (enum work_part part; (part = work_decode_part(&reply, &jobs[n], &lost));) {
         if (part == WORK_PART_JOB) {
             sim_note(c->sim, c->who, "gets job, token", jobs[n].entry.seq, jobs[n].token);
+            details[n] = sim_details_of_reply(&reply.details);
             CHECK(++n <= WORK_MAX_TAKE);
             continue;
         }
@@ -86,12 +95,16 @@ replog_status sim_jobs_call(struct sim_worker *w, uint32_t take, uint32_t wait_m
                             uint64_t cancel_us) {
     struct sim_caller *c = &w->tenant->caller;
     replog_job jobs[WORK_MAX_TAKE + 1];
+    struct sim_details details[WORK_MAX_TAKE + 1];
     struct sim_work work = {.before = sim_oracle_queue(c->sim, w->log),
                             .sent = sim_moment_now(c->sim),
                             .take = take,
                             .leases = w->leases,
                             .n_leases = w->n_leases,
-                            .jobs = jobs};
+                            .jobs = jobs,
+                            .details = details};
+    for (struct work_lease *l = w->leases; l < w->leases + w->n_leases; l++)
+        l->delay_ms = l->use == LEASE_RELEASE ? sim_jobs_delay_ms(c->sim, w->log, l->token) : 0;
     send_work(w, &work, wait_ms);
     sim_call_wait(c, cancel_us ? 0 : SIZE_MAX);
     if (cancel_us) sim_thread_sleep(cancel_us);
@@ -102,7 +115,7 @@ replog_status sim_jobs_call(struct sim_worker *w, uint32_t take, uint32_t wait_m
         if (is_known) sim_oracle_work_failed(c->sim, &work.before, status, c->text);
         return status;
     }
-    work.n_jobs = decode_reply(w, jobs);
+    work.n_jobs = decode_reply(w, jobs, details);
     if (is_known) sim_oracle_work_answered(c->sim, &work);
     update_leases(w, jobs, is_known || sim_has_lost(c->sim) ? work.n_jobs : 0);
     return REPLOG_OK;

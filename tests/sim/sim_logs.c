@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "sim_impl.h"
+#include "sim_oracle_timers.h"
 #include "wal/wal.h"
 #include "wire/logs.h"
 #include "wire/unary.h"
@@ -103,6 +104,10 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
             sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
     if (what == LOG_CREATE && sim_tenant_one_in(t, 3)) r.flags = LOG_NO_KV;
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
+    if (what == LOG_CREATE && t->sim->has_extras && sim_tenant_one_in(t, 3)) {
+        r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);
+        t->sim->wants_extras = true;
+    }
     change_log_encode_request(&request, &r, false);
     t->sim->wants_logs |= what == LOG_CREATE;
     if (what == LOG_CREATE) sim_oracle_create_asked(t->sim);
@@ -114,6 +119,7 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     const struct blob *reply = t->caller.replies[0];
     CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &info, &is_created));
     sim_oracle_log_described(t->sim, log, floor, &info);
+    if (is_created) sim_oracle_log_created(t->sim, info.id, r.mark.records);
 }
 
 /* Some requests are late retries, and name an earlier log. */
@@ -140,14 +146,17 @@ static void list_logs(struct sim_tenant *t) {
     uint64_t floor = sim_oracle_log_end(t->sim);
     if (sim_tenant_call(t, SIM_LOGS("ListLogs"), &request, 0) != REPLOG_OK) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    replog_log_info_v2 info;
-    bool has_more, has_next = list_logs_decode(&at, &info, &has_more);
+    struct listed_log listed;
+    const replog_log_info *info = &listed.info.base;
+    bool has_more, has_next = list_logs_decode(&at, &listed, &has_more);
     for (unsigned log = 1; log <= SIM_N_LOGS; log++) {
-        bool is_listed = has_next && strcmp(info.base.name, sim_log_name(log)) == 0;
-        sim_oracle_log_described(t->sim, log, floor, is_listed ? &info.base : NULL);
-        if (is_listed) has_next = list_logs_decode(&at, &info, &has_more);
+        bool is_listed = has_next && strcmp(info->name, sim_log_name(log)) == 0;
+        sim_oracle_log_described(t->sim, log, floor, is_listed ? info : NULL);
+        if (!is_listed) continue;
+        sim_oracle_timers_counted(t->sim, log, floor, listed.timers.n, listed.timers.bytes);
+        has_next = list_logs_decode(&at, &listed, &has_more);
     }
-    if (has_next) sim_fail(t->sim, "[log-info] ListLogs returns '%s' out of order", info.base.name);
+    if (has_next) sim_fail(t->sim, "[log-info] ListLogs returns '%s' out of order", info->name);
 }
 
 static void manage(struct sim_tenant *t) {

@@ -1,6 +1,6 @@
 /* sim_logs.h: the client that uses named logs, through the service Logs. Each of its threads has
  * one task. sim_logs.c manages logs and checks the end of a run, sim_logs_append.c and
- * sim_logs_produce.c append, and sim_logs_read.c reads. */
+ * sim_logs_produce.c append, sim_logs_parts.c adds extras and parts, and sim_logs_read.c reads. */
 #ifndef SIM_LOGS_H
 #define SIM_LOGS_H
 
@@ -13,7 +13,7 @@ void sim_logs_main(void *arg);
 /* Reads named logs with the library of another client. `task` is a struct sim_task. */
 void sim_logs_reader(void *task);
 
-/* ---- For sim_logs*.c and sim_jobs*.c */
+/* ---- For sim_logs*.c, sim_jobs*.c and sim_timers.c */
 
 #define SIM_LOGS(method) "/replog.v1.Logs/" method
 
@@ -49,6 +49,15 @@ void sim_logs_produce(struct sim_tenant *t);
 void sim_logs_append(struct sim_tenant *t);
 void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);
+
+enum { SIM_NEAR_MS = 2000 }; /* the longest delay or TTL that is meant to end within the run */
+/* Gives extras to the records of an append, in a run with has_extras. */
+void sim_logs_draw_extras(struct sim_tenant *t, struct sim_append *a);
+/* Does the same as sim_oracle_append. In such a run, it often adds extras, a due time and parts. */
+uint32_t sim_logs_make_append(struct sim_tenant *t, struct sim_append *a);
+/* Both add the records of all parts of an append. */
+void sim_logs_encode_records(struct sim *sim, uint32_t append, struct buffer *request);
+void sim_logs_fill(struct sim *sim, uint32_t append, replog_batch *batch);
 
 /* Appends one record without a session. Returns its seq, or 0 after an error. */
 uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_bytes);

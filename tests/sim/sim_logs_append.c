@@ -50,17 +50,13 @@ static struct buffer encode_append(struct sim_tenant *t, const struct sim_append
     header.ack = a->ack;
     header.batch = !a->single;
     append_encode_request(&request, &header);
-    for (uint32_t i = 0; i < a->n_records; i++) {
-        struct slice key, value;
-        replog_op op = sim_oracle_record(t->sim, append, i, &key, &value);
-        append_encode_record(&request, op, key, value);
-    }
+    sim_logs_encode_records(t->sim, append, &request);
     if (a->has_condition)
-        append_encode_condition(&request,
-                                a->condition_key == SIM_ANY_KEY
-                                    ? (struct slice){0}
-                                    : sim_oracle_key(t->sim, a->condition_key),
-                                a->condition_seq);
+        append_encode_condition_of(&request, slice_of_text(sim_log_name(a->condition_log)),
+                                   a->condition_key == SIM_ANY_KEY
+                                       ? (struct slice){0}
+                                       : sim_oracle_key(t->sim, a->condition_key),
+                                   a->condition_seq);
     if (a->job.seq)
         append_encode_job(&request, &(struct block_job){a->job.seq, a->job.token,
                                                         slice_of_text(SIM_SHARED_NAME),
@@ -96,9 +92,8 @@ static struct append_reply reply_at(const struct sim_tenant *t, size_t i) {
 
 /* ---- Without a session */
 
-static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a) {
+static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a, uint32_t append) {
     uint64_t floor = sim_oracle_log_end(t->sim);
-    uint32_t append = sim_oracle_append(t->sim, a);
     sim_tenant_begin(t, SIM_LOGS("Append"));
     send_append(t, a, append, 0);
     sim_call_wait(&t->caller, SIZE_MAX);
@@ -107,7 +102,8 @@ static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a) {
         struct append_reply r = reply_at(t, 0);
         return report_reply(t, append, &r).result.last_seq;
     }
-    (void)sim_oracle_log_error(t->sim, a->log, floor, status, t->caller.text);
+    if (!a->n_further && !a->condition_log)
+        (void)sim_oracle_log_error(t->sim, a->log, floor, status, t->caller.text);
     if (t->caller.is_not_applied)
         sim_oracle_append_answered(t->sim, append, status, NULL, t->caller.text,
                                    REPLOG_OUTCOME_NOT_APPLIED);
@@ -117,13 +113,14 @@ static uint64_t append_alone(struct sim_tenant *t, const struct sim_append *a) {
 }
 
 uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_bytes) {
-    return append_alone(t, &(struct sim_append){.lane.who = t->caller.who,
-                                                .ack = REPLOG_ACK_QUORUM,
-                                                .log = log,
-                                                .single = true,
-                                                .n_records = 1,
-                                                .value_min = value_bytes,
-                                                .value_max = value_bytes});
+    const struct sim_append a = {.lane.who = t->caller.who,
+                                 .ack = REPLOG_ACK_QUORUM,
+                                 .log = log,
+                                 .single = true,
+                                 .n_records = 1,
+                                 .value_min = value_bytes,
+                                 .value_max = value_bytes};
+    return append_alone(t, &a, sim_oracle_append(t->sim, &a));
 }
 
 /* ---- With a session */
@@ -235,7 +232,7 @@ static void plan(struct sim_tenant *t, struct burst *b, unsigned i, struct sim_a
     a.session = t->session;
     a.number = ++t->sequence;
     b->plans[i] = a;
-    b->appends[i] = sim_oracle_append(t->sim, &a);
+    b->appends[i] = sim_logs_make_append(t, &b->plans[i]);
 }
 
 /* Some bursts are sent again after their replies, as if these were lost. */
@@ -268,7 +265,7 @@ bool sim_logs_append_results(struct sim_tenant *t, unsigned log, struct sim_job 
     bool has_session = !sim_tenant_one_in(t, 6) && (t->session || open_session(t));
     struct sim_append a = draw_append(t, log);
     a.job = job;
-    if (!has_session) return append_alone(t, &a) != 0;
+    if (!has_session) return append_alone(t, &a, sim_logs_make_append(t, &a)) != 0;
     plan(t, &b, 0, a);
     send_burst(t, &b);
     uint32_t reason = b.replies[0].failed_condition;
@@ -277,8 +274,8 @@ bool sim_logs_append_results(struct sim_tenant *t, unsigned log, struct sim_job 
 
 void sim_logs_append(struct sim_tenant *t) {
     if (sim_tenant_one_in(t, 6)) {
-        const struct sim_append a = draw_append(t, (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS));
-        (void)append_alone(t, &a);
+        struct sim_append a = draw_append(t, (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS));
+        (void)append_alone(t, &a, sim_logs_make_append(t, &a));
     } else if (t->session || open_session(t)) {
         append_burst(t);
     }

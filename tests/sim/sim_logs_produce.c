@@ -3,6 +3,8 @@
 
 #include "base/check.h"
 #include "replog/producer.h"
+#include "sim_extras.h"
+#include "sim_impl.h"
 #include "sim_logs.h"
 
 enum { MOST_RECORDS = 60 };
@@ -38,8 +40,12 @@ static bool send_next(struct stream *s, replog_producer *producer) {
     struct blob *k = blob_copy(key.data, key.size_bytes);
     struct blob *v = blob_copy(value.data, value.size_bytes);
     CHECK(k && v);
-    replog_status status = replog_producer_send(producer, k->data, k->size_bytes, v->data,
-                                                v->size_bytes, on_sent, record, NULL);
+    replog_extras *x = s->sim->has_extras ? sim_extras_new(s->sim, record->append, 0) : NULL;
+    replog_status status = x ? replog_producer_send_with(producer, k->data, k->size_bytes, v->data,
+                                                         v->size_bytes, x, on_sent, record, NULL)
+                             : replog_producer_send(producer, k->data, k->size_bytes, v->data,
+                                                    v->size_bytes, on_sent, record, NULL);
+    replog_extras_free(x);
     blob_unref(k);
     blob_unref(v);
     s->n_sent += status == REPLOG_OK;
@@ -70,7 +76,7 @@ void sim_logs_produce(struct sim_tenant *t) {
     replog_client *client =
         sim_tenant_open(t, &(replog_client_options){.window = (uint32_t)sim_tenant_pick(t, 1, 6)});
     replog_producer *producer = open_producer(t, client, log);
-    const struct sim_append plan = {
+    struct sim_append plan = {
         .lane = {.who = t->caller.who, .life = t->n_sessions << 8 | t->number},
         .numbered = true,
         .is_produced = true,
@@ -78,6 +84,7 @@ void sim_logs_produce(struct sim_tenant *t) {
         .n_records = 1,
         .value_max = 200,
         .percent_keyed = 20};
+    if (t->sim->has_extras) sim_logs_draw_extras(t, &plan);
     struct stream s = {.sim = t->sim};
     uint64_t n = sim_tenant_pick(t, 1, MOST_RECORDS);
     for (uint32_t i = 0; i < n; i++)

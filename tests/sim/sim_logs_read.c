@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "sim_extras.h"
 #include "sim_impl.h"
 #include "sim_logs.h"
 #include "sim_rpc.h"
@@ -29,6 +30,17 @@ static uint64_t draw_position(struct sim_tenant *t, unsigned log) {
     return sim_tenant_pick(t, kind > 3 && end > NEAR_SEQS ? end - NEAR_SEQS : 1, end + 1);
 }
 
+/* Lets some reads begin at an offset instead, which may be outside of the log. */
+static void draw_offset(struct sim_tenant *t, struct sim_log_read *read) {
+    read->by_offset = t->sim->has_extras && sim_tenant_one_in(t, 2);
+    if (!read->by_offset) return;
+    uint64_t beyond = sim_oracle_log(t->sim, read->log).next_offset + 1;
+    uint64_t most_back = UINT64_C(1) << sim_tenant_pick(t, 1, 10);
+    read->from_offset = beyond - sim_tenant_pick(t, 0, min_u64(beyond, most_back));
+    read->from = 0;
+    sim_note(t->sim, t->caller.who, "next read: log, offset", read->log, read->from_offset);
+}
+
 /* ---- Reads */
 
 static void send_read(struct sim_tenant *t, struct sim_log_read *read, bool is_local) {
@@ -37,6 +49,8 @@ static void send_read(struct sim_tenant *t, struct sim_log_read *read, bool is_l
     read->floor = is_local ? 0 : sim_oracle_log_end(t->sim);
     read_encode_request(&request, &(struct read_request){.from_seq = read->from,
                                                          .to_seq = read->to,
+                                                         .has_from_offset = read->by_offset,
+                                                         .from_offset = read->from_offset,
                                                          .follow = read->follow,
                                                          .markers = read->markers,
                                                          .local = is_local,
@@ -77,25 +91,35 @@ static void check_reply_ends(struct sim_tenant *t) {
 /* Ends the call, and checks its replies. Sets the results in *read, except for the entries. */
 static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
     replog_entry *entries = NULL;
-    size_t capacity = 0;
+    struct sim_details *details = NULL;
+    size_t capacity = 0, details_capacity = 0;
     read->status = sim_call_finish(&t->caller);
     check_reply_ends(t);
     for (size_t i = 0; i < t->caller.n_replies; i++) {
         const struct blob *bytes = t->caller.replies[i];
         struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
+        bool has_extras = false;
         for (struct read_record r; read_decode_record(&reply, &r);) {
+            CHECK(ARRAY_GROW(details, read->n, details_capacity));
+            details[read->n] = sim_details_of_reply(&r.details);
+            has_extras |= r.details.flags != 0;
             CHECK(ARRAY_GROW(entries, read->n, capacity));
             entries[read->n++] = r.entry;
         }
         CHECK(!reply.at.failed && reply.next_seq);
+        if (has_extras && !reply.has_extras)
+            sim_fail(t->sim, "[extras] a reply has extras, and does not announce them");
         read->next_seq = reply.next_seq;
         if (reply.consumer_as_of_seq) read->as_of_seq = reply.consumer_as_of_seq;
     }
     read->entries = entries;
+    read->details = details;
     (void)sim_oracle_log_error(t->sim, read->log, read->floor, read->status, t->caller.text);
     sim_oracle_log_read(t->sim, read);
     read->entries = NULL;
+    read->details = NULL;
     free(entries);
+    free(details);
 }
 
 static void read_log(struct sim_tenant *t, struct sim_log_read *read, bool is_local) {
@@ -112,6 +136,7 @@ static void read_named(struct sim_tenant *t) {
     read.from = draw_position(t, read.log);
     if (sim_tenant_one_in(t, 4))
         read.to = sim_tenant_pick(t, read.from ? read.from : 1, sim_oracle_log_end(t->sim) + 3);
+    draw_offset(t, &read);
     read_log(t, &read, sim_tenant_one_in(t, 4));
 }
 
@@ -176,15 +201,22 @@ static void read_with_library(struct sim_client *c, struct sim_log_read *read) {
     const replog_read_options options = {
         .from_seq = read->from, .follow = read->follow, .markers = read->markers};
     replog_entry entries[MOST_ENTRIES], e;
+    struct sim_details details[MOST_ENTRIES];
     replog_reader *reader;
     replog_error err = {.text = ""};
     replog_status status = REPLOG_OK;
-    CHECK(replog_reader_open(c->logs[read->log], &options, &reader, &err) == REPLOG_OK);
+    if (read->by_offset)
+        CHECK(!replog_reader_open_at_offset(c->logs[read->log], read->from_offset,
+                                            &(replog_read_options_v2){.base = options}, &reader,
+                                            &err));
+    else
+        CHECK(replog_reader_open(c->logs[read->log], &options, &reader, &err) == REPLOG_OK);
     for (unsigned n = 0; n < MOST_ENTRIES && !status && sim_client_goes_on(c); n++) {
         status = replog_reader_next(reader, NEXT_MS, &e, &err);
         if (status == REPLOG_OK) {
             e.key = copy_of(e.key, e.key_bytes);
             e.value = copy_of(e.value, e.value_bytes);
+            details[read->n] = sim_details_of_reader(reader);
             entries[read->n++] = e;
         } else if (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE) {
             status = REPLOG_OK;
@@ -192,10 +224,12 @@ static void read_with_library(struct sim_client *c, struct sim_log_read *read) {
         }
     }
     read->entries = entries;
+    read->details = details;
     read->status = status == REPLOG_NOT_FOUND ? REPLOG_OK : REPLOG_CANCELLED;
     if (read->n || !read->status) read->next_seq = replog_reader_position(reader).next_seq;
     if (!c->process.dead) sim_oracle_log_read(c->sim, read);
     read->entries = NULL;
+    read->details = NULL;
     replog_reader_close(reader);
     for (size_t i = 0; i < read->n; i++) {
         free((void *)entries[i].key);
@@ -212,6 +246,7 @@ void sim_logs_reader(void *arg) {
         read.follow = !sim_tenant_one_in(&t, 3);
         read.markers = sim_tenant_one_in(&t, 2);
         read.from = draw_position(&t, read.log);
+        draw_offset(&t, &read);
         read_with_library(c, &read);
         sim_thread_sleep(sim_tenant_pick(&t, 1000, (uint64_t)NEXT_MS * 1000));
     }

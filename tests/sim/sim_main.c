@@ -128,6 +128,12 @@ static void print_excuses(const uint64_t *counts, uint64_t n_excused, uint64_t n
     printf("\n");
 }
 
+static void print_timers(const struct sim_counters *c) {
+    printf(", %" PRIu64 " batches of several parts, %" PRIu64 " timers fired, %" PRIu64
+           " cancelled, %" PRIu64 " keys expired, %" PRIu64 " jobs delayed",
+           c->with_parts, c->fired, c->cancelled, c->expiries, c->delayed_jobs);
+}
+
 static void print_result(const struct result *r) {
     printf("seed %" PRIu64 ": %u nodes, %" PRIu64 " virtual s, %" PRIu64 " events, %" PRIu64
            " appends acknowledged, %" PRIu64 " leaders, faults: ",
@@ -299,13 +305,14 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            " appends of evicted sessions refused, %" PRIu64 " appends to named logs, %" PRIu64
            " TRIM, %" PRIu64 " CARRY, %" PRIu64 " leases, %" PRIu64 " jobs with results, %" PRIu64
            " parked, %" PRIu64 " objects moved, %" PRIu64 " rewritten, %" PRIu64
-           " deleted, %" PRIu64 " restores; %.1f s, %.1f seeds a second\nfaults: ",
+           " deleted, %" PRIu64 " restores",
            t.runs, t.failed, t.virtual_us / 1000000, t.counters.events, t.counters.appends_acked,
            t.counters.appends_unknown, t.counters.reads, t.counters.gets, t.counters.truncations,
            t.counters.leaders, t.counters.evicted, t.counters.named_appends, t.counters.trims,
            t.counters.carries, t.counters.leases, t.counters.results, t.counters.parked,
-           t.counters.moved, t.counters.rewritten, t.counters.expired, t.counters.restores, s,
-           (double)(t.runs + t.failed) / s);
+           t.counters.moved, t.counters.rewritten, t.counters.expired, t.counters.restores);
+    print_timers(&t.counters);
+    printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);
     print_excuses(t.counters.excuses, t.excused, t.runs);

@@ -79,6 +79,16 @@ uint32_t sim_oracle_append(struct sim *sim, const struct sim_append *append) {
     return o->n_appends++;
 }
 
+uint32_t sim_oracle_part(struct sim *sim, const struct sim_append *part) {
+    uint32_t number = sim_oracle_append(sim, part);
+    oracle_of(sim)->appends[number].state = APPEND_UNKNOWN;
+    return number;
+}
+
+const struct sim_append *sim_oracle_plan(struct sim *sim, uint32_t append) {
+    return &oracle_of(sim)->appends[append].plan;
+}
+
 static void not_taken(struct oracle *o, uint32_t number, const char *why) {
     struct oracle_append *a = &o->appends[number];
     a->state = APPEND_NOT_TAKEN;
@@ -142,7 +152,9 @@ static void acked(struct oracle *o, uint32_t number, const replog_append_result 
     a->first_seq = r->first_seq;
     a->last_seq = r->last_seq;
     a->term = r->term;
-    if (!p->is_produced && r->last_seq - r->first_seq + 1 != p->n_records + (p->single ? 0 : 1))
+    uint64_t n_seqs = 0;
+    for (uint32_t i = 0; i <= p->n_further; i++) n_seqs += a[i].plan.n_records + !p->single;
+    if (!p->is_produced && r->last_seq - r->first_seq + 1 != n_seqs)
         sim_fail(o->sim,
                  "[acked] append %" PRIu32 " has %u records, but was acknowledged at %" PRIu64
                  "..%" PRIu64,
@@ -282,45 +294,6 @@ static void check_session(struct oracle *o, const struct block_header *h, uint32
     *last = number + 1;
 }
 
-static void write_key(struct oracle_key *k, const struct oracle_write *write) {
-    k->writes = oracle_grow(k->writes, k->n, &k->capacity, sizeof *k->writes);
-    k->writes[k->n++] = *write;
-}
-
-/* Checks that the block contains exactly the records of the append, and a COMMIT at the end. */
-static void check_content(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
-                          uint32_t number, struct oracle_key *keys) {
-    const struct sim_append *p = &o->appends[number].plan;
-    struct block_walk walk = {0};
-    replog_record r;
-    uint32_t index = 0;
-    bool commit = false;
-    while (block_next(bytes, h, &walk, &r)) {
-        struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
-        if (index == p->n_records) {
-            commit = r.op == REPLOG_OP_COMMIT;
-        } else if (index > p->n_records || !oracle_matches(o, number, index, r.op, key, value)) {
-            sim_fail(o->sim,
-                     "[whole-batch] record %" PRIu64 " in the log is not record %" PRIu32 " of "
-                     "append %" PRIu32,
-                     r.seq, index, number);
-        } else if (r.key_bytes > 0) {
-            write_key(&keys[oracle_key_number(o, key)],
-                      &(struct oracle_write){.seq = r.seq,
-                                             .block_last_seq = block_last_seq(h),
-                                             .append = number,
-                                             .index = index,
-                                             .deleted = r.op == REPLOG_OP_DELETE});
-        }
-        index++;
-    }
-    if (commit == p->single || index != p->n_records + (p->single ? 0 : 1))
-        sim_fail(o->sim,
-                 "[whole-batch] append %" PRIu32 " of %u records is logged with %" PRIu32 "%s: "
-                 "incomplete",
-                 number, p->n_records, index, commit ? " and COMMIT" : "");
-}
-
 /* Checks the acknowledged appends that should be in this block, or before it. */
 static void check_expected(struct oracle *o, const struct oracle_block *b) {
     for (size_t i = 0; i < o->n_expected;) {
@@ -341,10 +314,13 @@ static void check_expected(struct oracle *o, const struct oracle_block *b) {
 }
 
 /* Checks that the append's condition holds where it is logged. */
-static void check_condition(struct oracle *o, const struct block_header *h, uint32_t number,
-                            const struct oracle_log *log) {
+static void check_condition(struct oracle *o, const struct block_header *h, uint32_t number) {
     const struct sim_append *p = &o->appends[number].plan;
     if (!p->has_condition || sim_has_lost(o->sim)) return;
+    const struct oracle_log *log = oracle_find_log(o, p->condition_log ? p->condition_log : p->log);
+    if (p->log && !log)
+        sim_fail(o->sim, "[no-log] append %" PRIu32 " is logged without the log of its condition",
+                 number);
     uint64_t actual_seq = log ? log->data_seq : o->last_data_seq;
     if (p->condition_key != SIM_ANY_KEY) {
         const struct oracle_key *k = &(log ? log->keys : o->keys)[p->condition_key];
@@ -393,7 +369,7 @@ static void place_produced(struct oracle *o, const struct oracle_block *b) {
 }
 
 static void add_append(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
-                       const replog_record *first, struct oracle_log *log, struct oracle_block *b) {
+                       const replog_record *first, struct oracle_block *b) {
     b->append = oracle_append_number(o, first->value, first->value_bytes);
     if (b->append == ORACLE_NO_APPEND)
         sim_fail(o->sim, "[exactly-once] record %" PRIu64 " in the log was appended by nobody",
@@ -406,14 +382,11 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
                  "and %" PRIu64,
                  b->append, ack_name(a->plan.ack), a->plan.numbered ? "" : ", without a session",
                  a->log_first_seq, h->first_seq);
-    if (a->plan.log != (log ? log->name : 0))
-        sim_fail(o->sim, "[log-name] append %" PRIu32 " to log '%s' is in another log, at %" PRIu64,
-                 b->append, sim_log_name(a->plan.log), h->first_seq);
     if (a->plan.is_produced)
         a->plan.n_records = (uint32_t)min_u64(h->n_records - 1, o->n_appends - b->append);
-    check_content(o, h, bytes, b->append, log ? log->keys : o->keys);
+    check_condition(o, h, b->append);
+    oracle_add_records(o, h, bytes, b->append);
     check_session(o, h, b->append);
-    check_condition(o, h, b->append, log);
     if (b->first_seq <= a->after_seq)
         sim_fail(o->sim,
                  "[exactly-once] append %" PRIu32 " is at %" PRIu64 ", but was submitted after "
@@ -441,22 +414,16 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
                  "[log] block %" PRIu64
                  " does not continue the committed log, which ends at %" PRIu64,
                  header->first_seq, o->end_seq);
-    struct oracle_block b = {.first_seq = header->first_seq,
-                             .last_seq = block_last_seq(header),
-                             .term = header->term,
-                             .chain = header->hash,
-                             .time_us = header->timestamp_us,
-                             .append = ORACLE_NO_APPEND,
-                             .marker = first.op,
-                             .data_seq = block_data_seq(header),
-                             .length = header->length,
-                             .is_foreign = header->flags & BLOCK_LOG};
+    struct oracle_block b = oracle_block_of(header, first.op);
     o->just_dropped_seq = 0;
-    if (first.op == REPLOG_OP_PUT || first.op == REPLOG_OP_DELETE) {
-        struct oracle_log *log = oracle_log_of_block(o, header, bytes);
-        add_append(o, header, bytes, &first, log, &b);
-        if (log) oracle_log_add(o, log, &b, header, bytes);
-        if (!log) o->last_data_seq = b.data_seq;
+    o->time_us = header->timestamp_us;
+    if (header->flags & (BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_TTL))
+        oracle_need_extras_level(o, "a block with extras or parts");
+    if (oracle_ends_timers(header, bytes)) {
+        oracle_end_timers(o, header, bytes);
+    } else if (first.op == REPLOG_OP_PUT || first.op == REPLOG_OP_DELETE) {
+        add_append(o, header, bytes, &first, &b);
+        if (!b.is_foreign) o->last_data_seq = b.data_seq;
         oracle_jobs_add(o, &b, header);
     } else if (b.is_foreign && first.op != REPLOG_OP_SESSION) {
         oracle_note_foreign(o, header, bytes, &first);

@@ -49,20 +49,33 @@ struct sim_append {
      * PUT or DELETE. */
     bool has_condition;
     unsigned condition_key;
+    unsigned condition_log; /* 0: `log` */
     uint64_t condition_seq;
     struct sim_job job; /* which it finishes; seq 0: none */
     uint32_t n_records;
     uint32_t value_min, value_max; /* bytes of a value; the first one has at least 16 */
     unsigned percent_keyed, percent_deletes;
+    bool has_extras;
+    uint32_t most_ttl_ms;     /* 0: no record has a TTL */
+    uint64_t delay_ms, at_ms; /* both 0: its records enter their log at once */
+    uint32_t n_further;       /* parts of its batch, which have the next numbers */
+    bool is_expiry;           /* a leader has made it: the DELETE of expired_key */
+    unsigned expired_key;
 };
 /* Makes up an append, and returns its number. The appends of a lane must be made up in the order in
  * which they are submitted. */
 uint32_t sim_oracle_append(struct sim *sim, const struct sim_append *append);
-/* Adds the records of the append to an empty batch. */
+/* Does the same for records without an answer of their own, such as a further part of a batch. */
+uint32_t sim_oracle_part(struct sim *sim, const struct sim_append *part);
+/* Returns the plan of an append, which is valid until the thread waits or makes up another one. */
+const struct sim_append *sim_oracle_plan(struct sim *sim, uint32_t append);
+/* Adds the records of an append without extras and parts to an empty batch. */
 void sim_oracle_fill(struct sim *sim, uint32_t append, replog_batch *batch);
 /* Returns one record of the append. Its key and value are valid until the next call. */
 replog_op sim_oracle_record(struct sim *sim, uint32_t append, uint32_t index, struct slice *key,
                             struct slice *value);
+/* Returns the extras of that record, likewise. */
+struct extras sim_oracle_extras(struct sim *sim, uint32_t append, uint32_t index);
 /* Notes that replog_append_async returned an error. */
 void sim_oracle_append_refused(struct sim *sim, uint32_t append);
 #define SIM_NO_TERM UINT64_MAX /* for an answer that does not report the term */

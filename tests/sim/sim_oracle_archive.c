@@ -132,7 +132,8 @@ uint64_t sim_oracle_unused_since(struct sim *sim, uint64_t object_id) {
 
 static bool has_dropped(const struct oracle_log *log, const struct block_header *h) {
     size_t n = log->id && log->deleted_seq != UINT64_MAX ? log->n : log->n_dropped;
-    while (n > 0 && log->parts[n - 1].block.first_seq > h->first_seq) n--;
+    while (n > 0 && log->parts[n - 1].block.first_seq > block_last_seq(h)) n--;
+    if (h->flags & BLOCK_PARTS) return n > 0 && log->parts[n - 1].block.first_seq >= h->first_seq;
     return n > 0 && log->parts[n - 1].block.chain == h->hash && log->parts[n - 1].block.data_seq;
 }
 

@@ -5,9 +5,16 @@
 
 #include "sim_oracle_impl.h"
 
+enum {
+    MOST_HEADERS = 3,
+    MOST_HEADER_BYTES = 300,
+    CONTESTED_KEYS = 3 /* appends with TTLs prefer these, so that writes race with expiries */
+};
+
 static struct {
     uint8_t key[REPLOG_MAX_KEY_BYTES];
     uint8_t value[REPLOG_MAX_VALUE_BYTES];
+    struct buffer headers;
 } scratch;
 
 static size_t make_key(const struct oracle *o, unsigned number) {
@@ -57,8 +64,15 @@ void oracle_record(struct oracle *o, uint32_t append, uint32_t index, struct ora
                                   .key_number = ORACLE_MAX_KEYS,
                                   .key = {scratch.key, 0},
                                   .value = {scratch.value, 0}};
+    if (p->is_expiry) {
+        out->op = REPLOG_OP_DELETE;
+        out->key_number = p->expired_key;
+        out->key.size_bytes = make_key(o, p->expired_key);
+        return;
+    }
     if (keyed) {
         out->key_number = (unsigned)rng_between(&state, 0, o->n_keys - 1);
+        if (p->most_ttl_ms && a->seed % 2) out->key_number %= CONTESTED_KEYS;
         /* a batch of long keys would be too large */
         if (n_records > 16 && out->key_number % 8 == 7) out->key_number--;
         out->key.size_bytes = make_key(o, out->key_number);
@@ -68,6 +82,50 @@ void oracle_record(struct oracle *o, uint32_t append, uint32_t index, struct ora
     if (index == 0 && n < ORACLE_ID_BYTES) n = ORACLE_ID_BYTES;
     make_value(append, index, n_records, r, n);
     out->value.size_bytes = n;
+}
+
+/* Names may be empty or repeat, and values may be empty or null. */
+static struct slice make_headers(uint64_t *state) {
+    static const char *const names[] = {"", "a", "trace-id", "gr\xc3\xbcn"};
+    uint8_t value[MOST_HEADER_BYTES];
+    buffer_clear(&scratch.headers);
+    for (size_t i = 0, n = rng_between(state, 0, MOST_HEADERS); i < n; i++) {
+        uint64_t kind = rng_between(state, 0, 4);
+        struct record_header h = {
+            slice_of_text(names[rng_between(state, 0, 3)]), {value, 0}, kind == 0};
+        if (kind > 1) h.value.size_bytes = rng_between(state, 1, kind == 2 ? sizeof value : 8);
+        memset(value, (uint8_t)rng_next(state), h.value.size_bytes);
+        CHECK(!extras_add_header(&scratch.headers, i, &h, NULL));
+    }
+    return (struct slice){scratch.headers.data, scratch.headers.size_bytes};
+}
+
+struct extras sim_oracle_extras(struct sim *sim, uint32_t append, uint32_t index) {
+    struct oracle *o = oracle_of(sim);
+    const struct oracle_append *a = &o->appends[append];
+    struct oracle_record r;
+    struct extras e = {0};
+    if (!a->plan.has_extras) return e;
+    uint64_t state = a->plan.is_produced ? ~a[index].seed : ~a->seed + index;
+    oracle_record(o, append, index, &r);
+    e.headers = make_headers(&state);
+    if (e.headers.size_bytes) e.flags |= EXTRA_HEADERS;
+    if (rng_between(&state, 0, 1)) e.flags |= EXTRA_TIME;
+    if ((e.flags & EXTRA_TIME) && rng_between(&state, 0, 3)) e.time_ms = (int64_t)rng_next(&state);
+    if (r.key.size_bytes == 0) {
+        if (rng_between(&state, 0, 1)) e.flags |= EXTRA_EMPTY_KEY;
+        if (r.value.size_bytes == 0 && rng_between(&state, 0, 1)) e.flags |= EXTRA_NULL_VALUE;
+    } else if (r.op == REPLOG_OP_PUT && a->plan.most_ttl_ms && rng_between(&state, 0, 2)) {
+        e.flags |= EXTRA_TTL;
+        e.ttl_ms = rng_between(&state, 1, a->plan.most_ttl_ms);
+    }
+    return e;
+}
+
+bool oracle_has_ttl(struct oracle *o, uint32_t append) {
+    for (uint32_t i = 0; i < o->appends[append].plan.n_records; i++)
+        if (sim_oracle_extras(o->sim, append, i).ttl_ms) return true;
+    return false;
 }
 
 uint32_t oracle_append_number(struct oracle *o, const void *value, size_t value_bytes) {

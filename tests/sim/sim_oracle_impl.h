@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "record/block_parts.h"
 #include "record/control_record.h"
 #include "sim_oracle_logs.h"
 
@@ -30,7 +31,7 @@ struct oracle_append {
     struct rejected_record rejected; /* from the log or from the answer, whichever came first */
 };
 
-/* A block of the committed log. */
+/* A block of the committed log. If it has parts, only those in the named logs have its records. */
 struct oracle_block {
     uint64_t first_seq, last_seq, term, chain, time_us;
     uint32_t append; /* number of the append; or ORACLE_NO_APPEND, ORACLE_PROBE */
@@ -39,6 +40,19 @@ struct oracle_block {
     uint32_t length;
     bool is_foreign; /* it does not belong to the default log */
 };
+
+static inline struct oracle_block oracle_block_of(const struct block_header *h, replog_op marker) {
+    return (struct oracle_block){.first_seq = h->first_seq,
+                                 .last_seq = block_last_seq(h),
+                                 .term = h->term,
+                                 .chain = h->hash,
+                                 .time_us = h->timestamp_us,
+                                 .append = ORACLE_NO_APPEND,
+                                 .marker = marker,
+                                 .data_seq = block_data_seq(h),
+                                 .length = h->length,
+                                 .is_foreign = h->flags & BLOCK_LOG};
+}
 
 /* One write to a key. Arrays of these are sorted by seq. */
 struct oracle_write {
@@ -93,6 +107,7 @@ struct oracle_log {
     bool may_be_deleted, may_be_forced; /* such requests were sent */
     uint64_t retain_ms, retain_bytes, drop_upto;
     uint64_t data_seq, bytes, records; /* of all that was appended */
+    uint64_t first_offset;             /* which each count of its records includes */
     uint64_t lost_seq;                 /* its last PUT or DELETE that was dropped, or its id */
     struct oracle_part *parts;
     size_t n, n_dropped, capacity;
@@ -100,6 +115,8 @@ struct oracle_log {
     uint64_t moved_seq; /* the end of the last object */
     struct oracle_move *moves;
     size_t n_moves, moves_capacity;
+    struct oracle_timer *timers; /* all that it has ever had, in the order of their seqs */
+    size_t n_timers, timers_capacity;
     struct oracle_key keys[ORACLE_MAX_KEYS];
     uint64_t content, key_content[ORACLE_MAX_KEYS]; /* see sim_logs_model */
 };
@@ -132,6 +149,7 @@ struct oracle {
     struct oracle_block *blocks;
     size_t n_blocks, blocks_capacity;
     uint64_t end_seq, end_chain;
+    uint64_t time_us; /* of the last block, or of the one that is being checked */
     struct oracle_session *sessions;
     size_t n_sessions, sessions_capacity;
     struct oracle_consumer *consumers; /* as of end_seq */
@@ -185,6 +203,25 @@ unsigned oracle_key_number(struct oracle *o, struct slice key);
 /* Returns true if the record equals record `index` of the append. */
 bool oracle_matches(struct oracle *o, uint32_t append, uint32_t index, replog_op op,
                     struct slice key, struct slice value);
+bool oracle_has_ttl(struct oracle *o, uint32_t append);
+
+/* ---- sim_oracle_parts.c */
+void oracle_need_extras_level(const struct oracle *o, const char *what);
+/* Checks and notes the records of a client's block. */
+void oracle_add_records(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
+                        uint32_t append);
+/* Returns true if a leader has made the block to end timers. */
+bool oracle_ends_timers(const struct block_header *h, const uint8_t *bytes);
+/* Checks and notes such a block. */
+void oracle_end_timers(struct oracle *o, const struct block_header *h, const uint8_t *bytes);
+
+/* ---- sim_oracle_timers.c */
+void oracle_timer_set(struct oracle *o, struct oracle_log *log, uint32_t append,
+                      const struct part *part);
+void oracle_expiry_set(struct oracle *o, struct oracle_log *log, const replog_record *put,
+                       uint64_t ttl_ms);
+/* Checks the end of a timer. Returns the append that must enter the log, or ORACLE_NO_APPEND. */
+uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct part *part);
 
 /* ---- sim_oracle.c */
 struct oracle_session *oracle_find_session(struct oracle *o, uint64_t id);
@@ -196,11 +233,10 @@ void oracle_logs_free(struct oracle *o);
 /* Returns the sim_entry_hash of an entry whose key consists of these three parts. */
 uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
                            struct slice value);
-/* Returns the named log of a block with data, which must exist; NULL: the default log. */
-struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_header *h,
-                                       const uint8_t *bytes);
+/* Returns the named log of a part, which must exist; NULL: the default log. */
+struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part);
 void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
-                    const struct block_header *h, const uint8_t *bytes);
+                    const struct part *part);
 /* Notes a block with BLOCK_LOG and a control record. */
 void oracle_note_foreign(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
                          const replog_record *r);
@@ -223,6 +259,12 @@ bool oracle_carry(struct oracle *o, uint64_t seq, uint64_t after_seq, uint64_t u
 /* Takes the next part of a log out of the stores. */
 void oracle_move_part(struct oracle_log *log, uint64_t piece_seq);
 
+/* ---- sim_oracle_logs_read.c */
+/* Returns the block with a PUT or DELETE at `seq` in any named log, or NULL. */
+const struct oracle_part *oracle_part_at(const struct oracle *o, uint64_t seq);
+/* Checks the offset and the extras that a client has received with the record at `seq`. */
+void oracle_check_details(struct oracle *o, uint64_t seq, const struct sim_details *got);
+
 /* ---- sim_oracle_archive.c */
 void oracle_archive_free(struct oracle *o);
 void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *r);
@@ -241,7 +283,9 @@ void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_
 void oracle_jobs_end(struct oracle *o, unsigned log);
 /* Checks a WORK record, and returns the position to which it moves its consumer. */
 uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r);
-/* Notes a block with data: the job that it finishes, and its records as new jobs. */
+/* Notes the records of a block as new jobs of a log. */
+void oracle_jobs_enter(struct oracle *o, unsigned log, const struct oracle_block *b);
+/* Notes a client's block: the job that it finishes, and its records if it is of the default log. */
 void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struct block_header *h);
 bool oracle_lease_holds(const struct oracle *o, const struct sim_job *lease);
 

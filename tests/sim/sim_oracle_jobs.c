@@ -62,6 +62,11 @@ struct oracle_lease *oracle_find_lease(const struct oracle *o, uint64_t seq, uin
     return NULL;
 }
 
+const struct oracle_block *oracle_job_block(const struct oracle *o, uint64_t seq) {
+    const struct oracle_part *part = oracle_part_at(o, seq);
+    return part ? &part->block : oracle_block_at(o, seq, NULL);
+}
+
 void oracle_need_work_level(const struct oracle *o, const char *what) {
     if (o->level < LEVEL_WORK)
         sim_fail(o->sim, "[version] %s follows seq %" PRIu64 ", at feature level %" PRIu32, what,
@@ -103,9 +108,7 @@ uint64_t oracle_jobs_content(const struct oracle *o) {
 
 /* ---- Queues */
 
-static void add_jobs(const struct oracle *o, struct oracle_queue *q, const struct oracle_block *b,
-                     uint64_t from_seq) {
-    if (!b->data_seq || (b->is_foreign ? o->appends[b->append].plan.log : 0) != q->log) return;
+static void add_jobs(struct oracle_queue *q, const struct oracle_block *b, uint64_t from_seq) {
     for (uint64_t seq = b->first_seq; seq <= b->data_seq; seq++) {
         if (seq < from_seq) continue;
         q->jobs = oracle_grow(q->jobs, q->n, &q->capacity, sizeof *q->jobs);
@@ -135,7 +138,9 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing, uint64
     o->jobs->newest = o->jobs->present[log] = q;
     const struct oracle_block *b;
     for (uint64_t seq = position; (b = oracle_block_at(o, seq, &hint)); seq = b->last_seq + 1)
-        add_jobs(o, q, b, position);
+        if (!log && !b->is_foreign) add_jobs(q, b, position);
+    const struct oracle_log *named = oracle_find_log(o, log);
+    for (size_t i = 0; named && i < named->n; i++) add_jobs(q, &named->parts[i].block, position);
     set_tally(q, (struct oracle_tally){.next_seq = position,
                                        .passed = log ? 0 : o->n_counted - (id - position),
                                        .counted_seq = log ? id : position});
@@ -225,6 +230,9 @@ static void begin_lease(struct oracle *o, const struct oracle_queue *q,
     if (job->delay_ms && sim_age_ms(o->sim, job->changed_seq) < job->delay_ms)
         fail_job(o, "[job-delay]", job->seq, "returns within %" PRIu64 " ms, instead of %" PRIu32,
                  sim_age_ms(o->sim, job->changed_seq), job->delay_ms);
+    if (o->time_us < job->due_us)
+        fail_job(o, "[job-delay]", job->seq, "returns %" PRIu64 " us before the end of its delay",
+                 job->due_us - o->time_us);
     k->leases = oracle_grow(k->leases, k->n_leases, &k->leases_capacity, sizeof *k->leases);
     k->leases[k->n_leases++] =
         (struct oracle_lease){.queue = q,
@@ -243,7 +251,7 @@ static bool has_room(const struct oracle *o, const struct oracle_queue *q) {
 
 static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
                      const struct oracle_job *next) {
-    const struct oracle_block *b = oracle_block_at(o, job->seq, NULL);
+    const struct oracle_block *b = oracle_job_block(o, job->seq);
     struct oracle_record r = {.key_number = ORACLE_MAX_KEYS};
     if (job != &q->jobs[q->n_opened])
         fail_job(o, "[job-passed]", job->seq, "is opened before job %" PRIu64,
@@ -283,6 +291,20 @@ static uint32_t leave_lease(struct oracle *o, const struct oracle_queue *q,
     return ms << (job->attempts - 1);
 }
 
+/* Checks a leased job that becomes pending. Its token is not 0 if its worker has chosen a delay. */
+static void note_delay(struct oracle *o, const struct oracle_job *job, struct oracle_job *next) {
+    struct oracle_lease *lease = oracle_find_lease(o, job->seq, job->token);
+    lease->is_undelayed = next->token == 0;
+    if (lease->is_undelayed) return;
+    oracle_need_extras_level(o, "a delayed job");
+    next->delay_ms = 0;
+    next->due_us = o->time_us + UINT64_C(1000) * lease->delay_ms;
+    if (!lease->delay_ms || next->token != next->due_us)
+        fail_job(o, "[job-delay]", job->seq, "is delayed by %" PRId64 " us, not by %" PRIu32 " ms",
+                 (int64_t)(next->token - o->time_us), lease->delay_ms);
+    sim_counters(o->sim)->delayed_jobs++;
+}
+
 /* Checks the change of a pending or parked job. */
 static void leave_rest(struct oracle *o, const struct oracle_queue *q, const struct oracle_job *job,
                        const struct oracle_job *next) {
@@ -312,6 +334,7 @@ static void set_job(struct oracle *o, struct oracle_queue *q, struct oracle_job 
     job->attempts = next->attempts;
     job->token = next->token;
     job->delay_ms = next->delay_ms;
+    job->due_us = next->due_us;
     set_entry(q, &job->content, job->seq, next->stage == STAGE_ENDED ? (struct slice){0} : entry);
     while (q->first_unfinished < q->n && q->jobs[q->first_unfinished].stage == STAGE_ENDED)
         q->first_unfinished++;
@@ -335,15 +358,17 @@ static void change_job(struct oracle *o, struct oracle_queue *q, struct cursor *
         fail_job(o, "[job-returns]", job->seq, "changes, but has ended at %" PRIu64,
                  job->changed_seq);
     bool is_new = job->stage == STAGE_WAITING;
+    bool is_released = job->stage == STAGE_LEASED && next.stage == STAGE_PENDING;
     if (is_new) open_job(o, q, job, &next);
     if (next.stage != STAGE_ENDED &&
         (next.time_us != job->time_us || next.key_hash != job->key_hash ||
-         (next.stage == STAGE_LEASED) != (next.token != 0)))
+         (!is_released && (next.stage == STAGE_LEASED) != (next.token != 0))))
         fail_job(o, "[job-record]", job->seq, "gets a wrong time, key or token");
     if (job->stage == STAGE_LEASED)
         next.delay_ms = leave_lease(o, q, job, &next);
     else if (!is_new || next.stage != STAGE_PENDING)
         leave_rest(o, q, job, &next);
+    if (is_released) note_delay(o, job, &next);
     set_job(o, q, job, &next, (struct slice){c->data + offset, c->offset - offset});
 }
 
@@ -421,6 +446,10 @@ static void finish_job(struct oracle *o, const struct sim_job *lease) {
     sim_counters(o->sim)->results++;
 }
 
+void oracle_jobs_enter(struct oracle *o, unsigned log, const struct oracle_block *b) {
+    if (queue_of(o, log)) add_jobs(queue_of(o, log), b, 0);
+}
+
 void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struct block_header *h) {
     if (!b->is_foreign && o->level >= LEVEL_WORK) o->n_counted += b->data_seq - b->first_seq + 1;
     if (!o->jobs) return;
@@ -430,8 +459,7 @@ void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struc
         sim_fail(o->sim, "[job-results] the block at %" PRIu64 " and its request differ in the job",
                  b->first_seq);
     if (h->flags & BLOCK_JOB) finish_job(o, lease);
-    for (unsigned log = 0; log <= SIM_N_LOGS; log++)
-        if (queue_of(o, log)) add_jobs(o, queue_of(o, log), b, 0);
+    if (!b->is_foreign) oracle_jobs_enter(o, 0, b);
 }
 
 /* ---- Questions */
@@ -461,7 +489,8 @@ bool sim_oracle_has_ready_job(struct sim *sim, unsigned log) {
     const struct oracle_queue *q = queue_of(o, log);
     for (const struct oracle_job *job = q->jobs + q->first_unfinished; job < q->jobs + q->n_opened;
          job++)
-        if (job->stage == STAGE_PENDING && !job->attempts && !blocker_of(q, job)) return true;
+        if (job->stage == STAGE_PENDING && !job->attempts && !job->due_us && !blocker_of(q, job))
+            return true;
     return q->n_opened < q->n && has_room(o, q);
 }
 

@@ -45,6 +45,7 @@ struct sim_work {
     struct work_lease *leases; /* with their results */
     uint32_t n_leases;
     const replog_job *jobs;
+    const struct sim_details *details; /* of each job */
     uint32_t n_jobs;
 };
 /* Notes a request before it is sent. */

@@ -11,6 +11,7 @@ enum oracle_stage { STAGE_ENDED, STAGE_PENDING, STAGE_LEASED, STAGE_PARKED, STAG
 
 struct oracle_job {
     uint64_t seq, time_us, token, key_hash;
+    uint64_t due_us; /* the end of the delay that a worker has chosen; 0: none */
     uint64_t changed_seq;
     uint64_t content; /* the hash of its entry in the store */
     uint32_t attempts;
@@ -45,7 +46,9 @@ struct oracle_lease {
     uint32_t attempt;
     enum oracle_end end;
     bool is_received;
-    bool is_excused; /* full disks may have refused its results, so a release may be a return */
+    uint32_t delay_ms; /* of a release that was sent; 0: none had one */
+    bool is_undelayed; /* its job has become pending without that delay */
+    bool is_excused;   /* full disks may have refused its results, so a release may be a return */
     unsigned n_asked[LEASE_UNUSED + 1]; /* requests that may have taken effect, by their use */
     struct sim_moment begun, ended;     /* not after its last renewal; not before its end */
 };
@@ -70,6 +73,8 @@ struct oracle_jobs {
 /* Both return NULL if there is none. */
 struct oracle_job *oracle_find_job(const struct oracle_queue *q, uint64_t seq);
 struct oracle_lease *oracle_find_lease(const struct oracle *o, uint64_t seq, uint64_t token);
+/* Returns the block that has the record of a job. */
+const struct oracle_block *oracle_job_block(const struct oracle *o, uint64_t seq);
 /* Checks that requests or the time explain the end of a lease. */
 void oracle_check_end(const struct oracle *o, const struct oracle_lease *lease);
 

@@ -18,6 +18,7 @@ void sim_oracle_work_asked(struct sim *sim, const struct sim_work *work) {
     for (const struct work_lease *l = work->leases; l < work->leases + work->n_leases; l++) {
         struct oracle_lease *lease = oracle_find_lease(oracle_of(sim), l->seq, l->token);
         if (lease) lease->n_asked[l->use]++;
+        if (lease && l->delay_ms) lease->delay_ms = l->delay_ms;
     }
 }
 
@@ -86,6 +87,7 @@ static const char *judge_lease(struct oracle *o, const struct sim_work *work,
         return may_report(o, &work->before, l->seq, l->has_ended) ? NULL : "`finished` is wrong";
     }
     if (ended_seq <= work->before.floor) return "it had ended before, and is accepted";
+    if (l->delay_ms && lease->is_undelayed) return "its delay is accepted, but not committed";
     if (l->use == LEASE_RELEASE && lease->is_excused && lease->end == END_RETURNED) return NULL;
     if (l->use != LEASE_RENEW) return lease->end == ends[l->use] ? NULL : "that is not committed";
     lease->begun = work->sent;
@@ -107,7 +109,7 @@ static const char *judge_result(const struct oracle *o, const struct sim_work *w
 }
 
 static bool has_record(struct oracle *o, const replog_entry *e) {
-    const struct oracle_block *b = oracle_block_at(o, e->seq, NULL);
+    const struct oracle_block *b = oracle_job_block(o, e->seq);
     if (b->append == ORACLE_PROBE)
         return oracle_append_number(o, e->value, e->value_bytes) == ORACLE_PROBE;
     return oracle_matches(o, b->append, (uint32_t)(e->seq - b->first_seq), e->op,
@@ -123,6 +125,7 @@ static const char *judge_job(struct oracle *o, const struct sim_work *work, cons
     if (lease->is_received) return "another worker has it";
     if (lease->attempt != job->attempt) return "its attempt is wrong";
     if (!has_record(o, &job->entry)) return "its record has another content";
+    oracle_check_details(o, job->entry.seq, &work->details[job - work->jobs]);
     lease->is_received = true;
     oracle_check_end(o, lease);
     return work->n_jobs <= work->take ? NULL : "it has too many jobs";

@@ -37,6 +37,7 @@ static void free_parts(struct oracle_log *log) {
     for (unsigned i = 0; i < ORACLE_MAX_KEYS; i++) free(log->keys[i].writes);
     free(log->parts);
     free(log->moves);
+    free(log->timers);
 }
 
 void oracle_logs_free(struct oracle *o) {
@@ -64,11 +65,14 @@ uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t s
     return hash;
 }
 
-static uint64_t block_content(const struct oracle_log *log, const struct oracle_block *b) {
+static uint64_t block_content(const struct oracle_log *log, const struct oracle_part *p) {
+    const struct oracle_block *b = &p->block;
+    uint64_t offset = log->id ? p->records - (b->data_seq - b->first_seq + 1) : 0;
     uint8_t seq[8], chain[8];
     put_u64(seq, __builtin_bswap64(b->last_seq));
     put_u64(chain, b->chain);
-    return oracle_entry_hash('r', log->id, (struct slice){seq, 8}, 0, (struct slice){chain, 8});
+    return oracle_entry_hash('r', log->id, (struct slice){seq, 8}, offset,
+                             (struct slice){chain, 8});
 }
 
 static uint64_t content(struct sim *sim) {
@@ -84,13 +88,13 @@ static void add_part(struct oracle_log *log, const struct oracle_block *b) {
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
     log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX, 0};
-    log->content += block_content(log, b);
+    log->content += block_content(log, &log->parts[log->n - 1]);
     if (b->data_seq) log->data_seq = b->data_seq;
 }
 
 void oracle_move_part(struct oracle_log *log, uint64_t piece_seq) {
     struct oracle_part *p = &log->parts[log->n_moved++];
-    log->content -= block_content(log, &p->block);
+    log->content -= block_content(log, p);
     p->piece_seq = piece_seq;
 }
 
@@ -114,29 +118,30 @@ static void drop_parts(struct oracle_log *log, uint64_t first_seq, uint64_t seq)
 
 /* ---- Blocks with data */
 
-struct oracle_log *oracle_log_of_block(struct oracle *o, const struct block_header *h,
-                                       const uint8_t *bytes) {
-    if (!(h->flags & BLOCK_LOG)) return NULL;
-    unsigned name = number_of(o, block_log_name(bytes, h->length));
+struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part) {
+    if (!part->log.data) return NULL;
+    unsigned name = number_of(o, part->log);
     struct oracle_log *log = oracle_find_log(o, name);
     if (!log)
         sim_fail(o->sim, "[no-log] seq %" PRIu64 " is appended to log '%s', which does not exist",
-                 h->first_seq, sim_log_name(name));
+                 part->first_seq, sim_log_name(name));
     return log;
 }
 
 void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
-                    const struct block_header *h, const uint8_t *bytes) {
+                    const struct part *part) {
     replog_record r;
     add_part(log, b);
     sim_counters(o->sim)->named_appends++;
-    for (struct block_walk walk = {0}; !log->no_kv && block_next(bytes, h, &walk, &r);) {
+    for (struct block_walk walk = {0}; !log->no_kv && part_next_record(part, &walk, &r);) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         if (r.key_bytes == 0) continue;
         uint64_t *hash = &log->key_content[oracle_key_number(o, key)];
         log->content -= *hash;
         *hash = r.op == REPLOG_OP_PUT ? oracle_entry_hash('k', log->id, key, r.seq, value) : 0;
         log->content += *hash;
+        uint64_t ttl_ms = sim_oracle_extras(o->sim, b->append, walk.index - 1).ttl_ms;
+        if (ttl_ms) oracle_expiry_set(o, log, &r, ttl_ms);
     }
 }
 
@@ -148,23 +153,35 @@ uint64_t sim_oracle_log_write(struct sim *sim, unsigned name, unsigned key) {
     return k->n > 0 && !k->writes[k->n - 1].deleted ? k->writes[k->n - 1].seq : 0;
 }
 
+/* Returns true if the leader may have missed a log. It finds a new one only after its commit. */
+static bool may_lack(const struct oracle *o, unsigned name, const struct oracle_append *a) {
+    const struct oracle_log *log = oracle_find_log(o, name);
+    return name && (!log || log->id > a->after_seq);
+}
+
 /* Returns NULL if the append had to be rejected for this reason, otherwise why not. */
-static const char *judge(struct oracle *o, const struct oracle_append *a,
-                         const struct rejected_record *r) {
+static const char *judge(struct oracle *o, uint32_t number, const struct rejected_record *r) {
+    const struct oracle_append *a = &o->appends[number];
     const struct sim_append *p = &a->plan;
-    const struct oracle_log *log = oracle_find_log(o, p->log);
-    /* The leader finds a new log only after its commit. */
-    if (r->condition == REJECTED_NO_LOG)
-        return p->log && (!log || log->id > a->after_seq) ? NULL : "its log exists";
-    if (p->log && !log) return "its log does not exist";
+    for (uint32_t i = 0; i <= p->n_further; i++) {
+        const struct oracle_log *target = oracle_find_log(o, a[i].plan.log);
+        if (r->condition == REJECTED_NO_LOG && may_lack(o, a[i].plan.log, a)) return NULL;
+        if (p->log && !target) return "its log does not exist";
+        if (target && target->no_kv && oracle_has_ttl(o, number + i))
+            return r->condition == REJECTED_NO_KV ? NULL : "it has a TTL in a log without keys";
+    }
+    unsigned name = p->condition_log ? p->condition_log : p->log;
+    const struct oracle_log *log = oracle_find_log(o, name);
+    if (r->condition == REJECTED_NO_LOG) return may_lack(o, name, a) ? NULL : "its logs exist";
     bool lacks_lease = p->job.seq && !oracle_lease_holds(o, &p->job);
     if (lacks_lease != (r->condition == REJECTED_NO_LEASE)) return "that contradicts its lease";
     if (lacks_lease) return NULL;
+    if (name && !log) return "the log of its condition does not exist";
     bool lacks_kv = log && log->no_kv && p->has_condition && p->condition_key != SIM_ANY_KEY;
     if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
     if (lacks_kv) return NULL;
     if (!p->has_condition || r->actual_seq == p->condition_seq) return "its condition holds";
-    return r->actual_seq == sim_oracle_log_write(o->sim, p->log, p->condition_key)
+    return r->actual_seq == sim_oracle_log_write(o->sim, name, p->condition_key)
                ? NULL
                : "the last write has another seq";
 }
@@ -179,7 +196,7 @@ void oracle_log_rejected(struct oracle *o, const struct block_header *h, const r
                      o->appends[i - 1].plan.number != h->session_seq))
         i--;
     if (i-- == 0) return; /* the client library has chosen its number */
-    const char *why = judge(o, &o->appends[i], &record);
+    const char *why = judge(o, i, &record);
     if (why)
         sim_fail(o->sim,
                  "[condition] append %" PRIu32 " to log '%s' is rejected at %" PRIu64
@@ -348,6 +365,8 @@ static void create(struct oracle *o, unsigned name, uint64_t seq, const struct l
                                .no_kv = r->flags & LOG_NO_KV,
                                .retain_ms = r->retain_ms,
                                .retain_bytes = r->retain_bytes,
+                               .records = r->mark.records,
+                               .first_offset = r->mark.records,
                                .lost_seq = seq};
     o->logs = log;
 }
@@ -365,6 +384,7 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     struct log_record r;
     struct oracle_log *log = oracle_find_log(o, name);
     CHECK(!log_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    if (r.change == LOG_CREATE && r.mark.records) oracle_need_extras_level(o, "a first offset");
     if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
     if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
     if (!log) return;
@@ -472,7 +492,8 @@ void oracle_note_foreign(struct oracle *o, const struct block_header *h, const u
 struct sim_log sim_oracle_log(struct sim *sim, unsigned name) {
     const struct oracle *o = oracle_of(sim);
     const struct oracle_log *log = oracle_find_log(o, name);
-    struct sim_log found = {.id = log ? log->id : 0, .data_seq = log ? log->data_seq : 0};
+    struct sim_log found = {0};
+    if (log) found = (struct sim_log){log->id, 0, log->data_seq, log->records, log->no_kv};
     for (log = o->logs; log && !found.earlier_id; log = log->earlier)
         if (log->name == name && log->id != found.id) found.earlier_id = log->id;
     return found;

@@ -28,6 +28,8 @@ struct sim_log {
     uint64_t id;         /* 0: it does not exist */
     uint64_t earlier_id; /* of the last deleted log with this name; 0: there was none */
     uint64_t data_seq;   /* of its last PUT or DELETE */
+    uint64_t next_offset;
+    bool no_kv;
 };
 struct sim_log sim_oracle_log(struct sim *sim, unsigned log);
 /* Returns the seq with which a condition holds now. `key` may be SIM_ANY_KEY. */
@@ -42,7 +44,7 @@ const char *sim_oracle_untrimmed_log(struct sim *sim);
 
 /* The questions of sim_watch, which also works without the oracle. */
 struct sim_logs_model {
-    /* Returns the sum of sim_entry_hash over the keys, blocks and jobs that a store must have. */
+    /* Returns the sum of sim_entry_hash over the keys, blocks, jobs and timers of a store. */
     uint64_t (*content)(struct sim *sim);
     /* Returns the last seq that the last block has dropped from a named log; 0: none. */
     uint64_t (*just_dropped)(struct sim *sim);
@@ -51,12 +53,31 @@ struct sim_logs_model {
 };
 extern const struct sim_logs_model sim_oracle_logs_model;
 
-/* Hashes an entry of a store. A block counts with seq 0, and with its hash as the value. */
+/* Hashes an entry of a store. A block counts with its hash as the value. Its seq is its first
+ * offset, or 0 in the default log. */
 static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct slice value) {
     uint64_t parts[3] = {hash64(key.data, key.size_bytes), seq,
                          hash64(value.data, value.size_bytes)};
     return hash64(parts, sizeof parts);
 }
+
+/* Adds the next header of a record to the hash of its extras. */
+static inline uint64_t sim_header_hash(uint64_t hash, struct record_header h) {
+    return sim_entry_hash(h.name, hash + h.is_null, h.value);
+}
+/* Returns 0 for a record without extras. */
+static inline uint64_t sim_extras_hash(struct extras e) {
+    uint64_t parts[3] = {e.flags, (uint64_t)e.time_ms, e.ttl_ms};
+    uint64_t hash = e.flags ? hash64(parts, sizeof parts) : 0;
+    for (struct record_header h; extras_next_header(&e.headers, &h);)
+        hash = sim_header_hash(hash, h);
+    return hash;
+}
+/* The fields of a received record that replog_entry lacks. */
+struct sim_details {
+    bool has_offset;
+    uint64_t offset, extras_hash;
+};
 
 /* ---- Requests. Call these before the request is sent. */
 
@@ -76,6 +97,8 @@ bool sim_oracle_log_error(struct sim *sim, unsigned log, uint64_t floor, replog_
 /* Checks a description from CreateLog, SetLog or ListLogs. NULL: the list does not have the log. */
 void sim_oracle_log_described(struct sim *sim, unsigned log, uint64_t floor,
                               const replog_log_info *info);
+/* Checks the first offset of a log that a request has created. */
+void sim_oracle_log_created(struct sim *sim, uint64_t id, uint64_t first_offset);
 void sim_oracle_log_get(struct sim *sim, unsigned log, const struct sim_get *get);
 enum { SIM_MOST_KEYS = 8 };
 /* One call of GetMany. */
@@ -93,8 +116,10 @@ void sim_oracle_log_scan(struct sim *sim, unsigned log, uint64_t floor, uint64_t
 struct sim_log_read {
     unsigned log, consumer; /* consumer 0: none */
     uint64_t floor, from, to;
-    bool follow, markers;
+    bool follow, markers, by_offset;
+    uint64_t from_offset;
     const replog_entry *entries;
+    const struct sim_details *details; /* of each entry */
     size_t n;
     uint64_t next_seq;  /* of the last reply; 0: there was none */
     uint64_t as_of_seq; /* of the consumer's position */

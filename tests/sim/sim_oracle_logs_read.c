@@ -31,6 +31,53 @@ static size_t find_part(const struct oracle_log *log, uint64_t seq) {
     return low;
 }
 
+/* ---- Offsets and extras */
+
+const struct oracle_part *oracle_part_at(const struct oracle *o, uint64_t seq) {
+    for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
+        size_t i = find_part(log, seq);
+        if (i < log->n && log->parts[i].block.first_seq <= seq &&
+            seq <= log->parts[i].block.data_seq)
+            return &log->parts[i];
+    }
+    return NULL;
+}
+
+void oracle_check_details(struct oracle *o, uint64_t seq, const struct sim_details *got) {
+    const struct oracle_part *p = oracle_part_at(o, seq);
+    uint64_t offset = p ? p->records - 1 - (p->block.data_seq - seq) : 0;
+    struct extras extras = {0};
+    if (got->has_offset != (p != NULL) || got->offset != offset)
+        sim_fail(o->sim, "[offset] seq %" PRIu64 " arrives with offset %" PRId64 ", not %" PRId64,
+                 seq, got->has_offset ? (int64_t)got->offset : -1, p ? (int64_t)offset : -1);
+    if (p)
+        extras = sim_oracle_extras(o->sim, p->block.append, (uint32_t)(seq - p->block.first_seq));
+    if (got->extras_hash != sim_extras_hash(extras))
+        sim_fail(o->sim, "[extras] seq %" PRIu64 " arrives with other headers, times or nulls",
+                 seq);
+}
+
+/* Returns the offset that follows the first n blocks. */
+static uint64_t offset_after(const struct oracle_log *log, size_t n) {
+    return n ? log->parts[n - 1].records : log->first_offset;
+}
+
+/* Returns the position of an offset; 0: the log has never had it, and it is not the next one. */
+static uint64_t seq_of_offset(const struct oracle_log *log, uint64_t offset) {
+    if (offset < log->first_offset || offset > log->records) return 0;
+    for (size_t i = 0; i < log->n; i++)
+        if (offset < log->parts[i].records)
+            return log->parts[i].block.first_seq + (offset - offset_after(log, i));
+    return (log->n ? log->parts[log->n - 1].block.last_seq : log->id) + 1;
+}
+
+void sim_oracle_log_created(struct sim *sim, uint64_t id, uint64_t first_offset) {
+    for (const struct oracle_log *log = oracle_of(sim)->logs; log; log = log->earlier)
+        if (log->id == id && log->first_offset != first_offset && !sim_has_lost(sim))
+            sim_fail(sim, "[offset] log '%s' begins at offset %" PRIu64 " instead of %" PRIu64,
+                     sim_log_name(log->name), log->first_offset, first_offset);
+}
+
 /* ---- Appends and errors */
 
 void sim_oracle_append_declined(struct sim *sim, uint32_t append, uint32_t condition,
@@ -72,7 +119,7 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
 /* ---- Descriptions */
 
 static bool has_figures(const struct oracle_log *log, uint64_t floor, const replog_log_info *info) {
-    static const struct oracle_part none;
+    const struct oracle_part none = {.records = log->first_offset};
     size_t n = info->last_seq ? find_part(log, info->last_seq) + 1 : 0;
     size_t n_dropped = find_part(log, info->first_seq);
     if (n > log->n || n < find_part(log, floor + 1) || n_dropped > n) return false;
@@ -197,6 +244,9 @@ static bool was_lost(const struct oracle_log *log, const struct sim_log_read *re
 static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *read) {
     if (read->from > read->floor + 1 || (!read->follow && read->to > read->floor)) return true;
     if (read->consumer) return was_lost(log, read);
+    if (read->by_offset)
+        return read->from_offset < offset_after(log, log->n_dropped) ||
+               read->from_offset > offset_after(log, find_part(log, read->floor + 1));
     return read->from == 1 ? log->n_dropped > 0 : read->from && read->from <= log->lost_seq;
 }
 
@@ -204,6 +254,7 @@ static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *
 static uint64_t begin_of(const struct oracle_log *log, const struct sim_log_read *read) {
     uint64_t seq = read->from == 1 ? log->id + 1 : read->from;
     uint64_t got_seq = read->n ? read->entries[0].seq : UINT64_MAX;
+    if (read->by_offset) return seq_of_offset(log, read->from_offset);
     if (read->consumer) {
         struct oracle_move c = oracle_log_consumer(log, read->consumer, read->as_of_seq);
         seq = c.is_given_up || read->as_of_seq < read->floor ? 0 : c.next_seq;
@@ -233,6 +284,7 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
         const struct oracle_part *p = &log->parts[find_part(log, e->seq)];
         if (p->dropped_at <= read->floor) return "it returns a record that was dropped before";
         if (!oracle_is_entry(o, &p->block, e)) return "a record has another content";
+        oracle_check_details(o, e->seq, &read->details[i]);
         seq = e->seq + 1;
     }
     uint64_t due = next_record(log, seq, read->markers);

@@ -88,11 +88,16 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
+/* Returns true if the run uses named logs, shared consumers and extras together. */
+static bool has_all(const struct sim *sim) {
+    return sim->options.seed % 17 == 1;
+}
+
 /* Lets every seventh run use shared consumers. Most of them have few open jobs. */
 static void draw_jobs(struct sim *sim) {
     static const uint32_t windows[] = {1, 2, 4, 8, 8, 16, 64, REPLOG_MAX_OPEN_JOBS};
     uint64_t rng = sim_fork_rng(sim, "jobs");
-    sim->has_jobs = sim->options.seed % 7 == 1;
+    sim->has_jobs = sim->options.seed % 7 == 1 || has_all(sim);
     if (sim->has_jobs) sim->core_options.max_open_jobs = windows[rng_between(&rng, 0, 7)];
 }
 
@@ -100,7 +105,7 @@ static void draw_jobs(struct sim *sim) {
  * these often fill the WAL. They must not count for the retention of the default log. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
-    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs;
+    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs || has_all(sim);
     if (!sim->has_logs) return;
     if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
     if (rng_between(&rng, 1, 3) > 1) return;
@@ -119,6 +124,13 @@ static void draw_archive(struct sim *sim) {
         sim->core_options.disk_bytes = rng_between(&rng, 100000, 1000000);
 }
 
+/* Lets further runs with named logs use extras. Some reach the limit of timers. */
+static void draw_extras(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "extras");
+    sim->has_extras = has_all(sim) || (sim->has_logs && sim->options.seed % 11 == 7);
+    if (sim->has_extras && rng_between(&rng, 1, 6) == 1) sim->core_options.max_timers = 30;
+}
+
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     unsigned n_nodes = draw_n_nodes(rng);
     sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
@@ -133,5 +145,6 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_jobs(sim);
     draw_logs(sim);
     draw_archive(sim);
+    draw_extras(sim);
     sim->has_bulk = sim->options.seed % 5 == 3;
 }

@@ -1,11 +1,13 @@
 /* sim_watch_store.c: checks stores against a model, which is a sum over the content of each key. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "replica/inside.h"
 #include "base/check.h"
 #include "base/hash.h"
 #include "sim_watch_impl.h"
+#include "state/history.h"
 
 static void model_grow(struct sim_watch *w);
 
@@ -63,25 +65,60 @@ static void add_meta(struct slice key, struct slice value, void *user) {
     h->sum += sim_entry_hash(key, 1, value);
 }
 
+/* The states of the named logs in a store, less the timers that a scan has passed. */
+struct timer_counts {
+    struct log_state logs[SIM_N_LOGS];
+    size_t n;
+};
+
+static uint64_t key_number(const struct store_op *e, size_t i) {
+    return __builtin_bswap64(get_u64(e->key.data + 1 + 8 * i));
+}
+
+/* A timer before the floor of its log is not counted, because no leader would find it. */
+static void count_timers(struct timer_counts *k, const struct store_op *e) {
+    enum { MORE_BYTES = 62 }; /* that a timer counts in addition to its value */
+    if (e->key.data[0] == 'c' && k->n < SIM_N_LOGS && !history_decode_log(e, &k->logs[k->n], NULL))
+        k->n += k->logs[k->n].id != 0;
+    for (size_t i = 0; e->key.data[0] == 't' && i < k->n; i++) {
+        struct log_timers *t = &k->logs[i].timers;
+        uint64_t due_us = key_number(e, 1);
+        if (k->logs[i].id != key_number(e, 0) || due_us < t->floor.due_us ||
+            (due_us == t->floor.due_us && key_number(e, 2) < t->floor.seq))
+            continue;
+        t->n--;
+        t->bytes -= e->value.size_bytes + MORE_BYTES;
+    }
+}
+
+static bool are_all_counted(const struct timer_counts *k) {
+    for (size_t i = 0; i < k->n; i++)
+        if (k->logs[i].timers.n || k->logs[i].timers.bytes) return false;
+    return true;
+}
+
 /* An entry with a block begins with two numbers, and the block with its hash (state/history.h). */
 uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
     const struct store_range range = {.is_of_logs = true};
     struct store_scan *scan;
     struct store_op e;
     replog_error err;
+    struct timer_counts counts = {0};
     uint64_t sum = 0, applied;
     CHECK(store->ops->scan_open(store, &range, &scan, &applied, &err) == REPLOG_OK);
     replog_status status;
     while ((status = store->ops->scan_next(scan, &e, &err)) == REPLOG_OK) {
+        count_timers(&counts, &e);
         if (e.key.data[0] == 'r') {
-            sum += sim_entry_hash(e.key, 0, (struct slice){e.value.data + 16, 8});
+            uint64_t offset = key_number(&e, 0) ? get_u64(e.value.data + 8) : 0;
+            sum += sim_entry_hash(e.key, offset, (struct slice){e.value.data + 16, 8});
             e.value.size_bytes = 16;
         }
-        bool is_modelled = e.key.data[0] == 'k' || e.key.data[0] == 'j' || e.key.data[0] == 'n';
+        bool is_modelled = strchr("jkntu", e.key.data[0]) != NULL;
         *(is_modelled ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
     }
     store->ops->scan_close(scan);
-    return status == REPLOG_NOT_FOUND ? sum : UINT64_MAX;
+    return status == REPLOG_NOT_FOUND && are_all_counted(&counts) ? sum : UINT64_MAX;
 }
 
 /* Includes the runs, which only the replica can read. */
@@ -117,7 +154,7 @@ void watch_check_store(struct sim_member *m) {
                  m->id, applied, user.n);
     if (logs_of(m, &meta.sum) != w->truth[at].logs && sim->logs_model)
         sim_fail(sim,
-                 "[store] the named logs, carried blocks or jobs in the store of member %" PRIu64
+                 "[store] the named logs, carried blocks, jobs or timers of member %" PRIu64
                  " at seq %" PRIu64 " do not match the log",
                  m->id, applied);
     if (w->truth[at].meta && w->truth[at].meta != (meta.sum | 1))

@@ -25,6 +25,7 @@ static uint32_t level_of(const uint8_t *bytes, const struct block_header *h) {
     replog_record r;
     uint32_t level = h->flags & BLOCK_LOG ? LEVEL_LOGS : LEVEL_MEMBERS;
     if (h->flags & BLOCK_JOB) level = LEVEL_WORK;
+    if (h->flags & (BLOCK_EXTRAS | BLOCK_PARTS)) level = LEVEL_EXTRAS;
     if (config_find_in_block(bytes, h, &config) && config.level > level) level = config.level;
     while (h->flags & BLOCK_CONTROL && block_next(bytes, h, &walk, &r))
         if (level_of_record(&r) > level) level = level_of_record(&r);
@@ -59,10 +60,11 @@ void watch_check_version(const struct sim_member *m) {
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
-    uint32_t wanted = sim->wants_archive ? LEVEL_REWRITES
-                      : sim->wants_jobs  ? LEVEL_WORK
-                      : sim->wants_logs  ? LEVEL_RUNS
-                                         : LEVEL_PROOFS;
+    uint32_t wanted = sim->wants_extras    ? LEVEL_EXTRAS
+                      : sim->wants_archive ? LEVEL_REWRITES
+                      : sim->wants_jobs    ? LEVEL_WORK
+                      : sim->wants_logs    ? LEVEL_RUNS
+                                           : LEVEL_PROOFS;
     if (level > wanted && level <= LEVEL_LAST && sim->logs_model)
         sim_fail(m->sim,
                  "[version] member %" PRIu64 " stores feature level %" PRIu32 ", but nobody "
