@@ -51,8 +51,9 @@ class Outage {
   }
 
   /** Notes that a member lacks a feature. Returns a failure after which the others are tried. */
-  noteOld(feature: string, { address }: Member): ReplogError {
+  noteOld(feature: string, { address }: Member, cause?: ReplogError): ReplogError {
     this.refusal = unsupported(feature, `${address} runs an older version`);
+    if (cause) this.refusal = new ReplogError(cause.status, this.refusal.message, undefined, cause);
     return new ReplogError("UNAVAILABLE", this.refusal.message);
   }
 
@@ -146,7 +147,7 @@ export async function* receive<M extends "Read" | "Scan">(
         call?.cancel();
         failure = expected(error);
         if (failure.code === "unknown-field" && fields.fromOffset !== undefined)
-          failure = outage.noteOld("reads with fromOffset", member);
+          failure = outage.noteOld("reads with fromOffset", member, failure);
         if (!signal.aborted) await outage.note(failure, member.address);
       }
     }
