@@ -12,6 +12,7 @@ void part_encode(const struct part *part, struct buffer *table) {
         buffer_u64(table, part->timer_seq);
         buffer_u32(table, part->timer_bytes);
     }
+    if (part->kind == PART_CANCELLED) buffer_u64(table, part->floor_us);
     buffer_u8(table, (uint8_t)part->log.size_bytes);
     buffer_append(table, part->log.data, part->log.size_bytes);
 }
@@ -28,6 +29,7 @@ bool part_decode(struct cursor *c, struct part *part) {
         part->timer_seq = cursor_u64(c);
         part->timer_bytes = cursor_u32(c);
     }
+    if (part->kind == PART_CANCELLED) part->floor_us = cursor_u64(c);
     part->log.size_bytes = cursor_u8(c);
     part->log.data = cursor_bytes(c, part->log.size_bytes);
     if (head[9] > PART_OUTDATED || part->n_records == 0 ||

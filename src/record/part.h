@@ -4,6 +4,7 @@
  *   number of records (4), their size (4), their block flags (1), enum part_kind (1)
  *   if it sets or ends a timer: time_us (8)
  *   if it ends one: timer_seq (8), timer_bytes (4)
+ *   if it cancels one: floor_us (8)
  *   length of the log's name (1), name
  *
  * All integers are little-endian. */
@@ -24,7 +25,7 @@ enum part_kind {
     PART_OUTDATED = 6   /* likewise: the key of a TTL was written again */
 };
 
-enum { PART_MAX_ROW_BYTES = 32 }; /* without the name */
+enum { PART_MAX_ROW_BYTES = 32 }; /* of a part with records, without the name */
 
 struct part {
     enum part_kind kind;
@@ -34,6 +35,7 @@ struct part {
     uint64_t time_us;
     uint64_t timer_seq; /* this and the next one: see state/timer.h */
     uint32_t timer_bytes;
+    uint64_t floor_us;  /* no timer of the log is due before this time */
     uint64_t first_seq; /* follows from its place, like records.data */
 };
 

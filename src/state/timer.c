@@ -27,7 +27,8 @@ static void add(struct log_timers *timers, struct log_timers added) {
 }
 
 struct timer_change timer_change_of(const struct block_header *h, const struct part *part) {
-    struct timer_change change = {.ended_bytes = part->timer_bytes};
+    struct timer_change change = {.ended_bytes = part->timer_bytes,
+                                  .passed.due_us = part->floor_us};
     struct timer_place place;
     struct slice key;
     if (part_ends_timer(part) && part->kind != PART_CANCELLED)
@@ -47,7 +48,8 @@ void timer_change_apply(struct log_timers *timers, const struct timer_change *ch
     } else if (change->ended_bytes) {
         timers->n--;
         timers->bytes -= change->ended_bytes;
-        if (change->passed.seq) timers->floor = change->passed;
+        if (change->passed.seq || change->passed.due_us > timers->floor.due_us)
+            timers->floor = change->passed;
     }
     if (change->added.n) add(timers, change->added);
 }

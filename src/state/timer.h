@@ -33,7 +33,7 @@ bool timer_next_expiry(const struct block_header *h, const struct part *part, st
 struct timer_change {
     struct log_timers added;
     uint32_t ended_bytes;      /* 0: it ends no timer */
-    struct timer_place passed; /* that timer, unless it was cancelled; otherwise zeros */
+    struct timer_place passed; /* no timer precedes it. After a cancellation, its seq is 0 */
 };
 static inline bool timer_is_changed_by(const struct part *part) {
     return part->kind != PART_PLAIN || (part->flags & BLOCK_TTL);

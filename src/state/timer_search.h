@@ -20,6 +20,7 @@ struct timer_search {
     } logs[TIMER_SEARCH_LOGS];
     struct timer_cancel {
         uint64_t log_id, seq;
+        uint64_t wake_us;  /* for the core: of the log, when the round began */
         struct part timer; /* result; zeros: there is none */
         bool is_done;      /* for the core: it has appended the part */
     } cancels[TIMER_SEARCH_CANCELS];

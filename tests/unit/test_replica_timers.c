@@ -58,10 +58,14 @@ static struct store *store(void) {
     return replica_any_store(sim_member(w->sim, leader)->replica);
 }
 
-static uint64_t n_entered(void) {
+static struct log_state stored(void) {
     struct log_state log = {0};
     assert_int_equal(history_find_log(store(), slice_of_text("log"), &log, NULL), REPLOG_OK);
-    return log.end.records;
+    return log;
+}
+
+static uint64_t n_entered(void) {
+    return stored().end.records;
 }
 
 static void a_log_with_too_many_timers_takes_only_plain_records(void **state) {
@@ -104,6 +108,23 @@ static void a_timer_beyond_the_search_fires_in_time(void **state) {
     assert_int_equal(n_entered(), 2);
 }
 
+static void scans_need_not_pass_old_cancelled_timers(void **state) {
+    (void)state;
+    assert_int_equal(append(20000), REPLOG_OK);
+    world_run(w, 100);
+    uint64_t began_us = stored().timers.floor.due_us - 20000000;
+    for (int i = 0; i < 10; i++, world_run(w, 1000)) {
+        assert_int_equal(append(1500), REPLOG_OK);
+        const struct core_event cancel = {
+            .type = CORE_EV_CANCEL_TIMER,
+            .cancel_timer = {"log", world_snapshot(w, leader).last_seq}};
+        assert_int_equal(ask(cancel), REPLOG_OK);
+    }
+    assert_true(stored().timers.floor.due_us > began_us + 8000000);
+    world_run(w, 11000);
+    assert_int_equal(n_entered(), 1);
+}
+
 static replog_status check_copy(unsigned n_lost) {
     struct continuity copy = {0};
     struct store_scan *scan = NULL;
@@ -136,6 +157,7 @@ int main(void) {
         TEST(a_log_with_too_many_timers_takes_only_plain_records),
         TEST(late_messages_do_not_shorten_a_delay),
         TEST(a_timer_beyond_the_search_fires_in_time),
+        TEST(scans_need_not_pass_old_cancelled_timers),
         TEST(a_copy_that_lacks_a_timer_is_not_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

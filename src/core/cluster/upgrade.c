@@ -175,7 +175,7 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     }
     bool is_absent;
     uint64_t id = find_lacking(c, level, &is_absent);
-    /* An append needs the cause: without one, FAILED_PRECONDITION means that its session is lost. */
+    /* Appends need the cause: without one, FAILED_PRECONDITION means that its session is lost. */
     const struct cause cause = level == LEVEL_EXTRAS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
     if (!id) {
         demand(c, level);

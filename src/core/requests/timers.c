@@ -90,7 +90,9 @@ static void choose_cancels(struct core *c) {
         const struct named_log *log = catalog_find(c, slice_of_text(w->name));
         struct timer_search *s = open_round(c);
         s->cancels[s->n_cancels++] =
-            (struct timer_cancel){.log_id = log ? log->state.id : 0, .seq = w->timer.seq};
+            (struct timer_cancel){.log_id = log ? log->state.id : 0,
+                                  .seq = w->timer.seq,
+                                  .wake_us = log ? log->proposed.wake_us : 0};
         w->timer.number = s->n_cancels;
     }
 }
@@ -130,8 +132,8 @@ static void begin_round(struct core *c, struct core_effects *fx) {
     struct timers *t = &c->timers;
     if (!t->round && may_append(c)) {
         if (!is_of_this_term(c)) *t = (struct timers){.term = raft_term(c->raft)};
+        choose_cancels(c); /* first, because choose_logs resets wake_us */
         if (c->now_ms >= t->rest_ms && !c->space.blocks_deletes) choose_logs(c);
-        choose_cancels(c);
     }
     timers_applied(c, fx);
 }
@@ -191,6 +193,8 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
                      &why, fx);
     } else if (admission_has_space(c, w->token, 0, false, fx)) {
         struct output out = {0};
+        /* Otherwise the floor would never move in a log whose timers are all cancelled. */
+        k->timer.floor_us = min_u64(s->now_us, min_u64(k->wake_us, log->proposed.wake_us));
         if (!is_cancelled(s, k->timer.timer_seq)) add(c, &out, log, k->timer, fx);
         flush(c, &out, fx);
         k->is_done = true;
