@@ -352,7 +352,8 @@ class Producer(BaseProducer):
     raises the failure of records without a callback, or the exception of a callback, once.
     """
 
-    def send(self, key: Data, value: Data, on_done: OnDone | None = None, *,
+    # Keyword-only options would make each call slower.
+    def send(self, key: Data, value: Data, on_done: OnDone | None = None,
              headers: Headers | None = None, event_time_ms: int | None = None,
              ttl: Duration | None = None) -> None:
         """Takes a record, and waits only while the producer is full.

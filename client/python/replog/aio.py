@@ -46,7 +46,7 @@ class Producer(BaseProducer):
 
     _turn_at = 0.0
 
-    async def send(self, key: Data, value: Data, on_done: OnDone | None = None, *,
+    async def send(self, key: Data, value: Data, on_done: OnDone | None = None,
                    headers: Headers | None = None, event_time_ms: int | None = None,
                    ttl: Duration | None = None) -> None:
         """Takes a record, and waits only while the producer is full. `on_done` is not async.
