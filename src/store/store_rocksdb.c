@@ -129,6 +129,7 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
     struct store_rocksdb *r = rocks_of(s);
     rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
     bool deletes = false;
+    rocksdb_set_perf_level(rocksdb_disable); /* or this thread counts each comparison of keys */
     size_t n_added = n >= SORT_FROM_OPS ? add_sorted(batch, ops, n) : 0;
     for (size_t i = 0; i < n; i++) {
         if (i >= n_added) add_op(batch, &ops[i]);
