@@ -7,7 +7,7 @@ from collections.abc import Callable
 from bulk_calls import DEFAULT, keys, use_new_log
 from client_driver import TIMEOUT_S, Driver, for_each_language
 from faulty_proxy import FaultyProxy
-from harness import SLOW, Cluster, Test, becomes, check, equal, sound
+from harness import SLOW, Cluster, Test, becomes, check, equal, sound, wait
 from jobs import Jobs
 from named_logs import Logs
 
@@ -117,6 +117,21 @@ def a_follower_gets_short_lists_through_a_restart(t: Test, connect: Connect) -> 
     equal(got + read_lists(client, 200 - len(got), 64), records, "the records")
     client.call("delete-log", "red")
     check(client.status("next-batch", 9) in ("NOT_FOUND", "FAILED_PRECONDITION"), "the deletion")
+
+
+@for_each_language
+def a_poll_batch_without_records_loses_none(t: Test, connect: Connect) -> None:
+    client = use_new_log(connect(t.cluster(1).endpoints), "red")
+    client.call("open", follow=1)
+    for wait_ms in (0, 50):
+        equal(client.rows("poll-batch", 4, wait_ms), [], "a list without new records")
+        records = fill(client, 10)
+        while records:
+            rows = client.rows("poll-batch", 4, WAIT_MS)
+            sound(0 < len(rows) <= 4, f"a list of {len(rows)} records")
+            equal(rows, records[:len(rows)], "the list")
+            if records := records[len(rows):]:
+                equal(client.value("position")[1], records[0][0], "the position")
 
 
 # ---- Jobs
@@ -235,6 +250,21 @@ def many_keys_have_limits_and_need_their_log(t: Test, connect: Connect) -> None:
         client.call("use", log)
         equal(*((client.status(command, key), client.value("cause"))
                 for command in ("get-many", "get")), f"the error for {key} in {log}")
+
+
+@for_each_language
+def a_stale_get_of_many_keys_needs_no_majority(t: Test, connect: Connect) -> None:
+    c = t.cluster(3)
+    ((seq, *_),) = fill(use_new_log(connect(c.endpoints), "red"), 1)
+    node = c.others(c.leader())[0]
+    wait(lambda: c.member(node.id)["applied_seq"] >= seq, 10, "the follower has the key")
+    for other in c.others(node):
+        other.kill()
+    client, hasty = connect(node.address), connect(node.address, timeout_ms=500)
+    for each in (client, hasty):
+        each.call("use", "red")
+    equal(client.rows("get-many", b"n0", b"n1", "stale=1"), [(b"n0", seq), ()], "the values")
+    sound(hasty.status("get-many", b"n0") != "OK", "a current value without a majority")
 
 
 @for_each_language

@@ -64,6 +64,25 @@ def a_batch_stays_within_its_limits(t: Test, connect: Connect) -> None:
 
 
 @for_each_language
+def a_lower_batch_bytes_makes_smaller_batches(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    client = use_new_log(connect(c.endpoints), "red")
+    equal(client.status("producer", f"batch_bytes={3 * MIB + 1}"), "INVALID_ARGUMENT", "too many")
+    client.call("producer", batch_bytes=4000)
+    with paused(c.nodes):
+        sent = [key for n, size in ((200, 100), (1, 5000), (200, 100))
+                for key in send(client, b"n", n, bytes(size))]
+    equal(flushed(client, sent), logged(c, "red", b"n"), "the reported places")
+    client.call("open")
+    batches: list[list[int]] = [[]]
+    for _, _, key, value, ends_batch in client.rows("next", len(sent)):
+        batches[-1].append(len(key) + len(value) + 8)
+        batches += [[]] * ends_batch
+    equal([sizes for sizes in batches if sum(sizes) > 4000], [[5010]], "batches above the limit")
+    check(max(map(len, batches)) > 20, "batches are filled")
+
+
+@for_each_language
 def a_killed_leader_loses_and_repeats_no_record(t: Test, connect: Connect) -> None:
     c = t.cluster(3)
     client, leader = producing(connect(c.endpoints)), c.leader()
