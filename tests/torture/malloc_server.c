@@ -236,7 +236,7 @@ static void on_work(struct rpc_call *call, const uint8_t *bytes, size_t size_byt
     }
     CHECK(work_decode_request(bytes, size_bytes, &ask, NULL, NULL) == REPLOG_OK);
     for (uint64_t seq = 1; seq <= ask.take; seq++)
-        work_encode_job(&out, &(replog_record){.seq = seq, .op = REPLOG_OP_PUT}, 1, 1, 99);
+        work_encode_job(&out, &(replog_record){.seq = seq, .op = REPLOG_OP_PUT}, NULL, 1, 1, 99);
     work_encode_end(&out, 30000, 0);
     send_built(call, &out, true);
 }
