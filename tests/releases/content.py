@@ -54,6 +54,18 @@ def named_logs_of(c, node):
     return found
 
 
+def check_offsets(c, node, logs):
+    """Checks that the offsets of named_logs_of count all records that each log has ever had."""
+    for name, log in logs.items():
+        records = [r for r in log["records"] if r["op"] in ("PUT", "DELETE")]
+        end = log["info"]["appended_records"]
+        equal([r["offset"] for r in records], [*range(end - len(records), end)], f"log {name}")
+        for r in records[3::100]:
+            (found,) = c.read("--log", name, "--from-offset", r["offset"], "--count", 1, at=node,
+                              local=True)
+            equal(found["seq"], r["seq"], f"offset {r['offset']} of log {name}")
+
+
 def fill_named_logs(c):
     """Creates logs with every kind of state, and lets the default log move into the store."""
     def append(log, lines):
@@ -180,6 +192,8 @@ class Content:
                 logs = named_logs_of(c, node)
                 equal(list(logs), list(self.logs), "the named logs")
                 equal(missing(self.logs, logs), [], f"the named logs of member {node.id}")
+                if node.program in (None, c.test.replogd):
+                    check_offsets(c, node, logs)
         if self.has_names:
             equal(missing(self.consumers, consumers_of(c)), [], "consumers")
 

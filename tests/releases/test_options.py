@@ -52,7 +52,9 @@ def check_replog(t, releases, limit=None):
             is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
             for word in sorted(words)[:limit]:
                 text = answer(*argv, word + "=" * is_flag)
-                check(re.search(f"option '{name}' (takes no|needs a) value", text),
+                # With a duration, this one still means --timeout: see test_cli_records.py.
+                shown = word if (command, word) == ("append", "--time") else name
+                check(re.search(f"option '{shown}' (takes no|needs a) value", text),
                       f"{command} {word} means {name}: {text}")
     return commands
 

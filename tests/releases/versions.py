@@ -77,7 +77,7 @@ def release(t, name):
     return Version(t, name, source, source / "build", level)
 
 
-def for_releases(min_level=1, max_level=sys.maxsize):
+def for_releases(min_level=1, max_level=sys.maxsize, is_long=False):
     """Defines a test for each release. The function receives the Test and the Version.
     All but the newest release are left to --long, because each needs a build."""
     def define(function):
@@ -85,7 +85,7 @@ def for_releases(min_level=1, max_level=sys.maxsize):
             def test(t, name=name):
                 function(t, release(t, name))
             test.__module__ = function.__module__
-            if name != NEWEST:
+            if is_long or name != NEWEST:
                 test = pytest.mark.long(test)
             if min_level <= level <= max_level:
                 function.__globals__[f"test_{function.__name__}_{name}"] = test
