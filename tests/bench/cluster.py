@@ -146,6 +146,21 @@ class Cluster(Members):
             time.sleep(0.005)
         return 1000 * (time.monotonic() - began)
 
+    def failover_ms(self, *scope: str) -> tuple[float, float]:
+        """Kills the leader. Returns the time until the next append, and that of its restart."""
+        leader = self.wait_whole()
+        began = time.monotonic()
+        self.kill(leader)
+        self.call(*scope, "append", "", "x")
+        return 1000 * (time.monotonic() - began), self.start_ms(leader)
+
+    def restart_twice(self) -> None:
+        """Frees the store's write buffers, and then the memory that their recovery has used."""
+        for _ in range(2):
+            self.kill(*self.ids)
+            super().start()
+            self.wait_whole()
+
     def program(self, *args):
         return [os.path.join(self.bin_dir, "replog"), "-e", self.endpoints, "--json",
                 *self.client_flags, *map(str, args)]

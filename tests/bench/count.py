@@ -26,20 +26,22 @@ def control(c: Cluster, *args: str) -> None:
         c.group.output("control", ["callgrind_control", *args, str(node.pid)], 60)
 
 
-def counted(o: argparse.Namespace, build: str, directory: object) -> Figures:
+def counted(o: argparse.Namespace, build: str, directory: object, log: str) -> Figures:
     def prepare(c: Cluster) -> None:
         c.nodes_bin = directory
         c.under = lambda i: ["env", TUNABLES, "valgrind", "-q", "--tool=callgrind",
                              "--instr-atstart=no", f"--callgrind-out-file=counts-{i}"]
 
     with cluster_of(o, NODES, *FLAGS, prepare=prepare) as c:
-        leader = c.wait_whole()
+        if log:
+            c.run("--timeout", 60000, "log", "create", log)
+        leader, kind = c.wait_whole(), log or "default"
         for dump, (row, (inflight, batch, *rate)) in enumerate(LOADS.items(), 1):
             load = ("--inflight", inflight, "--batch", batch, "--warmup", 0, *rate)
-            c.load("", 3 * o.scale, *load)
+            c.load(log, 3 * o.scale, *load)
             before = c.metrics(leader)["commit_seq"]
             control(c, "-i", "on")
-            c.load("", 8 * o.scale, *load)
+            c.load(log, 8 * o.scale, *load)
             if c.wait_whole() != leader:
                 raise Failed("the leader has changed")
             control(c, "-i", "off")
@@ -48,15 +50,16 @@ def counted(o: argparse.Namespace, build: str, directory: object) -> Figures:
             for i in NODES:
                 role = "leader" if i == leader else "follower"
                 kept = shutil.copy(os.path.join(c.directory, f"counts-{i}.{dump}"),
-                                   o.out / f"callgrind.{build}.{role}.{inflight}")
+                                   o.out / f"callgrind.{build}.{kind}.{role}.{inflight}")
                 total = re.findall(r"^totals: (\d+)", pathlib.Path(kept).read_text(), re.MULTILINE)
-                yield Figure("instructions", f"{row}, {role}", sum(map(int, total)) / n, "", build,
-                             LEAST)
+                yield Figure("instructions", f"{kind} log, {row}, {role}", sum(map(int, total)) / n,
+                             "", build, LEAST)
 
 
 def instructions(o: argparse.Namespace) -> Figures:
-    yield from counted(o, "release", install.last_release())
-    yield from counted(o, "current", o.bin)
+    for log in ("", "named"):
+        yield from counted(o, "release", install.last_release(), log)
+        yield from counted(o, "current", o.bin, log)
 
 
 GROUPS = [instructions]

@@ -20,15 +20,11 @@ def idle(o: argparse.Namespace) -> Figures:
     with cluster_of(o, NODES) as c:
         for n_logs, column in ((2, AGAINST), (n, MEASURED)):
             c.load("idle", 1, "--logs", n_logs, "--size", 16)
-            failovers, starts = [], []
+            times = []
             for _ in range(math.ceil(45 * o.scale)):
                 c.run("checkpoint")
-                leader = c.wait_whole()
-                began = time.monotonic()
-                c.kill(leader)
-                c.call("append", "", "x")
-                failovers.append(1000 * (time.monotonic() - began))
-                starts.append(c.start_ms(leader))
+                times.append(c.failover_ms())
+            failovers, starts = zip(*times)
             leader = c.wait_whole()
             before = c.metrics(leader)["peer_messages_out_total"]
             time.sleep(10)

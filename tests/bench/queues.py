@@ -65,12 +65,7 @@ def memory_with(o: argparse.Namespace, log: str, n_jobs: int) -> float:
     with cluster_of(o, NODES) as c:
         prepare(c, log, n_jobs)
         c.run("checkpoint")
-        for _ in range(2):
-            for i in NODES:
-                c.kill(i)
-            for i in NODES:
-                c.start_node(i)
-            c.wait_whole()
+        c.restart_twice()
         figures = json.loads(workers(c, log, 4, 20, 4.5, 0))
         if figures["answered"] < 500:
             raise Failed(f"only {figures['answered']} jobs were finished")

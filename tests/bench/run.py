@@ -14,6 +14,7 @@ import tempfile
 import archive
 import count
 import distance
+import extras
 import install
 import libraries
 import loads
@@ -30,7 +31,7 @@ from tables import render, write_pages
 
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {
     group.__name__.replace("_", "-"): group
-    for module in (loads, libraries, logs, queues, archive, upkeep, distance, wal, count)
+    for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count)
     for group in module.GROUPS}
 
 

@@ -11,7 +11,7 @@ from machine import say
 from processes import Failed
 from systems import SYSTEMS, DefaultLog
 
-NOISE = 0.1  # a smaller difference is none
+NOISE = 0.1  # a smaller difference is in parentheses
 SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
 COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
 VERSIONS = re.compile(r"(?<=replog )[\d.]+(?: or [\d.]+)*")
@@ -26,9 +26,10 @@ def number(value: float) -> str:
 def difference(values: list[float], bases: list[float], unit: str = "") -> str:
     factor = median(values) / median(bases)
     noise = SINGLE_NOISE if unit.endswith("s") and min(len(values), len(bases)) == 1 else NOISE
+    text = f"{number(factor)} times" if factor >= 2 else f"{round(100 * (factor - 1)):+} %"
     if abs(factor - 1) < noise or (min(values) <= max(bases) and min(bases) <= max(values)):
-        return "none"
-    return f"{number(factor)} times" if factor >= 2 else f"{100 * (factor - 1):+.0f} %"
+        return f"({text})"
+    return text
 
 
 def texts_of(table: Table) -> Texts:

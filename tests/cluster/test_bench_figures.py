@@ -88,12 +88,12 @@ def test_a_load_on_a_busy_host_is_repeated(t):
     check("--steal" in results.failures[0], "the advice")
 
 
-def test_noise_is_no_difference(t):
+def test_a_difference_within_the_noise_is_marked(t):
     _, tables = bench_modules()
     equal([tables.difference(values, [90, 100, 104]) for values in ([108], [95, 150, 160], [150])],
-          ["none", "none", "+50 %"], "the differences")
+          ["(+8 %)", "(+50 %)", "+50 %"], "the differences")
     equal([tables.difference([120], [100], unit) for unit in (" ms", "/s", " MiB")],
-          ["none", "none", "+20 %"], "those of single rounds")
+          ["(+20 %)", "(+20 %)", "+20 %"], "those of single rounds")
 
 
 def publish(t, file, machine, **rows):
