@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "record/control_record.h"
 #include "record/levels.h"
+#include "state/archived.h"
 #include "state/continuity.h"
 
 enum { POS_BYTES = 24, BEGIN_BYTES = 40, STORE_BYTES = 40 };
@@ -207,6 +208,7 @@ static replog_status take_block(struct backup_reader *r, struct backup_item *ite
     struct config config;
     if (config_find_in_block(r->bytes.data, h, &config) && config.level > s->level)
         s->level = config.level;
+    s->has_archive |= block_first_op(r->bytes.data) == REPLOG_OP_ARCHIVE;
     if (!s->first_end_seq) s->first_end_seq = block_last_seq(h);
     if (!s->first_us) s->first_us = h->timestamp_us;
     item->bytes = (struct slice){r->bytes.data, r->bytes.size_bytes};
@@ -248,6 +250,8 @@ static replog_status check_logs(struct backup_reader *r, const struct store_op *
 static replog_status take_entries(struct backup_reader *r, struct slice bytes, replog_error *err) {
     struct store_op entry;
     while (seed_next_entry(&bytes, &entry, &r->sum)) {
+        r->summary.has_archive |= entry.type == STORE_LOG_PUT && entry.key.size_bytes == 1 &&
+                                  entry.key.data[0] == ARCHIVED_STATE;
         replog_status status = check_logs(r, &entry, err);
         if (status != REPLOG_OK) return status;
     }

@@ -70,6 +70,7 @@ struct backup_summary {
     struct wal_pos store; /* the store is complete as of here; seq 0: it is not in the backup */
     uint64_t store_us;    /* timestamp of the block that ends there */
     bool has_end;         /* END was read: nothing is missing */
+    bool has_archive;     /* its cluster has enabled one */
     uint32_t level;       /* the highest feature level of the log; 0 means 1 */
 };
 

@@ -204,7 +204,7 @@ static replog_status copy(struct run *x, replog_error *err) {
         if (status != REPLOG_OK) break;
     }
     if (!x->is_store_whole) x->r->gap.status = REPLOG_OK;
-    x->r->needs_archive = backup_reader_summary(x->reader)->level >= LEVEL_ARCHIVE;
+    x->r->needs_archive = backup_reader_summary(x->reader)->has_archive;
     x->r->is_cut_off = status == REPLOG_NOT_FOUND && !backup_reader_summary(x->reader)->has_end;
     if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     if (status == REPLOG_OK && !x->wal)

@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 
-enum { STATE = 'a', PIECES = ARCHIVED_PIECES, GARBAGE = 'x' };
+enum { STATE = ARCHIVED_STATE, PIECES = ARCHIVED_PIECES, GARBAGE = 'x' };
 
 // clang-format off
 #define PIECE_NUMBERS(X) X(object.id) X(object.hash) X(log_id) X(offset) \

@@ -34,7 +34,7 @@ void archived_delete_pieces(struct store_batch *b, const struct archive_range *r
 
 /* ---- Reads */
 
-enum { ARCHIVED_PIECES = 'o' };
+enum { ARCHIVED_STATE = 'a', ARCHIVED_PIECES = 'o' };
 replog_status archived_decode_piece(const struct store_op *entry, struct archived_piece *piece,
                                     replog_error *err);
 

@@ -151,6 +151,15 @@ def test_timers_wait_for_disk_space(t):
     equal([r.value for r in drain(logs, "a")], [b"later"], "the records")
 
 
+def test_a_backup_with_timers_does_not_warn_of_an_archive(t):
+    c, logs = start(t, "a")
+    append(logs, "a", {"delay_ms": DAY_MS})
+    path = os.path.join(t.dir, "backup")
+    for result in (c.cli("backup", path), c.cli("backup", "verify", path),
+                   t.run(t.replog, "restore", path, "--dir", path + "-dir", "--id", 1)):
+        check("warning" not in result.ok().err, f"no warning: {result}")
+
+
 def test_timers_fire_without_syncs(t):
     _, logs = start(t, "a", extra=["--sync", "none"])
     follower = logs.open("Read", log="a", follow=True)

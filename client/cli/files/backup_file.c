@@ -23,7 +23,7 @@ static void print_json(const struct backup_summary *s, uint64_t size_bytes, bool
 }
 
 static void warn_of_archive(const struct backup_summary *s) {
-    if (s->level >= LEVEL_ARCHIVE) fprintf(stderr, "replog: warning: " BACKUP_ARCHIVE_WARNING "\n");
+    if (s->has_archive) fprintf(stderr, "replog: warning: " BACKUP_ARCHIVE_WARNING "\n");
 }
 
 void cli_print_backup(const struct cli *cli, const struct backup_summary *s, uint64_t size_bytes) {
