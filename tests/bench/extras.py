@@ -25,9 +25,9 @@ def extras(o: argparse.Namespace) -> Figures:
                             rate("--logs", 3, "--parts", 3), plain, "/s")
 
 
-def fill(c: Cluster, log: str, n: int, size: int, due_s: int = 0) -> float:
+def fill(c: Cluster, log: str, n: int, size: int, due_s: int = 0, view: bool = False) -> float:
     """Creates a log with n records, or with n timers for that time. Returns their rate."""
-    c.run("log", "create", log, "--no-kv")
+    c.run("log", "create", log, *([] if view else ["--no-kv"]))
     later = ("--at", due_s, "--batch", 64) if due_s else ()
     command = c.program("--log", log, "bench", "--fill", n, "--size", size, *later)
     return checked(c.group.output("fill", command, 3600))["records_per_s"]
@@ -63,19 +63,24 @@ def waiting_timers(o: argparse.Namespace) -> Figures:
 
 
 def due_timers(o: argparse.Namespace) -> Figures:
+    for view in (True, False):
+        yield from fire_all(o, view)
+
+
+def fire_all(o: argparse.Namespace, view: bool) -> Figures:
     def other_appends(seconds: int) -> list[str]:
         """With --clients, the load does not measure the disk first."""
         return c.program("bench", "--logs", 1, "--clients", 1, "--rate", 1000, "--warmup", 1,
                          "--seconds", seconds)
 
     n = max(round(1_000_000 * o.scale), 1000)
-    what = f"{n:,} timers that are due at once"
+    what = f"{n:,} timers that are due at once" + ("" if view else ", with `no_kv`")
     with cluster_of(o, NODES) as c:
         alone = checked(c.group.output("alone", other_appends(math.ceil(10 * o.scale)), 99))
-        batched = fill(c, "plain", n, 100)
+        batched = fill(c, "plain", n, 100, view=view)
         fill_s = n / fill(c, "trial", n // 5, 100, int(time.time()) + DAY_S)
-        due_s = math.ceil(time.time() + 2 * fill_s + 5)
-        fill(c, "due", n, 100, due_s)
+        due_s = math.ceil(time.time() + 1.6 * fill_s + 5)
+        fill(c, "due", n, 100, due_s, view)
         if counts(c, "due") != (n, 0) or (left_s := due_s - 1 - time.time()) < 0:
             raise Failed("the timers were due before all were set: repeat the group")
         time.sleep(left_s)

@@ -20,13 +20,18 @@ static void rebuild(const uint8_t *bytes, const struct block_header *h) {
     block_begin(&b);
     while (block_next(bytes, h, &at, &r)) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
+        struct extras extras = block_extras_of(&r);
         CHECK(r.seq == h->first_seq + n++ && r.term == h->term);
         if (r.op == REPLOG_OP_PUT || r.op == REPLOG_OP_DELETE)
-            CHECK(block_add(&b, r.op, key, value, &err) == REPLOG_OK);
+            CHECK(block_add_with(&b, r.op, key, value, &extras, &err) == REPLOG_OK);
         else
             block_add_control(&b, r.op, value);
     }
     CHECK(n == h->n_records && at.offset <= h->length);
+    if (h->flags & BLOCK_PARTS) {
+        struct cursor table = block_table_of(bytes, h);
+        block_add_bytes(&b, (struct slice){table.data, table.size_bytes + 2}, 0, BLOCK_PARTS);
+    }
     if (h->flags & BLOCK_JOB) {
         struct block_job job = block_job_of(bytes, h->length, h->flags);
         block_set_job(&b, &job);
@@ -44,7 +49,7 @@ static void tell(const uint8_t *bytes, const struct block_header *h, uint8_t fla
     struct buffer out = {0};
     struct read_request ask = {.markers = flags & 2};
     uint64_t from = flags & 4 ? h->first_seq + 1 : 0;
-    size_t n = read_encode_block(&out, bytes, h, &ask, from, UINT64_MAX);
+    size_t n = read_encode_block(&out, bytes, h, 0, &ask, from, UINT64_MAX);
     CHECK(n <= h->n_records && (!ask.markers || from || n == h->n_records));
     Replog__V1__ReadReply *reply = replog__v1__read_reply__unpack(NULL, out.size_bytes, out.data);
     CHECK(reply && reply->n_records == n);

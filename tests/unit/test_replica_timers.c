@@ -1,5 +1,5 @@
-/* Tests timers in situations that need exact control: their limit, a distant one, late messages, and a
- * store that has lost one. */
+/* Tests timers in situations that need exact control: their limit, a distant one, late messages,
+ * and a store that has lost one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
