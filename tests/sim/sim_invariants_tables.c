@@ -108,8 +108,8 @@ static void check_log(const struct log_state *s, uint64_t commit_seq) {
     ORDERED("dropped, archived and local records add up", s->dropped.records, local.records,
             s->end.records);
     ALWAYS("timers have a size and a floor",
-           !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.floor.seq);
-    if (s->timers.n)
+           !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.floor.due_us);
+    if (s->timers.floor.seq)
         ORDERED("timers are committed records of their named log", 1, s->id,
                 s->timers.floor.seq - 1, commit_seq - 1);
 }

@@ -126,6 +126,12 @@ static void check_turn(const struct oracle *o, const struct oracle_log *log,
             fail_timer(o, "[timer-order]", k->first_seq, "is overtaken by a later one");
 }
 
+static void check_floor(const struct oracle *o, const struct oracle_log *log, uint64_t floor_us) {
+    for (const struct oracle_timer *t = log->timers; t < log->timers + log->n_timers; t++)
+        if (is_waiting(t) && t->due_us < floor_us)
+            fail_timer(o, "[timer-floor]", t->first_seq, "is hidden by a cancellation");
+}
+
 static uint32_t expire(struct oracle *o, const struct oracle_log *log, const struct oracle_timer *t,
                        enum part_kind kind) {
     bool deletes = kind == PART_EXPIRED;
@@ -150,6 +156,7 @@ uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct
     check_cancels(o, t);
     sim_counters(o->sim)->fired += part->kind == PART_FIRED;
     sim_counters(o->sim)->cancelled += t->is_cancelled;
+    if (t->is_cancelled) check_floor(o, log, part->floor_us);
     if (t->is_cancelled) return ORACLE_NO_APPEND;
     check_turn(o, log, t);
     return is_expiry(t) ? expire(o, log, t, part->kind) : t->append;
