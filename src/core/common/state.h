@@ -394,6 +394,9 @@ struct timers {
     uint64_t wake_us, seen_seq; /* no timer up to that timers_seq of the catalog is due earlier */
     uint64_t rest_ms;           /* no timer fires before this time */
     size_t next_log;            /* the number of the log whose turn it is */
+    /* The end of the log, and its appended_bytes, after the last round. backlog_seq 0: that has
+     * left no due timers. */
+    uint64_t backlog_seq, backlog_bytes;
 };
 
 /* ---- reads.c */

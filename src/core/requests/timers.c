@@ -27,12 +27,11 @@
 #include "core/requests/reads.h"
 
 enum {
-    /* A round delays other appends, so it is small. It also waits for the store, so it grows by
-     * these sizes for each LAG_STEP_MS of lag. Otherwise busy writers would outrun their timers. */
-    ROUND_TIMERS = 1024,
+    /* A round delays other appends, so it is small. In a backlog, it grows by twice what these have
+     * added since the last one. Otherwise busy writers would outrun their timers. */
+    ROUND_TIMERS = 512,
     ROUND_BYTES = 256 << 10,
-    LAG_STEP_MS = 8,
-    MAX_STEPS = 32,
+    MOST_TIMERS = 32768,
     FOLLOWER_LAG_MS = 500, /* from this lag of a follower's store on, rounds have pauses */
     LAG_REST_MS = 50,
     FAILURE_REST_MS = 250
@@ -116,9 +115,10 @@ void timers_applied(struct core *c, struct core_effects *fx) {
         return;
     }
     if (c->replay.applied_seq < t->wanted_seq) return;
-    size_t n_steps = min_u64(1 + c->replay.lag_ms / LAG_STEP_MS, MAX_STEPS);
-    s->max_timers = n_steps * ROUND_TIMERS;
-    s->max_bytes = min_u64(n_steps * ROUND_BYTES, c->options.pending_bytes / 8);
+    uint64_t n_added = t->backlog_seq ? tail_end(&c->log.tail).seq - t->backlog_seq : 0;
+    uint64_t added_bytes = t->backlog_seq ? c->log.appended_bytes - t->backlog_bytes : 0;
+    s->max_timers = min_u64(ROUND_TIMERS + 2 * n_added, MOST_TIMERS);
+    s->max_bytes = min_u64(ROUND_BYTES + 2 * added_bytes, c->options.pending_bytes / 8);
     for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++) {
         const struct named_log *log = log_of(c, due);
         due->from = log && log->state.timers.n ? log->state.timers.floor
@@ -248,6 +248,8 @@ static void end_round(struct core *c, struct core_effects *fx) {
         first += due->n_found;
     }
     flush(c, &out, fx);
+    t->backlog_seq = s->is_cut_short ? tail_end(&c->log.tail).seq : 0;
+    t->backlog_bytes = c->log.appended_bytes;
 }
 
 void timers_found(struct core *c, struct core_effects *fx) {
