@@ -4,7 +4,7 @@ enum { VARINT_MAX_BYTES = 10 };
 
 /* ---- Reading */
 
-static bool read_varint(struct pb_reader *r, uint64_t *value) {
+static bool read_long_varint(struct pb_reader *r, uint64_t *value) {
     uint64_t v = 0;
     for (unsigned shift = 0; shift < 70; shift += 7) {
         if (r->data == r->end) return false;
@@ -17,6 +17,15 @@ static bool read_varint(struct pb_reader *r, uint64_t *value) {
         }
     }
     return false;
+}
+
+static inline bool read_varint(struct pb_reader *r, uint64_t *value) {
+    const uint8_t *at = r->data;
+    if (r->end - at < 2 || (at[0] & at[1] & 0x80)) return read_long_varint(r, value);
+    bool has_two = at[0] & 0x80;
+    *value = has_two ? (at[0] & 0x7fu) | (uint64_t)at[1] << 7 : at[0];
+    r->data += 1 + has_two;
+    return true;
 }
 
 static bool read_fixed(struct pb_reader *r, size_t n, uint64_t *value) {

@@ -96,7 +96,8 @@ static bool reserve(struct block_builder *b, size_t n) {
     return true;
 }
 
-static bool put_record(struct block_builder *b, uint8_t op, struct slice key, struct slice value) {
+static inline bool put_record(struct block_builder *b, uint8_t op, struct slice key,
+                              struct slice value) {
     size_t size = BLOCK_RECORD_HEADER_BYTES + key.size_bytes + value.size_bytes;
     if (!reserve(b, size)) return false;
     uint8_t *at = b->blob->data + b->blob->size_bytes;
@@ -298,7 +299,7 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 }
 
 /* Returns true if a record with this op may have these lengths. */
-static bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
+static inline bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
     if (key_bytes > REPLOG_MAX_KEY_BYTES || value_bytes > REPLOG_MAX_VALUE_BYTES)
         return op == REPLOG_OP_CARRY && key_bytes == 0;
     if (op == REPLOG_OP_PUT) return true;

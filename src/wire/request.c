@@ -48,6 +48,14 @@ const ProtobufCMessageDescriptor *request_type(const char *path) {
     return method ? method->input : NULL;
 }
 
+/* Most messages number their first fields without gaps, which saves a search for each record. */
+static const ProtobufCFieldDescriptor *find_field(const ProtobufCMessageDescriptor *type,
+                                                  uint32_t number) {
+    if (number <= type->n_fields && type->fields[number - 1].id == number)
+        return &type->fields[number - 1];
+    return protobuf_c_message_descriptor_get_field(type, number);
+}
+
 /* No message contains itself, so the depth of the recursion is that of the .proto file. `log` is
  * NULL below the top. */
 static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct slice message,
@@ -56,8 +64,7 @@ static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct
     replog_status status = REPLOG_OK;
     bool has_log = false;
     for (struct pb_field f; status == REPLOG_OK && pb_next(&r, &f);) {
-        const ProtobufCFieldDescriptor *field =
-            protobuf_c_message_descriptor_get_field(type, f.number);
+        const ProtobufCFieldDescriptor *field = find_field(type, f.number);
         if (!field)
             return error_caused(err, REPLOG_INVALID_ARGUMENT, REPLOG_CAUSE_UNKNOWN_FIELD,
                                 "%s has the unknown field %" PRIu32

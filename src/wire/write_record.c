@@ -214,8 +214,9 @@ static bool take_more(const struct pb_field *f, struct extras *e, struct route *
 }
 
 /* Decodes the remaining fields of a record that has more than the plain ones, and adds it. */
-static replog_status add_rich(struct record_sink *s, struct pb_reader r, struct plain_fields plain,
-                              replog_error *err) {
+__attribute__((noinline)) static replog_status add_rich(struct record_sink *s, struct pb_reader r,
+                                                        struct plain_fields plain,
+                                                        replog_error *err) {
     struct extras e = {0};
     struct route route = {0};
     struct record_header header;
