@@ -172,12 +172,17 @@ def test_timers_are_listed_cancelled_fired_and_dumped(t: Test) -> None:
     dump = [r for r in c.cli("wal", "dump", c[1].dir, "--from", seq).ok().json if "log" in r]
     equal([r.get("timer", r["log"]) for r in dump],
           ["set", "a", "a", "b", "b", "cancelled", "set", "fired", "expired"], "the dump")
-    equal((dump[0]["at_ms"], dump[3]["headers"]), (FUTURE_MS, HEADERS), "its fields")
+    equal((dump[0]["due_us"] // 1000, dump[3]["headers"]), (FUTURE_MS, HEADERS), "its fields")
     check(re.search(r'\tsoon\tv\textras={"ttl_ms":1}\ttimer=set due_us=\d+\tlog=a\n',
                     text := as_text(c, f"wal dump {c[1].dir}")), text)
     c.cli("wal", "salvage", c[1].dir, f"{t.dir}/new").ok()
     c.cli("wal", "verify", f"{t.dir}/new").ok()
     equal(as_text(c, f"wal dump {t.dir}/new"), text, "the salvaged log")
+    c.start().ready()
+    c.cli("log", "create", "scratch").ok()
+    check("warning" in load(c, "--log scratch", *dump).ok().text, "a warning of the timers")
+    equal(column(c, "key", "--log scratch"), ["k", "k", "soon", "soon"], "the imported dump")
+    equal(len(column(c, "key")), 3, "the records of its source")
 
 
 def test_headers_stay_text_for_jobs_and_terminals(t: Test) -> None:

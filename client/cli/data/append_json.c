@@ -42,6 +42,7 @@ enum field {
     AT_MS,
     EMPTY_KEY,
     NULL_VALUE,
+    TIMER,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
     N_FIELDS
@@ -49,7 +50,7 @@ enum field {
 static const char *const names[N_FIELDS] = {
     "op",        "key",       "key_b64",    "value",   "value_b64",     "ends_batch", "seq",
     "as_of_seq", "log",       "if",         "headers", "event_time_ms", "ttl_ms",     "delay_ms",
-    "at_ms",     "empty_key", "null_value", "name",    "name_b64"};
+    "at_ms",     "empty_key", "null_value", "timer",   "name",          "name_b64"};
 enum { MAX_DEPTH = JSON_PARSER_MAX_DEPTH };
 
 struct value {
@@ -326,6 +327,11 @@ static bool looks_like_seconds(const struct parser *p, enum field f) {
     return number >= 1e9 && number < 1e10;
 }
 
+/* Returns true for a line of `wal dump`. Its "log" is the origin of the record. */
+static bool is_dumped(const struct parser *p) {
+    return get(p, SEQ) && get(p, OP) && json_is_string(get(p, LOG));
+}
+
 static replog_status get_extras(const struct parser *p, const struct append_defaults *defaults,
                                 struct append_line *line) {
     if (!line->extras) line->extras = replog_extras_new();
@@ -338,7 +344,11 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
         line->warning = "\"log\" is ignored unless it is a string";
     if (looks_like_seconds(p, EVENT_TIME_MS) || looks_like_seconds(p, AT_MS))
         line->warning = "\"event_time_ms\" or \"at_ms\" lies in 1970: multiply seconds by 1000";
-    if (!status && json_is_string(get(p, LOG))) status = get_log(p, defaults, line->log);
+    bool ignores_log = is_dumped(p) && defaults->log;
+    if (ignores_log && strcmp(json_string_value(get(p, LOG)), defaults->log) != 0)
+        line->warning = "\"log\" is ignored in a line with \"seq\", which goes to the log of --log";
+    if (!status && !ignores_log && json_is_string(get(p, LOG)))
+        status = get_log(p, defaults, line->log);
     if (!status && line->log[0]) status = replog_extras_set_log(line->extras, line->log, p->err);
     for (enum field f = EVENT_TIME_MS; !status && f <= NULL_VALUE; f++)
         if (has(p, f)) status = get_scalar_extra(p, f, line->extras);
@@ -382,6 +392,11 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     line->ends_batch = json_is_true(ends);
     replog_status status = get_kind(p, &line->kind, err);
     if (status) return status;
+    if (is_dumped(p) && is_text_in_any_case(get(p, TIMER), "set")) {
+        line->kind = APPEND_LINE_MARKER;
+        line->warning =
+            "records for later are only imported from the lines in which they have fired";
+    }
     if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
     status = get_extras(p, defaults, line);

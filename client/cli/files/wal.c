@@ -10,11 +10,11 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
 #include "record/archive_record.h"
-#include "record/block_parts.h"
 #include "record/control_record.h"
 #include "record/levels.h"
 #include "record/log_record.h"
 #include "record/work_record.h"
+#include "state/timer.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
 
@@ -75,7 +75,7 @@ const char help_wal[] =
     "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
     "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n"
     "Records have no offset, but a create may have first_offset. \"timer\" is set, fired,\n"
-    "expired, cancelled or outdated. It comes with due_us, and with at_ms or timer_seq,\n"
+    "expired, cancelled or outdated. It comes with due_us, and perhaps timer_seq,\n"
     "the last seq of the records that have set it.\n"
     "An ARCHIVE record has \"change\", and after_seq and upto_seq for add and rewrite.\n"
     "A WORK record has consumer_name, next_seq, the numbers open and parked, and the text\n"
@@ -378,15 +378,11 @@ static void add_timer(struct dump *d, const struct block_header *header, const s
     static const char *const names[] = {
         [PART_AT] = "set",          [PART_AFTER] = "set",           [PART_FIRED] = "fired",
         [PART_EXPIRED] = "expired", [PART_CANCELLED] = "cancelled", [PART_OUTDATED] = "outdated"};
-    uint64_t due_us = part->time_us + (part->kind == PART_AFTER ? header->timestamp_us : 0);
-    if (part->kind == PART_AT) due_us = max_u64(due_us, header->timestamp_us);
+    uint64_t due_us = part_sets_timer(part) ? timer_place_of(header, part).due_us : part->time_us;
     begin_field(d);
     add_text(d, "timer", names[part->kind]);
     add_number(d, "due_us", due_us);
-    if (part_ends_timer(part))
-        add_number(d, "timer_seq", part->timer_seq);
-    else if (d->cli->json) /* an import must not append the record early */
-        add_number(d, "at_ms", (due_us + 999) / 1000);
+    if (part_ends_timer(part)) add_number(d, "timer_seq", part->timer_seq);
 }
 
 static void add_job(struct dump *d, struct block_job job) {
