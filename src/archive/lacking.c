@@ -72,7 +72,7 @@ static bool is_from_client(const uint8_t *bytes, const struct block_header *h) {
     replog_record record;
     struct log_record change;
     replog_op op = block_first_op(bytes);
-    struct part first; /* the cancellations of a block precede its other parts */
+    struct part first; /* a cancellation has a block of its own */
     if (parts_next(bytes, h, &(struct part_walk){0}, &first))
         return !part_ends_timer(&first) || first.kind == PART_CANCELLED;
     if (op != REPLOG_OP_LOG)

@@ -442,6 +442,9 @@ static bool only_deletes(const struct core_append *a) {
     replog_record record;
     while (block_next(a->block->data, &header, &at, &record))
         if (record.op == REPLOG_OP_PUT) return false;
+    struct part part;
+    for (struct part_walk parts = {0}; parts_next(a->block->data, &header, &parts, &part);)
+        if (part_sets_timer(&part)) return false;
     return true;
 }
 
@@ -488,10 +491,10 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return;
     }
-    if (targets_apply_to(a) && targets_refuse(c, event, fx)) return;
     if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
-    if (!admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) {
+    if ((targets_apply_to(a) && targets_refuse(c, event, fx)) ||
+        !admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) {
         if (a->flags & BLOCK_JOB) work_lacks_space(c, core_append_job(a));
         return;
     }

@@ -74,8 +74,10 @@ static void choose_logs(struct core *c) {
         t->wake_us = min_u64(t->wake_us, due_us);
         if (due_us > now_us) continue;
         struct timer_search *s = open_round(c);
-        s->logs[s->n_logs++] = (struct due_log){
-            .id = log->state.id, .name_hash = log_name_hash(slice_of_text(log->state.name))};
+        s->logs[s->n_logs++] =
+            (struct due_log){.id = log->state.id,
+                             .name_hash = log_name_hash(slice_of_text(log->state.name)),
+                             .from.due_us = log->proposed.wake_us};
         catalog_sleep(log);
         if (s->n_logs == 1 || s->n_logs == TIMER_SEARCH_LOGS) t->next_log = i % n + 1;
         if (s->n_logs == TIMER_SEARCH_LOGS) return;
@@ -106,6 +108,13 @@ static struct named_log *log_of(struct core *c, const struct due_log *due) {
     return log && log->state.id == due->id && !catalog_proposed(c, log)->is_deleted ? log : NULL;
 }
 
+/* Returns the place that no timer of a log precedes. wake_us may have passed cancelled ones. */
+static struct timer_place first_place(const struct named_log *log, uint64_t old_wake_us) {
+    if (!log || log->state.timers.n == 0) return (struct timer_place){UINT64_MAX, 0};
+    const struct timer_place wake = {min_u64(old_wake_us, log->proposed.wake_us), 0};
+    return wake.due_us > log->state.timers.floor.due_us ? wake : log->state.timers.floor;
+}
+
 void timers_applied(struct core *c, struct core_effects *fx) {
     struct timers *t = &c->timers;
     struct timer_search *s = t->round;
@@ -119,11 +128,8 @@ void timers_applied(struct core *c, struct core_effects *fx) {
     uint64_t added_bytes = t->backlog_seq ? c->log.appended_bytes - t->backlog_bytes : 0;
     s->max_timers = min_u64(ROUND_TIMERS + 2 * n_added, MOST_TIMERS);
     s->max_bytes = min_u64(ROUND_BYTES + 2 * added_bytes, c->options.pending_bytes / 8);
-    for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++) {
-        const struct named_log *log = log_of(c, due);
-        due->from = log && log->state.timers.n ? log->state.timers.floor
-                                               : (struct timer_place){UINT64_MAX, 0};
-    }
+    for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++)
+        due->from = first_place(log_of(c, due), due->from.due_us);
     t->is_searching = true;
     fx_add(fx, CORE_FX_FIND_TIMERS)->find_timers = s;
 }
@@ -222,10 +228,7 @@ static uint64_t fire(struct core *c, struct output *out, struct named_log *log,
     for (size_t i = first; i < first + due->n_found; i++) {
         struct part timer = ((const struct part *)(const void *)s->found.data)[i];
         if (is_cancelled(s, timer.timer_seq)) continue;
-        if (timer.kind == PART_FIRED && c->space.blocks_appends) {
-            c->timers.rest_ms = c->now_ms + FAILURE_REST_MS;
-            return 0;
-        }
+        if (timer.kind == PART_FIRED && c->space.blocks_appends) return 0;
         if (timer.kind == PART_EXPIRED && !check_expiry(c, out, log, &timer, fx)) return 0;
         add(c, out, log, timer, fx);
     }
@@ -247,6 +250,8 @@ static void end_round(struct core *c, struct core_effects *fx) {
         if (log) catalog_wake_by(log, may_fire ? fire(c, &out, log, due, first, fx) : 0);
         first += due->n_found;
     }
+    if (first > 0 && out.parts.n == 0 && c->space.blocks_appends)
+        t->rest_ms = c->now_ms + FAILURE_REST_MS;
     flush(c, &out, fx);
     t->backlog_seq = s->is_cut_short ? tail_end(&c->log.tail).seq : 0;
     t->backlog_bytes = c->log.appended_bytes;
