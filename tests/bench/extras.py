@@ -10,6 +10,7 @@ from figures import AGAINST, MEASURED, Figure, Figures, checked, compared
 from processes import Failed
 
 DAY_S = 86400
+SINGLY_AT = ("--batch", 1, "--inflight", 1024, "--at")  # in a batch, their times would differ
 
 
 def extras(o: argparse.Namespace) -> Figures:
@@ -25,10 +26,9 @@ def extras(o: argparse.Namespace) -> Figures:
                             rate("--logs", 3, "--parts", 3), plain, "/s")
 
 
-def fill(c: Cluster, log: str, n: int, size: int, due_s: int = 0, view: bool = False) -> float:
-    """Creates a log with n records, or with n timers for that time. Returns their rate."""
+def fill(c: Cluster, log: str, n: int, size: int, *later: object, view: bool = False) -> float:
+    """Creates a log with n records, which `later` may turn into timers. Returns their rate."""
     c.run("log", "create", log, *([] if view else ["--no-kv"]))
-    later = ("--at", due_s, "--batch", 64) if due_s else ()
     command = c.program("--log", log, "bench", "--fill", n, "--size", size, *later)
     return checked(c.group.output("fill", command, 3600))["records_per_s"]
 
@@ -44,7 +44,7 @@ def waiting_timers(o: argparse.Namespace) -> Figures:
     with cluster_of(o, NODES) as empty, cluster_of(o, NODES) as full:
         clusters = [(AGAINST, empty), (MEASURED, full)]
         empty.run("log", "create", "later", "--no-kv")
-        fill(full, "later", n, 16, int(time.time()) + DAY_S)
+        fill(full, "later", n, 16, "--batch", 64, "--at", int(time.time()) + DAY_S)
         for column, c in reversed(clusters):
             c.run("--timeout", 60000, "checkpoint")
             c.rest()
@@ -77,10 +77,12 @@ def fire_all(o: argparse.Namespace, view: bool) -> Figures:
     what = f"{n:,} timers that are due at once" + ("" if view else ", with `no_kv`")
     with cluster_of(o, NODES) as c:
         alone = checked(c.group.output("alone", other_appends(math.ceil(10 * o.scale)), 99))
+        load = c.begin("beside", other_appends(3600))
         batched = fill(c, "plain", n, 100, view=view)
-        fill_s = n / fill(c, "trial", n // 5, 100, int(time.time()) + DAY_S)
+        load.stop()
+        fill_s = n / fill(c, "trial", n // 10, 100, *SINGLY_AT, int(time.time()) + DAY_S)
         due_s = math.ceil(time.time() + 1.6 * fill_s + 5)
-        fill(c, "due", n, 100, due_s, view)
+        fill(c, "due", n, 100, *SINGLY_AT, due_s, view=view)
         if counts(c, "due") != (n, 0) or (left_s := due_s - 1 - time.time()) < 0:
             raise Failed("the timers were due before all were set: repeat the group")
         time.sleep(left_s)
