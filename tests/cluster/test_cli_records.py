@@ -87,7 +87,7 @@ def test_wrong_options_and_fields_append_nothing(t: Test) -> None:
         "--header a": "NAME=VALUE", "--header \udcff=": "UTF-8", "--header a= " * 1025: "1024",
         "--header a=" + "x" * 65536: "65536", "--time 1969-01-01": "event_time_ms",
         "--time x": "not a time", "--ttl 0": "--ttl", "--delay 3661d": "3660d",
-        "--at 1h": "--delay", "--at now --delay 1s": "exclude"}.items()}
+        "--at 1h": "--delay", "--at +1h": "--delay", "--at now --delay 1s": "exclude"}.items()}
     for line, words in {
             **cases, "append --ttl 1s k v": "--log", "read --from-offset 0": "--log",
             "timer list": "--log", "--log a append --ttl 1s --delete k": "exclude",
@@ -152,6 +152,20 @@ def test_a_rejected_batch_over_several_logs_leaves_no_gap(t: Test) -> None:
         load(c, options, {"log": "n"}, b, a, line, *[a] * 50).fails(status, "with --skip 2$")
     equal(column(c, "offset"), [0], "the records of a")
     load(c, "--log a", {"if": [{**b, "key": "k", "seq": column(c, "seq", "--log b")[-1]}]}).ok()
+
+
+def test_a_pause_divides_no_batch_over_several_logs(t: Test) -> None:
+    c = start(t, "a")
+    first, second = (json.dumps({"log": log, "key": "k", "value": "v"}) for log in ("a", "no"))
+    t.run("sh", "-c", '(echo "$1"; sleep 0.5; echo "$2") | "$0" -e "$3" append --file - '
+          "--format json --batch 2", t.replog, first, second, c.endpoints).fails("no log")
+    equal(column(c, "key"), [], "the records of the first log")
+
+
+def test_a_doubtful_time_causes_a_warning(t: Test) -> None:
+    c = start(t, "a")
+    check("add a unit" in run(c, "--log a append --ttl 3600 k v").ok().text, "a number alone")
+    check("delay_ms" in load(c, "--log a", {"delay": "1h"}).ok().text, "the name of the option")
 
 
 def test_timers_are_listed_cancelled_fired_and_dumped(t: Test) -> None:

@@ -406,11 +406,12 @@ bool cli_time(const char *name, const char *text, uint64_t *time_us) {
 bool cli_due_time(const char *text, uint64_t *at_ms) {
     uint64_t ms, time_us;
     bool is_number = !text[strspn(text, "0123456789. ")];
-    if (!is_number && quantity_parse(text, UNIT_MS, 0, UINT64_MAX, &ms, NULL) == REPLOG_OK) {
-        cli_usage(NULL,
-                  "--at needs a time like 2026-12-26T10:00:00Z, got the duration '%s', which is "
-                  "for 'append --delay'",
-                  text);
+    if ((!is_number && quantity_parse(text, UNIT_MS, 0, UINT64_MAX, &ms, NULL) == REPLOG_OK) ||
+        time_parse(text, clock_wall_us(), &time_us, &(enum time_doubt){0}, NULL) != REPLOG_OK) {
+        cli_usage(
+            NULL,
+            "--at '%.60s' is not a time like 2026-12-26T10:00:00Z: for a duration, use 'append --delay 1h'",
+            text);
         return false;
     }
     if (!cli_time("--at", text, &time_us)) return false;

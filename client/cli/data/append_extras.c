@@ -1,9 +1,9 @@
 #include "client/cli/data/append_extras.h"
 
-enum {
-    PLAUSIBLE_MS = 1000,
-    SECONDS_DIGITS = 10 /* of a time since 1970 */
-};
+#include "base/clock.h"
+#include "base/time_text.h"
+
+enum { SECONDS_DIGITS = 10 }; /* of a time since 1970 */
 
 /* Returns true for REPLOG_OK. Otherwise prints the error. */
 static bool accepts(const char *option, replog_status status, const replog_error *err) {
@@ -52,6 +52,11 @@ void append_extras_take_time(struct extra_options *o, struct cli *cli, const cha
 
 static bool set_time(replog_extras *extras, const char *text) {
     uint64_t time_us;
+    if (time_parse(text, clock_wall_us(), &time_us, &(enum time_doubt){0}, NULL) != REPLOG_OK) {
+        cli_usage(NULL, "--time '%.60s' is not a time like 2026-12-26T10:00:00Z, now or '1h ago'",
+                  text);
+        return false;
+    }
     if (!cli_time("--time", text, &time_us)) return false;
     replog_extras_set_event_time(extras, (int64_t)(time_us / 1000));
     if (time_us || strcmp(text, "0") == 0) return true;
@@ -62,7 +67,7 @@ static bool set_time(replog_extras *extras, const char *text) {
 
 static bool parse_duration(const char *option, const char *text, uint64_t low, uint64_t *ms) {
     if (!cli_quantity(option, text, UNIT_MS, low, REPLOG_MAX_DELAY_MS, ms)) return false;
-    cli_doubt(option, text, UNIT_MS, PLAUSIBLE_MS);
+    cli_doubt(option, text, UNIT_MS, UINT64_MAX); /* other programs count seconds */
     return true;
 }
 

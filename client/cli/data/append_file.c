@@ -192,6 +192,7 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
         if (status) return status;
         f->in_exported_batch = true;
     }
+    f->names_logs |= line->log[0] != '\0';
     replog_status status = line->log[0] || f->defaults.log ? note_log(f, err) : REPLOG_OK;
     if (status) return status;
     struct slice value = contents(&line->value);

@@ -39,6 +39,7 @@ struct append_file {
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
     bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
     bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
+    bool names_logs;       /* a line has named its log: a batch may be a transaction */
     struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
     replog_batch *batch;
     struct buffer text; /* the incomplete line */

@@ -43,14 +43,18 @@ enum field {
     EMPTY_KEY,
     NULL_VALUE,
     TIMER,
+    TTL, /* this and the next two only cause a warning */
+    DELAY,
+    AT,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
     N_FIELDS
 };
 static const char *const names[N_FIELDS] = {
-    "op",        "key",       "key_b64",    "value",   "value_b64",     "ends_batch", "seq",
-    "as_of_seq", "log",       "if",         "headers", "event_time_ms", "ttl_ms",     "delay_ms",
-    "at_ms",     "empty_key", "null_value", "timer",   "name",          "name_b64"};
+    "op",     "key",       "key_b64", "value",     "value_b64",  "ends_batch",
+    "seq",    "as_of_seq", "log",     "if",        "headers",    "event_time_ms",
+    "ttl_ms", "delay_ms",  "at_ms",   "empty_key", "null_value", "timer",
+    "ttl",    "delay",     "at",      "name",      "name_b64"};
 enum { MAX_DEPTH = JSON_PARSER_MAX_DEPTH };
 
 struct value {
@@ -344,6 +348,9 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
         line->warning = "\"log\" is ignored unless it is a string";
     if (looks_like_seconds(p, EVENT_TIME_MS) || looks_like_seconds(p, AT_MS))
         line->warning = "\"event_time_ms\" or \"at_ms\" lies in 1970: multiply seconds by 1000";
+    if ((defaults->log || has(p, LOG)) && (has(p, TTL) || has(p, DELAY) || has(p, AT)))
+        line->warning =
+            "\"ttl\", \"delay\" and \"at\" are ignored: give a number as \"ttl_ms\", \"delay_ms\" or \"at_ms\"";
     bool ignores_log = is_dumped(p) && defaults->log;
     if (ignores_log && strcmp(json_string_value(get(p, LOG)), defaults->log) != 0)
         line->warning = "\"log\" is ignored in a line with \"seq\", which goes to the log of --log";
