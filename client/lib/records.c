@@ -58,6 +58,7 @@ replog_status client_records_next(struct client_records *r, replog_entry *entry,
     struct read_record record;
     while (read_decode_record(&r->reply, &record)) {
         uint64_t seq = record.entry.seq;
+        read_complete_offset(&r->base, &record);
         if (seq < r->next_seq) continue; /* already returned during an earlier call */
         if (!r->to_seq || seq <= r->to_seq) return take(r, &record, entry, err);
         r->next_seq = seq; /* the position must not pass a record that is not returned */

@@ -1,6 +1,7 @@
 #include "server/methods/read_outlet.h"
 
 #include "base/clock.h"
+#include "wire/short_batch.h"
 
 enum { LEAST_SHARE_BYTES = 4096 };
 
@@ -17,7 +18,6 @@ static void encode_position(struct read_outlet *o, struct buffer *out, uint64_t 
     uint64_t cluster_id = 0;
     if (!o->has_told_cluster) cluster_id = wal_identity(replica_log(replica)).cluster_id;
     if (!o->has_told_cluster) read_encode_start(out, 0, 0, o->ask.log_id);
-    o->has_told_cluster = true;
     if (o->has_extras) read_encode_has_extras(out);
     read_encode_position(out, max_u64(replica_readable_seq(replica), o->known_seq), next_seq,
                          cluster_id);
@@ -30,14 +30,39 @@ static struct slice unsent(const struct blob *shared, const struct buffer *own, 
     return (struct slice){end - left_bytes, left_bytes};
 }
 
+/* Sends the first batch of `records` with only one offset, if a portion of portion_bytes would
+ * divide it, and it then fits a reply. Programs for version 0.5 expect such a batch whole. Returns
+ * the bytes that it has taken from `records`, and sets *status unless that is 0. */
+static size_t send_shortened(struct read_outlet *o, struct slice records, size_t portion_bytes,
+                             size_t reply_bytes, replog_status *status) {
+    struct buffer reply = {0};
+    struct read_portion batch = read_shorten_batch(&reply, records);
+    encode_position(o, &reply, batch.next_seq ? batch.next_seq : o->next_seq);
+    bool helps =
+        !reply.failed && batch.size_bytes > portion_bytes && reply.size_bytes <= reply_bytes;
+    if (helps) {
+        stats_add(&o->s->stats.read_replies, 1);
+        stats_add(&o->s->stats.read_bytes, reply.size_bytes);
+        *status = rpc_send(o->call, &(struct rpc_piece){reply.data, reply.size_bytes, NULL}, 1);
+    }
+    buffer_free(&reply);
+    return helps ? batch.size_bytes : 0;
+}
+
 /* Sends one reply with unsent records, and reduces *left_bytes. Returns a status of rpc_send. */
 static replog_status send_portion(struct read_outlet *o, struct blob *shared, struct buffer *own,
                                   size_t *left_bytes) {
     struct server *s = o->s;
     size_t own_bytes = own->size_bytes;
-    struct read_portion portion =
-        read_first_portion(unsent(shared, own, *left_bytes),
-                           s->read_reply_bytes ? s->read_reply_bytes : READ_MAX_REPLY_BYTES);
+    size_t reply_bytes = s->read_reply_bytes ? s->read_reply_bytes : READ_MAX_REPLY_BYTES;
+    struct slice records = unsent(shared, own, *left_bytes);
+    struct read_portion portion = read_first_portion(records, reply_bytes);
+    if (portion.next_seq && !own->failed) {
+        replog_status status = REPLOG_OK;
+        size_t sent_bytes = send_shortened(o, records, portion.size_bytes, reply_bytes, &status);
+        *left_bytes -= sent_bytes;
+        if (sent_bytes) return status;
+    }
     encode_position(o, own, portion.next_seq ? portion.next_seq : o->next_seq);
     if (own->failed) {
         buffer_free(own);
@@ -64,6 +89,7 @@ bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer 
     do {
         n_writable = atomic_load(&o->n_writable); /* it may rise before rpc_send returns */
         status = send_portion(o, shared, own, &left_bytes);
+        o->has_told_cluster = true;
     } while (left_bytes > 0 && (status == REPLOG_OK || status == REPLOG_RESOURCE_EXHAUSTED));
     if (status == REPLOG_RESOURCE_EXHAUSTED) o->needs_writable = n_writable + 1;
     buffer_clear(own);

@@ -85,6 +85,26 @@ def test_a_batch_that_fits_a_reply_is_not_divided(t):
     same(first_records(replies, None), records, "records")
 
 
+@for_each_language
+def omitted_offsets_are_restored(t, connect):
+    c, logs = begin(t, 2)
+    live = follow(logs, LOG)
+    batch = [(b"k" + key[1:], value) for key, value in fullest_batch()]
+    batch[5:7] = [(b"other", b""), (b"k", None)]
+    records = append_all(logs, LOG, [lead_in(), batch, [(b"k", b"last")]])
+    same(first_records(live, len(records)), records, "followed records")
+    client = connect(c.endpoints)
+    client.call("use", LOG)
+    client.call("extras")
+    for prefix in (b"", b"k"):
+        replies = logs.open("Read", log=LOG, key_prefix=prefix, markers=True)
+        largest = max((reply.records for reply in replies), key=len)
+        equal([r.offset for r in largest if r.HasField("offset")], [1], "offsets that are sent")
+        client.call("open", prefix=prefix)
+        same([(row[0], row[5]) for row in client.rows("next", len(records))],
+             [(r[0], i) for i, r in enumerate(records) if r[1].startswith(prefix)], "offsets")
+
+
 def test_a_read_continues_within_a_divided_batch(t):
     _, logs = begin(t, 1 << 40)
     logs("CreateConsumer", log=LOG, consumer={"name": CONSUMER})

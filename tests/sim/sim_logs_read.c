@@ -13,6 +13,7 @@
 #include "wire/consumer.h"
 #include "wire/get_many.h"
 #include "wire/read.h"
+#include "wire/short_batch.h"
 #include "wire/scan.h"
 
 enum { MOST_REPLIES = 12, MOST_PAIRS = 64, MOST_ENTRIES = 100, NEAR_SEQS = 100 };
@@ -99,8 +100,10 @@ static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
         const struct blob *bytes = t->caller.replies[i];
         struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
         bool has_extras = false;
+        struct offset_base base = {0};
         for (struct read_record r; read_decode_record(&reply, &r);) {
             CHECK(ARRAY_GROW(details, read->n, details_capacity));
+            read_complete_offset(&base, &r);
             details[read->n] = sim_details_of_reply(&r.details);
             has_extras |= r.details.flags != 0;
             CHECK(ARRAY_GROW(entries, read->n, capacity));

@@ -45,7 +45,7 @@ export function allowShadowing({ prototype }: { prototype: RecordExtras }): void
  * rest of a record to JSON.stringify, which would throw for a further one.
  */
 export class ReceivedRecord implements ReadRecord {
-  readonly #offset?: number | bigint;
+  #offset?: number | bigint;
   readonly #raw?: RawRecord; // only if it may have further extras
 
   constructor(public seq: bigint, public op: ReadRecord["op"], public key: Buffer,
@@ -59,6 +59,14 @@ export class ReceivedRecord implements ReadRecord {
     const offset = Object.hasOwn(raw, "offset") ? toBigint(raw.offset) : undefined;
     return new ReceivedRecord(toBigint(raw.seq), op, toBuffer(raw.key), toBuffer(raw.value),
       toBigint(raw.timeUs), raw.endsBatch, offset, raw);
+  }
+
+  /** Restores the offsets that a reply without markers omits: see Record.offset in replog.proto. */
+  static completeOffsets(records: ReceivedRecord[]): void {
+    if (records.length < 2 || records[records.length - 1].#offset !== undefined) return;
+    const { offset, seq } = records[0];
+    if (offset === undefined) return;
+    for (const record of records) record.#offset = offset + record.seq - seq;
   }
 
   get offset(): bigint | undefined {

@@ -114,7 +114,10 @@ export function decode<M extends Method>(method: M, data: Buffer): Replies[M] {
   if (list) Reflect.set(message, list[0], []);
   const reply = type.toObject(message, { longs: BigInt, enums: String, defaults: true });
   if (list) reply[list[0]] = items.map(list[1]);
-  if (plain) reply.records = plain.records.concat(reply.records);
+  if (plain) {
+    reply.records = plain.records.concat(reply.records);
+    ReceivedRecord.completeOffsets(reply.records);
+  }
   return reply as Replies[M];
 }
 

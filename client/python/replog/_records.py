@@ -61,6 +61,9 @@ def decode_records(reply: pb.ReadReply) -> list[Record]:
     offsets: Sequence[int] = range(found[0].offset, found[-1].offset + 1)
     if len(offsets) == len(found):
         records = _decode_consecutive(found)
+    elif not found[-1].HasField("offset"):  # see Record.offset in replog.proto
+        shift = found[0].offset - found[0].seq
+        records, offsets = _decode_plain(found), [r.seq + shift for r in found]
     else:
         records, offsets = _decode_plain(found), [r.offset for r in found]
     deque(map(set_offset, records, offsets), 0)  # is faster than a loop
