@@ -37,12 +37,12 @@ static bool cut_all(uint8_t *bytes, struct block_header h, const struct slice *r
     return true;
 }
 
-static bool append(struct slice request, size_t place, uint8_t change) {
+static void append(struct slice request, size_t place, uint8_t change) {
     struct append_block b;
     replog_status status = append_decode_named(request.data, request.size_bytes, &own, NULL,
                                                &(struct append_request){0}, &b, NULL);
     CHECK(status == (b.blob ? REPLOG_OK : REPLOG_INVALID_ARGUMENT));
-    if (!b.blob) return false;
+    if (!b.blob) return;
     const struct block_header h = {.length = (uint32_t)b.blob->size_bytes,
                                    .n_records = b.n_records,
                                    .flags = b.flags,
@@ -53,7 +53,6 @@ static bool append(struct slice request, size_t place, uint8_t change) {
     (void)cut_all(bytes, h, NULL);
     free(bytes);
     blob_unref(b.blob);
-    return true;
 }
 
 static void timers(struct slice message) {
@@ -71,6 +70,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     if (size_bytes < 3) return 0;
     const struct slice message = {data + 3, size_bytes - 3};
     timers(message);
-    fuzz_accepted(append(message, get_u16(data), data[2]));
+    append(message, get_u16(data), data[2]);
     return 0;
 }
