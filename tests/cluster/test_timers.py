@@ -155,9 +155,9 @@ def test_a_backup_with_timers_does_not_warn_of_an_archive(t):
     c, logs = start(t, "a")
     append(logs, "a", {"delay_ms": DAY_MS})
     path = os.path.join(t.dir, "backup")
-    for result in (c.cli("backup", path), c.cli("backup", "verify", path),
+    for result in (c.cli("backup", path), t.run(t.replog, "backup", "verify", path),
                    t.run(t.replog, "restore", path, "--dir", path + "-dir", "--id", 1)):
-        check("warning" not in result.ok().err, f"no warning: {result}")
+        check("warning" not in result.ok().text, f"no warning: {result}")
 
 
 def test_timers_fire_without_syncs(t):
