@@ -59,7 +59,7 @@ def use_all(client: Driver) -> list[str]:
 def check_refusal(result: Result) -> None:
     sound(not re.search("DATA_LOSS|damage|corrupt", result.text + result.out.decode(), re.I),
           f"the level is taken for damage: {result}")
-    result.fails(r"use (replog 0\.6\.0|a later version)")
+    result.fails(r"use replog 0\.6\.0|(use|with) a later version")
 
 
 def check_files_refused(t: Test, old: Version, c: Cluster) -> None:
@@ -77,9 +77,11 @@ def the_level_is_refused_by(t: Test, old: Version) -> None:
     c = t.cluster(1)
     client, followed = two_logs(Driver(t, "c", c.endpoints)), f"{t.dir}/followed"
     seq = appended(client, put())
+    # A version without runs refuses the directory from the first named log on.
+    commands = [("backup", followed), *([("wal", "dump", c[1].dir)] if old.level >= 5 else [])]
     followers = [spawn([old.replog, "-e", c.endpoints, *command, "--follow"],
                        stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-                 for command in (("backup", followed), ("wal", "dump", c[1].dir))]
+                 for command in commands]
 
     def await_file(seq: int) -> None:
         wait(lambda: any(s["store_seq"] and s["last_seq"] >= seq for s in
