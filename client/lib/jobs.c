@@ -73,7 +73,7 @@ static replog_status add_page(struct list *l, const struct client_reply *reply, 
     bool has_room;
     l->next_seq = 0;
     while ((has_room = ARRAY_GROW(l->jobs, l->n, l->capacity)) &&
-           list_jobs_decode(&at, &l->jobs[l->n], &l->next_seq))
+           list_jobs_decode(&at, &l->jobs[l->n], &(struct job_details){0}, &l->next_seq))
         l->n++;
     bool valid = !at.failed && (!l->next_seq || (l->next_seq > from_seq && l->n > n_before));
     replog_status status = client_finish_reply(reply, "ListJobs", valid, err);

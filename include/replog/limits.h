@@ -31,11 +31,20 @@
 #define REPLOG_MAX_LOG_CONSUMERS 32768u /* of all named logs together */
 
 #define REPLOG_MAX_SHARED_CONSUMERS 1024u  /* of all logs together */
-#define REPLOG_MAX_OPEN_JOBS        1024u  /* of one shared consumer; further records wait */
-#define REPLOG_MAX_PARKED_JOBS      16384u /* likewise */
+#define REPLOG_MAX_OPEN_JOBS        1024u  /* leased jobs of a consumer; further records wait */
+#define REPLOG_MAX_PARKED_JOBS      16384u /* of a consumer; likewise */
 #define REPLOG_MIN_LEASE_MS         100u
 #define REPLOG_MAX_LEASE_MS         43200000u /* 12 hours */
 #define REPLOG_MAX_ATTEMPTS         1000000u
+
+#define REPLOG_MAX_CONSUMER_JOBS 262144u  /* open and parked ones; further records wait */
+#define REPLOG_MAX_CLUSTER_JOBS  1048576u /* likewise; then each consumer opens only 1,024 */
+#define REPLOG_MAX_SKIPPED_JOBS  16384u   /* of a consumer, among the records that still wait */
+#define REPLOG_MAX_BACKOFF_STEPS 16u
+#define REPLOG_MAX_BACKOFF_MS    604800000u /* 7 days */
+#define REPLOG_MAX_TIME_LIMIT_MS 604800000u /* the lowest one is REPLOG_MIN_LEASE_MS */
+#define REPLOG_MAX_REASON_BYTES  256u       /* a longer reason of a failure is cut */
+#define REPLOG_MAX_WORKER_BYTES  64u        /* of the name of a worker's process */
 
 /* The type of a record. PUT and DELETE are written by users, all others are control records of
  * replog. The numbers are part of the formats on disk and on the wire. */

@@ -6,6 +6,7 @@
 #include "replica/job_reader.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
+#include "server/call/scope.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
 #include "wire/consumer.h"
@@ -23,7 +24,8 @@ static bool has_caller(void *user) {
 
 static void encode_reply(const struct unary *u, struct buffer *out) {
     const struct work_request *r = request_of(u);
-    if (r->kind == WORK_RETRY) retry_jobs_encode_reply(out, r->n_changed);
+    if (r->kind == WORK_RETRY || (r->kind == WORK_SKIP && r->seq == 0))
+        retry_jobs_encode_reply(out, r->n_changed);
     if (r->kind != WORK_LEASES) return;
     for (const struct job_record *job = r->jobs; job; job = job->next) {
         const struct read_more more = {job->offset, job->extras};
@@ -43,9 +45,9 @@ static void answered(struct replica_request *request, const struct replica_reply
     if (!unary_is_refused(u, reply)) unary_answer(u, &out);
 }
 
-/* Creates a request with room for its leases. Returns NULL after it has ended the call. */
+/* Creates a request with room after it. Returns NULL after it has ended the call. */
 static struct unary *begin(struct rpc_call *call, struct slice message, const char *consumer,
-                           uint32_t n_leases) {
+                           size_t room_bytes) {
     struct server *s = rpc_call_user(call);
     replog_error err;
     if (access_check_worker(s, call, request_log(message.data, message.size_bytes), consumer,
@@ -53,7 +55,7 @@ static struct unary *begin(struct rpc_call *call, struct slice message, const ch
         server_refuse_with(s, call, failure_of_error(&err), 0);
         return NULL;
     }
-    struct slice room = {NULL, sizeof(struct work_request) + n_leases * sizeof(struct work_lease)};
+    struct slice room = {NULL, sizeof(struct work_request) + room_bytes};
     struct unary *u =
         unary_take_log(unary_new(call, room, answered), message.data, message.size_bytes);
     if (!u) return NULL;
@@ -66,7 +68,18 @@ static struct unary *begin(struct rpc_call *call, struct slice message, const ch
 }
 
 static void ask(struct unary *u) {
-    unary_ask(u, &(struct core_event){.type = CORE_EV_WORK, .work = request_of(u)});
+    unary_ask(u, &(struct core_event){
+                     .type = CORE_EV_WORK, .owner = scope_owner(u->call), .work = request_of(u)});
+}
+
+/* Moves the reasons from the message into the room after the leases. */
+static void copy_reasons(struct work_request *r) {
+    uint8_t *room = (uint8_t *)(r->leases + r->n_leases);
+    for (uint32_t i = 0; i < r->n_leases; i++) {
+        struct slice *reason = &r->leases[i].reason;
+        if (reason->size_bytes) reason->data = memcpy(room, reason->data, reason->size_bytes);
+        room += reason->size_bytes;
+    }
 }
 
 static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -77,11 +90,14 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     if (server_refuses_cluster(call, q.cluster_id, "lease")) return;
-    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer, q.n_leases);
+    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer,
+                            q.n_leases * sizeof(struct work_lease) + q.reason_bytes);
     if (!u) return;
     struct work_request *r = request_of(u);
     (void)work_decode_request(bytes, size_bytes, &q, r->leases, NULL);
     r->n_leases = q.n_leases;
+    if (q.reason_bytes) copy_reasons(r);
+    memcpy(r->worker, q.worker, sizeof r->worker);
     r->take = q.take;
     r->wait_ms = q.wait_ms;
     ask(u);
@@ -90,10 +106,11 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
 static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
                    enum work_kind kind) {
     struct jobs_ask q;
-    if (!jobs_decode_request(bytes, size_bytes, &q) || (kind == WORK_SKIP && q.seq == 0)) {
-        server_refuse_request(call, kind == WORK_SKIP
-                                        ? "give `seq`, and name the consumer: " NAME_RULES
-                                        : "name the consumer: " NAME_RULES);
+    if (!jobs_decode_request(bytes, size_bytes, &q) ||
+        (kind == WORK_SKIP && (q.seq == 0) != q.is_parked)) {
+        server_refuse_request(
+            call, kind == WORK_SKIP ? "give `seq` or `parked`, and name the consumer: " NAME_RULES
+                                    : "name the consumer: " NAME_RULES);
         return;
     }
     forward_log_call(call, bytes, size_bytes);
@@ -127,11 +144,8 @@ static void read_jobs(struct task *task) {
     replog_error err;
     replog_status status = replica_list_jobs(u->s->replica, (const void *)u->items.data,
                                              list_of(u)->seq, LIST_JOBS_MAX + 1, &found, &err);
-    const struct job_state *jobs = (const void *)found.data;
-    size_t n = found.size_bytes / sizeof *jobs;
-    bool has_more = n > LIST_JOBS_MAX;
     if (status == REPLOG_OK)
-        list_jobs_encode_reply(&out, jobs, n - has_more, has_more ? jobs[n - 1].seq : 0);
+        list_jobs_encode_reply(&out, (struct slice){found.data, found.size_bytes});
     buffer_free(&found);
     if (status == REPLOG_OK)
         unary_answer(u, &out);

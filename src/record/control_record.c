@@ -76,7 +76,8 @@ replog_status session_record_decode(struct slice value, struct session_record *r
 
 uint8_t consumer_flags(const struct consumer *c) {
     return (uint8_t)(c->holds * CONSUMER_HOLDS | c->is_shared * CONSUMER_SHARED |
-                     c->is_ordered * CONSUMER_ORDERED);
+                     c->is_ordered * CONSUMER_ORDERED |
+                     job_policy_is_set(&c->policy) * CONSUMER_POLICY);
 }
 
 uint64_t consumer_limits(const struct consumer *c) {
@@ -99,6 +100,7 @@ void consumer_record_encode(const struct consumer_record *record, struct buffer 
     buffer_u8(out, consumer_flags(consumer));
     buffer_u64(out, consumer->next_seq);
     buffer_u64(out, consumer_limits(consumer));
+    if (job_policy_is_set(&consumer->policy)) job_policy_encode(&consumer->policy, out);
     buffer_append(out, consumer->name, strlen(consumer->name));
 }
 
@@ -110,9 +112,12 @@ replog_status consumer_record_decode(struct slice value, struct consumer_record 
     struct consumer *consumer = &record->consumer;
     consumer->next_seq = cursor_u64(&c);
     consumer_set(consumer, flags, cursor_u64(&c));
-    bool has_known_flags = flags <= CONSUMER_HOLDS ||
-                           (flags & ~CONSUMER_ORDERED) == (CONSUMER_SHARED | CONSUMER_HOLDS);
-    if (c.failed || change < CONSUMER_CREATE || change > CONSUMER_GIVE_UP || !has_known_flags)
+    if (flags & CONSUMER_POLICY) job_policy_decode(&c, &consumer->policy);
+    bool has_known_flags =
+        flags <= CONSUMER_HOLDS ||
+        (flags & ~(CONSUMER_ORDERED | CONSUMER_POLICY)) == (CONSUMER_SHARED | CONSUMER_HOLDS);
+    if (c.failed || change < CONSUMER_CREATE ||
+        change > (flags & CONSUMER_POLICY ? CONSUMER_SET : CONSUMER_GIVE_UP) || !has_known_flags)
         return malformed(err, REPLOG_OP_CONSUMER, value);
     struct slice name = {value.data + c.offset, value.size_bytes - c.offset};
     if (!name_is_valid(name)) return malformed(err, REPLOG_OP_CONSUMER, value);

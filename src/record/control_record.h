@@ -10,7 +10,8 @@
  *                 opens a session with an owner, from LEVEL_LOGS on: 3 (1), owner (16), name or
  *                 nothing. The records of such a session are in internal blocks (block.h)
  *   CONSUMER      enum consumer_change (1), enum consumer_flag (1), next_seq (8), limits (8), name.
- *                 The limits are hold_limit_bytes, or if it is shared: lease_ms (4), attempts (4)
+ *                 The limits are hold_limit_bytes, or if it is shared: lease_ms (4), attempts (4).
+ *                 With CONSUMER_POLICY, a policy (job_policy.h) precedes the name
  *   REJECTED      number of the condition that did not hold, from 1 (4), actual seq (8), and from
  *                 LEVEL_PROOFS on a hash of the append (8). The header of its block has the session
  *                 and the number of the append
@@ -25,6 +26,7 @@
 #include "replog/status.h"
 #include "record/block.h"
 #include "record/config.h"
+#include "record/job_policy.h"
 
 struct checkpoint_record {
     uint64_t safe_seq;  /* every member's store (without a cluster: the user's store) is durable up
@@ -76,6 +78,7 @@ struct consumer {
      * unfinished job. */
     bool is_shared, is_ordered;
     uint32_t lease_ms, attempts; /* in a CREATE, 0 means the default, or any if it exists */
+    struct job_policy policy;    /* likewise */
     /* Of the record that has created it, or of its last seek; 0: unknown. Not in the value of a
      * record: whoever applies one sets it. */
     uint64_t placed_seq;
@@ -84,7 +87,8 @@ enum consumer_flag {
     CONSUMER_HOLDS = 1,
     CONSUMER_GIVEN_UP = 2, /* only in the store */
     CONSUMER_SHARED = 4,
-    CONSUMER_ORDERED = 8
+    CONSUMER_ORDERED = 8,
+    CONSUMER_POLICY = 16
 };
 /* Converts the settings of a consumer to their form in records and in the store, or back. */
 uint8_t consumer_flags(const struct consumer *c);
@@ -96,7 +100,9 @@ enum consumer_change {
     CONSUMER_MOVE = 2,   /* forward only. Of a shared consumer only with is_shared: by the leader */
     CONSUMER_SEEK = 3,   /* in any direction */
     CONSUMER_DELETE = 4,
-    CONSUMER_GIVE_UP = 5 /* by the leader: it holds back too much */
+    CONSUMER_GIVE_UP = 5, /* by the leader: it holds back too much */
+    CONSUMER_SET =
+        6 /* from LEVEL_JOBS on: the settings in policy.changed; it is_shared and holds */
 };
 struct consumer_record {
     enum consumer_change change;

@@ -37,8 +37,10 @@ enum {
     LEVEL_WORK = 6,     /* shared consumers; when the first one is created */
     LEVEL_ARCHIVE = 7,  /* the archive; when it is enabled */
     LEVEL_REWRITES = 8, /* objects in the archive lose their dropped blocks; at the first one */
-    LEVEL_EXTRAS = 9,   /* extras of records, parts of blocks, timers, delays of jobs, and a first
-                           offset; at the first use of any */
+    LEVEL_JOBS = 8,     /* also the policies of consumers, and the details of jobs; at the first
+                           policy, or the first worker with a name in a named log */
+    LEVEL_EXTRAS = 9,   /* extras of records, parts of blocks, timers, and a first offset; at the
+                           first use of any */
     LEVEL_LAST = LEVEL_EXTRAS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

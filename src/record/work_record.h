@@ -8,6 +8,12 @@
  *   job    stage (1), seq (8), and unless it has ended: attempts (4), key_hash, time_us, token
  *          (8 each)
  *
+ * From LEVEL_JOBS on, the highest bit of a field announces more:
+ *
+ *   n_parked  n_skipped (4) follows
+ *   stage     details follow the job: doubts (1), is_excused + 2 * is_overdue (1), lease_ms (4),
+ *             at_us (8), length of the worker (1), worker, length of the reason (4), reason
+ *
  * All integers are little-endian. */
 #ifndef RECORD_WORK_RECORD_H
 #define RECORD_WORK_RECORD_H
@@ -19,26 +25,38 @@ enum job_stage {
     JOB_PENDING = 1, /* it waits for a worker, for its delay, or for an earlier job of its key */
     JOB_LEASED = 2,
     JOB_PARKED = 3,
-    JOB_NEW = 4 /* only in a leader's memory: the record was read, and is not opened yet */
+    JOB_SKIPPED = 4, /* from LEVEL_JOBS on: a record that is not opened yet, and will end then */
+    JOB_NEW = 5      /* only in a leader's memory: the record was read, and is not opened yet */
 };
+
+enum { JOB_MAX_DOUBTS = 3 };
 
 /* A record of the log, as a job. Pending and leased jobs are called open. */
 struct job_state {
     uint64_t seq, time_us;
     uint64_t key_hash; /* 0: it has no order */
-    /* Leased: the seq of the WORK record with its lease. Pending, since LEVEL_EXTRAS: the timestamp
-     * at which a delay ends that its worker has chosen. Otherwise 0. */
+    /* The seq of the WORK record with its lease. A pending or parked job keeps it if that lease has
+     * passed, because its worker may still finish it. Otherwise 0. */
     uint64_t token;
-    uint32_t attempts; /* leases so far */
+    uint32_t attempts; /* its failures, and a running lease */
     enum job_stage stage;
+    /* Details. Below LEVEL_JOBS, and in the default log, they end with their leader. */
+    uint64_t at_us;    /* leased: since then. Pending: the end of its delay; 0: it has none */
+    uint32_t lease_ms; /* the longest lease that its worker may assume */
+    uint8_t doubts;    /* leases that have passed without costing an attempt, since its release */
+    bool is_excused;   /* the passed lease of `token` is one of them */
+    bool is_overdue;   /* that lease has reached the time limit */
 };
-/* Returns the end of such a delay, or 0. */
-static inline uint64_t job_state_due_us(const struct job_state *job) {
-    return job->stage == JOB_PENDING ? job->token : 0;
-}
-void job_state_encode(const struct job_state *job, struct buffer *out);
-/* Decodes the next job. Returns false at the end, or if it is malformed, which sets c->failed. */
-bool job_state_next(struct cursor *c, struct job_state *job);
+/* Further details: a valid name and UTF-8, within the limits of replog/limits.h. May be empty. */
+struct job_texts {
+    struct slice worker, reason;
+};
+/* Appends a job. With `texts` NULL, leaves out all details. */
+void job_state_encode(const struct job_state *job, const struct job_texts *texts,
+                      struct buffer *out);
+/* Decodes the next job. Returns false at the end, or if it is malformed, which sets c->failed.
+ * `texts` may be NULL. */
+bool job_state_next(struct cursor *c, struct job_state *job, struct job_texts *texts);
 
 /* The state of a shared consumer, apart from its jobs. */
 struct job_tally {
@@ -48,7 +66,7 @@ struct job_tally {
      * minus `passed`. Those before the consumer's placed_seq are only counted up to counted_seq.
      * From there on, each seq is taken for a record. */
     uint64_t passed, counted_seq;
-    uint32_t n_open, n_parked;
+    uint32_t n_open, n_parked, n_skipped;
 };
 void job_tally_encode(const struct job_tally *tally, struct buffer *out);
 /* Sets c->failed if the bytes end too early. */

@@ -105,6 +105,7 @@ static replog_status take_new(struct walk *w, const struct source_block *b) {
     while (b->bytes && block_next(b->bytes, &b->header, &at, &r) && r.op != REPLOG_OP_COMMIT) {
         if (r.seq < f->next_seq) continue;
         f->next_seq = r.seq;
+        if (f->kind == FETCH_FIND && r.seq > f->from_seq) return REPLOG_OK;
         if (f->n_new == f->max_new || w->record_bytes >= RECORD_BYTES) return REPLOG_OK;
         replog_status status = f->kind == FETCH_RECORDS ? copy(w, &r, b) : REPLOG_OK;
         if (status != REPLOG_OK) return status;
@@ -140,7 +141,8 @@ static replog_status read_new(struct walk *w) {
     replog_status status = REPLOG_OK;
     if (!f->log_id) f->next_seq = log_bounds_skip(w->source.bounds, f->next_seq);
     while (status == REPLOG_OK && !b.is_end && f->next_seq <= f->upto_seq &&
-           f->n_new < f->max_new && has_room(w)) {
+           f->n_new < f->max_new && has_room(w) &&
+           (f->kind != FETCH_FIND || f->next_seq == f->from_seq)) {
         if (count_piece(w)) continue;
         status = next_block(w, f->next_seq, &b);
         if (b.bytes && b.header.first_seq > f->upto_seq)
@@ -172,9 +174,10 @@ static replog_status read_records(struct replica *r, struct job_fetch *f, bool *
             f->unreadable_seq = end_of_piece(r, f, f->seqs[w.n_found]);
         else if (!w.is_pending)
             f->unreadable_seq = 0;
-        /* An old job in a failing archive must not hold back new ones. */
+        /* Old jobs that are large, or in a failing archive, must not hold back new ones. */
         *is_pending = w.is_pending;
         w.is_pending = false;
+        w.record_bytes = w.passed_bytes = 0;
         replog_status of_new = f->max_new > 0 ? read_new(&w) : REPLOG_OK;
         if (of_new != REPLOG_OK) status = of_new;
     }
@@ -253,8 +256,10 @@ replog_status replica_count_jobs(struct replica *r, const struct log_state *log,
     counts->parked = tally.n_parked;
     if (tally.oldest_us && now_us > tally.oldest_us)
         counts->oldest_ms = (now_us - tally.oldest_us) / 1000;
-    return log ? replica_count_from(r, log, tally.next_seq, &counts->waiting, err)
-               : count_waiting(r, store, consumer->placed_seq, &tally, &counts->waiting, err);
+    status = log ? replica_count_from(r, log, tally.next_seq, &counts->waiting, err)
+                 : count_waiting(r, store, consumer->placed_seq, &tally, &counts->waiting, err);
+    counts->waiting -= min_u64(counts->waiting, tally.n_skipped);
+    return status;
 }
 
 replog_status replica_list_jobs(struct replica *r, const struct consumer *consumer, uint64_t seq,

@@ -25,7 +25,7 @@ void job_reader_start(struct job_reader *j, const struct core_effect *fx);
 replog_status replica_count_jobs(struct replica *r, const struct log_state *log,
                                  const struct consumer *consumer, replog_job_counts *counts,
                                  replog_error *err);
-/* Lists open and parked jobs like job_store_get_jobs. */
+/* Lists jobs like job_store_get_jobs. */
 replog_status replica_list_jobs(struct replica *r, const struct consumer *consumer, uint64_t seq,
                                 size_t limit, struct buffer *jobs, replog_error *err);
 

@@ -195,13 +195,11 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
 
 /* Writes a consumer to the batch, or deletes it. */
 static void push_consumer(struct applier *a, const struct consumer *c, bool is_deleted) {
-    uint8_t value[CONSUMER_STORED_BYTES];
     struct buffer *key =
         store_batch_key(&a->batch, is_deleted ? STORE_META_DELETE : STORE_META_PUT, 0);
     buffer_append(key, CONSUMER_PREFIX, CONSUMER_PREFIX_BYTES);
     buffer_append(key, c->name, strlen(c->name));
-    if (!is_deleted)
-        buffer_append(store_batch_value(&a->batch), value, consumer_encode_stored(c, value));
+    if (!is_deleted) consumer_encode_stored(c, store_batch_value(&a->batch));
 }
 
 static enum consumer_verdict change_consumer(struct applier *a, struct slice log,

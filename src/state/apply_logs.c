@@ -212,15 +212,13 @@ static replog_status change_archive(struct log_applier *a, struct slice name, ui
 enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice name,
                                           const struct consumer_record *r,
                                           struct consumer *result) {
-    uint8_t stored[CONSUMER_STORED_BYTES];
     enum consumer_verdict verdict =
         log_table_apply_consumer(a->table, log_table_find(a->table, name), r, result);
     if (verdict != CONSUMER_DONE) return verdict;
     bool is_deleted = r->change == CONSUMER_DELETE;
     history_put_name(store_batch_key(a->batch, is_deleted ? STORE_LOG_DELETE : STORE_LOG_PUT, 0),
                      name, result->name);
-    if (!is_deleted)
-        buffer_append(store_batch_value(a->batch), stored, consumer_encode_stored(result, stored));
+    if (!is_deleted) consumer_encode_stored(result, store_batch_value(a->batch));
     return verdict;
 }
 

@@ -129,10 +129,38 @@ static enum consumer_verdict move(const struct consumer_table *t, struct consume
     return CONSUMER_DONE;
 }
 
+/* Programs create their consumer at each start, and must not fail after an operator's change. */
 bool consumer_is_shared_as(const struct consumer *c, const struct consumer *wanted) {
+    const struct job_policy *has = &c->policy, *p = &wanted->policy;
+    bool has_backoff = p->n_backoff == has->n_backoff &&
+                       !memcmp(p->backoff_ms, has->backoff_ms, p->n_backoff * sizeof(uint32_t));
+    int differing = 0;
+    if (wanted->lease_ms && wanted->lease_ms != c->lease_ms) differing |= SETTING_LEASE;
+    if (wanted->attempts && wanted->attempts != c->attempts) differing |= SETTING_ATTEMPTS;
+    if (p->time_limit_ms && p->time_limit_ms != has->time_limit_ms) differing |= SETTING_TIME_LIMIT;
+    if (p->n_backoff && !has_backoff) differing |= SETTING_BACKOFF;
+    if (p->dead_letter[0] && strcmp(p->dead_letter, has->dead_letter) != 0)
+        differing |= SETTING_DEAD_LETTER;
     return c->is_shared == wanted->is_shared && c->is_ordered >= wanted->is_ordered &&
-           (!wanted->lease_ms || wanted->lease_ms == c->lease_ms) &&
-           (!wanted->attempts || wanted->attempts == c->attempts);
+           !(differing & ~has->changed);
+}
+
+void consumer_change_settings(struct consumer *c, const struct consumer *wanted) {
+    const struct job_policy *from = &wanted->policy;
+    struct job_policy *to = &c->policy;
+    if (from->changed & SETTING_LEASE)
+        c->lease_ms = wanted->lease_ms ? wanted->lease_ms : DEFAULT_LEASE_MS;
+    if (from->changed & SETTING_ATTEMPTS)
+        c->attempts = wanted->attempts ? wanted->attempts : DEFAULT_ATTEMPTS;
+    if (from->changed & SETTING_TIME_LIMIT) to->time_limit_ms = from->time_limit_ms;
+    if (from->changed & SETTING_BACKOFF) {
+        memcpy(to->backoff_ms, from->backoff_ms, sizeof to->backoff_ms);
+        to->n_backoff = from->n_backoff;
+    }
+    if (from->changed & SETTING_DEAD_LETTER)
+        memcpy(to->dead_letter, from->dead_letter, sizeof to->dead_letter);
+    if (from->changed & SETTING_PAUSED) to->is_paused = from->is_paused;
+    to->changed |= from->changed;
 }
 
 enum consumer_verdict consumer_table_apply(struct consumer_table *t,
@@ -149,6 +177,8 @@ enum consumer_verdict consumer_table_apply(struct consumer_table *t,
     }
     if (record->change == CONSUMER_MOVE && c->is_shared && !record->consumer.is_shared)
         return CONSUMER_IS_SHARED;
+    if (record->change == CONSUMER_SET && !c->is_shared) return CONSUMER_NOT_SHARED;
+    if (record->change == CONSUMER_SET) consumer_change_settings(c, &record->consumer);
     if (record->change == CONSUMER_MOVE || record->change == CONSUMER_SEEK)
         verdict = move(t, c, record->consumer.next_seq, record->change == CONSUMER_SEEK);
     if (verdict != CONSUMER_DONE) return verdict;
@@ -178,25 +208,25 @@ const struct consumer *consumer_table_find(const struct consumer_table *t, const
 
 /* ---- In the store */
 
-enum { UNPLACED_BYTES = CONSUMER_STORED_BYTES - 8 };
-
-size_t consumer_encode_stored(const struct consumer *c, uint8_t out[CONSUMER_STORED_BYTES]) {
-    put_u64(out, c->next_seq);
-    put_u64(out + 8, consumer_limits(c));
-    out[16] = (uint8_t)(consumer_flags(c) | c->is_given_up * CONSUMER_GIVEN_UP);
-    put_u64(out + UNPLACED_BYTES, c->placed_seq);
-    return c->placed_seq ? CONSUMER_STORED_BYTES : UNPLACED_BYTES;
+void consumer_encode_stored(const struct consumer *c, struct buffer *out) {
+    buffer_u64(out, c->next_seq);
+    buffer_u64(out, consumer_limits(c));
+    buffer_u8(out, (uint8_t)(consumer_flags(c) | c->is_given_up * CONSUMER_GIVEN_UP));
+    if (c->placed_seq) buffer_u64(out, c->placed_seq);
+    if (job_policy_is_set(&c->policy)) job_policy_encode(&c->policy, out);
 }
 
 replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,
                                          struct slice value, replog_error *err) {
-    struct consumer consumer = {0};
-    bool is_placed = value.size_bytes == CONSUMER_STORED_BYTES;
-    if (!name_is_valid(name) || (value.size_bytes != UNPLACED_BYTES && !is_placed))
+    struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
+    struct consumer consumer = {.next_seq = cursor_u64(&c)};
+    uint64_t limits = cursor_u64(&c);
+    uint8_t flags = cursor_u8(&c);
+    consumer_set(&consumer, flags, limits);
+    if (c.offset < c.size_bytes) consumer.placed_seq = cursor_u64(&c);
+    if (flags & CONSUMER_POLICY) job_policy_decode(&c, &consumer.policy);
+    if (!name_is_valid(name) || c.failed || c.offset != c.size_bytes)
         return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
     memcpy(consumer.name, name.data, name.size_bytes);
-    consumer.next_seq = get_u64(value.data);
-    consumer_set(&consumer, value.data[16], get_u64(value.data + 8));
-    if (is_placed) consumer.placed_seq = get_u64(value.data + UNPLACED_BYTES);
     return consumer_table_load(t, &consumer) ? REPLOG_OK : error_no_memory(err, "a consumer");
 }

@@ -22,6 +22,8 @@
 
 /* Returns true if a CREATE of `wanted` accepts this existing consumer. */
 bool consumer_is_shared_as(const struct consumer *c, const struct consumer *wanted);
+/* Applies the consumer of a SET record to a shared one. */
+void consumer_change_settings(struct consumer *c, const struct consumer *wanted);
 
 struct consumer_table;
 
@@ -39,6 +41,7 @@ enum consumer_verdict {
     CONSUMER_NO_LOG,     /* its named log does not exist; likewise */
     CONSUMER_DIFFERS,    /* CREATE: it exists, and is shared in another way or not at all */
     CONSUMER_IS_SHARED,  /* MOVE: only its jobs move it */
+    CONSUMER_NOT_SHARED, /* SET */
     CONSUMER_NO_MEMORY   /* the table is unchanged, and differs from that of other members */
 };
 /* Applies a CONSUMER record. Sets *result to the consumer after it; after DELETE, to the deleted
@@ -52,11 +55,9 @@ void consumer_table_checkpoint(struct consumer_table *t,
 /* Adds a consumer from the store. Returns false if out of memory. */
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
 
-/* The form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h, and
- * placed_seq (8) unless it is 0. */
-enum { CONSUMER_STORED_BYTES = 25 };
-/* Returns the size that it has written. */
-size_t consumer_encode_stored(const struct consumer *consumer, uint8_t out[CONSUMER_STORED_BYTES]);
+/* The form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h,
+ * placed_seq (8) unless it is 0, and the policy if it is set. */
+void consumer_encode_stored(const struct consumer *consumer, struct buffer *out);
 /* Decodes a consumer and adds it. DATA_LOSS: the entry is malformed. */
 replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,
                                          struct slice value, replog_error *err);

@@ -30,11 +30,12 @@ static inline void job_records_free(struct job_record *r) {
     }
 }
 
-enum { JOB_FETCHES = 4 /* at a time */, JOB_FETCH_SEQS = 64 };
+enum { JOB_FETCHES = 4 /* at a time */, JOB_FETCH_SEQS = 256 };
 
 enum job_fetch_kind {
-    FETCH_STATE,  /* the tally, and the jobs from from_seq on */
-    FETCH_COUNT,  /* the number of records from from_seq on, up to at most upto_seq */
+    FETCH_STATE, /* the tally, and the jobs from from_seq on */
+    FETCH_COUNT, /* the number of records from from_seq on, up to at most upto_seq */
+    FETCH_FIND, /* whether from_seq is a record: n_new is 1 or 0; next_seq stays if it is unknown */
     FETCH_RECORDS /* those in `seqs`, and then up to max_new records in that range */
 };
 
@@ -50,7 +51,7 @@ struct job_fetch {
      * owner frees them, also after an error. */
     replog_error error;
     struct job_tally tally;
-    struct buffer jobs;         /* of struct job_state */
+    struct buffer jobs;         /* for job_state_next */
     struct job_record *records; /* ascending */
     uint64_t unreadable_seq;  /* where the error about `seqs` ends; stays while they are pending */
     uint64_t n_new, next_seq; /* there are n_new records from from_seq on, and before next_seq */

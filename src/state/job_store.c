@@ -49,11 +49,13 @@ void job_store_apply(struct store_batch *b, const struct consumer *c, const stru
     struct cursor jobs = {.data = r->jobs.data, .size_bytes = r->jobs.size_bytes};
     if (!c || !c->is_shared) return;
     job_tally_encode(&r->tally, add(b, STORE_LOG_PUT, c->placed_seq, 0));
-    for (struct job_state job; job_state_next(&jobs, &job);) {
+    struct job_state job;
+    for (size_t at = 0; job_state_next(&jobs, &job, NULL); at = jobs.offset) {
         if (job.stage == JOB_ENDED)
             job_store_end_job(b, c, job.seq);
         else
-            job_state_encode(&job, add(b, STORE_LOG_PUT, c->placed_seq, job.seq));
+            buffer_append(add(b, STORE_LOG_PUT, c->placed_seq, job.seq), jobs.data + at,
+                          jobs.offset - at);
     }
 }
 
@@ -101,11 +103,11 @@ replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq,
     for (size_t n = 0; n < limit && !(status = store->ops->scan_next(scan, &entry, err)); n++) {
         struct cursor c = {.data = entry.value.data, .size_bytes = entry.value.size_bytes};
         struct job_state job;
-        if (!job_state_next(&c, &job) || job.stage == JOB_ENDED) {
+        if (!job_state_next(&c, &job, NULL) || job.stage == JOB_ENDED) {
             status = malformed(err);
             break;
         }
-        buffer_append(jobs, &job, sizeof job);
+        buffer_append(jobs, c.data, c.offset);
     }
     store->ops->scan_close(scan);
     if (jobs->failed) return error_no_memory(err, "a list of jobs");

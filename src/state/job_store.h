@@ -2,7 +2,7 @@
  * consumer is its placed_seq, so a seek begins with new entries.
  *
  *   'j' ID       its struct job_tally (work_record.h)
- *   'j' ID SEQ   an open or parked job
+ *   'j' ID SEQ   an open, parked or skipped job
  *   'n'          no value. Its seq is the number of PUT and DELETE records that the default log has
  *                got since LEVEL_WORK
  *
@@ -31,7 +31,7 @@ replog_status job_store_get_count(struct store *store, uint64_t *n_records, repl
 /* Reads a tally. NOT_FOUND: the consumer was deleted or moved by a seek. */
 replog_status job_store_get_tally(struct store *store, uint64_t id, struct job_tally *tally,
                                   replog_error *err);
-/* Appends up to `limit` jobs from `seq` on to `jobs`, each as a struct job_state. */
+/* Appends up to `limit` jobs from `seq` on to `jobs`, for job_state_next. */
 replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq, size_t limit,
                                  struct buffer *jobs, replog_error *err);
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "base/json.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "wire/consumer.h"
@@ -21,11 +22,41 @@ SAME(PB_LIST_JOBS_REQUEST_CONSUMER, PB_SKIP_JOB_REQUEST_CONSUMER);
 SAME(PB_LIST_JOBS_REQUEST_FROM_SEQ, PB_SKIP_JOB_REQUEST_SEQ);
 SAME(PB_RETRY_JOBS_REQUEST_CONSUMER, PB_SKIP_JOB_REQUEST_CONSUMER);
 SAME(PB_RETRY_JOBS_REQUEST_SEQ, PB_SKIP_JOB_REQUEST_SEQ);
+SAME(PB_RETRY_JOBS_REPLY_RETRIED, PB_SKIP_JOB_REPLY_SKIPPED);
 SAME(JOB_PENDING, REPLOG_JOB_PENDING);
 SAME(JOB_LEASED, REPLOG_JOB_LEASED);
 SAME(JOB_PARKED, REPLOG_JOB_PARKED);
 
 /* ---- Leases */
+
+/* Returns the size of the character at an offset; 0: it is NUL, or not UTF-8. */
+static size_t char_bytes(struct slice text, size_t at) {
+    uint8_t first = text.data[at];
+    if (first < 0x80) return first != 0;
+    size_t n = first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+    return n <= text.size_bytes - at && json_is_utf8(text.data + at, n) ? n : 0;
+}
+
+/* Returns the beginning of a reason that can be kept. A release must not fail for its text. */
+static struct slice cut_reason(struct slice text) {
+    size_t at = 0;
+    text.size_bytes = min_u64(text.size_bytes, REPLOG_MAX_REASON_BYTES);
+    for (size_t n; at < text.size_bytes && (n = char_bytes(text, at));) at += n;
+    return (struct slice){text.data, at};
+}
+
+/* Encodes the beginning of a reason, with '?' for bytes that are no characters. */
+static void encode_reason(struct buffer *out, struct slice reason) {
+    char text[REPLOG_MAX_REASON_BYTES + 1] = "";
+    for (size_t at = 0, n; at < reason.size_bytes; at += n) {
+        size_t valid_bytes = char_bytes(reason, at);
+        n = valid_bytes ? valid_bytes : 1;
+        if (at + n > REPLOG_MAX_REASON_BYTES) break;
+        text[at] = '?';
+        memcpy(text + at, reason.data + at, valid_bytes);
+    }
+    pb_put_text(out, PB_LEASE_REASON, text);
+}
 
 /* `last` is delay_ms of a Lease, or `finished` of a LostLease. */
 static void encode_lease(struct buffer *out, uint32_t number, const struct work_lease *lease,
@@ -34,6 +65,9 @@ static void encode_lease(struct buffer *out, uint32_t number, const struct work_
     pb_put_varint(out, PB_LEASE_SEQ, lease->seq);
     pb_put_varint(out, PB_LEASE_TOKEN, lease->token);
     pb_put_varint(out, PB_LEASE_DELAY_MS, last);
+    if (lease->reason.size_bytes) encode_reason(out, lease->reason);
+    pb_put_varint(out, PB_LEASE_INTERRUPTED, lease->is_interrupted);
+    pb_put_varint(out, PB_LEASE_NO_RETRY, lease->no_retry);
     pb_end(out, content);
 }
 
@@ -46,6 +80,10 @@ static bool decode_lease(const struct pb_field *field, struct work_lease *lease,
         if (f.number == PB_LEASE_SEQ) ok = pb_get_u64(&f, &lease->seq);
         if (f.number == PB_LEASE_TOKEN) ok = pb_get_u64(&f, &lease->token);
         if (f.number == PB_LEASE_DELAY_MS) ok = pb_get_u64(&f, last);
+        if (f.number == PB_LEASE_REASON && (ok = f.wire_type == PB_BYTES))
+            lease->reason = cut_reason(f.bytes);
+        if (f.number == PB_LEASE_INTERRUPTED) ok = pb_get_bool(&f, &lease->is_interrupted);
+        if (f.number == PB_LEASE_NO_RETRY) ok = pb_get_bool(&f, &lease->no_retry);
     }
     return ok && !r.failed && lease->seq && lease->token;
 }
@@ -60,6 +98,7 @@ void work_encode_request(struct buffer *out, const struct work_ask *ask,
                      leases[i].delay_ms);
     pb_put_varint(out, PB_WORK_REQUEST_TAKE, ask->take);
     pb_put_varint(out, PB_WORK_REQUEST_WAIT_MS, ask->wait_ms);
+    pb_put_text(out, PB_WORK_REQUEST_WORKER, ask->worker);
     pb_put_varint(out, PB_WORK_REQUEST_CLUSTER_ID, ask->cluster_id);
 }
 
@@ -72,6 +111,12 @@ static bool take_request_field(const struct pb_field *f, struct work_ask *ask) {
     return f->number != PB_WORK_REQUEST_CLUSTER_ID || pb_get_u64(f, &ask->cluster_id);
 }
 
+static bool take_worker(const struct pb_field *f, struct work_ask *ask) {
+    return f->wire_type == PB_BYTES && f->bytes.size_bytes < sizeof ask->worker &&
+           (f->bytes.size_bytes == 0 || name_is_valid(f->bytes)) &&
+           pb_get_text(f, ask->worker, sizeof ask->worker);
+}
+
 static replog_status take_lease(const struct pb_field *f, struct work_lease *lease,
                                 replog_error *err) {
     uint64_t delay_ms;
@@ -82,6 +127,14 @@ static replog_status take_lease(const struct pb_field *f, struct work_lease *lea
     if (delay_ms && lease->use != LEASE_RELEASE)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "delay_ms is only for a lease in `release`: remove it from the others");
+    if ((lease->reason.size_bytes || lease->is_interrupted || lease->no_retry) &&
+        lease->use != LEASE_RELEASE)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "reason, interrupted and no_retry are only for a lease in `release`: "
+                         "remove them from the others");
+    if (lease->no_retry && (delay_ms || lease->is_interrupted))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a job with no_retry does not return: remove delay_ms and interrupted");
     if (delay_ms > REPLOG_MAX_JOB_DELAY_MS)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the delay of a job is %" PRIu64 " ms, limit %u (12 hours): finish the "
@@ -105,6 +158,11 @@ replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struc
     *ask = (struct work_ask){0};
     for (struct pb_field f; pb_next(&r, &f);) {
         struct work_lease lease;
+        if (f.number == PB_WORK_REQUEST_WORKER && !take_worker(&f, ask))
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "worker must be a name of up to %u characters: letters, digits, and "
+                             ".-_:/@+=#",
+                             REPLOG_MAX_WORKER_BYTES);
         if (f.number < PB_WORK_REQUEST_DONE || f.number > PB_WORK_REQUEST_UNUSED) {
             if (take_request_field(&f, ask)) continue;
             r.failed = true;
@@ -113,6 +171,7 @@ replog_status work_decode_request(const uint8_t *bytes, size_t size_bytes, struc
         replog_status status = take_lease(&f, &lease, err);
         if (status != REPLOG_OK) return status;
         has_delay |= lease.delay_ms > 0;
+        ask->reason_bytes += lease.reason.size_bytes;
         if (leases) leases[ask->n_leases] = lease;
         ask->n_leases++;
     }
@@ -144,7 +203,8 @@ void work_encode_job(struct buffer *out, const replog_record *record, const stru
 }
 
 void work_encode_lost(struct buffer *out, const struct work_lease *lease) {
-    encode_lease(out, PB_WORK_REPLY_LOST, lease, lease->has_ended);
+    encode_lease(out, PB_WORK_REPLY_LOST,
+                 &(struct work_lease){.seq = lease->seq, .token = lease->token}, lease->has_ended);
 }
 
 void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id) {
@@ -194,29 +254,45 @@ enum work_part work_decode_part(struct work_reply *reply, replog_job *job,
 /* ---- ListJobs, RetryJobs and SkipJob */
 
 void jobs_encode_request(struct buffer *out, const struct jobs_ask *ask) {
-    MESSAGE_PACK(out, skip_job_request, .consumer = (char *)ask->consumer, .seq = ask->seq);
+    MESSAGE_PACK(out, skip_job_request, .consumer = (char *)ask->consumer, .seq = ask->seq,
+                 .parked = ask->is_parked);
 }
 
 bool jobs_decode_request(const uint8_t *bytes, size_t size_bytes, struct jobs_ask *ask) {
     struct unpacked u = {.accepts = name_is_valid};
     const Replog__V1__SkipJobRequest *m = MESSAGE_UNPACK(&u, skip_job_request, bytes, size_bytes);
-    *ask = (struct jobs_ask){.seq = m->seq};
+    *ask = (struct jobs_ask){.seq = m->seq, .is_parked = m->parked};
     MESSAGE_TEXT(ask->consumer, m->consumer);
     return message_finish(&u) && ask->consumer[0];
 }
 
-void list_jobs_encode_reply(struct buffer *out, const struct job_state *jobs, size_t n,
-                            uint64_t next_seq) {
-    for (const struct job_state *job = jobs; n-- > 0; job++)
-        message_pack_field(out, PB_LIST_JOBS_REPLY_JOBS,
-                           &MESSAGE(job_info, .seq = job->seq,
-                                    .state = (Replog__V1__JobState)job->stage,
-                                    .attempts = job->attempts, .time_us = job->time_us)
-                                .base);
-    pb_put_varint(out, PB_LIST_JOBS_REPLY_NEXT_SEQ, next_seq);
+static void encode_info(struct buffer *out, const struct job_state *job, struct job_texts texts) {
+    struct job_details d = {0};
+    if (texts.worker.size_bytes) memcpy(d.worker, texts.worker.data, texts.worker.size_bytes);
+    if (texts.reason.size_bytes) memcpy(d.reason, texts.reason.data, texts.reason.size_bytes);
+    Replog__V1__JobInfo m =
+        MESSAGE(job_info, .seq = job->seq, .state = (Replog__V1__JobState)job->stage,
+                .attempts = job->attempts, .time_us = job->time_us, .worker = d.worker,
+                .reason = d.reason, .due_us = job->stage == JOB_PENDING ? job->at_us : 0,
+                .leased_us = job->stage == JOB_LEASED ? job->at_us : 0);
+    message_pack_field(out, PB_LIST_JOBS_REPLY_JOBS, &m.base);
 }
 
-bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, uint64_t *next_seq) {
+void list_jobs_encode_reply(struct buffer *out, struct slice jobs) {
+    struct cursor c = {.data = jobs.data, .size_bytes = jobs.size_bytes};
+    struct job_state job;
+    struct job_texts texts;
+    for (size_t n = 0; job_state_next(&c, &job, &texts) && job.stage != JOB_SKIPPED; n++) {
+        if (n == LIST_JOBS_MAX) {
+            pb_put_varint(out, PB_LIST_JOBS_REPLY_NEXT_SEQ, job.seq);
+            return;
+        }
+        encode_info(out, &job, texts);
+    }
+}
+
+bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, struct job_details *details,
+                      uint64_t *next_seq) {
     for (struct pb_field f; pb_next(at, &f);) {
         if (f.number == PB_LIST_JOBS_REPLY_NEXT_SEQ) (void)pb_get_u64(&f, next_seq);
         if (f.number != PB_LIST_JOBS_REPLY_JOBS) continue;
@@ -227,6 +303,9 @@ bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, uint64_t *next
                                  .state = (replog_job_state)m->state,
                                  .attempts = m->attempts,
                                  .time_us = m->time_us};
+        *details = (struct job_details){.due_us = m->due_us, .leased_us = m->leased_us};
+        MESSAGE_TEXT(details->worker, m->worker);
+        MESSAGE_TEXT(details->reason, m->reason);
         at->failed = !message_finish(&u) || f.wire_type != PB_BYTES;
         return !at->failed;
     }

@@ -26,14 +26,19 @@ struct work_lease {
     uint64_t seq, token;
     enum lease_use use;
     bool is_lost, has_ended; /* results: `lost` of the reply has it, and its `finished` */
-    uint32_t delay_ms;       /* of LEASE_RELEASE; 0: the usual delay */
+    /* Of LEASE_RELEASE; see Lease */
+    bool is_interrupted, no_retry;
+    uint32_t delay_ms;
+    struct slice reason; /* encoded and decoded, it is UTF-8 within its limit, without NUL */
 };
 
 struct work_ask {
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    char worker[REPLOG_MAX_WORKER_BYTES + 1]; /* empty: it has no name */
     uint32_t take, wait_ms;
     uint64_t cluster_id; /* 0: no check */
     uint32_t n_leases;
+    size_t reason_bytes; /* of all leases; set by the decoder */
 };
 void work_encode_request(struct buffer *out, const struct work_ask *ask,
                          const struct work_lease *leases);
@@ -64,19 +69,27 @@ enum work_part work_decode_part(struct work_reply *reply, replog_job *job, struc
 
 struct jobs_ask {
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
-    uint64_t seq; /* ListJobs: from_seq */
+    uint64_t seq;   /* ListJobs: from_seq */
+    bool is_parked; /* SkipJob */
 };
 void jobs_encode_request(struct buffer *out, const struct jobs_ask *ask);
 bool jobs_decode_request(const uint8_t *bytes, size_t size_bytes, struct jobs_ask *ask);
 
-/* Encodes a reply of ListJobs. next_seq 0: no further jobs follow. */
-void list_jobs_encode_reply(struct buffer *out, const struct job_state *jobs, size_t n,
-                            uint64_t next_seq);
+/* Encodes a reply of ListJobs from encoded jobs (job_state_next), up to the first JOB_SKIPPED. A
+ * job beyond LIST_JOBS_MAX only supplies next_seq. */
+void list_jobs_encode_reply(struct buffer *out, struct slice jobs);
+/* The fields of JobInfo that replog_job_info lacks. */
+struct job_details {
+    char worker[REPLOG_MAX_WORKER_BYTES + 1], reason[REPLOG_MAX_REASON_BYTES + 1];
+    uint64_t due_us, leased_us;
+};
 /* Finds the next job of a reply, from `at` on, which begins with pb_read. Returns false at the end,
  * or if the reply is malformed; at->failed is then set. Sets *next_seq when it passes that
  * field. */
-bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, uint64_t *next_seq);
+bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, struct job_details *details,
+                      uint64_t *next_seq);
 
+/* These also serve SkipJob. */
 void retry_jobs_encode_reply(struct buffer *out, uint64_t n_retried);
 bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried);
 

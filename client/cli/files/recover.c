@@ -102,7 +102,7 @@ static void warn_of_archive(const struct wal_adoption *a, char *archive, char *c
         ": 'replog archive list --archive LOCATION' shows how far "
         "cluster %016" PRIx64 " reaches%s\n",
         a->last.seq, a->old_cluster_id,
-        !archive && a->level >= LEVEL_EXTRAS ? ". Ignore this if it had no archive" : "");
+        !archive && a->level >= LEVEL_JOBS ? ". Ignore this if it had no archive" : "");
 }
 
 int cmd_recover(struct cli *cli, int argc, char **argv) {

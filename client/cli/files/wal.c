@@ -308,7 +308,7 @@ static replog_status add_work(struct dump *d, const replog_record *record, replo
     add_number(d, "parked", r.tally.n_parked);
     struct buffer jobs = {0};
     struct cursor at = {.data = r.jobs.data, .size_bytes = r.jobs.size_bytes};
-    for (struct job_state job; job_state_next(&at, &job);) {
+    for (struct job_state job; job_state_next(&at, &job, NULL);) {
         buffer_printf(&jobs, "%s%" PRIu64 ":", jobs.size_bytes ? "," : "", job.seq);
         if (job.stage == JOB_ENDED)
             buffer_printf(&jobs, "ended");

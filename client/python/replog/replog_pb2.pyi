@@ -161,6 +161,12 @@ class ArchivedLog(_message.Message):
     name: str
     def __init__(self, name: _Optional[str] = ..., archived_seq: _Optional[int] = ..., archived_bytes: _Optional[int] = ...) -> None: ...
 
+class Backoff(_message.Message):
+    __slots__ = ["delays_ms"]
+    DELAYS_MS_FIELD_NUMBER: _ClassVar[int]
+    delays_ms: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, delays_ms: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class BackupReply(_message.Message):
     __slots__ = ["blocks"]
     BLOCKS_FIELD_NUMBER: _ClassVar[int]
@@ -290,8 +296,10 @@ class Condition(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Consumer(_message.Message):
-    __slots__ = ["attempts", "deleted", "hold", "hold_limit_bytes", "jobs", "lag", "lease_ms", "lost", "name", "next_seq", "ordered", "shared"]
+    __slots__ = ["attempts", "backoff", "dead_letter", "deleted", "hold", "hold_limit_bytes", "jobs", "lag", "lease_ms", "lost", "name", "next_seq", "ordered", "paused", "shared", "time_limit_ms"]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     HOLD_FIELD_NUMBER: _ClassVar[int]
     HOLD_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -302,8 +310,12 @@ class Consumer(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
     ORDERED_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     SHARED_FIELD_NUMBER: _ClassVar[int]
+    TIME_LIMIT_MS_FIELD_NUMBER: _ClassVar[int]
     attempts: int
+    backoff: Backoff
+    dead_letter: str
     deleted: bool
     hold: bool
     hold_limit_bytes: int
@@ -314,8 +326,10 @@ class Consumer(_message.Message):
     name: str
     next_seq: int
     ordered: bool
+    paused: bool
     shared: bool
-    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ..., shared: bool = ..., ordered: bool = ..., lease_ms: _Optional[int] = ..., attempts: _Optional[int] = ..., jobs: _Optional[_Union[JobCounts, _Mapping]] = ...) -> None: ...
+    time_limit_ms: int
+    def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ..., shared: bool = ..., ordered: bool = ..., lease_ms: _Optional[int] = ..., attempts: _Optional[int] = ..., jobs: _Optional[_Union[JobCounts, _Mapping]] = ..., time_limit_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., dead_letter: _Optional[str] = ..., paused: bool = ...) -> None: ...
 
 class CreateConsumerReply(_message.Message):
     __slots__ = ["consumer"]
@@ -478,16 +492,24 @@ class JobCounts(_message.Message):
     def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ...) -> None: ...
 
 class JobInfo(_message.Message):
-    __slots__ = ["attempts", "seq", "state", "time_us"]
+    __slots__ = ["attempts", "due_us", "leased_us", "reason", "seq", "state", "time_us", "worker"]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    DUE_US_FIELD_NUMBER: _ClassVar[int]
+    LEASED_US_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIME_US_FIELD_NUMBER: _ClassVar[int]
+    WORKER_FIELD_NUMBER: _ClassVar[int]
     attempts: int
+    due_us: int
+    leased_us: int
+    reason: str
     seq: int
     state: JobState
     time_us: int
-    def __init__(self, seq: _Optional[int] = ..., state: _Optional[_Union[JobState, str]] = ..., attempts: _Optional[int] = ..., time_us: _Optional[int] = ...) -> None: ...
+    worker: str
+    def __init__(self, seq: _Optional[int] = ..., state: _Optional[_Union[JobState, str]] = ..., attempts: _Optional[int] = ..., time_us: _Optional[int] = ..., worker: _Optional[str] = ..., reason: _Optional[str] = ..., due_us: _Optional[int] = ..., leased_us: _Optional[int] = ...) -> None: ...
 
 class JobLease(_message.Message):
     __slots__ = ["consumer", "log", "seq", "token"]
@@ -502,14 +524,20 @@ class JobLease(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., consumer: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Lease(_message.Message):
-    __slots__ = ["delay_ms", "seq", "token"]
+    __slots__ = ["delay_ms", "interrupted", "no_retry", "reason", "seq", "token"]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    INTERRUPTED_FIELD_NUMBER: _ClassVar[int]
+    NO_RETRY_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     delay_ms: int
+    interrupted: bool
+    no_retry: bool
+    reason: str
     seq: int
     token: int
-    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., delay_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., interrupted: bool = ..., no_retry: bool = ...) -> None: ...
 
 class ListConsumersReply(_message.Message):
     __slots__ = ["consumers"]
@@ -927,6 +955,32 @@ class Session(_message.Message):
     session: int
     def __init__(self, name: _Optional[str] = ..., session: _Optional[int] = ..., last_sequence: _Optional[int] = ..., last_seq: _Optional[int] = ...) -> None: ...
 
+class SetConsumerReply(_message.Message):
+    __slots__ = ["consumer"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    consumer: Consumer
+    def __init__(self, consumer: _Optional[_Union[Consumer, _Mapping]] = ...) -> None: ...
+
+class SetConsumerRequest(_message.Message):
+    __slots__ = ["attempts", "backoff", "dead_letter", "lease_ms", "log", "name", "paused", "time_limit_ms"]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_FIELD_NUMBER: _ClassVar[int]
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    TIME_LIMIT_MS_FIELD_NUMBER: _ClassVar[int]
+    attempts: int
+    backoff: Backoff
+    dead_letter: str
+    lease_ms: int
+    log: str
+    name: str
+    paused: bool
+    time_limit_ms: int
+    def __init__(self, name: _Optional[str] = ..., lease_ms: _Optional[int] = ..., attempts: _Optional[int] = ..., time_limit_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., dead_letter: _Optional[str] = ..., paused: bool = ..., log: _Optional[str] = ...) -> None: ...
+
 class SetLogLevelReply(_message.Message):
     __slots__ = []
     def __init__(self) -> None: ...
@@ -956,18 +1010,22 @@ class SetLogRequest(_message.Message):
     def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class SkipJobReply(_message.Message):
-    __slots__ = []
-    def __init__(self) -> None: ...
+    __slots__ = ["skipped"]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    skipped: int
+    def __init__(self, skipped: _Optional[int] = ...) -> None: ...
 
 class SkipJobRequest(_message.Message):
-    __slots__ = ["consumer", "log", "seq"]
+    __slots__ = ["consumer", "log", "parked", "seq"]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    PARKED_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     consumer: str
     log: str
+    parked: bool
     seq: int
-    def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., parked: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
     __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
@@ -1068,7 +1126,7 @@ class WorkReply(_message.Message):
     def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[LostLease, _Mapping]]] = ..., lease_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ...) -> None: ...
 
 class WorkRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer", "done", "log", "release", "renew", "take", "unused", "wait_ms"]
+    __slots__ = ["cluster_id", "consumer", "done", "log", "release", "renew", "take", "unused", "wait_ms", "worker"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     DONE_FIELD_NUMBER: _ClassVar[int]
@@ -1078,6 +1136,7 @@ class WorkRequest(_message.Message):
     TAKE_FIELD_NUMBER: _ClassVar[int]
     UNUSED_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    WORKER_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     consumer: str
     done: _containers.RepeatedCompositeFieldContainer[Lease]
@@ -1087,7 +1146,8 @@ class WorkRequest(_message.Message):
     take: int
     unused: _containers.RepeatedCompositeFieldContainer[Lease]
     wait_ms: int
-    def __init__(self, consumer: _Optional[str] = ..., done: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., release: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., renew: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., unused: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., take: _Optional[int] = ..., wait_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    worker: str
+    def __init__(self, consumer: _Optional[str] = ..., done: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., release: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., renew: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., unused: _Optional[_Iterable[_Union[Lease, _Mapping]]] = ..., take: _Optional[int] = ..., wait_ms: _Optional[int] = ..., worker: _Optional[str] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class WriteRecord(_message.Message):
     __slots__ = ["at_ms", "delay_ms", "empty_key", "event_time_ms", "headers", "key", "log", "null_value", "op", "ttl_ms", "value"]

@@ -162,6 +162,12 @@ static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
     return 0;
 }
 
+bool upgrade_invite(struct core *c, uint32_t level) {
+    if (upgrade_has_level(c, level) || find_lacking(c, level, &(bool){0})) return false;
+    demand(c, level);
+    return true;
+}
+
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx) {
     if (upgrade_has_level(c, level)) return GATE_OPEN;
@@ -176,7 +182,7 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     bool is_absent;
     uint64_t id = find_lacking(c, level, &is_absent);
     /* Appends need the cause: without one, FAILED_PRECONDITION means that its session is lost. */
-    const struct cause cause = level == LEVEL_EXTRAS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
+    const struct cause cause = level >= LEVEL_JOBS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
     if (!id) {
         demand(c, level);
         if (w) return GATE_WAIT;

@@ -24,6 +24,10 @@ uint32_t upgrade_first_level(const struct core *c, const struct config *members)
 /* Returns a connected member whose version knows no changes of the members, or NULL. */
 const struct core_peer *upgrade_find_old(struct core *c);
 
+/* Has a level on demand raised if all members are present and support it. Returns true while that
+ * is under way. For a feature that can do without the level. */
+bool upgrade_invite(struct core *c, uint32_t level);
+
 enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
 /* Decides about a request that needs a level, and has the level raised if it is on demand.
  * GATE_REFUSED: it has failed the request. `feature` names the need in that error: "conditions", or

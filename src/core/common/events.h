@@ -37,7 +37,7 @@ struct core_options {
     uint32_t stall_ms;
     /* A session is in use for this time after its opening and each append. Default: 10000. */
     uint32_t session_use_ms;
-    /* Limit of the open jobs of a shared consumer. Default: REPLOG_MAX_OPEN_JOBS. */
+    /* Default: REPLOG_MAX_OPEN_JOBS. The other limits of jobs keep their ratios to it. */
     uint32_t max_open_jobs;
     /* Limit of the timers of a log. Default: REPLOG_MAX_TIMERS. */
     uint32_t max_timers;
@@ -248,15 +248,16 @@ struct work_request {
     enum work_kind kind;
     const char *log; /* empty: the default log */
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
-    uint64_t seq;           /* WORK_SKIP and WORK_RETRY; 0 retries all parked jobs */
+    uint64_t seq;           /* WORK_SKIP and WORK_RETRY; 0: all parked jobs */
     uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */
+    char worker[REPLOG_MAX_WORKER_BYTES + 1]; /* unique within the event's `owner`; may be empty */
     /* Returns false once nobody waits for the reply. Called within a turn, and must not block. */
     bool (*has_caller)(void *user);
     void *user;
     /* Results */
     struct job_record *jobs; /* the new leases. The owner frees them, also after an error */
     uint32_t lease_ms;
-    uint64_t n_changed; /* WORK_RETRY */
+    uint64_t n_changed; /* WORK_SKIP and WORK_RETRY */
     uint32_t n_leases;
     struct work_lease leases[];
 };

@@ -370,8 +370,9 @@ struct job_queues {
     struct job_slot slots[JOB_FETCHES];
     size_t next_look;
     uint64_t looked_ms;
-    size_t record_bytes; /* of all windows */
-    uint64_t wanted_seq; /* a queue waits until the store has applied this seq */
+    size_t record_bytes, n_jobs; /* of all windows */
+    struct job_holders *holders; /* exists from the first queue on */
+    uint64_t wanted_seq;         /* a queue waits until the store has applied this seq */
 };
 
 /* ---- work.c */
@@ -382,6 +383,7 @@ struct work {
     struct work_wait *decided; /* requests that wait for a commit or a read index */
     size_t n_waits;            /* with those in the queues */
     size_t reply_bytes;        /* of the jobs that they have got */
+    uint64_t invited_ms; /* when a request of this term first invited LEVEL_JOBS; 0: none has */
 };
 
 /* ---- timers.c */

@@ -19,6 +19,8 @@
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 
+#define NO_ROOM "no room for the change of a consumer: retry later"
+
 /* The log of a request. */
 struct scope {
     const char *name; /* empty: the default log */
@@ -83,9 +85,10 @@ static void answer(struct core *c, const struct wait *w, struct core_effects *fx
         if (consumer->is_shared)
             fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
                       "consumer %.60s exists with other settings (shared%s, lease %" PRIu32
-                      " ms, %" PRIu32 " attempts): use those, or delete it first",
+                      " ms, %" PRIu32 " attempts%s): use those, or %s",
                       consumer->name, consumer->is_ordered ? ", ordered" : "", consumer->lease_ms,
-                      consumer->attempts);
+                      consumer->attempts, job_policy_is_set(&consumer->policy) ? ", and more" : "",
+                      log[0] ? "see 'replog consumer set'" : "delete it first");
         else
             fx_refuse(c, fx, token, REPLOG_ALREADY_EXISTS,
                       "consumer %s exists, and is not shared: use another name, or delete it first",
@@ -94,6 +97,10 @@ static void answer(struct core *c, const struct wait *w, struct core_effects *fx
     case CONSUMER_IS_SHARED:
         fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION, CONSUMER_HAS_NO_POSITION,
                   consumer->name);
+        return;
+    case CONSUMER_NOT_SHARED:
+        fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                  "consumer %s is not shared, and has no settings of jobs", consumer->name);
         return;
     case CONSUMER_NO_MEMORY:
         fx_fatal(c, fx, "out of memory for a consumer");
@@ -178,6 +185,48 @@ static bool may_share(struct core *c, const struct core_event *event, const stru
     return false;
 }
 
+/* Returns the reason for which a record with a policy is not appended, so that a mistake raises no
+ * feature level; otherwise CONSUMER_DONE. A CREATE of an existing consumer needs no dead-letter log. */
+static enum consumer_verdict check_policy(struct core *c, const struct scope *s,
+                                          const struct consumer_record *record,
+                                          const char **missing_log) {
+    const char *dead_letter = record->consumer.policy.dead_letter;
+    bool is_set = record->change == CONSUMER_SET;
+    *missing_log = s->name;
+    if (!log_table_find(c->catalog.table, slice_of_text(s->name))) return CONSUMER_NO_LOG;
+    if (is_set && !s->present) return CONSUMER_UNKNOWN;
+    if (is_set && !s->present->is_shared) return CONSUMER_NOT_SHARED;
+    if (!is_set && s->present)
+        return consumer_is_shared_as(s->present, &record->consumer) ? CONSUMER_DONE
+                                                                    : CONSUMER_DIFFERS;
+    *missing_log = dead_letter;
+    return dead_letter[0] && !log_table_find(c->catalog.table, slice_of_text(dead_letter))
+               ? CONSUMER_NO_LOG
+               : CONSUMER_DONE;
+}
+
+/* Returns true if a record with a policy can go on. Otherwise fails the request. */
+static bool may_have_policy(struct core *c, const struct core_event *event, const struct scope *s,
+                            struct core_effects *fx) {
+    const struct consumer *wanted = &event->consumer.record->consumer;
+    const char *log;
+    struct wait w = wait_of(c, event);
+    w.consumer.verdict = check_policy(c, s, event->consumer.record, &log);
+    if (w.consumer.verdict == CONSUMER_DONE) {
+        bool has_letters = wanted->policy.dead_letter[0];
+        return upgrade_gate(c, has_letters ? LEVEL_EXTRAS : LEVEL_JOBS,
+                            has_letters ? "the first dead-letter log" : "the first such setting",
+                            event->token, NULL, fx) == GATE_OPEN;
+    }
+    w.consumer.result = s->present ? *s->present : *wanted;
+    memcpy(w.name, log, strlen(log));
+    if (waits_reserve(c, WAIT_CONSUMER) && (w.context = reads_confirm(c, w.deadline_ms)))
+        waits_add(c, WAIT_CONSUMER, &w);
+    else
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, NO_ROOM);
+    return false;
+}
+
 /* Returns true if this leader can append the record. Otherwise fails the request. */
 static bool is_possible(struct core *c, const struct core_event *event, const struct scope *s,
                         struct core_effects *fx) {
@@ -216,6 +265,8 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     if (record->change == CONSUMER_CREATE && !is_idle_create(c, s, record) &&
         !admission_has_space(c, event->token, 0, false, fx))
         return false;
+    if (job_policy_is_set(&record->consumer.policy) && !may_have_policy(c, event, s, fx))
+        return false;
     if (record->consumer.is_shared && !may_share(c, event, s, fx)) return false;
     if (waits_reserve(c, WAIT_CONSUMER)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
@@ -253,8 +304,7 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
     if (w.seq || w.context)
         waits_add(c, WAIT_CONSUMER, &w);
     else
-        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
-                  "no room for the change of a consumer: retry later");
+        fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, NO_ROOM);
 }
 
 void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {

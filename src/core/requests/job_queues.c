@@ -9,6 +9,8 @@
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/log/catalog.h"
 #include "core/log/local_log.h"
 
 enum {
@@ -16,9 +18,10 @@ enum {
     RETRY_MS = 200,  /* after a failed fetch */
     FEW_QUEUES = 64, /* with more, job_queues_look does its work once a millisecond at most */
     AHEAD_PART = 8,  /* a queue reads ahead when less than this part of a window is new, */
-    AHEAD_BYTES = 512 << 10, /* and its records are smaller than this */
-    QUEUE_BYTES = 4 << 20,   /* beyond this size of records, it fetches only for a waiting worker */
-    ALL_BYTES = 64 << 20     /* limit of the records of all queues; also of those in replies */
+    AHEAD_BYTES = 512 << 10,  /* and those records are smaller than this */
+    CHANGE_BYTES = 256 << 10, /* from this size on, the changes of a turn get another record */
+    QUEUE_BYTES = 8 << 20, /* beyond this size of records, it fetches only for a waiting worker */
+    ALL_BYTES = 64 << 20   /* limit of the records of all queues; also of those in replies */
 };
 
 /* ---- The queues */
@@ -36,6 +39,7 @@ static struct job_queue *add(struct core *c, const char *log, const char *name, 
     q->hash = hash_of(slice_of_text(log), slice_of_text(name));
     q->load_seq = load_seq;
     q->last_wait = &q->waits;
+    if (!k->holders) k->holders = job_holders_new();
     k->items[k->n++] = q;
     job_queues_wake(c, q);
     return q;
@@ -86,6 +90,7 @@ static void unload(struct core *c, struct job_queue *q) {
     job_window_clear(&q->window);
     q->is_loaded = q->is_fetching = false;
     q->log = NULL;
+    q->check_seq = q->checked_seq = 0;
 }
 
 static void reload_after(struct core *c, struct job_queue *q, uint64_t seq) {
@@ -108,6 +113,12 @@ void job_queues_consumer_changed(struct core *c, const char *log,
     bool is_create = record->change == CONSUMER_CREATE;
     if (!q && is_create && record->consumer.is_shared) (void)add(c, log, name, seq);
     if (!q || record->change == CONSUMER_MOVE || (is_create && stays(c, q))) return;
+    if (record->change == CONSUMER_SET && q->is_loaded) {
+        consumer_change_settings(&q->window.consumer, &record->consumer);
+        job_leases_adapt(&q->window);
+        job_queues_wake(c, q);
+        return;
+    }
     if (record->change == CONSUMER_DELETE) q->deleted_seq = seq;
     reload_after(c, q, seq);
 }
@@ -149,6 +160,7 @@ void job_queues_free(struct core *c) {
     job_queues_clear(c);
     for (unsigned i = 0; i < JOB_FETCHES; i++) end_fetch(&c->jobs.slots[i]);
     free(c->jobs.items);
+    free(c->jobs.holders);
 }
 
 bool job_queues_is_gone(const struct core *c, const struct job_queue *q) {
@@ -165,6 +177,36 @@ void job_queues_write(struct core *c, struct job_queue *q, struct core_effects *
                                                  (struct slice){value.data, value.size_bytes}, fx);
     buffer_free(&value);
     if (!q->record_seq) fx_fatal(c, fx, "out of memory for a WORK record");
+}
+
+void job_queues_limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    if (q->window.changes.size_bytes >= CHANGE_BYTES) job_queues_write(c, q, fx);
+}
+
+static bool may_write_details(const struct core *c, const struct job_queue *q) {
+    return q->log && upgrade_has_level(c, LEVEL_JOBS);
+}
+
+void job_queues_follow_level(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    struct job_window *w = &q->window;
+    if (w->writes_details || !may_write_details(c, q)) return;
+    w->writes_details = true;
+    for (size_t i = 0; i < w->table.n_used; i++) {
+        struct job *job = &w->table.jobs[i];
+        if (job->state.stage != JOB_ENDED && job->state.lease_ms) job_window_save(w, job);
+        job_queues_limit_changes(c, q, fx);
+    }
+}
+
+/* Waiting for the commit of earlier dead letters leaves room for the appends of clients. */
+struct named_log *job_queues_dead_letter_log(struct core *c, const struct job_queue *q) {
+    const char *name = q->window.consumer.policy.dead_letter;
+    bool may_move = name[0] && !c->space.blocks_appends && raft_commit(c->raft) >= q->moved_seq;
+    return may_move ? catalog_find(c, slice_of_text(name)) : NULL;
+}
+
+struct job_time job_queues_now(const struct core *c) {
+    return (struct job_time){c->now_ms, times_now_us(c)};
 }
 
 /* ---- Which fetch a queue needs */
@@ -191,23 +233,28 @@ static bool is_used(const struct core *c, const struct job_queue *q) {
 static size_t new_wanted(const struct core *c, const struct job_queue *q) {
     const struct job_window *w = &q->window;
     if (data_seq(c, q) < w->fetch_seq) return 0;
-    bool reads_ahead = is_used(c, q) && w->n_new <= w->max_open / AHEAD_PART &&
-                       w->record_bytes < AHEAD_BYTES && c->jobs.record_bytes < ALL_BYTES / 2;
+    size_t n_new = job_window_count(w, SET_NEW);
+    bool reads_ahead = is_used(c, q) && n_new <= w->max_open / AHEAD_PART &&
+                       w->new_bytes < AHEAD_BYTES && c->jobs.record_bytes < ALL_BYTES / 2;
     if (q->is_starved || reads_ahead) return job_window_room(w);
-    return w->n == w->n_parked && !w->fetch_us;
+    return !n_new && !job_window_count(w, SET_OPEN) && !w->fetch_us;
 }
 
-static bool wants_lacking(const struct core *c, const struct job_queue *q) {
+/* Returns the lanes whose records the queue needs, one bit for each. */
+static unsigned lanes_wanted(struct core *c, const struct job_queue *q) {
+    unsigned lanes = job_window_lacking(&q->window), dead = lanes & 1u << LANE_DEAD;
     bool has_room = q->window.record_bytes < QUEUE_BYTES && c->jobs.record_bytes < ALL_BYTES / 2;
-    return q->window.lacks_records && (q->is_starved || (is_used(c, q) && has_room));
+    if (!q->is_starved && !(is_used(c, q) && has_room)) lanes = dead;
+    return dead && !job_queues_dead_letter_log(c, q) ? lanes - dead : lanes;
 }
 
 static bool wants_records(struct core *c, const struct job_queue *q) {
     if (c->work.reply_bytes >= ALL_BYTES) return false;
     bool wants_new = new_wanted(c, q) > 0;
-    if (wants_new && q->log && q->is_starved)
+    if (wants_new && q->log &&
+        (q->is_starved || job_window_count(&q->window, SET_READY + LANE_RETRY)))
         c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, data_seq(c, q));
-    return (wants_new && readable_seq(c, q) >= q->window.fetch_seq) || wants_lacking(c, q);
+    return (wants_new && readable_seq(c, q) >= q->window.fetch_seq) || lanes_wanted(c, q);
 }
 
 static struct job_slot *free_slot(struct core *c) {
@@ -216,7 +263,7 @@ static struct job_slot *free_slot(struct core *c) {
     return NULL;
 }
 
-/* Returns true if a fetch of this kind should begin now. Counts and records take turns. */
+/* Returns true if a fetch of this kind should begin now. Records and other kinds take turns. */
 static bool choose(struct core *c, struct job_queue *q, enum job_fetch_kind *kind) {
     struct job_window *w = &q->window;
     if (q->is_fetching || c->now_ms < q->retry_ms) return false;
@@ -226,14 +273,17 @@ static bool choose(struct core *c, struct job_queue *q, enum job_fetch_kind *kin
         return c->replay.applied_seq >= q->load_seq;
     }
     if (data_seq(c, q) < w->fetch_seq) job_window_skip_to(w, raft_commit(c->raft) + 1);
+    c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->check_seq);
+    bool finds = q->check_seq && readable_seq(c, q) >= q->check_seq;
     bool counts = w->counted_seq < w->consumer.placed_seq, reads = wants_records(c, q);
-    *kind = reads && (!counts || q->has_counted) ? FETCH_RECORDS : FETCH_COUNT;
-    return reads || counts;
+    *kind = finds ? FETCH_FIND : FETCH_COUNT;
+    if (reads && (!(counts || finds) || !q->has_read)) *kind = FETCH_RECORDS;
+    return reads || counts || finds;
 }
 
 bool job_queues_is_exhausted(const struct core *c, const struct job_queue *q, uint64_t seq) {
     const struct job_window *w = &q->window;
-    return q->is_loaded && !w->lacks_records &&
+    return q->is_loaded && !(job_window_lacking(w) & ~(1u << LANE_DEAD)) &&
            (w->fetch_seq > min_u64(seq, data_seq(c, q)) || job_window_room(w) == 0);
 }
 
@@ -291,10 +341,15 @@ static bool describe(struct core *c, struct job_queue *q, const struct consumer 
         f->max_new = SIZE_MAX;
         return f->from_seq <= f->upto_seq;
     }
-    f->from_seq = w->fetch_seq;
     f->upto_seq = readable_seq(c, q);
+    if (f->kind == FETCH_FIND) {
+        f->from_seq = q->check_seq;
+        f->max_new = 1;
+        return true;
+    }
+    f->from_seq = w->fetch_seq;
     f->max_new = f->upto_seq >= f->from_seq ? new_wanted(c, q) : 0;
-    if (wants_lacking(c, q)) job_window_list_lacking(w, f);
+    job_window_list_lacking(w, lanes_wanted(c, q), f);
     return f->max_new > 0 || f->n_seqs > 0;
 }
 
@@ -311,7 +366,7 @@ void job_queues_fetch(struct core *c, struct job_queue *q, struct core_effects *
     *f = (struct job_fetch){
         .kind = kind, .log_id = log ? log->state.id : 0, .consumer_id = consumer->placed_seq};
     memcpy(f->log, q->log_name, sizeof f->log);
-    q->has_counted = kind == FETCH_COUNT;
+    q->has_read = kind == FETCH_RECORDS;
     if (!describe(c, q, consumer, f)) {
         job_queues_wake(c, q); /* requests may have waited for this fetch */
         return;
@@ -332,6 +387,9 @@ static void take_results(struct core *c, struct job_queue *q, struct job_fetch *
         log_problem(c->options.log, LOG_WARN, "jobs_unreadable", log_text("log", q->log_name),
                     log_text("consumer", q->name), log_text("error", q->error));
         if (f->kind == FETCH_RECORDS) job_window_fetched(&q->window, f);
+    } else if (f->kind == FETCH_FIND) {
+        q->checked_seq = f->next_seq > f->from_seq ? f->from_seq : 0;
+        q->is_record = f->n_new > 0;
     } else if (q->is_loaded) {
         job_window_fetched(&q->window, f);
     } else {
@@ -339,8 +397,11 @@ static void take_results(struct core *c, struct job_queue *q, struct job_fetch *
         CHECK(consumer && consumer->placed_seq == f->consumer_id);
         q->window = (struct job_window){.consumer = *consumer,
                                         .max_open = c->options.max_open_jobs,
-                                        .all_bytes = &c->jobs.record_bytes};
-        job_window_load(&q->window, f, c->now_ms);
+                                        .all_bytes = &c->jobs.record_bytes,
+                                        .all_jobs = &c->jobs.n_jobs,
+                                        .writes_details = may_write_details(c, q)};
+        job_window_load(&q->window, f, c->jobs.holders);
+        job_leases_resume(&q->window, job_queues_now(c));
         q->is_loaded = true;
     }
 }

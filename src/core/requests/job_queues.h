@@ -8,7 +8,7 @@
 #define CORE_REQUESTS_JOB_QUEUES_H
 
 #include "core/common/state.h"
-#include "core/requests/job_window.h"
+#include "core/requests/job_leases.h"
 
 struct job_queue {
     char log_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
@@ -19,18 +19,23 @@ struct job_queue {
     bool is_loaded;              /* the next two fields are set */
     const struct named_log *log; /* NULL: the default log */
     struct job_window window;
-    bool is_fetching, has_counted; /* has_counted: the last fetch was a count */
-    uint64_t retry_ms;             /* no fetch begins before this time */
-    char error[160];               /* of the last fetch; empty: it has succeeded */
-    bool has_new_error;            /* work.c has not reported it yet */
-    uint64_t record_seq;           /* of its last WORK record */
+    bool is_fetching, has_read; /* has_read: the last fetch was FETCH_RECORDS */
+    uint64_t retry_ms;          /* no fetch begins before this time */
+    char error[160];            /* of the last fetch; empty: it has succeeded */
+    bool has_new_error;         /* work.c has not reported it yet */
+    uint64_t record_seq;        /* of its last WORK record */
+    uint64_t checked_seq;       /* of the last FETCH_FIND */
+    bool is_record;             /* its result */
     struct job_queue *next_due;
     bool is_due;
-    /* Set by work.c */
+    /* Set while work.c serves it */
     struct work_wait *waits, **last_wait; /* requests that are not decided; the oldest first */
     uint64_t due_ms;                      /* it has to be served again at this time */
     uint64_t taken_ms;                    /* when a worker last asked for jobs */
     bool is_starved;                      /* a worker waits, and no job can be leased */
+    uint64_t passed_ms;                   /* when a lease last passed */
+    uint64_t check_seq;                   /* needs a FETCH_FIND; 0: none does */
+    uint64_t moved_seq;                   /* of its last dead letter */
 };
 
 /* Returns the queue of a consumer, or NULL if it is not shared. Only for a leader that is ready. */
@@ -56,6 +61,13 @@ void job_queues_remove(struct core *c, struct job_queue *q);
 bool job_queues_is_exhausted(const struct core *c, const struct job_queue *q, uint64_t seq);
 /* Appends a WORK record if the window has changed. */
 void job_queues_write(struct core *c, struct job_queue *q, struct core_effects *fx);
+/* Does the same if there are many changes. That keeps a record below the limit of a value. */
+void job_queues_limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx);
+/* Stores the details of a loaded queue's jobs, when LEVEL_JOBS has come into force. */
+void job_queues_follow_level(struct core *c, struct job_queue *q, struct core_effects *fx);
+/* Returns the log to which a loaded queue can move parked jobs now, or NULL. */
+struct named_log *job_queues_dead_letter_log(struct core *c, const struct job_queue *q);
+struct job_time job_queues_now(const struct core *c);
 /* Starts the fetch that the queue needs, if any. Frees records that it does not need. */
 void job_queues_fetch(struct core *c, struct job_queue *q, struct core_effects *fx);
 void job_queues_fetched(struct core *c, unsigned slot);

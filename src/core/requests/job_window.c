@@ -5,56 +5,67 @@
 #include "base/hash.h"
 
 enum {
-    PARKED_TIMES = REPLOG_MAX_PARKED_JOBS / REPLOG_MAX_OPEN_JOBS,
-    FIRST_DELAY_MS = 1000, /* or the lease, if that is shorter; it doubles with each attempt */
-    MAX_DELAY_MS = 300000,
-    AT_ONCE_MS = 1,         /* a time that has passed */
-    COMPARE_MS = 500,       /* a due time is compared this often, because the timestamps may jump */
-    BLOCKED_BYTES = 2 << 20 /* beyond this size of records, blocked jobs do not keep theirs */
+    BLOCKED_BYTES = 2 << 20, /* beyond this size of records, blocked jobs do not keep theirs */
+    KEY_AHEAD = 16           /* jobs of one key whose records are fetched together */
 };
 
-static size_t first_new(const struct job_window *w) {
-    return w->n - w->n_new;
+/* Returns a limit of replog/limits.h. The simulator has lower ones. */
+static size_t scaled(const struct job_window *w, size_t limit) {
+    return limit / REPLOG_MAX_OPEN_JOBS * w->max_open;
 }
 
-static size_t n_open(const struct job_window *w) {
-    return first_new(w) - w->n_parked;
+static bool is_at_limit(const struct job_window *w) {
+    size_t n_open = job_window_count(w, SET_OPEN), n_parked = job_window_count(w, SET_PARKED);
+    return job_window_count(w, SET_LEASED) >= w->max_open ||
+           n_parked >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
+           n_open + n_parked >= scaled(w, REPLOG_MAX_CONSUMER_JOBS) ||
+           (n_open >= w->max_open && *w->all_jobs >= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
 }
 
-static bool is_at_parked_limit(const struct job_window *w) {
-    return w->n_parked >= PARKED_TIMES * w->max_open;
+/* ---- The state of a job */
+
+enum job_lane job_lane_of(const struct job *job) {
+    if (job->state.doubts == JOB_MAX_DOUBTS) return LANE_LONE;
+    if (job->state.doubts == JOB_MAX_DOUBTS - 1) return LANE_SUSPECT;
+    return job->state.attempts || job->state.at_us ? LANE_RETRY : LANE_FIRST;
 }
 
-static bool is_ready(const struct job *job) {
-    return job->state.stage == JOB_PENDING && !job->is_blocked && !job->due_ms;
+void job_count_lease(const struct job *job, int n) {
+    if (!job->holder) return;
+    enum job_lane lane = job_lane_of(job);
+    job->holder->n_leased += (size_t)n;
+    if (lane == LANE_SUSPECT) job->holder->n_suspects += (size_t)n;
+    if (lane == LANE_LONE) job->holder->n_lone += (size_t)n;
 }
 
-/* Notes a job that may have become ready. */
-static void note_ready(struct job_window *w, const struct job *job) {
-    if (is_ready(job) && !job->record) w->lacks_records = true;
+void job_set_reason(struct job *job, struct slice reason) {
+    free(job->reason);
+    job->reason = reason.size_bytes ? strndup((const char *)reason.data, reason.size_bytes) : NULL;
+    CHECK_MEMORY(job->reason || reason.size_bytes == 0);
 }
 
-static void set_timer(struct job_window *w, struct job *job, uint64_t due_ms) {
-    job->due_ms = due_ms;
-    if (due_ms && due_ms < w->due_ms) w->due_ms = due_ms;
-    if (due_ms && job_state_due_us(&job->state)) w->needs_timestamp = true;
+void job_window_place(struct job_window *w, struct job *job) {
+    unsigned sets = job->record ? 1u << SET_RECORD : 0;
+    unsigned lanes = 1u << (job->record ? SET_READY : SET_LACKING);
+    if (job->state.stage == JOB_NEW)
+        sets |= 1u << SET_NEW;
+    else if (job->state.stage == JOB_PARKED)
+        sets |= 1u << SET_PARKED | (job->is_unmovable ? 0 : lanes << LANE_DEAD);
+    else if (job->state.stage == JOB_LEASED)
+        sets |= 1u << SET_OPEN | 1u << SET_LEASED;
+    else if (job->due_ms || job_is_blocked(job))
+        sets |= 1u << SET_OPEN;
+    else
+        sets |= 1u << SET_OPEN | lanes << job_lane_of(job);
+    job_table_place(&w->table, job, sets);
 }
 
-static uint64_t delay_ms(const struct job_window *w, uint32_t attempts) {
-    uint64_t ms = w->consumer.lease_ms < FIRST_DELAY_MS ? w->consumer.lease_ms : FIRST_DELAY_MS;
-    for (uint32_t i = 1; i < attempts && ms < MAX_DELAY_MS; i++) ms *= 2;
-    return ms < MAX_DELAY_MS ? ms : MAX_DELAY_MS;
-}
-
-static void set_stage(struct job_window *w, struct job *job, enum job_stage stage, uint64_t token,
-                      uint64_t due_ms) {
-    w->n_parked += (size_t)(stage == JOB_PARKED) - (job->state.stage == JOB_PARKED);
-    job->state.stage = stage;
-    job->state.token = token;
-    job->lacks_space = false;
-    set_timer(w, job, due_ms);
-    note_ready(w, job);
-    job_state_encode(&job->state, &w->changes);
+void job_window_save(struct job_window *w, struct job *job) {
+    struct job_texts texts = {0};
+    if (job->holder) texts.worker = (struct slice){job->holder->name, job->holder->name_bytes};
+    if (job->reason) texts.reason = slice_of_text(job->reason);
+    job_window_place(w, job);
+    job_state_encode(&job->state, w->writes_details ? &texts : NULL, &w->changes);
 }
 
 /* ---- Records */
@@ -63,10 +74,10 @@ static void give_record(struct job_window *w, struct job *job, struct job_record
     job->record = record;
     w->record_bytes += job_record_bytes(record);
     *w->all_bytes += job_record_bytes(record);
+    job_window_place(w, job);
 }
 
-/* Returns the record of a job, which may be NULL. The caller owns it. */
-static struct job_record *take_record(struct job_window *w, struct job *job) {
+struct job_record *job_window_take_record(struct job_window *w, struct job *job) {
     struct job_record *record = job->record;
     if (!record) return NULL;
     job->record = NULL;
@@ -75,86 +86,55 @@ static struct job_record *take_record(struct job_window *w, struct job *job) {
     return record;
 }
 
-static struct job *add(struct job_window *w, struct job_state state) {
-    CHECK_MEMORY(ARRAY_GROW(w->jobs, w->n, w->capacity));
-    struct job *job = &w->jobs[w->n];
-    *job = (struct job){.state = state};
-    w->n++;
-    return job;
-}
-
-/* Sets is_blocked, after jobs were added. A search for each would take quadratic time. */
-static void find_blocked(struct job_window *w) {
-    size_t n_slots = 2;
-    if (!w->consumer.is_ordered) return;
-    while (n_slots < 2 * w->n) n_slots *= 2;
-    uint64_t *seen = calloc(n_slots, sizeof *seen);
-    CHECK_MEMORY(seen);
-    for (size_t i = 0; i < w->n; i++) {
-        uint64_t key_hash = w->jobs[i].state.key_hash;
-        if (!key_hash) continue;
-        size_t at = (key_hash >> 1) & (n_slots - 1); /* the lowest bit is always set */
-        while (seen[at] && seen[at] != key_hash) at = (at + 1) & (n_slots - 1);
-        w->jobs[i].is_blocked = seen[at] != 0;
-        seen[at] = key_hash;
-    }
-    free(seen);
-}
-
-static void find_lacking(struct job_window *w) {
-    w->lacks_records = false;
-    for (size_t i = 0; i < first_new(w) && !w->lacks_records; i++) note_ready(w, &w->jobs[i]);
-}
-
-void job_window_load(struct job_window *w, const struct job_fetch *f, uint64_t now_ms) {
-    const struct job_state *states = (const struct job_state *)(const void *)f->jobs.data;
-    w->written = f->tally;
-    w->fetch_seq = f->tally.next_seq;
-    w->fetch_us = f->tally.n_open ? 0 : f->tally.oldest_us;
-    w->passed = f->tally.passed;
-    w->counted_seq = f->tally.counted_seq;
-    w->due_ms = UINT64_MAX;
-    for (size_t i = 0; i < f->jobs.size_bytes / sizeof *states; i++) {
-        struct job *job = add(w, states[i]);
-        if (job->state.stage == JOB_PARKED)
-            w->n_parked++;
-        else if (job->state.stage == JOB_LEASED)
-            job_window_renew(w, job, now_ms);
-        else if (job_state_due_us(&job->state))
-            set_timer(w, job, AT_ONCE_MS);
-        else if (job->state.attempts)
-            set_timer(w, job, now_ms + delay_ms(w, job->state.attempts));
-    }
-    find_blocked(w);
-    find_lacking(w);
-}
-
-void job_window_clear(struct job_window *w) {
-    for (size_t i = 0; i < w->n; i++) free(take_record(w, &w->jobs[i]));
-    free(w->jobs);
-    buffer_free(&w->changes);
-    *w = (struct job_window){0};
-}
-
 /* Reads a quarter beyond the limit. Otherwise a full window would fetch one record at a time. */
 size_t job_window_room(const struct job_window *w) {
-    size_t n = w->n - w->n_parked;
-    if (n >= w->max_open || is_at_parked_limit(w)) return 0;
-    return w->max_open + w->max_open / 4 - n;
+    size_t n = job_window_count(w, SET_LEASED) + job_window_count(w, SET_NEW);
+    return n >= w->max_open || is_at_limit(w) ? 0 : w->max_open + w->max_open / 4 - n;
+}
+
+/* Jobs of the later lanes may stay although workers wait, so they are not read ahead. */
+unsigned job_window_lacking(const struct job_window *w) {
+    unsigned lanes = 0;
+    for (unsigned lane = 0; lane < JOB_LANES; lane++)
+        if (job_window_count(w, SET_LACKING + lane) &&
+            job_window_count(w, SET_READY + lane) < (lane <= LANE_RETRY ? JOB_FETCH_SEQS : 1))
+            lanes |= 1u << lane;
+    return lanes;
 }
 
 static void list_after(const struct job_window *w, uint64_t seq, struct job_fetch *f) {
-    for (size_t i = 0; w->lacks_records && i < first_new(w) && f->n_seqs < JOB_FETCH_SEQS; i++)
-        if (is_ready(&w->jobs[i]) && !w->jobs[i].record && w->jobs[i].state.seq > seq)
-            f->seqs[f->n_seqs++] = w->jobs[i].state.seq;
+    const struct job *job;
+    while (f->n_seqs < JOB_FETCH_SEQS &&
+           (job = job_table_after(&w->table, SET_LACKING + w->listed_lane, seq)))
+        f->seqs[f->n_seqs++] = seq = job->state.seq;
+}
+
+static int compare_seqs(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Adds jobs that the listed ones block. Otherwise each job of a long line would need a fetch. */
+static void list_blocked(const struct job_window *w, struct job_fetch *f) {
+    for (unsigned i = 0, n = f->n_seqs; i < n; i++) {
+        const struct job *job = job_table_find(&w->table, f->seqs[i]);
+        for (unsigned k = 1; k < KEY_AHEAD && (job = job_table_later(&w->table, job)); k++)
+            if (!job->record && f->n_seqs < JOB_FETCH_SEQS) f->seqs[f->n_seqs++] = job->state.seq;
+    }
+    qsort(f->seqs, f->n_seqs, sizeof *f->seqs, compare_seqs);
 }
 
 /* A fetch ends at an unreadable job, so the later ones get their turn first. */
-void job_window_list_lacking(struct job_window *w, struct job_fetch *f) {
-    list_after(w, w->unreadable_seq, f);
+void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fetch *f) {
+    if (!lanes) return;
+    do w->listed_lane = (w->listed_lane + 1) % JOB_LANES;
+    while (!(lanes >> w->listed_lane & 1));
+    f->unreadable_seq = w->unreadable_seq[w->listed_lane];
+    list_after(w, f->unreadable_seq, f);
     if (f->n_seqs == 0) list_after(w, 0, f);
-    w->lacks_records = f->n_seqs > 0;
-    f->unreadable_seq = w->unreadable_seq;
+    if (w->consumer.is_ordered && w->listed_lane == LANE_FIRST && !f->unreadable_seq &&
+        w->record_bytes < BLOCKED_BYTES)
+        list_blocked(w, f);
 }
 
 static void add_new(struct job_window *w, struct job_record *r) {
@@ -162,8 +142,8 @@ static void add_new(struct job_window *w, struct job_record *r) {
         .seq = r->record.seq, .time_us = r->time_us ? r->time_us : 1, .stage = JOB_NEW};
     if (w->consumer.is_ordered && r->record.key_bytes)
         state.key_hash = hash64(r->record.key, r->record.key_bytes) | 1;
-    give_record(w, add(w, state), r);
-    w->n_new++;
+    give_record(w, job_table_add(&w->table, &state), r);
+    w->new_bytes += job_record_bytes(r);
     w->fetch_us = 0;
 }
 
@@ -180,21 +160,20 @@ void job_window_fetched(struct job_window *w, struct job_fetch *f) {
         count_to(w, f->next_seq, f->n_new);
         return;
     }
+    job_table_shrink(&w->table);
     for (struct job_record *r; (r = f->records);) {
         f->records = r->next;
         r->next = NULL;
-        struct job *job = job_window_find(w, r->record.seq);
+        struct job *job;
         if (r->record.seq >= f->from_seq)
             add_new(w, r);
-        else if (job && is_ready(job) && !job->record)
+        else if ((job = job_window_find(w, r->record.seq)) && !job->due_ms && !job->record)
             give_record(w, job, r);
         else
             free(r);
     }
-    if (f->n_seqs > 0) w->unreadable_seq = f->unreadable_seq;
+    if (f->n_seqs > 0) w->unreadable_seq[w->listed_lane] = f->unreadable_seq;
     job_window_skip_to(w, f->next_seq);
-    if (f->n_new > 0) find_blocked(w);
-    if (f->n_seqs > 0) find_lacking(w);
 }
 
 void job_window_skip_to(struct job_window *w, uint64_t seq) {
@@ -203,163 +182,170 @@ void job_window_skip_to(struct job_window *w, uint64_t seq) {
 }
 
 void job_window_drop_records(struct job_window *w) {
-    if (w->record_bytes == 0) return;
-    if (w->n_new) {
-        w->fetch_seq = w->jobs[first_new(w)].state.seq;
-        w->fetch_us = w->jobs[first_new(w)].state.time_us;
+    struct job_table *t = &w->table;
+    for (struct job *job; (job = job_table_first(t, SET_RECORD));) {
+        free(job_window_take_record(w, job));
+        job_window_place(w, job);
     }
-    for (size_t i = 0; i < w->n; i++) {
-        free(take_record(w, &w->jobs[i]));
-        note_ready(w, &w->jobs[i]);
+    while (job_window_count(w, SET_NEW)) {
+        struct job *last = &t->jobs[t->n_used - 1];
+        w->fetch_seq = last->state.seq;
+        w->fetch_us = last->state.time_us;
+        (void)job_table_remove(t, last);
     }
-    w->n = first_new(w);
-    w->n_new = 0;
+    w->new_bytes = 0;
+    job_table_shrink(t);
 }
 
-/* ---- Jobs */
+/* ---- Opening and ending jobs */
 
 struct job *job_window_find(const struct job_window *w, uint64_t seq) {
-    size_t low = 0, high = first_new(w);
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (w->jobs[middle].state.seq < seq)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low < first_new(w) && w->jobs[low].state.seq == seq ? &w->jobs[low] : NULL;
+    struct job *job = job_table_find(&w->table, seq);
+    return job && job->state.stage != JOB_NEW ? job : NULL;
 }
 
-static uint64_t first_unopened(const struct job_window *w) {
-    return w->n_new ? w->jobs[first_new(w)].state.seq : w->fetch_seq;
+/* Returns the seq of the first job in a set, or else fetch_seq. */
+static uint64_t first_seq(struct job_window *w, enum job_set set) {
+    const struct job *job = job_table_first(&w->table, set);
+    return job ? job->state.seq : w->fetch_seq;
 }
 
-bool job_window_has_ended(const struct job_window *w, uint64_t seq) {
-    return seq < first_unopened(w) && !job_window_find(w, seq);
+bool job_window_has_ended(struct job_window *w, uint64_t seq) {
+    size_t i = ARRAY_COUNT_BELOW(w->skipped, w->n_skipped, seq);
+    if (i < w->n_skipped && w->skipped[i] == seq) return true;
+    return seq < first_seq(w, SET_NEW) && !job_window_find(w, seq);
 }
 
-/* Opens the first new job. Returns false at a limit. One that is not blocked is about to be leased,
- * and needs no entry of its own. */
-static bool open_next(struct job_window *w, struct job *job) {
-    if (n_open(w) >= w->max_open || is_at_parked_limit(w)) return false;
-    w->n_new--;
+/* Frees everything that an open or parked job points to. */
+static void forget(struct job_window *w, struct job *job) {
+    if (job->state.stage == JOB_LEASED) job_count_lease(job, -1);
+    job_holder_assign(&job->holder, NULL);
+    job_set_reason(job, (struct slice){0});
+    free(job_window_take_record(w, job));
+    --*w->all_jobs;
+}
+
+void job_window_end(struct job_window *w, struct job *job, bool is_logged) {
+    forget(w, job);
+    struct job *later = job_table_remove(&w->table, job);
+    if (later) job_window_place(w, later);
+    if (!is_logged) job_state_encode(&job->state, NULL, &w->changes);
+}
+
+static void open_job(struct job_window *w, struct job *job) {
+    w->new_bytes -= job_record_bytes(job->record);
     w->passed++;
+    ++*w->all_jobs;
     job->state.stage = JOB_PENDING;
-    if (!job->is_blocked) return true;
-    job_state_encode(&job->state, &w->changes);
-    if (w->record_bytes > BLOCKED_BYTES) free(take_record(w, job));
-    return true;
+    job_table_open(&w->table, job);
 }
 
-struct job_record *job_window_lease(struct job_window *w, size_t *at, uint64_t token,
-                                    uint64_t now_ms) {
-    for (; *at < w->n; ++*at) {
-        struct job *job = &w->jobs[*at];
-        if (job->state.stage == JOB_NEW && !open_next(w, job)) break;
-        if (!is_ready(job) || !job->record) continue;
-        struct job_record *record = take_record(w, job);
-        record->token = token;
-        record->attempt = ++job->state.attempts;
-        set_stage(w, job, JOB_LEASED, token, now_ms + w->consumer.lease_ms);
-        return record;
+/* Ends the first new jobs if they were skipped, and returns the next one. */
+static struct job *pass_skipped(struct job_window *w) {
+    struct job *job;
+    size_t n = 0;
+    for (; (job = job_table_first(&w->table, SET_NEW)); n++) {
+        if (n == w->n_skipped || w->skipped[n] != job->state.seq) break;
+        open_job(w, job);
+        job_window_end(w, job, false);
+    }
+    w->n_skipped -= n;
+    if (n > 0) memmove(w->skipped, w->skipped + n, w->n_skipped * sizeof *w->skipped);
+    return job;
+}
+
+struct job *job_window_open(struct job_window *w) {
+    for (struct job *job; (job = pass_skipped(w)) && !is_at_limit(w);) {
+        open_job(w, job);
+        if (!job_is_blocked(job)) return job;
+        if (w->record_bytes > BLOCKED_BYTES || job_window_count(w, SET_OPEN) > w->max_open)
+            free(job_window_take_record(w, job));
+        job_window_place(w, job);
+        job_state_encode(&job->state, NULL, &w->changes);
     }
     return NULL;
 }
 
-void job_window_renew(struct job_window *w, struct job *job, uint64_t now_ms) {
-    set_timer(w, job, now_ms + w->consumer.lease_ms);
+static void add_skipped(struct job_window *w, uint64_t seq) {
+    size_t i = ARRAY_COUNT_BELOW(w->skipped, w->n_skipped, seq);
+    CHECK_MEMORY(ARRAY_GROW(w->skipped, w->n_skipped, w->skipped_capacity));
+    memmove(&w->skipped[i + 1], &w->skipped[i], (w->n_skipped++ - i) * sizeof *w->skipped);
+    w->skipped[i] = seq;
+    if (seq == w->fetch_seq) w->fetch_us = 0; /* so it is fetched and passed without workers */
 }
 
-static void release(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us) {
-    if (job->state.attempts >= w->consumer.attempts)
-        set_stage(w, job, JOB_PARKED, 0, 0);
-    else if (due_us)
-        set_stage(w, job, JOB_PENDING, due_us, now_ms + 1);
-    else
-        set_stage(w, job, JOB_PENDING, 0, now_ms + delay_ms(w, job->state.attempts));
+bool job_window_skip_waiting(struct job_window *w, uint64_t seq) {
+    if (w->n_skipped >= scaled(w, REPLOG_MAX_SKIPPED_JOBS)) return false;
+    add_skipped(w, seq);
+    job_state_encode(&(struct job_state){.seq = seq, .stage = JOB_SKIPPED}, NULL, &w->changes);
+    return true;
 }
 
-/* A full disk is no fault of the job, and would park all of them. But with only one attempt, a job
- * must never run twice. */
-void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us) {
-    if (job->lacks_space && w->consumer.attempts > 1) job->state.attempts--;
-    release(w, job, now_ms, due_us);
+void job_window_end_drain(struct job_window *w) {
+    if (w->drained) w->drained->drain_ms = 0;
+    job_holder_assign(&w->drained, NULL);
 }
 
-void job_window_give_back(struct job_window *w, struct job *job) {
-    job->state.attempts--;
-    set_stage(w, job, JOB_PENDING, 0, 0);
-}
+/* ---- The stored state */
 
-void job_window_retry(struct job_window *w, struct job *job) {
-    job->state.attempts = 0;
-    set_stage(w, job, JOB_PENDING, 0, 0);
-}
-
-void job_window_end(struct job_window *w, struct job *job, bool is_logged) {
-    struct job *end = w->jobs + w->n;
-    uint64_t key_hash = job->is_blocked ? 0 : job->state.key_hash;
-    w->n_parked -= job->state.stage == JOB_PARKED;
-    job->state.stage = JOB_ENDED;
-    if (!is_logged) job_state_encode(&job->state, &w->changes);
-    free(take_record(w, job));
-    for (struct job *later = job + 1; key_hash && later < end; later++) {
-        if (later->state.key_hash != key_hash) continue;
-        later->is_blocked = false;
-        note_ready(w, later);
-        break;
-    }
-    memmove(job, job + 1, (size_t)(end - job - 1) * sizeof *job);
-    w->n--;
-}
-
-size_t job_window_expire(struct job_window *w, uint64_t now_ms, uint64_t now_us) {
-    size_t n_parked = w->n_parked;
-    if (now_ms < w->due_ms) return 0;
-    w->due_ms = UINT64_MAX;
-    w->needs_timestamp = false;
-    for (struct job *job = w->jobs; job && job < w->jobs + first_new(w); job++) {
-        uint64_t due_us = job->due_ms ? job_state_due_us(&job->state) : 0;
-        if (due_us > now_us) {
-            set_timer(w, job, now_ms + min_u64((due_us - now_us - 1) / 1000 + 1, COMPARE_MS));
-        } else if (job->due_ms == 0 || job->due_ms > now_ms) {
-            set_timer(w, job, job->due_ms);
-        } else if (job->state.stage == JOB_LEASED) {
-            release(w, job, now_ms, 0);
-        } else {
-            job->due_ms = 0;
-            note_ready(w, job);
+void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_holders *holders) {
+    struct cursor jobs = {.data = f->jobs.data, .size_bytes = f->jobs.size_bytes};
+    struct job_texts texts;
+    w->written = f->tally;
+    w->fetch_seq = f->tally.next_seq;
+    w->fetch_us = f->tally.n_open ? 0 : f->tally.oldest_us;
+    w->passed = f->tally.passed;
+    w->counted_seq = f->tally.counted_seq;
+    for (struct job_state state; job_state_next(&jobs, &state, &texts);) {
+        if (state.stage == JOB_SKIPPED) {
+            add_skipped(w, state.seq);
+            continue;
         }
+        struct job *job = job_table_add(&w->table, &state);
+        /* The owner is not stored. A renewal supplies it. */
+        job->holder = job_holders_get(holders, (struct session_owner){0}, texts.worker);
+        job_set_reason(job, texts.reason);
+        if (state.stage == JOB_LEASED) job_count_lease(job, 1);
+        job_table_open(&w->table, job);
+        ++*w->all_jobs;
     }
-    return w->n_parked - n_parked;
 }
 
-/* ---- WORK records */
-
-static uint64_t oldest_us(const struct job_window *w) {
-    for (size_t i = 0; w->n > w->n_parked && i < w->n; i++)
-        if (w->jobs[i].state.stage != JOB_PARKED) return w->jobs[i].state.time_us;
-    return w->fetch_us;
+void job_window_clear(struct job_window *w) {
+    job_window_end_drain(w);
+    job_window_drop_records(w);
+    for (size_t i = 0; i < w->table.n_used; i++)
+        if (w->table.jobs[i].state.stage != JOB_ENDED) forget(w, &w->table.jobs[i]);
+    job_table_free(&w->table);
+    free(w->skipped);
+    buffer_free(&w->changes);
+    *w = (struct job_window){0};
 }
 
 /* A new position alone causes no record. Each record would move it again. */
 bool job_window_write(struct job_window *w, struct buffer *out) {
     const struct job_tally *old = &w->written;
-    struct work_record r = {.move.consumer = w->consumer,
-                            .tally = {.next_seq = first_unopened(w),
-                                      .oldest_us = oldest_us(w),
-                                      .passed = w->passed,
-                                      .counted_seq = w->counted_seq,
-                                      .n_open = (uint32_t)n_open(w),
-                                      .n_parked = (uint32_t)w->n_parked},
-                            .jobs = {w->changes.data, w->changes.size_bytes}};
+    const struct job *oldest = pass_skipped(w);
+    if (job_window_count(w, SET_OPEN)) oldest = job_table_first(&w->table, SET_OPEN);
+    const struct job_tally tally = {.next_seq = first_seq(w, SET_NEW),
+                                    .oldest_us = oldest ? oldest->state.time_us : w->fetch_us,
+                                    .passed = w->passed,
+                                    .counted_seq = w->counted_seq,
+                                    .n_open = (uint32_t)job_window_count(w, SET_OPEN),
+                                    .n_parked = (uint32_t)job_window_count(w, SET_PARKED),
+                                    .n_skipped = (uint32_t)w->n_skipped};
     CHECK_MEMORY(!w->changes.failed);
-    if (r.jobs.size_bytes == 0 && r.tally.oldest_us == old->oldest_us &&
-        r.tally.counted_seq == old->counted_seq && r.tally.n_open == old->n_open)
+    if (w->changes.size_bytes == 0 && tally.oldest_us == old->oldest_us &&
+        tally.counted_seq == old->counted_seq && tally.n_open == old->n_open &&
+        tally.n_parked == old->n_parked)
         return false;
-    r.move.consumer.next_seq = w->n ? w->jobs[0].state.seq : w->fetch_seq;
+    struct work_record r = {.move.consumer = w->consumer,
+                            .tally = tally,
+                            .jobs = {w->changes.data, w->changes.size_bytes}};
+    r.move.consumer.next_seq =
+        min_u64(oldest ? oldest->state.seq : w->fetch_seq, first_seq(w, SET_PARKED));
     work_record_encode(&r, out);
-    w->written = r.tally;
+    w->written = tally;
     buffer_free(&w->changes);
     return true;
 }

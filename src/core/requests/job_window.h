@@ -1,79 +1,89 @@
 /* job_window.h: the jobs of one shared consumer in a leader's memory, as of the end of its log.
- * The window decides which job is leased next, and collects its changes for the next WORK record.
- * It does no I/O. The process ends if it runs out of memory. */
+ * The window collects their changes for the next WORK record. job_choice.h decides which job is
+ * leased next, and job_leases.h how leases end.
+ *
+ * These modules do no I/O. The process ends if they run out of memory. */
 #ifndef CORE_REQUESTS_JOB_WINDOW_H
 #define CORE_REQUESTS_JOB_WINDOW_H
 
-#include "state/job_fetch.h"
-
-struct job {
-    struct job_state state;
-    uint64_t due_ms;           /* the end of its lease, or of its delay; 0: it has none */
-    struct job_record *record; /* NULL: it is not in memory. A new job always has one */
-    bool is_blocked;           /* an earlier job has the same key */
-    bool lacks_space;          /* full disks have refused results with its present lease */
-};
+#include "core/requests/job_holders.h"
+#include "core/requests/job_table.h"
 
 struct job_window {
-    struct consumer consumer; /* as when it was loaded */
+    /* Set by its owner */
+    struct consumer consumer; /* with the present settings */
     size_t max_open;
-    struct job *jobs; /* ascending by seq; the last n_new are new */
-    size_t n, capacity, n_new, n_parked;
-    uint64_t fetch_seq;           /* `jobs` has all records before this one that are not finished */
-    uint64_t fetch_us;            /* the time of the record at fetch_seq; 0: unknown */
-    uint64_t passed, counted_seq; /* as in struct job_tally */
-    uint64_t due_ms;              /* no timer ends before this time */
-    bool needs_timestamp;         /* a job may be waiting for its job_state_due_us */
-    bool lacks_records;           /* a job could be leased if its record were in memory */
-    uint64_t unreadable_seq;      /* as in the last fetch */
-    size_t record_bytes;          /* of its records */
-    size_t *all_bytes;            /* of those in all windows */
-    struct buffer changes;        /* encoded jobs */
-    struct job_tally written;     /* of the last WORK record */
+    size_t *all_bytes, *all_jobs; /* sums of all windows: records, and open and parked jobs */
+    bool writes_details;          /* see struct job_state */
+
+    struct job_table table; /* the new jobs are its last ones */
+    uint64_t *skipped;      /* the seqs with JOB_SKIPPED, ascending */
+    size_t n_skipped, skipped_capacity;
+    uint64_t fetch_seq; /* the table has all records before this one that are not finished */
+    uint64_t fetch_us;  /* the time of the record at fetch_seq; 0: unknown */
+    uint64_t passed, counted_seq;       /* as in struct job_tally */
+    unsigned listed_lane;               /* of the last fetch with `seqs` */
+    uint64_t unreadable_seq[JOB_LANES]; /* as in the last such fetch of each lane */
+    size_t record_bytes, new_bytes;     /* of all its records, and of those of new jobs */
+    struct buffer changes;              /* encoded jobs */
+    struct job_tally written;           /* of the last WORK record */
+
+    /* For job_choice.c */
+    bool is_turn_of_retries;
+    struct job_holder *drained; /* makes room for a job of LANE_LONE; NULL: none */
+    uint64_t drain_ms;          /* from then on, any holder gets that job */
 };
 
-/* Fills a window that has `consumer`, max_open and all_bytes, and is otherwise zero. Starts all
- * timers again, except for the delays that workers have chosen. */
-void job_window_load(struct job_window *w, const struct job_fetch *f, uint64_t now_ms);
+/* Fills a window that is zero, apart from the fields of its owner. job_leases_resume must follow. */
+void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_holders *holders);
 /* Frees its memory, and makes it zero. */
 void job_window_clear(struct job_window *w);
+static inline size_t job_window_count(const struct job_window *w, unsigned set) {
+    return w->table.counts[set];
+}
 
 /* ---- Records */
 
 /* Returns the number of new jobs that should be fetched at most; 0: the window is full. */
 size_t job_window_room(const struct job_window *w);
-/* Lists jobs that lack their records in f->seqs. */
-void job_window_list_lacking(struct job_window *w, struct job_fetch *f);
+/* Returns the lanes, one bit for each, that run out of jobs with records, and have some without. */
+unsigned job_window_lacking(const struct job_window *w);
+/* Lists jobs of one of these lanes in f->seqs. The lanes take turns. */
+void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fetch *f);
 /* Takes over the results of FETCH_COUNT, or those of FETCH_RECORDS also after an error. */
 void job_window_fetched(struct job_window *w, struct job_fetch *f);
 /* Notes that the log has no PUT or DELETE from fetch_seq on, and before `seq`. */
 void job_window_skip_to(struct job_window *w, uint64_t seq);
 /* Frees all records. No fetch may be running. */
 void job_window_drop_records(struct job_window *w);
+/* Returns the record of a job, which may be NULL. The caller owns it, and then places the job. */
+struct job_record *job_window_take_record(struct job_window *w, struct job *job);
 
-/* ---- Jobs. A pointer to one is valid until the next job is added or ends. */
+/* ---- Jobs. A pointer to one is valid until records are fetched or dropped. */
 
 /* Returns the open or parked job with that seq, or NULL. */
 struct job *job_window_find(const struct job_window *w, uint64_t seq);
-/* Returns true if a record before the first new one is not open or parked. */
-bool job_window_has_ended(const struct job_window *w, uint64_t seq);
-/* Leases the next possible job from index *at on, which is 0 first. Returns its record, which the
- * caller owns, or NULL. */
-struct job_record *job_window_lease(struct job_window *w, size_t *at, uint64_t token,
-                                    uint64_t now_ms);
-void job_window_renew(struct job_window *w, struct job *job, uint64_t now_ms);
-/* Ends the lease of a worker that reports a failure. The job is parked after its last attempt.
- * Otherwise it returns at the timestamp due_us, or if that is 0 after the usual delay. */
-void job_window_fail(struct job_window *w, struct job *job, uint64_t now_ms, uint64_t due_us);
-/* Ends a lease as if it had not been given. */
-void job_window_give_back(struct job_window *w, struct job *job);
-/* Lets a parked job begin again with its first attempt. */
-void job_window_retry(struct job_window *w, struct job *job);
-/* Removes a job for good. is_logged: the block of an append has its end already. */
+/* Returns true if the seq was skipped, or precedes the first new job without being open or parked. */
+bool job_window_has_ended(struct job_window *w, uint64_t seq);
+/* Opens new jobs up to the first one that is ready, and returns it. The caller must lease it. NULL:
+ * there is none, or the window is at a limit. */
+struct job *job_window_open(struct job_window *w);
+/* Returns the lane that a job has whenever it is pending. */
+enum job_lane job_lane_of(const struct job *job);
+/* Counts a lease for its holder: `n` is 1 at its beginning, and -1 at its end. */
+void job_count_lease(const struct job *job, int n);
+/* Replaces the reason of a job with a copy of this one. */
+void job_set_reason(struct job *job, struct slice reason);
+/* Puts a job into the sets that follow from its fields. */
+void job_window_place(struct job_window *w, struct job *job);
+/* Does the same, and adds its state to the changes. */
+void job_window_save(struct job_window *w, struct job *job);
+/* Removes a job for good. is_logged: a block with BLOCK_JOB has its end already. */
 void job_window_end(struct job_window *w, struct job *job, bool is_logged);
-/* Ends the leases and delays that are due. Returns the number of jobs that it has parked. With
- * needs_timestamp, no later block of this leader may have a timestamp below now_us. */
-size_t job_window_expire(struct job_window *w, uint64_t now_ms, uint64_t now_us);
+/* Ends a record of the log that is neither opened nor skipped. Returns false at the limit. */
+bool job_window_skip_waiting(struct job_window *w, uint64_t seq);
+/* Lets the drained holder have jobs again. */
+void job_window_end_drain(struct job_window *w);
 
 /* Appends the value of a WORK record with all changes to `out`, and forgets them. Returns false,
  * and appends nothing, if there are none. */

@@ -2,8 +2,8 @@
  * one WORK record, and the request is answered when that is committed. If they need no record, as
  * for a renewal or an idle worker, the leader confirms instead that it still leads.
  *
- * The seq of the WORK record is the token of its leases. A job only ends with its present token,
- * so a worker whose lease has passed changes nothing. */
+ * The seq of the WORK record is the token of its leases. A job only ends with its last token, so a
+ * worker changes nothing once another one has got the job. */
 #include "core/requests/work.h"
 
 #include <inttypes.h>
@@ -13,18 +13,20 @@
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
-#include "core/common/times.h"
 #include "core/log/leadership.h"
 #include "core/requests/admission.h"
-#include "core/requests/job_queues.h"
+#include "core/requests/dead_letters.h"
+#include "core/requests/job_choice.h"
+#include "core/requests/job_orders.h"
 #include "core/requests/reads.h"
 #include "record/levels.h"
 
 enum {
-    REPLY_BYTES = 1 << 20,    /* a reply gets no further job beyond this size */
-    CHANGE_BYTES = 256 << 10, /* from this size on, the changes of a turn get another record */
-    FETCH_MS = 1000,          /* after its wait, a request waits this long for a running fetch */
-    SWEEP_MS = 1000           /* longest time until a queue notices callers that have left */
+    REPLY_BYTES = 1 << 20, /* a reply gets no further job beyond this size */
+    STALE_MS = 250,        /* after this wait, the process of a request may have stopped */
+    LEVEL_MS = 1000,       /* the first reasons wait this long for the level that stores them */
+    FETCH_MS = 1000,       /* after its wait, a request waits this long for a running fetch */
+    SWEEP_MS = 1000        /* longest time until a queue notices callers that have left */
 };
 
 struct work_wait {
@@ -33,8 +35,11 @@ struct work_wait {
     uint64_t token, started_ms, deadline_ms;
     uint64_t until_ms, last_ms;   /* it waits for new records, and for a fetch, until then */
     uint64_t commit_seq, end_seq; /* of the log at its arrival */
-    bool needs_level;             /* it has a delay, and has not passed upgrade_gate */
-    bool is_applied;              /* to the window, except for `take` */
+    struct job_holder *holder;    /* NULL: the worker has no name */
+    enum order_target target;
+    bool has_delay, has_reason;
+    const char *obstacle; /* why it cannot be applied yet; NULL: it can */
+    bool is_applied;      /* to the window, except for `take` */
     size_t reply_bytes;
     uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
     replog_status status;
@@ -54,10 +59,15 @@ static struct job_queue *queue_of(struct core *c, const struct work_request *r) 
     return job_queues_find(c, slice_of_text(r->log), slice_of_text(r->consumer));
 }
 
-/* Returns the job that has this lease now, or NULL. */
-static struct job *find_leased(const struct job_queue *q, uint64_t seq, uint64_t token) {
-    struct job *job = q && q->is_loaded ? job_window_find(&q->window, seq) : NULL;
-    return job && job->state.stage == JOB_LEASED && job->state.token == token ? job : NULL;
+/* Returns the job that a lease can still finish, or NULL. */
+static struct job *find_job(const struct job_queue *q, uint64_t seq, uint64_t token) {
+    return q && q->is_loaded ? job_lease_find(&q->window, seq, token) : NULL;
+}
+
+/* Returns the job of a reply if its lease is running, or NULL. */
+static struct job *find_leased(const struct job_queue *q, const struct job_record *record) {
+    struct job *job = find_job(q, record->record.seq, record->token);
+    return job && job->state.stage == JOB_LEASED ? job : NULL;
 }
 
 /* ---- Answers */
@@ -65,6 +75,7 @@ static struct job *find_leased(const struct job_queue *q, uint64_t seq, uint64_t
 static void end_wait(struct core *c, struct work_wait *w) {
     c->work.reply_bytes -= w->reply_bytes;
     c->work.n_waits--;
+    job_holder_assign(&w->holder, NULL);
     free(w);
 }
 
@@ -72,9 +83,9 @@ static void end_wait(struct core *c, struct work_wait *w) {
 static void give_back(struct core *c, const struct work_request *r) {
     struct job_queue *q = r->jobs ? queue_of(c, r) : NULL;
     for (const struct job_record *record = r->jobs; record; record = record->next) {
-        struct job *job = find_leased(q, record->record.seq, record->token);
+        struct job *job = find_leased(q, record);
         if (!job) continue;
-        job_window_give_back(&q->window, job);
+        job_lease_give_back(&q->window, job);
         job_queues_wake(c, q);
     }
 }
@@ -84,9 +95,9 @@ static void start_leases(struct core *c, const struct work_wait *w) {
     struct job_queue *q = w->request->jobs ? queue_of(c, w->request) : NULL;
     uint64_t arrival_ms = c->now_ms + w->reply_bytes / WORK_MIN_BYTES_PER_MS;
     for (const struct job_record *record = w->request->jobs; record; record = record->next) {
-        struct job *job = find_leased(q, record->record.seq, record->token);
+        struct job *job = find_leased(q, record);
         if (!job) continue;
-        job_window_renew(&q->window, job, arrival_ms);
+        job_lease_begin(&q->window, job, arrival_ms);
         q->due_ms = min_u64(q->due_ms, job->due_ms);
     }
 }
@@ -112,6 +123,10 @@ static void answer(struct core *c, struct work_wait *w, struct core_effects *fx)
     ((w)->status = (error_status), (w)->cause = (error_cause),                                     \
      (void)snprintf((w)->text, sizeof(w)->text, __VA_ARGS__))
 #define SET_ERROR(w, error_status, ...) SET_CAUSED(w, error_status, REPLOG_CAUSE_NONE, __VA_ARGS__)
+
+static void set_error(struct work_wait *w, const replog_error *err) {
+    SET_CAUSED(w, err->status, replog_error_cause(err), "%.*s", (int)sizeof w->text - 1, err->text);
+}
 
 /* Lets a request wait until its answer is certain. `record_seq` is that of the last WORK record of
  * its queue. If that follows its arrival, its commit proves that this member still leads. */
@@ -154,8 +169,7 @@ static void set_missing(const struct core *c, struct work_wait *w) {
     const struct consumer *consumer;
     replog_error err;
     if (log_table_find_shared(c->catalog.table, r->log, r->consumer, &consumer, &err) != REPLOG_OK)
-        SET_CAUSED(w, err.status, replog_error_cause(&err), "%.*s", (int)sizeof w->text - 1,
-                   err.text);
+        set_error(w, &err);
 }
 
 void work_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
@@ -182,7 +196,10 @@ void work_request(struct core *c, const struct core_event *event, struct core_ef
                             .last_ms = min_u64(last_ms, until_ms + FETCH_MS),
                             .commit_seq = raft_commit(c->raft),
                             .end_seq = tail_end(&c->log.tail).seq};
-    for (uint32_t i = 0; i < r->n_leases; i++) w->needs_level |= r->leases[i].delay_ms > 0;
+    for (uint32_t i = 0; i < r->n_leases; i++) {
+        w->has_delay |= r->leases[i].delay_ms > 0;
+        w->has_reason |= r->leases[i].reason.size_bytes > 0;
+    }
     c->work.n_waits++;
     struct job_queue *q = queue_of(c, r);
     if (!q) {
@@ -190,114 +207,129 @@ void work_request(struct core *c, const struct core_event *event, struct core_ef
         decide(c, w, 0, fx);
         return;
     }
+    w->holder = job_holders_get(c->jobs.holders, event->owner, slice_of_text(r->worker));
     *q->last_wait = w;
     q->last_wait = &w->next;
     job_queues_wake(c, q);
 }
 
-static void log_parked(struct core *c, const struct job_queue *q) {
-    log_problem(c->options.log, LOG_WARN, "job_parked", log_text("log", q->log_name),
-                log_text("consumer", q->name), log_u64("parked", q->window.n_parked));
+/* ---- Changes of jobs */
+
+/* Sets the obstacle of a request. Returns false if the request was refused. */
+static bool prepare(struct core *c, struct job_queue *q, struct work_wait *w,
+                    struct core_effects *fx) {
+    enum upgrade_gate gate = GATE_OPEN;
+    w->target = job_orders_find(q, w->request, w->target);
+    w->obstacle = w->target == TARGET_UNKNOWN ? "the leader has not read the record yet" : NULL;
+    if (!q->log || q->window.writes_details) return true;
+    if (w->has_delay || w->target == TARGET_WAITING) {
+        const struct wait wait = {.started_ms = w->started_ms, .deadline_ms = w->deadline_ms};
+        gate = upgrade_gate(c, LEVEL_JOBS,
+                            w->has_delay ? "the first delay of a job"
+                                         : "the first skip of a waiting job",
+                            w->token, &wait, fx);
+    } else if ((w->holder || w->has_reason) && upgrade_invite(c, LEVEL_JOBS)) {
+        if (!c->work.invited_ms) c->work.invited_ms = c->now_ms;
+        if (w->has_reason && c->now_ms < min_u64(c->work.invited_ms + LEVEL_MS, w->last_ms))
+            gate = GATE_WAIT;
+    }
+    if (gate == GATE_WAIT) w->obstacle = "the members prepare for this feature of jobs";
+    return gate != GATE_REFUSED;
 }
 
-static void use_lease(struct core *c, struct job_queue *q, struct work_lease *lease) {
-    struct job_window *window = &q->window;
-    struct job *job = find_leased(q, lease->seq, lease->token);
-    if (!job) {
-        lease->is_lost = true;
-        lease->has_ended = job_window_has_ended(window, lease->seq);
-        return;
-    }
-    switch (lease->use) {
-    case LEASE_DONE:
-        job_window_end(window, job, false);
-        break;
-    case LEASE_RELEASE:
-        job_window_fail(window, job, c->now_ms,
-                        lease->delay_ms ? times_stamp(c) + lease->delay_ms * UINT64_C(1000) : 0);
-        if (job->state.stage == JOB_PARKED) log_parked(c, q);
-        break;
-    case LEASE_RENEW:
-        job_window_renew(window, job, c->now_ms);
-        break;
-    case LEASE_UNUSED:
-        job_window_give_back(window, job);
-    }
-}
-
-/* Retries or skips jobs. */
-static void change_jobs(struct job_window *window, struct work_wait *w) {
+static void apply(struct core *c, struct job_queue *q, struct work_wait *w,
+                  struct core_effects *fx) {
     struct work_request *r = w->request;
-    struct job *job = job_window_find(window, r->seq);
-    if (r->kind == WORK_RETRY && r->seq == 0) {
-        r->n_changed = window->n_parked;
-        for (size_t i = 0; window->n_parked > 0; i++)
-            if (window->jobs[i].state.stage == JOB_PARKED)
-                job_window_retry(window, &window->jobs[i]);
-    } else if (!job) {
-        SET_CAUSED(w, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_JOB,
-                   "seq %" PRIu64
-                   " is no open or parked job of consumer %s: see 'replog consumer jobs'",
-                   r->seq, r->consumer);
-    } else if (r->kind == WORK_SKIP) {
-        job_window_end(window, job, false);
-    } else if (job->state.stage == JOB_PARKED) {
-        job_window_retry(window, job);
-        r->n_changed = 1;
-    } else {
-        SET_CAUSED(w, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NOT_PARKED,
-                   "job %" PRIu64 " is not parked: a worker has it, or will get it", r->seq);
+    const struct job_time now = job_queues_now(c);
+    replog_error err;
+    for (uint32_t i = 0; i < r->n_leases; i++) {
+        job_queues_limit_changes(c, q, fx);
+        job_lease_use(&q->window, &r->leases[i], w->holder, now);
     }
-}
-
-static void apply(struct core *c, struct job_queue *q, struct work_wait *w) {
-    struct work_request *r = w->request;
-    for (uint32_t i = 0; i < r->n_leases; i++) use_lease(c, q, &r->leases[i]);
-    if (r->kind != WORK_LEASES) change_jobs(&q->window, w);
+    if (r->kind != WORK_LEASES && job_orders_apply(c, q, r, w->target, fx, &err) != REPLOG_OK)
+        set_error(w, &err);
     w->is_applied = w->status == REPLOG_OK;
 }
 
-/* Leases jobs to a request. They do not expire before its answer. *at: see job_window_lease. */
-static void take(struct core *c, struct job_queue *q, struct work_wait *w, size_t *at) {
+static void expire(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    struct job *job;
+    for (size_t at = 0; (job = job_table_next_due(&q->window.table, c->now_ms, &at));) {
+        if (job->state.stage == JOB_LEASED) q->passed_ms = c->now_ms;
+        job_expire(&q->window, job, job_queues_now(c));
+        job_queues_limit_changes(c, q, fx);
+    }
+}
+
+/* Applies the timers and the new requests of a queue to its window. */
+static void apply_all(struct core *c, struct job_queue *q, struct core_effects *fx) {
+    struct work_wait *w;
+    size_t n_parked = job_window_count(&q->window, SET_PARKED);
+    job_queues_follow_level(c, q, fx);
+    expire(c, q, fx);
+    q->check_seq = 0;
+    for (q->last_wait = &q->waits; (w = *q->last_wait);) {
+        if (!w->is_applied && !prepare(c, q, w, fx)) {
+            *q->last_wait = w->next;
+            end_wait(c, w);
+            continue;
+        }
+        if (!w->is_applied && !w->obstacle) apply(c, q, w, fx);
+        q->last_wait = &w->next;
+    }
+    if (job_window_count(&q->window, SET_PARKED) > n_parked)
+        log_problem(c->options.log, LOG_WARN, "job_parked", log_text("log", q->log_name),
+                    log_text("consumer", q->name),
+                    log_u64("parked", job_window_count(&q->window, SET_PARKED)),
+                    log_text("dead_letter", q->window.consumer.policy.dead_letter));
+    dead_letters_move(c, q, fx);
+    job_choice_review(&q->window);
+}
+
+/* ---- New leases */
+
+/* Leases jobs to a request, and lists them by their seqs. They do not expire before its answer. */
+static void take(struct core *c, struct job_queue *q, struct work_wait *w,
+                 struct core_effects *fx) {
     struct work_request *r = w->request;
-    struct job_record **end = &r->jobs;
-    uint64_t token = tail_end(&c->log.tail).seq + 1;
-    for (uint32_t n = 0; n < r->take && w->reply_bytes < REPLY_BYTES; n++, end = &(*end)->next) {
-        if (!(*end = job_window_lease(&q->window, at, token, w->deadline_ms))) break;
-        w->reply_bytes += job_record_bytes(*end);
+    struct job_record **at = &r->jobs, *job;
+    const struct job_time now = job_queues_now(c);
+    job_queues_limit_changes(c, q, fx);
+    struct job_taker taker = {.holder = w->holder,
+                              .token = tail_end(&c->log.tail).seq + 1,
+                              .answer_ms = w->deadline_ms,
+                              .is_unconfirmed = r->n_leases || now.ms >= w->started_ms + STALE_MS};
+    while (taker.n_taken < r->take && w->reply_bytes < REPLY_BYTES &&
+           (job = job_choice_lease(&q->window, &taker, now))) {
+        if (*at && (*at)->record.seq > job->record.seq) at = &r->jobs;
+        while (*at && (*at)->record.seq < job->record.seq) at = &(*at)->next;
+        job->next = *at;
+        *at = job;
+        w->reply_bytes += job_record_bytes(job);
     }
     c->work.reply_bytes += w->reply_bytes;
 }
 
-/* Gives a request what it asks for. Returns false if it goes on waiting. */
-static bool serve_request(struct core *c, struct job_queue *q, struct work_wait *w, size_t *at,
-                          bool sweeps) {
+/* Returns true if a worker has to ask again, to show that its program can begin a job. A passed
+ * lease suggests a frozen process, whose other calls would get the job next. And with one attempt,
+ * a job that is leased ahead would be parked if the program never came for it. */
+static bool must_ask_again(const struct job_queue *q, const struct work_wait *w) {
+    if (!w->holder) return false;
+    return w->request->n_leases ? q->window.consumer.attempts == 1
+                                : w->started_ms + w->request->lease_ms / 2 < q->passed_ms;
+}
+
+/* Looks for jobs for a request. Returns false if it goes on waiting. */
+static bool offer(struct core *c, struct job_queue *q, struct work_wait *w, bool sweeps,
+                  struct core_effects *fx) {
     struct work_request *r = w->request;
     bool is_over = c->now_ms >= w->last_ms;
-    if (!q->is_loaded) {
-        if (is_over || q->has_new_error)
-            SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader has not read the jobs yet: %s",
-                      q->error[0] ? q->error : "retry");
-        return w->status != REPLOG_OK;
-    }
-    if (w->needs_level) {
-        if (c->now_ms >= w->deadline_ms)
-            SET_ERROR(w, REPLOG_UNAVAILABLE, "the members prepare for delays of jobs: retry");
-        q->due_ms = c->now_ms;
-        return w->status != REPLOG_OK;
-    }
-    r->lease_ms = q->window.consumer.lease_ms;
-    if (r->take == 0) return true;
-    if (c->space.blocks_deletes) { /* leases would use up the space that truncation needs */
-        if (!changes_jobs(r))
-            SET_ERROR(w, REPLOG_RESOURCE_EXHAUSTED, "no jobs are leased%s: free some space",
-                      c->space.full);
-        return true;
-    }
-    if ((sweeps || !q->is_starved) && !has_caller(w)) return true;
+    bool may_get = !q->is_starved || job_choice_has_suspects(&q->window);
+    if (must_ask_again(q, w) || ((sweeps || may_get) && !has_caller(w))) return true;
     q->taken_ms = c->now_ms;
-    if (!q->is_starved) take(c, q, w, at);
+    if (may_get) take(c, q, w, fx);
     if (r->jobs) return true;
+    if (job_choice_bars(&q->window, w->holder, c->now_ms))
+        return is_over || c->now_ms >= w->until_ms;
     q->is_starved = true;
     /* An empty reply would mean that there are no jobs. */
     bool fails = q->has_new_error ||
@@ -308,36 +340,31 @@ static bool serve_request(struct core *c, struct job_queue *q, struct work_wait 
            (c->now_ms >= w->until_ms && job_queues_is_exhausted(c, q, w->commit_seq));
 }
 
-/* Keeps the next record below the limit of a value. One step can change all jobs of a queue. */
-static void limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx) {
-    if (q->window.changes.size_bytes >= CHANGE_BYTES) job_queues_write(c, q, fx);
-}
-
-/* Returns false if the request was refused. */
-static bool ask_for_level(struct core *c, struct work_wait *w, struct core_effects *fx) {
-    const struct wait wait = {.started_ms = w->started_ms, .deadline_ms = w->deadline_ms};
-    enum upgrade_gate gate =
-        upgrade_gate(c, LEVEL_EXTRAS, "the first delay of a job", w->token, &wait, fx);
-    w->needs_level = gate != GATE_OPEN;
-    return gate != GATE_REFUSED;
-}
-
-/* Applies the timers and the new requests of a queue to its window. */
-static void apply_all(struct core *c, struct job_queue *q, struct core_effects *fx) {
-    struct work_wait *w;
-    uint64_t now_us = q->window.needs_timestamp ? times_stamp(c) : 0;
-    limit_changes(c, q, fx);
-    if (job_window_expire(&q->window, c->now_ms, now_us) > 0) log_parked(c, q);
-    for (q->last_wait = &q->waits; (w = *q->last_wait);) {
-        if (w->needs_level && !ask_for_level(c, w, fx)) {
-            *q->last_wait = w->next;
-            end_wait(c, w);
-            continue;
-        }
-        limit_changes(c, q, fx);
-        if (!w->is_applied && !w->needs_level) apply(c, q, w);
-        q->last_wait = &w->next;
+/* Gives a request what it asks for. Returns false if it goes on waiting. */
+static bool serve_request(struct core *c, struct job_queue *q, struct work_wait *w, bool sweeps,
+                          struct core_effects *fx) {
+    struct work_request *r = w->request;
+    if (!q->is_loaded) {
+        w->target = TARGET_OTHER; /* the log may be another one by then */
+        if (c->now_ms >= w->last_ms || q->has_new_error)
+            SET_ERROR(w, REPLOG_UNAVAILABLE, "the leader has not read the jobs yet: %s",
+                      q->error[0] ? q->error : "retry");
+        return w->status != REPLOG_OK;
     }
+    if (w->obstacle) {
+        if (c->now_ms >= w->deadline_ms || (q->has_new_error && w->target == TARGET_UNKNOWN))
+            SET_ERROR(w, REPLOG_UNAVAILABLE, "%s: %s", w->obstacle,
+                      q->error[0] ? q->error : "retry");
+        q->due_ms = c->now_ms;
+        return w->status != REPLOG_OK;
+    }
+    r->lease_ms = job_leases_duration_ms(&q->window);
+    if (r->take == 0) return true;
+    if (!c->space.blocks_deletes) return offer(c, q, w, sweeps, fx);
+    if (!changes_jobs(r)) /* leases would use up the space that truncation needs */
+        SET_ERROR(w, REPLOG_RESOURCE_EXHAUSTED, "no jobs are leased%s: free some space",
+                  c->space.full);
+    return true;
 }
 
 /* Removes the requests that can be decided from a queue, and returns them. */
@@ -345,12 +372,10 @@ static struct work_wait *serve_requests(struct core *c, struct job_queue *q,
                                         struct core_effects *fx) {
     struct work_wait *done = NULL, *w;
     bool sweeps = c->now_ms >= q->due_ms;
-    size_t at = 0;
     q->is_starved = false;
     if (sweeps) q->due_ms = c->now_ms + SWEEP_MS;
     for (q->last_wait = &q->waits; (w = *q->last_wait);) {
-        limit_changes(c, q, fx);
-        if (serve_request(c, q, w, &at, sweeps)) {
+        if (serve_request(c, q, w, sweeps, fx)) {
             *q->last_wait = w->next;
             w->next = done;
             done = w;
@@ -379,7 +404,9 @@ static void serve(struct core *c, struct job_queue *q, struct core_effects *fx) 
     w = serve_requests(c, q, fx);
     if (q->is_loaded) {
         job_queues_write(c, q, fx);
-        q->due_ms = min_u64(q->due_ms, q->window.due_ms);
+        q->due_ms = min_u64(q->due_ms, q->window.table.due_ms);
+        if (q->log && !q->window.writes_details && c->now_ms < c->work.invited_ms + LEVEL_MS)
+            q->due_ms = c->now_ms; /* for job_queues_follow_level */
     }
     for (; w; w = next) {
         next = w->next;
@@ -419,6 +446,7 @@ void work_leader_lost(struct core *c, struct core_effects *fx) {
     for (size_t i = 0; i < c->jobs.n; i++) end_all(c, c->jobs.items[i]->waits, fx);
     end_all(c, c->work.decided, fx);
     c->work.decided = NULL;
+    c->work.invited_ms = 0;
     job_queues_clear(c);
 }
 
@@ -432,16 +460,16 @@ void work_free(struct core *c) {
 enum lease_verdict work_check_lease(struct core *c, struct block_job job) {
     const struct job_queue *q = job_queues_find(c, job.log, job.consumer);
     if (q && !q->is_loaded) return LEASE_IS_UNKNOWN;
-    return find_leased(q, job.seq, job.token) ? LEASE_HOLDS : LEASE_IS_LOST;
+    return find_job(q, job.seq, job.token) ? LEASE_HOLDS : LEASE_IS_LOST;
 }
 
 void work_lacks_space(struct core *c, struct block_job job) {
-    struct job *leased = find_leased(job_queues_find(c, job.log, job.consumer), job.seq, job.token);
+    struct job *leased = find_job(job_queues_find(c, job.log, job.consumer), job.seq, job.token);
     if (leased) leased->lacks_space = true;
 }
 
 void work_finish(struct core *c, struct block_job job) {
     struct job_queue *q = job_queues_find(c, job.log, job.consumer);
-    job_window_end(&q->window, find_leased(q, job.seq, job.token), true);
+    job_window_end(&q->window, find_job(q, job.seq, job.token), true);
     job_queues_wake(c, q);
 }

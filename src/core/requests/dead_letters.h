@@ -1,0 +1,11 @@
+/* dead_letters.h: moves parked jobs to the dead-letter log of their consumer. One block has the
+ * copy and the end of the job: it has BLOCK_JOB, with the token 0. Until then, the job is parked. */
+#ifndef CORE_REQUESTS_DEAD_LETTERS_H
+#define CORE_REQUESTS_DEAD_LETTERS_H
+
+#include "core/requests/job_queues.h"
+
+/* Moves the parked jobs of a loaded queue whose records are in memory. */
+void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects *fx);
+
+#endif

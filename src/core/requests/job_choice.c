@@ -1,0 +1,69 @@
+#include "core/requests/job_choice.h"
+
+enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its holder's other jobs */
+
+bool job_choice_bars(const struct job_window *w, const struct job_holder *holder, uint64_t now_ms) {
+    return w->consumer.policy.is_paused ||
+           (holder && (holder->n_lone || now_ms < holder->drain_ms));
+}
+
+bool job_choice_has_suspects(const struct job_window *w) {
+    return job_window_count(w, SET_READY + LANE_SUSPECT) ||
+           job_window_count(w, SET_READY + LANE_LONE);
+}
+
+void job_choice_review(struct job_window *w) {
+    if (w->consumer.policy.is_paused || !job_window_count(w, SET_READY + LANE_LONE))
+        job_window_end_drain(w);
+}
+
+static bool is_single(const struct job_window *w, const struct job *job,
+                      const struct job_taker *taker) {
+    return taker->holder && job->state.attempts && job->state.attempts + 1 >= w->consumer.attempts;
+}
+
+static struct job *first_of(struct job_window *w, enum job_lane lane,
+                            const struct job_taker *taker) {
+    struct job *job = job_table_first(&w->table, SET_READY + (unsigned)lane);
+    return job && taker->n_taken && is_single(w, job, taker) ? NULL : job;
+}
+
+/* A busy holder is never without jobs by itself, so one of them gets no further ones. */
+static struct job *choose_lone(struct job_window *w, const struct job_taker *taker,
+                               uint64_t now_ms) {
+    struct job_holder *h = taker->holder;
+    struct job *job = first_of(w, LANE_LONE, taker);
+    if (!job || w->consumer.policy.is_paused || (h && (h->n_lone || taker->n_taken))) return NULL;
+    if (!h || h->n_leased == 0 || (w->drained && now_ms >= w->drain_ms)) {
+        job_window_end_drain(w);
+        return job;
+    }
+    if (!w->drained) {
+        job_holder_assign(&w->drained, h);
+        w->drain_ms = h->drain_ms = now_ms + DRAIN_MS;
+    }
+    return NULL;
+}
+
+static struct job *choose(struct job_window *w, const struct job_taker *taker, uint64_t now_ms) {
+    struct job *job = choose_lone(w, taker, now_ms);
+    if (job || job_choice_bars(w, taker->holder, now_ms)) return job;
+    if (!taker->holder || taker->holder->n_suspects == 0) job = first_of(w, LANE_SUSPECT, taker);
+    if (job) return job;
+    struct job *retry = first_of(w, LANE_RETRY, taker);
+    if (!retry || !w->is_turn_of_retries) {
+        job = first_of(w, LANE_FIRST, taker);
+        if (!job) job = job_window_open(w);
+    }
+    w->is_turn_of_retries = job || !retry;
+    return job ? job : retry;
+}
+
+struct job_record *job_choice_lease(struct job_window *w, struct job_taker *taker,
+                                    struct job_time now) {
+    struct job *job = taker->is_full ? NULL : choose(w, taker, now.ms);
+    if (!job) return NULL;
+    taker->is_full = is_single(w, job, taker);
+    taker->n_taken++;
+    return job_lease_give(w, job, taker, now);
+}

@@ -1,0 +1,88 @@
+/* job_table.h: a container for jobs. It finds them by seq, by set, by timer and by key, without
+ * visiting the others. The process ends if it runs out of memory.
+ *
+ * A pointer to a job is valid until job_table_add or job_table_shrink, also after its removal. */
+#ifndef CORE_REQUESTS_JOB_TABLE_H
+#define CORE_REQUESTS_JOB_TABLE_H
+
+#include "state/job_fetch.h"
+
+/* The lines in which jobs stand when nothing delays or blocks them. */
+enum job_lane {
+    LANE_FIRST,   /* it has not failed yet */
+    LANE_RETRY,   /* it has */
+    LANE_SUSPECT, /* workers have died with it twice: a holder gets one such job at a time */
+    LANE_LONE,    /* three times: its holder gets no other job */
+    LANE_DEAD,    /* it is parked, and would move to a dead-letter log */
+    JOB_LANES
+};
+
+enum job_set {
+    SET_OPEN,
+    SET_PARKED,
+    SET_NEW,
+    SET_LEASED,
+    SET_RECORD,                          /* its record is in memory */
+    SET_READY,                           /* plus a lane: it stands there, with its record */
+    SET_LACKING = SET_READY + JOB_LANES, /* plus a lane: without it */
+    JOB_SETS = SET_LACKING + JOB_LANES
+};
+
+struct job {
+    struct job_state state;    /* must be the first member */
+    struct job_record *record; /* NULL: it is not in memory. A new job always has one */
+    struct job_holder *holder; /* of its present or last lease; NULL: that has no name */
+    char *reason;              /* of its last failure; may be NULL */
+    int64_t begun_ms;          /* of that lease, for the time limit */
+    uint64_t renewed_ms;
+    /* Only the table changes the next fields. */
+    uint64_t due_ms;         /* the end of its lease, or of its delay; 0: it has none */
+    uint32_t earlier, later; /* the next opened jobs with its key, as index + 1; 0: none */
+    uint16_t sets;           /* one bit for each */
+
+    bool lacks_space;    /* full disks have refused results with its present lease */
+    bool is_unconfirmed; /* no program may have received that lease */
+    bool is_unmovable;   /* it is parked, and its record has no room for further headers */
+};
+static inline bool job_is_blocked(const struct job *job) {
+    return job->earlier != 0;
+}
+
+/* Begins as zeros. */
+struct job_table {
+    struct job *jobs; /* ascending by seq. Removed ones stay for a while, as JOB_ENDED */
+    size_t n_used, capacity, n_removed;
+    struct job_block *blocks;
+    uint32_t *keys; /* a hash table with the last opened job of each key, as index + 1 */
+    size_t counts[JOB_SETS];
+    size_t floors[JOB_SETS]; /* no job of the set has a lower index */
+    uint64_t due_ms;         /* no timer ends before this time */
+};
+
+/* Frees the table, but nothing that its jobs point to. */
+void job_table_free(struct job_table *t);
+/* Adds a job with a higher seq than all others. It is in no set. */
+struct job *job_table_add(struct job_table *t, const struct job_state *state);
+/* Puts a job after the opened ones with its key. Jobs are opened in the order of their seqs. */
+void job_table_open(struct job_table *t, struct job *job);
+/* Removes an opened job, or the last one. Returns the next job with its key, or NULL. */
+struct job *job_table_remove(struct job_table *t, struct job *job);
+/* Frees memory if most jobs were removed. */
+void job_table_shrink(struct job_table *t);
+
+/* Puts a job into exactly these sets. */
+void job_table_place(struct job_table *t, struct job *job, unsigned sets);
+void job_table_set_timer(struct job_table *t, struct job *job, uint64_t due_ms);
+
+/* Each returns NULL if there is no such job. */
+struct job *job_table_find(const struct job_table *t, uint64_t seq);
+struct job *job_table_first(struct job_table *t, unsigned set);
+struct job *job_table_after(const struct job_table *t, unsigned set, uint64_t seq);
+static inline struct job *job_table_later(const struct job_table *t, const struct job *job) {
+    return job->later ? &t->jobs[job->later - 1] : NULL;
+}
+/* Returns the next job whose timer has ended; *at is 0 first. Set its timer again, and go on until
+ * the result is NULL. */
+struct job *job_table_next_due(struct job_table *t, uint64_t now_ms, size_t *at);
+
+#endif
