@@ -2,9 +2,12 @@
 
 enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its holder's other jobs */
 
+static bool is_closed(const struct job_window *w) {
+    return w->consumer.policy.is_paused || job_window_count(w, SET_LEASED) >= w->max_open;
+}
+
 bool job_choice_bars(const struct job_window *w, const struct job_holder *holder, uint64_t now_ms) {
-    return w->consumer.policy.is_paused ||
-           (holder && (holder->n_lone || now_ms < holder->drain_ms));
+    return is_closed(w) || (holder && (holder->n_lone || now_ms < holder->drain_ms));
 }
 
 bool job_choice_has_suspects(const struct job_window *w) {
@@ -33,7 +36,7 @@ static struct job *choose_lone(struct job_window *w, const struct job_taker *tak
                                uint64_t now_ms) {
     struct job_holder *h = taker->holder;
     struct job *job = first_of(w, LANE_LONE, taker);
-    if (!job || w->consumer.policy.is_paused || (h && (h->n_lone || taker->n_taken))) return NULL;
+    if (!job || is_closed(w) || (h && (h->n_lone || taker->n_taken))) return NULL;
     if (!h || h->n_leased == 0 || (w->drained && now_ms >= w->drain_ms)) {
         job_window_end_drain(w);
         return job;

@@ -228,7 +228,7 @@ void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_ho
                    struct job_time now) {
     struct job *job = job_lease_find(w, lease->seq, lease->token);
     bool needs_time = lease->use == LEASE_RENEW || lease->use == LEASE_RELEASE;
-    if (!job || (job->state.is_overdue && needs_time)) {
+    if (!job || (needs_time && (job->state.is_overdue || now.ms >= overdue_ms(w, job)))) {
         lease->is_lost = true;
         lease->has_ended = job_window_has_ended(w, lease->seq);
         return;

@@ -16,8 +16,7 @@ static size_t scaled(const struct job_window *w, size_t limit) {
 
 static bool is_at_limit(const struct job_window *w) {
     size_t n_open = job_window_count(w, SET_OPEN), n_parked = job_window_count(w, SET_PARKED);
-    return job_window_count(w, SET_LEASED) >= w->max_open ||
-           n_parked >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
+    return n_parked >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
            n_open + n_parked >= scaled(w, REPLOG_MAX_CONSUMER_JOBS) ||
            (n_open >= w->max_open && *w->all_jobs >= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
 }
@@ -86,10 +85,9 @@ struct job_record *job_window_take_record(struct job_window *w, struct job *job)
     return record;
 }
 
-/* Reads a quarter beyond the limit. Otherwise a full window would fetch one record at a time. */
 size_t job_window_room(const struct job_window *w) {
-    size_t n = job_window_count(w, SET_LEASED) + job_window_count(w, SET_NEW);
-    return n >= w->max_open || is_at_limit(w) ? 0 : w->max_open + w->max_open / 4 - n;
+    size_t n = job_window_count(w, SET_NEW);
+    return n >= w->max_open || is_at_limit(w) ? 0 : w->max_open - n;
 }
 
 /* Jobs of the later lanes may stay although workers wait, so they are not read ahead. */
