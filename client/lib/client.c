@@ -316,14 +316,15 @@ replog_status replog_append_async(replog_client *client, const replog_batch *bat
 replog_status replog_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, replog_append_result *result,
                             replog_error *err) {
-    return client_append(client, batch, options, NULL, result, err);
+    return client_append(client, batch, options, NULL, NULL, result, err);
 }
 
 replog_status client_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, const struct block_job *job,
-                            replog_append_result *result, replog_error *err) {
+                            const uint64_t *outage_until_ms, replog_append_result *result,
+                            replog_error *err) {
     replog_client *c = client_of(client);
-    struct client_wait wait = {.done = false};
+    struct client_wait wait = {.outage_until_ms = outage_until_ms};
     struct client_append model = {.wait = &wait};
     cond_init(&wait.cond);
     replog_status status = not_queued(submit(client, batch, options, job, &model, err), err);

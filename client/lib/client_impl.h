@@ -179,6 +179,7 @@ void client_scouts_stop_locked(replog_client *c);
 /* A thread that waits in replog_append. */
 struct client_wait {
     struct cond cond;
+    const uint64_t *outage_until_ms; /* see client_append */
     bool done;
     replog_status status;
     replog_append_result result;
@@ -331,7 +332,8 @@ struct replog_client {
     struct replog_worker *job_workers;
     const struct replog_worker *busy_worker; /* like busy_position */
     uint32_t n_job_workers;
-    uint64_t renewals_due_ms; /* no lease needs a step before this time */
+    uint64_t renewals_due_ms;   /* no lease needs a step before this time */
+    uint64_t old_work_until_ms; /* until then, Work omits the fields that version 0.5 refuses */
 
     struct client_backlog backlog;
     struct client_lane lanes[2];
@@ -561,11 +563,14 @@ struct blob *client_batch_encode(const replog_batch *batch, const char *log,
 static inline struct client_append *client_slot(const struct client_lane *lane, uint64_t position) {
     return &lane->ring[position & (lane->capacity - 1)];
 }
+/* Moves the passed deadline of an append with outage_until_ms, unless it is being refused. */
+void client_append_outlast_locked(const replog_client *c, struct client_append *a);
 /* Returns the deadline of an append, after moving it if the append is patient. */
 static inline uint64_t client_append_deadline_ms(const struct client_lane *lane,
                                                  struct client_append *a) {
     if (a->is_patient && a->deadline_ms < lane->answered_ms + a->timeout_ms)
         a->deadline_ms = lane->answered_ms + a->timeout_ms;
+    if (a->wait && a->wait->outage_until_ms) client_append_outlast_locked(lane->client, a);
     return a->deadline_ms;
 }
 static inline bool client_settled(const struct client_append *a) {
@@ -615,10 +620,12 @@ bool client_has_room_locked(const replog_client *c, size_t size_bytes);
 /* Adds an append to the window, and takes over its records. Fails only if out of memory. */
 replog_status client_push_locked(replog_client *c, const struct client_append *model,
                                  replog_error *err);
-/* Does the same as replog_append, and finishes `job` unless that is NULL. */
+/* Does the same as replog_append, and finishes `job` unless that is NULL. Waits through an outage
+ * until *outage_until_ms, which may change under the lock; NULL: only for its timeout. */
 replog_status client_append(replog_client *client, const replog_batch *batch,
                             const replog_append_options *options, const struct block_job *job,
-                            replog_append_result *result, replog_error *err);
+                            const uint64_t *outage_until_ms, replog_append_result *result,
+                            replog_error *err);
 
 /* Returns FAILED_PRECONDITION, with a text for a client whose named session has ended. */
 replog_status client_fenced_locked(const replog_client *c, replog_error *err);

@@ -198,6 +198,16 @@ void client_deliver_here_locked(replog_client *c) {
     client_wake_locked(c);
 }
 
+void client_append_outlast_locked(const replog_client *c, struct client_append *a) {
+    uint64_t now_ms = clock_mono_ms();
+    replog_status last = c->last_failure_status;
+    bool is_refused = a->no_space || last == REPLOG_RESOURCE_EXHAUSTED ||
+                      (last && !client_may_repeat(last)) ||
+                      client_delay_cause_locked(c) == REPLOG_CAUSE_OLD_MEMBERS;
+    if (a->deadline_ms <= now_ms && !is_refused)
+        a->deadline_ms = min_u64(now_ms + a->timeout_ms, *a->wait->outage_until_ms);
+}
+
 /* Reports to the caller that the deadline has passed. The append keeps its position as long as it
  * may be in the log, because the numbers of later appends depend on it. */
 static size_t overdue_locked(struct client_lane *lane, struct client_append *a, uint64_t position,

@@ -29,6 +29,8 @@ replog_status client_archived_logs(replog_client *client, const char *after, uin
                                    struct archived_logs *page, replog_error *err);
 /* Does the same as replog_worker_release for a job that was not begun. It returns at once, and
  * keeps its attempts. */
-replog_status client_worker_give_back(replog_worker *worker, replog_error *err);
+replog_status client_worker_return_unused(replog_worker *worker, replog_error *err);
+/* Makes replog_worker_done return UNAVAILABLE in an outage, even if no timeout is set. */
+void client_worker_report_outages(replog_worker *worker);
 
 #endif

@@ -1,10 +1,11 @@
 /* Renews the leases of workers on the client's thread, three times within each lease. That thread
- * only looks at them from renewals_due_ms on, so idle or fast workers cost it nothing. */
+ * only looks at them from renewals_due_ms on, so idle or fast workers cost it nothing.
+ * Jobs that were leased ahead are never renewed: they are returned if they stay unclaimed. */
 #include <sys/param.h>
 
 #include "client/lib/job_worker.h"
 
-enum { MIN_TIMEOUT_MS = 100, MAX_TIMEOUT_MS = 5000 };
+enum { MIN_TIMEOUT_MS = 100, MAX_TIMEOUT_MS = 5000, MAX_CLAIM_MS = 1000 };
 
 static uint32_t period_ms(const replog_worker *w) {
     return (uint32_t)MAX(w->lease_ms, REPLOG_MIN_LEASE_MS) / 3;
@@ -18,13 +19,22 @@ static struct job_set *newest_set(replog_worker *w) {
     return w->ahead.n ? &w->ahead : &w->present;
 }
 
+uint32_t renewal_claim_ms(const replog_worker *w) {
+    return (uint32_t)MIN(period_ms(w), MAX_CLAIM_MS);
+}
+
 void renewal_begin_locked(replog_worker *w) {
     replog_client *c = w->client;
     w->is_renewal_current = false;
-    w->renew_at_ms = clock_mono_ms() + period_ms(w);
+    w->renew_at_ms = w->claim_by_ms;
     if (w->renew_at_ms >= c->renewals_due_ms) return;
     c->renewals_due_ms = w->renew_at_ms;
     client_wake_locked(c);
+}
+
+void renewal_claim_locked(replog_worker *w) {
+    w->claim_by_ms = 0;
+    w->renew_at_ms += period_ms(w) - renewal_claim_ms(w);
 }
 
 /* Marks the held leases that an answer reports as lost; all of them without an answer. */
@@ -46,7 +56,7 @@ static void ended_locked(replog_worker *w, uint64_t now_ms) {
     if (call->status == REPLOG_OK && worker_decode(call, &answer)) {
         client_leader_found_locked(w->client, call->endpoint);
         w->backoff.ms = w->redirects = 0;
-        lose_locked(newest_set(w), &answer);
+        lose_locked(newest_set(w), is_current && w->is_returning ? NULL : &answer);
     } else if (call->status == REPLOG_NOT_FOUND || call->status == REPLOG_FAILED_PRECONDITION ||
                call->status == REPLOG_PERMISSION_DENIED) {
         if (is_current) lose_locked(newest_set(w), NULL);
@@ -64,10 +74,12 @@ static void start_locked(replog_worker *w, uint64_t now_ms) {
     const struct job_set *set = newest_set(w);
     struct work_lease leases[WORK_MAX_TAKE];
     struct work_ask ask = {0};
+    w->is_returning = set == &w->ahead;
+    enum lease_use use = w->is_returning ? LEASE_UNUSED : LEASE_RENEW;
     for (const struct job_lease *l = set->leases; l < set->leases + set->n; l++)
         if (lease_is_alive(l))
             leases[ask.n_leases++] =
-                (struct work_lease){.seq = l->seq, .token = l->token, .use = LEASE_RENEW};
+                (struct work_lease){.seq = l->seq, .token = l->token, .use = use};
     w->is_renewal_current = true;
     w->renew_at_ms = now_ms + period_ms(w);
     c->busy_worker = w;

@@ -10,7 +10,9 @@
  *         replog_status s = replog_worker_next(w, true, 0, &job, &err);
  *         if (s == REPLOG_DEADLINE_EXCEEDED || s == REPLOG_UNAVAILABLE) continue;
  *         if (s) break;
- *         if (send_mail(&job.entry) && replog_worker_done(w, 0, &err)) warn(err.text);
+ *         if (!send_mail(&job.entry)) s = replog_worker_fail(w, "no server", 0, true, 0, &err);
+ *         else s = replog_worker_done(w, 0, &err);
+ *         if (s) warn(err.text);
  *     }
  *     replog_worker_close(w);
  *
@@ -18,6 +20,9 @@
  * Open several workers to process jobs concurrently. A job is never finished silently:
  * replog_worker_next and replog_worker_close release one that the application still has. The
  * workers of a client have a connection of their own, so that its appends do not delay renewals.
+ *
+ * Attempts: a release uses one up. A job that the application leaves after replog_worker_stop is
+ * given back instead, and keeps its attempt. So report a failure with replog_worker_fail.
  *
  * Threads: a worker is used by one thread at a time, and not in a callback. Any thread may call
  * replog_worker_stop, replog_worker_is_lost and replog_worker_is_lost_at, until
@@ -60,17 +65,24 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
  * The worker stays usable after each error but CANCELLED. */
 replog_status replog_worker_next(replog_worker *worker, bool wait, uint32_t timeout_ms,
                                  replog_job *job, replog_error *err);
-/* Finishes the present job, and waits until that is committed. The same request leases the next
- * job, unless the worker was stopped. So call replog_worker_next or replog_worker_close soon.
- * Without timeout_ms and a timeout in the client's options, the reply also gets those 37 s.
+/* Finishes the present job, and waits until that is committed. That also works after its lease has
+ * passed, until the job is leased again. The same request usually leases the next job. The library
+ * returns that unused unless replog_worker_next follows within 1 s, and a third of the lease.
+ *
+ * Without timeout_ms and a timeout in the client's options, it waits through an outage of any
+ * length. After replog_worker_stop, it waits at most 10 s more.
  *
  *     ABORTED              the lease was lost, and another worker may have the job
  *     UNAVAILABLE          no leader replied in time. The job may be finished; call it again
- *     FAILED_PRECONDITION  the worker has no job, or its consumer no longer exists */
+ *     CANCELLED            the client was closed
+ *     FAILED_PRECONDITION  the worker has no job, or its consumer no longer exists
+ *
+ * After UNAVAILABLE, replog_worker_next and replog_worker_close repeat it instead of a release. */
 replog_status replog_worker_done(replog_worker *worker, uint32_t timeout_ms, replog_error *err);
 /* Finishes the present job and appends its results, in one atomic step. `log` is the worker's
  * client, for the default log, or any of its handles. Otherwise like replog_append, but not with
- * REPLOG_ACK_LEADER.
+ * REPLOG_ACK_LEADER. With REPLOG_ACK_QUORUM and a session, it waits through an outage like
+ * replog_worker_done. A full disk still ends it after the timeout.
  *
  * ABORTED: nothing was appended, because a condition did not hold, or because the lease was lost.
  * replog_worker_is_lost is true in the second case. After all other errors the worker keeps the
@@ -80,22 +92,38 @@ replog_status replog_worker_append(replog_worker *worker, replog_client *log,
                                    const replog_batch *batch, const replog_append_options *options,
                                    replog_append_result *result, replog_error *err);
 /* Reports that the present job has failed. It returns after a delay, or is parked after its last
- * attempt. Has the errors of replog_worker_done, but the worker no longer has the job after any of
- * them: at the latest, the job returns after its lease. */
+ * attempt. Has the errors of replog_worker_done, but always has a timeout. The worker no longer has
+ * the job after any of them: at the latest, the job returns after its lease. */
 replog_status replog_worker_release(replog_worker *worker, uint32_t timeout_ms, replog_error *err);
+/* Does the same as replog_worker_release, with details. A named log keeps the first
+ * REPLOG_MAX_REASON_BYTES of `reason`, which may be NULL. The job returns after delay_ms (0: the
+ * usual delay). Without `retry` it is parked, whatever attempts it has left.
+ *
+ * INVALID_ARGUMENT: the delay is above REPLOG_MAX_JOB_DELAY_MS, is for the default log, or comes
+ * without `retry`. Members before version 0.6 get no reason, and refuse a delay or `retry` false.
+ * The worker keeps its job after each of these refusals. */
+replog_status replog_worker_fail(replog_worker *worker, const char *reason, uint64_t delay_ms,
+                                 bool retry, uint32_t timeout_ms, replog_error *err);
+/* Returns the present job, which has not failed: it keeps its attempt, and is available after
+ * delay_ms (0: at once). It counts as a failure if the consumer has only one attempt, or with
+ * members before version 0.6. Otherwise like replog_worker_fail. */
+replog_status replog_worker_give_back(replog_worker *worker, uint64_t delay_ms, uint32_t timeout_ms,
+                                      replog_error *err);
 /* Returns true if the cluster has refused the lease of the job that replog_worker_next has returned
- * last. Further work on it is then in vain. Does not ask the cluster. While no leader is reachable,
- * it stays false, because a new leader continues all leases. True in a child of fork(). */
+ * last, also for its time limit. Stop working on it then, but still finish it if the work is
+ * complete. Does not ask the cluster. While no leader is reachable, it stays false, because a new
+ * leader continues all leases. True in a child of fork(). */
 bool replog_worker_is_lost(replog_worker *worker);
 /* Makes replog_worker_next return CANCELLED from now on, also a call that is waiting. The present
- * job can still be finished. Does not wait. Must not be called in a signal handler. */
+ * job can still be finished, and is given back otherwise. Does not wait. Must not be called in a
+ * signal handler. */
 void replog_worker_stop(replog_worker *worker);
 /* Frees a worker. Releases the present job, unless it has ended. Returns a job that was leased
  * ahead without using up an attempt. Waits for that up to the timeout of the client. Ignores
  * NULL. */
 void replog_worker_close(replog_worker *worker);
 
-/* ---- Batches of jobs: one call and one commit for many jobs. A crash costs each an attempt */
+/* ---- Batches of jobs: one call and one commit for many jobs */
 
 /* Returns a batch of 1 to max_jobs jobs in the array `jobs`, and their number in *n_jobs. Waits
  * only for the first job. INVALID_ARGUMENT: max_jobs is 0, or above REPLOG_MAX_BATCH_JOBS.
@@ -122,6 +150,14 @@ replog_status replog_worker_append_at(replog_worker *worker, size_t index, replo
  * index. Otherwise like replog_worker_release. */
 replog_status replog_worker_release_at(replog_worker *worker, size_t index, uint32_t timeout_ms,
                                        replog_error *err);
+/* Does the same as replog_worker_release_at, with the details of replog_worker_fail. */
+replog_status replog_worker_fail_at(replog_worker *worker, size_t index, const char *reason,
+                                    uint64_t delay_ms, bool retry, uint32_t timeout_ms,
+                                    replog_error *err);
+/* Returns one job of the present batch. INVALID_ARGUMENT: the batch has no such index. Otherwise
+ * like replog_worker_give_back. */
+replog_status replog_worker_give_back_at(replog_worker *worker, size_t index, uint64_t delay_ms,
+                                         uint32_t timeout_ms, replog_error *err);
 /* Returns true if the cluster has refused the lease of one job of the last batch. False if that has
  * no such index. Otherwise like replog_worker_is_lost. */
 bool replog_worker_is_lost_at(replog_worker *worker, size_t index);

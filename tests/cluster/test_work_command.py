@@ -34,6 +34,15 @@ def start(t: Test, options: str = "", n_jobs: int = 1) -> Cluster:
     return c
 
 
+def start_named(t: Test, options: str, *values: str) -> Cluster:
+    """Does the same in the log q. The log `dead` exists, too."""
+    c = t.cluster(1)
+    for line in ("log create q", "log create dead", f"--log q consumer create w --shared {options}",
+                 *(f"--log q append k {value}" for value in values)):
+        run(c, line).ok()
+    return c
+
+
 def states(c: Cluster) -> list[tuple[str, int]]:
     return [(job["state"], job["attempts"]) for job in c.cli("consumer", "jobs", "w").ok().json]
 
@@ -43,9 +52,9 @@ def wait_for_file(t: Test, name: str) -> None:
     Path(t.dir, name).unlink()
 
 
-def start_worker(c: Cluster, *options: str) -> subprocess.Popen:
+def start_worker(c: Cluster, *options: str, script: str = WAITS) -> subprocess.Popen:
     """Starts a worker in a process group of its own, like a shell."""
-    return spawn([c.replog, "-e", c.endpoints, "work", "w", *options, "--", "sh", "-c", WAITS],
+    return spawn([c.replog, "-e", c.endpoints, "work", "w", *options, "--", "sh", "-c", script],
                  cwd=c.test.dir, stderr=subprocess.PIPE, start_new_session=True)
 
 
@@ -137,11 +146,53 @@ def test_the_first_signal_lets_the_command_finish_and_the_second_ends_it(t: Test
     check(not Path(t.dir, "ended").exists(), "no further command got SIGTERM")
 
 
+def test_a_shutdown_costs_no_attempt_unless_the_command_fails_by_itself(t: Test) -> None:
+    c = start(t)
+    for script, status, attempts in (("kill -INT $PPID; kill $PPID; exec sleep 300", 1, 0),
+                                     ("kill $PPID $$", 0, 0), ("kill $PPID; exit 143", 0, 0),
+                                     ("kill $PPID; exit 3", 0, 1)):
+        got = run(c, "work w -- sh -c", script)
+        equal((got.rc, states(c)), (status, [("pending", attempts)]), script)
+
+
+def test_until_empty_waits_for_a_resume_and_for_dead_letters_with_their_reasons(t: Test) -> None:
+    c = start_named(t, "--attempts 1 --dead-letter dead", "status", "signal")
+    run(c, "--log q consumer pause w").ok()
+    worker = start_worker(c, "--log", "q", "--until-empty",
+                          script="[ $(cat) = signal ] && kill -9 $$; exit 3")
+    equal(worker.stderr.readline(), b"replog: warning: consumer w is paused: waiting for "
+          b"'replog --log q consumer resume w'\n", "the warning")
+    run(c, "--log q consumer resume w").ok()
+    equal((worker.wait(T), len(worker.stderr.readlines())), (0, 2), "the status and the warnings")
+    equal([h["value"] for r in c.cli("--log", "dead", "read").ok().json for h in r["headers"]
+           if h["name"] == "replog-dead-reason"],
+          ["the command failed with exit status 3", "the command was ended by signal 9"], "reasons")
+
+
+def test_until_empty_ends_if_parked_jobs_cannot_move(t: Test) -> None:
+    c = start_named(t, "--attempts 1 --dead-letter dead", "v")
+    run(c, "log delete dead").ok()
+    got = run(c, "--log q work w --until-empty -- false").ok()
+    check("has 1 parked job" in got.text, got)
+
+
+def test_the_time_limit_ends_a_command_and_frees_its_worker(t: Test) -> None:
+    c = start_named(t, "--attempts 1 --time-limit 2s", "hangs", "good")
+    got = run(c, "--log q work w --until-empty -- sh -c", "grep good || exec sleep 300").ok()
+    check(got.out == b"good\n" and "time limit, so the command was ended" in got.text, got)
+
+
+def test_a_command_that_succeeds_counts_after_its_lease_has_passed(t: Test) -> None:
+    c = start(t, "--attempts 1 --lease-ms 300ms")
+    worker = start_worker(c, "--until-empty", script="kill -STOP $PPID; touch started")
+    wait_for_file(t, "started")
+    wait(lambda: states(c) == [("parked", 1)], T, "the end of the lease")
+    worker.send_signal(signal.SIGCONT)
+    equal((worker.wait(T), worker.stderr.read(), states(c)), (0, b"", []), "the end")
+
+
 def test_a_worker_on_a_terminal_reports_why_it_waits(t: Test) -> None:
-    c = t.cluster(1)
-    for line in ("log create q", "--log q consumer create w --shared --ordered --attempts 1",
-                 "--log q append k bad", "--log q append k later"):
-        run(c, line).ok()
+    c = start_named(t, "--ordered --attempts 1", "bad", "later")
     master, terminal = pty.openpty()
     worker = spawn([c.replog, "-e", c.endpoints, "--log", "q", "work", "w", "--until-empty", "--",
                     "sh", "-c", f"[ $(cat) != bad ] || exit 1; {WAITS}"], cwd=t.dir,

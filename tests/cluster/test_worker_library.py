@@ -1,9 +1,9 @@
-"""Tests the workers of the C library. clients/working.c has the scenarios."""
+"""Tests what only the workers of the C library have. clients/working.c has the scenarios."""
 
 import subprocess
 
 from c_program import build_with_library
-from harness import SLOW, Test, check, equal, spawn
+from harness import SLOW, Cluster, Test, check, equal, spawn
 from jobs import linked_member
 from links import CLIENT
 
@@ -12,11 +12,10 @@ def build(t: Test) -> str:
     return build_with_library(t, "tests/cluster/clients/working.c")
 
 
-def test_workers_finish_release_lose_and_return_jobs(t: Test) -> None:
+def test_arguments_stops_forks_and_the_records_of_results(t: Test) -> None:
     c = t.cluster(1)
     program = build(t)
-    t.run(program, c.endpoints, "lost", "results", "parked", "pages", "stop", "forked",
-          timeout=100).ok()
+    t.run(program, c.endpoints, "results", "arguments", "stop", "forked", timeout=100).ok()
     dump = c.cli("wal", "dump", c[1].dir).ok().json
     first, second = (r for r in dump if "job_seq" in r)
     equal([(r["op"], r["job_consumer"], r["job_log"], r.get("log")) for r in (first, second)],
@@ -27,30 +26,35 @@ def test_workers_finish_release_lose_and_return_jobs(t: Test) -> None:
     text = t.run(t.replog, "wal", "dump", c[1].dir).ok().out.decode()
     check(f"\tCOMMIT\t\t\tjob_seq={first['job_seq']} job_token={lease['seq']} job_consumer=w "
           "job_log=results\tlog=results/out\n" in text, "the text of a job")
-    t.run(program, c.endpoints, "batches", timeout=100).ok()
 
 
-def test_leases_are_renewed(t: Test) -> None:
-    t.run(build(t), t.cluster(1).endpoints, "renewal", timeout=100).ok()
+def test_each_process_has_one_name(t: Test) -> None:
+    t.run(build(t), t.cluster(1).endpoints, "names", timeout=100).ok()
 
 
-def test_large_jobs_and_results_on_a_slow_link_cost_no_attempt(t: Test) -> None:
+def test_large_jobs_on_a_slow_link_cost_no_attempt(t: Test) -> None:
     program = build(t)
     c, links = linked_member(t)
     links.set(1, CLIENT, "mbit", 1000)
     t.run(program, c.endpoints, "crowd", timeout=100).ok()
-    links.join(CLIENT, [1], round_trip_ms=20, mbit=3)
-    t.run(program, c.endpoints, "upload", timeout=100).ok()
 
 
-def test_each_job_has_one_result_after_a_failover(t: Test) -> None:
-    c = t.cluster(3)
-    program = spawn([build(t), c.endpoints, "failover"], stdin=subprocess.PIPE,
+def run_and_kill_leader(c: Cluster, scenario: str) -> None:
+    program = spawn([build(c.test), c.endpoints, scenario], stdin=subprocess.PIPE,
                     stdout=subprocess.PIPE)
     leader = c.leader()
     equal(program.stdout.readline(), b"kill\n", "the first line")
     leader.kill()
     program.stdin.close()
     equal(program.wait(100 * SLOW), 0, "the exit status")
+
+
+def test_a_stop_or_a_close_ends_the_wait_in_an_outage(t: Test) -> None:
+    run_and_kill_leader(t.cluster(1), "outage")
+
+
+def test_each_job_has_one_result_after_a_failover(t: Test) -> None:
+    c = t.cluster(3)
+    run_and_kill_leader(c, "failover")
     equal(sorted(int(r["key"]) for r in c.read() if r["value"] == "result"), list(range(1, 61)),
           "the results")

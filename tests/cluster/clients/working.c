@@ -1,9 +1,11 @@
-/* A program that uses the workers of the client library, for test_worker_library.py.
+/* A program that uses the workers of the client library, for test_worker_library.py. The rules for
+ * all languages are in test_conformance_jobs*.py.
  *
  * usage: working ENDPOINTS SCENARIO...
  * Each scenario has a log of its name, with the shared consumer "w". Exits with status 1 if a check
  * fails. */
 #include <pthread.h>
+#include <replog/jobs.h>
 #include <replog/worker.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -25,6 +27,7 @@
 enum { SHORT_LEASE_MS = 2000, N_THREADS = 4, N_JOBS = 60, N_CROWD = 160 };
 
 static _Thread_local replog_error err;
+static const char *endpoints;
 static replog_client *client, *queue; /* `queue` is the log of the scenario */
 
 static replog_client *create_log(const char *name) {
@@ -82,147 +85,131 @@ static replog_status finish(replog_worker *w, const replog_job *job, replog_clie
     return status;
 }
 
-static int count_records(replog_client *log) {
-    replog_reader *reader;
-    replog_entry entry;
-    int n = 0;
-    REQUIRE(!replog_reader_open(log, NULL, &reader, &err));
-    while (!replog_reader_next(reader, 0, &entry, &err)) n++;
-    REQUIRE(err.status == REPLOG_NOT_FOUND);
-    replog_reader_close(reader);
-    return n;
+/* Opens a worker with a new client, which has no timeout. */
+static replog_worker *open_apart(const char *name, replog_client **own) {
+    replog_client *log;
+    replog_worker *w;
+    REQUIRE(!replog_client_open(endpoints, NULL, own, &err));
+    REQUIRE(!replog_client_log(*own, name, &log, &err) && !replog_worker_open(log, "w", &w, &err));
+    replog_client_close(log);
+    return w;
 }
 
 /* ---- Scenarios */
 
-/* Both a present job and one that was taken ahead outlast their lease. */
-static void renewal(void) {
-    prepare(3, SHORT_LEASE_MS, 1);
-    replog_worker *a = open_worker(), *b = open_worker();
-    next(a, '0', 1);
-    next(b, '1', 1);
-    REQUIRE(!replog_worker_done(b, 0, &err));
-    usleep(SHORT_LEASE_MS * 1200);
-    REQUIRE(!replog_worker_done(a, 0, &err));
-    next(b, '2', 1);
-    REQUIRE(!replog_worker_done(b, 0, &err) && has_counts(0, 0));
-    replog_worker_close(a);
-    replog_worker_close(b);
-}
-
-static void lost(void) {
-    prepare(4, 30000, 0);
-    replog_worker *w = open_worker();
-    REQUIRE(!replog_skip_job(queue, "w", next(w, '0', 1).entry.seq, 0, &err));
-    FAILS(replog_worker_done(w, 0, &err), ABORTED, "lease");
-    REQUIRE(replog_worker_is_lost(w) && err.outcome == REPLOG_OUTCOME_NOT_APPLIED);
-    for (int i = 0; i < 2; i++) {
-        replog_job job = next(w, (char)('1' + i), 1);
-        REQUIRE(!replog_skip_job(queue, "w", job.entry.seq, 0, &err));
-        replog_append_options options = {.ack = i ? REPLOG_ACK_ALL : REPLOG_ACK_QUORUM};
-        FAILS(finish(w, &job, queue, &options), ABORTED, "lease");
-        REQUIRE(replog_worker_is_lost(w) && err.outcome == REPLOG_OUTCOME_NOT_APPLIED);
-    }
-    next(w, '3', 1);
-    REQUIRE(!replog_worker_done(w, 0, &err) && count_records(queue) == 4);
-    REQUIRE(!replog_delete_consumer(queue, "w", 0, &err));
-    FAILS(replog_worker_next(w, true, 0, &(replog_job){0}, &err), FAILED_PRECONDITION, "consumer");
-    replog_worker_close(w);
-}
-
 static void results(void) {
-    replog_client *out = create_log("results/out"), *missing;
-    REQUIRE(!replog_client_log(client, "missing", &missing, &err));
-    prepare(2, 0, 0);
+    replog_client *out = create_log("results/out");
+    prepare(3, 0, 0);
     replog_worker *w = open_worker();
     replog_job job = next(w, '0', 1);
-    int n_before = count_records(client);
-    replog_append_options wrong = {.conditions = &(replog_condition){"k", 1, 7}, .n_conditions = 1};
-    FAILS(finish(w, &job, out, &wrong), ABORTED, "condition");
-    FAILS(finish(w, &job, client, &wrong), ABORTED, "condition");
-    FAILS(finish(w, &job, missing, NULL), NOT_FOUND, "there is no log missing");
     FAILS(finish(w, &job, NULL, NULL), INVALID_ARGUMENT, "handle");
-    wrong = (replog_append_options){.ack = REPLOG_ACK_LEADER};
-    FAILS(finish(w, &job, out, &wrong), INVALID_ARGUMENT, "QUORUM");
-    REQUIRE(!replog_worker_is_lost(w) && !finish(w, &job, out, NULL));
-    FAILS(finish(w, &job, out, NULL), FAILED_PRECONDITION, "no job");
+    FAILS(finish(w, &job, out, &(replog_append_options){.ack = REPLOG_ACK_LEADER}),
+          INVALID_ARGUMENT, "QUORUM");
+    REQUIRE(!finish(w, &job, out, NULL));
     job = next(w, '1', 1);
-    REQUIRE(!finish(w, &job, client, NULL) && has_counts(0, 0));
-    REQUIRE(count_records(out) == 1 && count_records(client) == n_before + 1);
+    REQUIRE(!finish(w, &job, client, NULL));
+    job = next(w, '2', 1);
+    REQUIRE(!replog_skip_job(queue, "w", job.entry.seq, 0, &err));
+    FAILS(finish(w, &job, out, &(replog_append_options){.ack = REPLOG_ACK_ALL}), ABORTED, "lease");
+    REQUIRE(replog_worker_is_lost(w) && err.outcome == REPLOG_OUTCOME_NOT_APPLIED);
     FAILS(replog_worker_next(w, false, 0, &job, &err), NOT_FOUND, "no job");
     replog_worker_close(w);
     replog_client_close(out);
-    replog_client_close(missing);
 }
 
-/* A job that the application leaves alone is released. */
-static void parked(void) {
-    replog_job_info *jobs;
+static void arguments(void) {
+    replog_job jobs[2];
+    replog_job_info *list;
     size_t n;
-    uint64_t n_retried;
-    prepare(3, 0, 1);
-    replog_worker *w = open_worker();
-    next(w, '0', 1);
-    REQUIRE(!replog_worker_release(w, 0, &err));
-    next(w, '1', 1);
-    next(w, '2', 1);
-    replog_worker_close(w);
-    REQUIRE(!replog_list_jobs(queue, "w", 0, &jobs, &n, &err) && n == 3 && has_counts(0, 3));
-    REQUIRE(jobs->state == REPLOG_JOB_PARKED && jobs->attempts == 1 && jobs->time_us);
-    REQUIRE(!replog_retry_jobs(queue, "w", jobs->seq, 0, &n_retried, &err) && n_retried == 1);
-    FAILS(replog_retry_jobs(queue, "w", jobs->seq, 0, NULL, &err), FAILED_PRECONDITION, "parked");
-    REQUIRE(!replog_retry_jobs(queue, "w", 0, 0, &n_retried, &err) && n_retried == 2);
-    FAILS(replog_skip_job(queue, "w", 1, 0, &err), NOT_FOUND, "no open or parked job");
-    FAILS(replog_list_jobs(queue, "a b", 0, &jobs, &n, &err), INVALID_ARGUMENT, "name");
-    free(jobs);
-}
-
-/* With one attempt, only the jobs that were released or left are parked. */
-static void batches(void) {
-    replog_job jobs[5];
-    size_t n;
-    replog_batch *b = replog_batch_new();
-    REQUIRE(!replog_batch_put(b, "k", 1, "v", 1, &err));
-    prepare(9, 0, 1);
+    prepare(4, 0, 0);
     replog_worker *w = open_worker();
     FAILS(replog_worker_done_at(w, 0, 0, &err), INVALID_ARGUMENT, "0 jobs");
-    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 5, &n, &err) && n == 5);
-    FAILS(replog_worker_release_at(w, SIZE_MAX, 0, &err), INVALID_ARGUMENT, "5 jobs");
+    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 2, &n, &err) && n == 2);
+    FAILS(replog_worker_release_at(w, SIZE_MAX, 0, &err), INVALID_ARGUMENT, "2 jobs");
     FAILS(finish(w, jobs, client, NULL), INVALID_ARGUMENT, "replog_worker_append_at");
-    REQUIRE(!replog_worker_append_at(w, 3, client, b, NULL, NULL, &err));
-    REQUIRE(!replog_worker_done_at(w, 0, 0, &err) && !replog_worker_release_at(w, 1, 0, &err));
-    FAILS(replog_worker_done_at(w, 3, 0, &err), FAILED_PRECONDITION, "ended already");
-    REQUIRE(has_counts(6, 1) && !replog_skip_job(queue, "w", jobs[4].entry.seq, 0, &err));
-    FAILS(replog_worker_done(w, 0, &err), ABORTED, "lease");
-    for (size_t i = 0; i <= n; i++) REQUIRE(replog_worker_is_lost_at(w, i) == (i == 4));
-    REQUIRE(has_counts(4, 1) && !memcmp(jobs[2].entry.key, "2", 1));
-    next(w, '5', 1);
-    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 1, &n, &err));
-    REQUIRE(!replog_worker_done_at(w, 0, 0, &err) && !replog_worker_done(w, 0, &err));
-    REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 5, &n, &err) && n == 2);
+    FAILS(replog_worker_fail(w, "", 1, false, 0, &err), INVALID_ARGUMENT, "omit the delay");
+    FAILS(replog_worker_give_back(w, UINT64_C(1) << 32, 0, &err), INVALID_ARGUMENT, "12 hours");
+    REQUIRE(!replog_worker_is_lost_at(w, 2) &&
+            !replog_worker_fail_at(w, 0, NULL, 0, false, 0, NULL));
+    REQUIRE(!replog_worker_done(w, 0, &err) && has_counts(2, 1));
+    next(w, '2', 1); /* fewer than were leased ahead */
+    FAILS(replog_list_jobs(queue, "a b", 0, &list, &n, &err), INVALID_ARGUMENT, "name");
+    REQUIRE(!replog_list_jobs(queue, "w", 0, &list, &n, &err) && n == 3);
+    REQUIRE(list[0].state == REPLOG_JOB_PARKED && list[0].attempts == 1 && list[0].time_us);
+    REQUIRE(list[2].state == REPLOG_JOB_PENDING && list[2].attempts == 0);
+    free(list);
     replog_worker_close(w);
-    REQUIRE(has_counts(0, 4));
-    replog_batch_free(b);
 }
 
-/* The jobs of one key take all open places, which are more than one reply lists. */
-static void pages(void) {
-    replog_consumer_v3 wanted = {.base.name = "w", .sharing = {.shared = true, .ordered = true}};
-    replog_job_info *jobs;
-    size_t n;
-    REQUIRE(!replog_create_consumer_v3(queue, &wanted, 0, NULL, &err));
-    replog_batch *b = replog_batch_new();
-    for (unsigned i = 0; i < REPLOG_MAX_OPEN_JOBS; i++) replog_batch_put(b, "k", 1, "", 0, NULL);
-    REQUIRE(!replog_append(queue, b, NULL, NULL, &err));
-    replog_batch_free(b);
-    replog_worker *first = open_worker(), *second = open_worker();
-    next(first, 'k', 1);
-    WAIT_FOR(replog_worker_next(second, false, 0, &(replog_job){0}, &err) == REPLOG_NOT_FOUND &&
-             !replog_list_jobs(queue, "w", 0, &jobs, &n, &err) && n == REPLOG_MAX_OPEN_JOBS);
-    for (size_t i = 0; i < n; i++) REQUIRE(jobs[i].seq == jobs->seq + i);
-    free(jobs);
-    replog_worker_close(first);
-    replog_worker_close(second);
+static void park_apart(char key) {
+    replog_client *own;
+    replog_worker *w = open_apart("names", &own);
+    next(w, key, 1);
+    REQUIRE(!replog_worker_fail(w, "reason", 0, false, 0, &err));
+    replog_worker_close(w);
+    replog_client_close(own);
+}
+
+/* All clients of a process have one name, and its child has another. */
+static void names(void) {
+    char found[3][REPLOG_MAX_WORKER_BYTES + 1];
+    replog_jobs *jobs;
+    int status;
+    prepare(3, 0, 0);
+    park_apart('0');
+    park_apart('1');
+    if (fork() == 0) {
+        alarm(40);
+        park_apart('2');
+        _exit(0);
+    }
+    REQUIRE(wait(&status) > 0 && status == 0 && !replog_jobs_open(queue, "w", 0, &jobs, &err));
+    for (int i = 0; i < 3; i++) {
+        REQUIRE(!replog_jobs_next(jobs, 0, &(replog_job_info){0}, &err));
+        REQUIRE(snprintf(found[i], sizeof found[i], "%s", replog_jobs_worker(jobs)) > 0);
+    }
+    REQUIRE(!strcmp(found[0], found[1]) && strcmp(found[0], found[2]));
+    replog_jobs_close(jobs);
+}
+
+struct finisher {
+    pthread_t thread;
+    replog_client *own;
+    replog_worker *w;
+    replog_job job;
+    bool has_result;
+    replog_status status;
+};
+
+static void *finish_apart(void *arg) {
+    struct finisher *f = arg;
+    f->status =
+        f->has_result ? finish(f->w, &f->job, f->own, NULL) : replog_worker_done(f->w, 0, &err);
+    return NULL;
+}
+
+/* The test kills the member for good. Only a stop or a close ends a wait without a timeout. */
+static void outage(void) {
+    static const replog_status wanted[] = {REPLOG_UNAVAILABLE, REPLOG_DEADLINE_EXCEEDED,
+                                           REPLOG_CANCELLED, REPLOG_CANCELLED};
+    struct finisher all[4];
+    prepare(4, 0, 0);
+    for (int i = 0; i < 4; i++) {
+        all[i].w = open_apart("outage", &all[i].own);
+        all[i].job = next(all[i].w, (char)('0' + i), 1);
+        all[i].has_result = i % 2;
+    }
+    REQUIRE(write(STDOUT_FILENO, "kill\n", 5) == 5 && getchar() == EOF);
+    for (int i = 0; i < 4; i++)
+        REQUIRE(!pthread_create(&all[i].thread, NULL, finish_apart, &all[i]));
+    sleep(1); /* so the last two wait longer than the default timeout */
+    for (int i = 0; i < 2; i++) replog_worker_stop(all[i].w);
+    for (int i = 0; i < 2; i++) REQUIRE(!pthread_join(all[i].thread, NULL));
+    for (int i = 0; i < 4; i++) {
+        replog_client_close(all[i].own);
+        REQUIRE((i < 2 || !pthread_join(all[i].thread, NULL)) && all[i].status == wanted[i]);
+        replog_worker_close(all[i].w);
+    }
 }
 
 static void *wait_until_stopped(void *w) {
@@ -230,29 +217,18 @@ static void *wait_until_stopped(void *w) {
     return NULL;
 }
 
-/* With one attempt, a lease that a stop loses or releases would park its job. */
 static void stop(void) {
     static replog_worker *all[REPLOG_MAX_WORKERS];
     pthread_t thread;
-    prepare(3, 0, 1);
-    replog_worker *w = open_worker();
-    next(w, '0', 1);
-    REQUIRE(!replog_worker_done(w, 0, &err));
-    replog_worker_stop(w);
-    wait_until_stopped(w);
-    replog_worker_close(w);
-    for (int i = 1; i <= 2; i++) {
-        next(w = open_worker(), (char)('0' + i), 1);
-        replog_worker_stop(w);
-        REQUIRE(!replog_worker_done(w, 0, &err));
-        replog_worker_close(w);
-    }
+    replog_worker *w;
+    prepare(0, 0, 1);
     for (unsigned i = 0; i < REPLOG_MAX_WORKERS; i++) all[i] = open_worker();
     FAILS(replog_worker_open(queue, "w", &w, &err), RESOURCE_EXHAUSTED, "another client");
     REQUIRE(!pthread_create(&thread, NULL, wait_until_stopped, all[0]));
     FAILS(replog_worker_next(all[1], true, 50, &(replog_job){0}, &err), DEADLINE_EXCEEDED, "job");
     replog_worker_stop(all[0]);
-    REQUIRE(!pthread_join(thread, NULL) && has_counts(0, 0));
+    REQUIRE(!pthread_join(thread, NULL));
+    wait_until_stopped(all[0]);
     for (unsigned i = 0; i < REPLOG_MAX_WORKERS; i++) replog_worker_close(all[i]);
 }
 
@@ -268,6 +244,10 @@ static void forked(void) {
 #define REFUSED(call) FAILS(call, FAILED_PRECONDITION, "open a new client")
         REFUSED(replog_worker_done(w, 0, &err));
         REFUSED(replog_worker_release(w, 0, &err));
+        REFUSED(replog_worker_fail(w, "", 0, true, 0, &err));
+        REFUSED(replog_worker_fail_at(w, 0, "", 0, true, 0, &err));
+        REFUSED(replog_worker_give_back(w, 0, 0, &err));
+        REFUSED(replog_worker_give_back_at(w, 0, 0, 0, &err));
         REFUSED(finish(w, &job, queue, NULL));
         REFUSED(replog_worker_next(w, true, 0, &job, &err));
         REFUSED(replog_worker_next_batch(w, true, 0, &job, 1, &n, &err));
@@ -333,17 +313,6 @@ static replog_batch *large_batch(int n_records) {
     return b;
 }
 
-/* On a slow link, the results take longer than the lease. */
-static void upload(void) {
-    prepare(1, SHORT_LEASE_MS, 1);
-    replog_worker *w = open_worker();
-    replog_batch *b = large_batch(1);
-    next(w, '0', 1);
-    REQUIRE(!replog_worker_append(w, client, b, NULL, NULL, &err) && has_counts(0, 0));
-    replog_batch_free(b);
-    replog_worker_close(w);
-}
-
 static void *take_one(void *w) {
     next(w, '0', 1);
     return NULL;
@@ -367,10 +336,10 @@ int main(int argc, char **argv) {
     static const struct {
         const char *name;
         void (*run)(void);
-    } scenarios[] = {{"renewal", renewal}, {"lost", lost},         {"results", results},
-                     {"stop", stop},       {"parked", parked},     {"pages", pages},
-                     {"forked", forked},   {"failover", failover}, {"upload", upload},
-                     {"crowd", crowd},     {"batches", batches}};
+    } scenarios[] = {{"results", results},   {"arguments", arguments}, {"names", names},
+                     {"outage", outage},     {"stop", stop},           {"forked", forked},
+                     {"failover", failover}, {"crowd", crowd}};
+    endpoints = argv[1];
     REQUIRE(
         !replog_client_open(argv[1], &(replog_client_options){.timeout_ms = 30000}, &client, &err));
     for (int i = 2; i < argc; i++) {
