@@ -56,7 +56,7 @@ static void resume_lease(struct job_window *w, struct job *job, struct job_time 
     uint64_t used_ms = (now.us - min_u64(job->state.at_us, now.us)) / 1000;
     if (limit_ms) used_ms = min_u64(used_ms, limit_ms - job_leases_duration_ms(w));
     job->begun_ms -= (int64_t)used_ms;
-    job->is_unconfirmed = job->state.doubts == 0; /* its reply may have been lost */
+    job->is_unconfirmed = true; /* its reply may have been lost, and its company is forgotten */
     renew(w, job, now.ms);
 }
 
