@@ -131,7 +131,8 @@ groups:
       - alert: ReplogJobsAtLimit
         expr: |
           max by (cluster, log_id, consumer) (replog_consumer_jobs_at_limit == 1
-            and (replog_consumer_jobs_oldest_seconds > 300 or replog_consumer_jobs_parked > 0))
+            and (replog_consumer_jobs_oldest_seconds > 300 or replog_consumer_jobs_parked > 0)
+            unless replog_consumer_jobs_paused == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -140,9 +141,12 @@ groups:
             {{ $labels.log_id }} opens no further jobs.
           runbook: docs/operate/runbooks.md#a-consumer-opens-no-further-jobs
 
+      # Jobs are parked briefly on their way to a dead-letter log. Their number then falls often.
       - alert: ReplogJobsParked
         expr: |
-          max by (cluster, log_id, consumer) (replog_consumer_jobs_parked) > 0
+          max by (cluster, log_id, consumer) (replog_consumer_jobs_parked > 0
+            unless resets(replog_consumer_jobs_parked[5m]) > 2
+            unless replog_consumer_jobs_paused == 1)
           unless on (cluster, log_id, consumer)
             ALERTS{alertname="ReplogJobsAtLimit", alertstate="firing"}
         for: 5m
@@ -191,6 +195,7 @@ groups:
               (replog_named_log_appended_records_total - replog_named_log_lag_records)
               - (replog_named_log_appended_records_total offset 30m
                 - replog_named_log_lag_records offset 30m)) <= 0)
+          unless on (cluster, log_id) replog_consumer_jobs_paused == 1
           unless on (cluster, log_id) ALERTS{alertname=~"ReplogJobs.+", alertstate="firing"}
         for: 5m
         labels: {severity: warning}

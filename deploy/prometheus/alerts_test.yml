@@ -520,6 +520,58 @@ tests:
       - {alertname: ReplogJobsParked, eval_time: 5m, exp_alerts: []}
       - {alertname: ReplogJobsParked, eval_time: 7m, exp_alerts: []}
 
+  - name: a paused consumer only causes an alert if its log grows
+    interval: 1m
+    input_series:
+      - series: replog_consumer_jobs_paused{cluster="a",log_id="7",consumer="w"}
+        values: 1x65 0x10
+      - series: replog_consumer_jobs_at_limit{cluster="a",log_id="7",consumer="w"}
+        values: 1x75
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="7",consumer="w"}
+        values: 16384x75
+      - series: replog_named_log_lag_records{cluster="a",log_id="7"}
+        values: 20000x75
+      - series: replog_named_log_appended_records_total{cluster="a",log_id="7"}
+        values: 20000x75
+      - series: replog_named_log_held_bytes{cluster="a",log_id="7"}
+        values: 5000x75
+    alert_rule_test:
+      - {alertname: ReplogJobsAtLimit, eval_time: 65m, exp_alerts: []}
+      - {alertname: ReplogJobsParked, eval_time: 65m, exp_alerts: []}
+      - {alertname: ReplogNamedLogLags, eval_time: 65m, exp_alerts: []}
+      - alertname: ReplogNamedLogHeldByConsumer
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "7", severity: warning}
+            exp_annotations:
+              summary: A consumer holds back the log with id 7, so it grows.
+              runbook: docs/operate/runbooks.md#a-consumer-holds-back-the-log
+      - alertname: ReplogJobsAtLimit
+        eval_time: 73m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "7", consumer: w, severity: warning}
+            exp_annotations:
+              summary: Consumer w of the log with id 7 opens no further jobs.
+              runbook: docs/operate/runbooks.md#a-consumer-opens-no-further-jobs
+
+  - name: jobs on their way to a dead-letter log do not count, unless they stay
+    interval: 30s
+    input_series:
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="7",consumer="few"}
+        values: 0x11 1 0 0
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="7",consumer="many"}
+        values: 4 9 2 7 3 3 8 1 5 2 6 4 9 2 5
+      - series: replog_consumer_jobs_parked{cluster="a",log_id="7",consumer="w"}
+        values: 1x5 2 1x7
+    alert_rule_test:
+      - alertname: ReplogJobsParked
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, log_id: "7", consumer: w, severity: warning}
+            exp_annotations:
+              summary: Consumer w of the log with id 7 has parked jobs.
+              runbook: docs/operate/runbooks.md#jobs-are-parked
+
   - name: a parked job causes no other alert; a shared consumer without workers falls behind
     interval: 1m
     input_series:

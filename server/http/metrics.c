@@ -1,5 +1,6 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "replica/archive_link.h"
 #include "replica/job_figures.h"
@@ -255,19 +256,20 @@ static void put_jobs_one_by_one(struct buffer *out, const struct job_figures *f,
     static const struct {
         const char *name, *help;
     } families[] = {
-        {"consumer_jobs_waiting",
-         "Waiting jobs, for 32 shared consumers: those with most parked jobs, or the oldest ones."},
-        {"consumer_jobs_open", "Open jobs of each of those consumers."},
+        {"consumer_jobs_waiting", "Waiting jobs of each shared consumer."},
+        {"consumer_jobs_open", "Its open jobs."},
         {"consumer_jobs_parked", "Its parked jobs."},
         {"consumer_jobs_oldest_seconds", "Age of its oldest job that is waiting or open."},
         {"consumer_jobs_at_limit", "1 if it opens no further jobs: too many are open or parked."},
+        {"consumer_jobs_paused", "1 if it is paused."},
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         head(out, families[i].name, "gauge", families[i].help);
-        for (const struct consumer_figures *c = f->consumers; c < f->consumers + f->n; c++) {
-            const double values[] = {(double)c->jobs.waiting, (double)c->jobs.open,
-                                     (double)c->jobs.parked, (double)c->jobs.oldest_ms / 1000,
-                                     c->is_at_limit ? 1.0 : 0.0};
+        for (size_t k = 0; k < f->n; k++) {
+            const struct consumer_figures *c = &f->consumers[k];
+            const double values[] = {(double)c->jobs.waiting,    (double)c->jobs.open,
+                                     (double)c->jobs.parked,     (double)c->jobs.oldest_ms / 1000,
+                                     c->is_at_limit ? 1.0 : 0.0, c->is_paused ? 1.0 : 0.0};
             buffer_printf(out, "replog_%s", families[i].name);
             put_job_labels(out, c, with_names);
             buffer_printf(out, " %.15g\n", values[i]);
@@ -277,7 +279,7 @@ static void put_jobs_one_by_one(struct buffer *out, const struct job_figures *f,
 
 static void put_jobs(struct buffer *out, struct server *s) {
     struct job_figures f;
-    replica_job_figures(s->replica, &f);
+    if (!replica_job_figures(s->replica, SIZE_MAX, &f)) out->failed = true;
     gauge(out, "shared_consumers", "Shared consumers of all logs.", f.n_consumers);
     gauge(out, "jobs_waiting", "Their records that have not become open jobs.", f.jobs.waiting);
     gauge(out, "jobs_open", "Their jobs that are leased, or pending.", f.jobs.open);
@@ -285,6 +287,7 @@ static void put_jobs(struct buffer *out, struct server *s) {
     head(out, "jobs_oldest_seconds", "gauge", "Age of the oldest job that is waiting or open.");
     buffer_printf(out, "replog_jobs_oldest_seconds %.3f\n", (double)f.jobs.oldest_ms / 1000);
     put_jobs_one_by_one(out, &f, s->options.http_log_names);
+    free(f.consumers);
 }
 
 static void put_log(struct buffer *out, struct server *s) {

@@ -14,6 +14,7 @@ const NOTABLE = {
   certificates_reloaded: "loaded a new certificate",
   cluster_joined: "joined the cluster",
   consumer_given_up: "stopped keeping the log for consumer {consumer}",
+  dead_letter_too_large: "could not move job {seq} to its dead-letter log",
   disk_full: "could not write its log: the disk is full",
   disk_slow: "waited {write_ms} ms for its disk",
   disk_space_low: "has only {free_mib} MiB of disk space left",

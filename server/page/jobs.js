@@ -4,8 +4,8 @@ import { count, duration } from "./format.js";
 
 /**
  * @typedef {{waiting: number, open: number, parked: number, oldest_ms: number}} Jobs
- * @typedef {Jobs & {id: number, log_id: number, name?: string, log?: string, at_limit: boolean}}
- *   Consumer
+ * @typedef {Jobs & {id: number, log_id: number, name?: string, log?: string, at_limit: boolean,
+ *   paused: boolean}} Consumer
  * @typedef {Jobs & {count: number, consumers: Consumer[]}} AllJobs
  */
 
@@ -23,6 +23,7 @@ function row(c) {
   const log = c.log_id ? `log ${c.log ?? `id ${c.log_id}`}` : "default log";
   return el("tr", { "data-key": c.id },
     el("th", { scope: "row" }, c.name ?? `id ${c.id}`, el("p", { class: "muted" }, log),
+      c.paused && el("p", { class: "warning" }, "Paused"),
       c.at_limit && el("p", { class: "warning" }, "At a limit: opens no further jobs")),
     cells(c));
 }
@@ -36,7 +37,8 @@ function note({ count: total, consumers, parked }) {
     consumers.some((c) => !c.name) && "Names are hidden without the setting http_log_names.",
     "Oldest is the age of the oldest job that is waiting or open.",
     parked > 0 && "Parked jobs hold their log until 'replog consumer retry' or"
-      + " 'replog consumer skip'.",
+      + " 'replog consumer skip', or until they move to a dead-letter log.",
+    consumers.some((c) => c.paused) && "A pause ends with 'replog consumer resume'.",
   ];
   return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
 }

@@ -1,4 +1,5 @@
 /* The document /status.json (docs/reference/http.md). */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/json.h"
@@ -8,7 +9,7 @@
 #include "server/status/status.h"
 #include "wire/status_json.h"
 
-enum { MAX_EVENTS = 60 };
+enum { MAX_SHARED_CONSUMERS = 32, MAX_EVENTS = 60 };
 
 static struct status_details details_of(const replog_member_status *m, const struct survey *survey,
                                         unsigned index) {
@@ -33,7 +34,7 @@ static void remove_field(char *text, const char *prefix) {
     memmove(field, rest, strlen(rest) + 1);
 }
 
-/* Removes the names of a named log and of its consumer from the text of an event. Its error, which
+/* Removes the names of named logs and their consumers from the text of an event. Its error, which
  * is the last field, may contain them, too. */
 static void hide_names(char *text) {
     char *error = strstr(text, " error=");
@@ -42,6 +43,7 @@ static void hide_names(char *text) {
         remove_field(text, " consumer=");
     }
     remove_field(text, " log=");
+    remove_field(text, " dead_letter=");
 }
 
 static void put_event(struct buffer *b, uint64_t member, struct log_recent event, bool with_names) {
@@ -145,24 +147,28 @@ static void put_job_counts(struct buffer *b, const replog_job_counts *jobs) {
 
 static void put_jobs(struct buffer *b, struct replica *replica, bool with_names) {
     struct job_figures f;
-    replica_job_figures(replica, &f);
+    if (!replica_job_figures(replica, MAX_SHARED_CONSUMERS, &f)) b->failed = true;
     json_member(b, "jobs");
     buffer_u8(b, '{');
     json_number_member(b, "count", f.n_consumers);
     put_job_counts(b, &f.jobs);
     json_member(b, "consumers");
     buffer_u8(b, '[');
-    for (const struct consumer_figures *c = f.consumers; c < f.consumers + f.n; c++) {
-        buffer_printf(b, "%s{", c > f.consumers ? "," : "");
+    for (size_t i = 0; i < f.n; i++) {
+        const struct consumer_figures *c = &f.consumers[i];
+        buffer_printf(b, "%s{", i > 0 ? "," : "");
         json_number_member(b, "id", c->id);
         json_number_member(b, "log_id", c->log_id);
         if (consumer_figures_show_name(c, with_names)) json_text_member(b, "name", c->name);
         if (with_names && c->log_id) json_text_member(b, "log", c->log);
         put_job_counts(b, &c->jobs);
         json_member(b, "at_limit");
-        buffer_printf(b, "%s}", c->is_at_limit ? "true" : "false");
+        buffer_printf(b, "%s", c->is_at_limit ? "true" : "false");
+        json_member(b, "paused");
+        buffer_printf(b, "%s}", c->is_paused ? "true" : "false");
     }
     buffer_printf(b, "]}");
+    free(f.consumers);
 }
 
 static void put_archive(struct buffer *b, const struct member_report *leader) {

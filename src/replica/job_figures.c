@@ -46,6 +46,8 @@ void job_meter_free(struct job_meter *m) {
     if (!m) return;
     mutex_destroy(&m->lock);
     free(m->shared);
+    free(m->fresh.consumers);
+    free(m->figures.consumers);
     free(m);
 }
 
@@ -53,41 +55,55 @@ static void add_age(replog_job_counts *jobs, uint64_t ms) {
     if (jobs->waiting || jobs->open) jobs->oldest_ms += ms;
 }
 
-void job_meter_read(struct job_meter *m, struct job_figures *out) {
+bool job_meter_read(struct job_meter *m, size_t limit, struct job_figures *out) {
     mutex_lock(&m->lock);
     *out = m->figures;
+    size_t n = min_u64(out->n, limit);
+    out->consumers = n ? malloc(n * sizeof *out->consumers) : NULL;
+    if (out->consumers) memcpy(out->consumers, m->figures.consumers, n * sizeof *out->consumers);
     uint64_t passed_ms = clock_mono_ms() - m->published_ms;
     mutex_unlock(&m->lock);
+    out->n = out->consumers ? n : 0;
     add_age(&out->jobs, passed_ms);
-    for (unsigned i = 0; i < out->n; i++) add_age(&out->consumers[i].jobs, passed_ms);
+    for (size_t i = 0; i < out->n; i++) add_age(&out->consumers[i].jobs, passed_ms);
+    return out->n == n;
 }
 
 static void publish(struct job_meter *m) {
     mutex_lock(&m->lock);
+    struct consumer_figures *old = m->figures.consumers;
     m->figures = m->fresh;
     m->published_ms = clock_mono_ms();
     mutex_unlock(&m->lock);
+    m->fresh = (struct job_figures){0};
+    free(old);
 }
 
 /* ---- Counting, on a read worker */
 
-static bool precedes(const struct consumer_figures *a, const struct consumer_figures *b) {
-    if (a->is_at_limit != b->is_at_limit) return a->is_at_limit;
-    if (a->jobs.parked != b->jobs.parked) return a->jobs.parked > b->jobs.parked;
-    return a->jobs.oldest_ms > b->jobs.oldest_ms;
+static int compare_urgency(const void *x, const void *y) {
+    const struct consumer_figures *a = x, *b = y;
+    if (a->is_at_limit != b->is_at_limit) return a->is_at_limit ? -1 : 1;
+    if (a->jobs.parked != b->jobs.parked) return a->jobs.parked > b->jobs.parked ? -1 : 1;
+    if (a->jobs.oldest_ms != b->jobs.oldest_ms)
+        return a->jobs.oldest_ms > b->jobs.oldest_ms ? -1 : 1;
+    return (a->id > b->id) - (a->id < b->id);
 }
 
-static void add(struct job_figures *f, const struct consumer_figures *c) {
-    f->jobs.waiting += c->jobs.waiting;
-    f->jobs.open += c->jobs.open;
-    f->jobs.parked += c->jobs.parked;
-    if (c->jobs.oldest_ms > f->jobs.oldest_ms) f->jobs.oldest_ms = c->jobs.oldest_ms;
-    unsigned at = f->n;
-    while (at > 0 && precedes(c, &f->consumers[at - 1])) at--;
-    if (at == JOB_FIGURES_MAX) return;
-    if (f->n < JOB_FIGURES_MAX) f->n++;
-    memmove(&f->consumers[at + 1], &f->consumers[at], (f->n - 1 - at) * sizeof *c);
-    f->consumers[at] = *c;
+void job_figures_complete(struct job_figures *f) {
+    for (const struct consumer_figures *c = f->consumers; c < f->consumers + f->n; c++) {
+        f->jobs.waiting += c->jobs.waiting;
+        f->jobs.open += c->jobs.open;
+        f->jobs.parked += c->jobs.parked;
+        f->jobs.oldest_ms = max_u64(f->jobs.oldest_ms, c->jobs.oldest_ms);
+    }
+    bool is_cluster_full = f->jobs.open + f->jobs.parked >= REPLOG_MAX_CLUSTER_JOBS;
+    for (struct consumer_figures *c = f->consumers; c < f->consumers + f->n; c++) {
+        bool is_full = c->jobs.open + c->jobs.parked >= REPLOG_MAX_CONSUMER_JOBS ||
+                       (is_cluster_full && c->jobs.open >= REPLOG_MAX_OPEN_JOBS);
+        c->is_at_limit = c->jobs.parked >= REPLOG_MAX_PARKED_JOBS || (is_full && c->jobs.waiting);
+    }
+    qsort(f->consumers, f->n, sizeof *f->consumers, compare_urgency);
 }
 
 static void count(struct job_meter *m, const struct shared *s) {
@@ -100,9 +116,8 @@ static void count(struct job_meter *m, const struct shared *s) {
     }
     memcpy(c.name, s->consumer.name, sizeof c.name);
     memcpy(c.log, s->log.name, sizeof c.log);
-    c.is_at_limit = c.jobs.parked >= REPLOG_MAX_PARKED_JOBS ||
-                    (c.jobs.open >= REPLOG_MAX_OPEN_JOBS && c.jobs.waiting > 0);
-    add(&m->fresh, &c);
+    c.is_paused = s->consumer.policy.is_paused;
+    m->fresh.consumers[m->fresh.n++] = c;
 }
 
 static void count_some(struct task *task) {
@@ -117,6 +132,7 @@ static void count_some(struct task *task) {
     }
     uint64_t pause_ms = PAUSE_FACTOR * m->worked_ms;
     m->next_ms = now_ms + (pause_ms < MAX_PAUSE_MS ? pause_ms : MAX_PAUSE_MS);
+    job_figures_complete(&m->fresh);
     publish(m);
     atomic_store(&m->is_counting, false);
 }
@@ -144,9 +160,11 @@ void job_meter_update(struct job_meter *m, const struct log_table *table,
     if (!list(m, log_table_default(table))) return;
     for (size_t i = 0; (log = log_table_at(table, i)); i++)
         if (!list(m, log)) return;
+    if (m->n_shared && !(m->fresh.consumers = malloc(m->n_shared * sizeof *m->fresh.consumers)))
+        return;
     m->commit_seq = view->commit_seq;
     m->applied_seq = view->applied_seq;
-    m->fresh = (struct job_figures){.n_consumers = m->n_shared};
+    m->fresh.n_consumers = m->n_shared;
     if (m->n_shared == 0) {
         publish(m);
         return;

@@ -231,8 +231,8 @@ void replica_log_figures(struct replica *r, struct log_figures *out) {
     log_meter_read(r->meter, out);
 }
 
-void replica_job_figures(struct replica *r, struct job_figures *out) {
-    job_meter_read(r->job_meter, out);
+bool replica_job_figures(struct replica *r, size_t limit, struct job_figures *out) {
+    return job_meter_read(r->job_meter, limit, out);
 }
 
 static void describe(struct replica *r, struct peer_hello *hello) {

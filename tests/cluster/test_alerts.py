@@ -75,11 +75,13 @@ def stop_a_consumer_of_a_named_log(t, c, alerts):
 
 def park_a_job(t, c, alerts):
     logs = Logs(t, channel=tls_channel(Certificates(t, f"keys-{alerts.cluster}"), c[1], "client"))
-    jobs = Jobs(logs, "").create(attempts=1, ordered=True)
+    jobs = Jobs(logs, "").create(attempts=1)
     jobs.work(release=[jobs.one()])
     yield from alerts.fires("ReplogJobsParked", log_id=0, consumer=jobs.name)
-    list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 1100)))
-    yield from repeating(jobs.take, alerts.fires("ReplogJobsAtLimit", consumer=jobs.name))
+    for _ in range(16):
+        list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 1024)))
+    yield from repeating(lambda: jobs.work(release=jobs.take(1024)),
+                         alerts.fires("ReplogJobsAtLimit", consumer=jobs.name))
 
 
 def lose_the_majority(t, c, alerts):

@@ -12,6 +12,8 @@ from many_logs import carry
 from named_logs import SMALL_WAL, Logs
 from prometheus import program
 
+MAX_JOBS = 262144
+
 
 def document(node: Node) -> Any:
     return json.loads(fetch(node, "/status.json"))
@@ -32,6 +34,16 @@ def park_one(logs: Logs, log: str, name: str, n_records: int, **settings: Any) -
     list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * n_records, log=log)))
     jobs.work(release=[jobs.one()])
     return jobs
+
+
+def fill_and_pause(logs: Logs, log: str, name: str) -> None:
+    """Parks a job, which blocks others up to the limit of a consumer. 75 further records wait."""
+    jobs = park_one(logs, log, name, 75, ordered=True)
+    batch = logs.stub.batch([(b"k", b"")] * 4096, log=log)
+    for _ in range(MAX_JOBS // 4096):
+        list(logs.stream("Append", batch))
+    wait(lambda: not jobs.take() and jobs.counts() == (75, MAX_JOBS - 1, 1), 60, "the limit")
+    logs("SetConsumer", log=log, name=name, paused=True)
 
 
 def counts(jobs: Any) -> tuple[int, int, int]:
@@ -96,20 +108,23 @@ def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> Non
     Jobs(logs, "slow", "unused").create()
     logs.put("slow", b"")
     park_one(logs, "", "parks", 4).one()  # the default log has one record already
-    park_one(logs, "q", "full", 1100, ordered=True).take()
-    wait(lambda: counts(document(follower)["jobs"]) == (79, 1025, 2), 10, "the totals")
+    fill_and_pause(logs, "q", "full")
+    wait(lambda: any(j["paused"] for j in document(follower)["jobs"]["consumers"]), 10, "the pause")
+    wait(lambda: counts(document(follower)["jobs"]) == (79, MAX_JOBS, 2), 10, "the totals")
     shown, values = document(follower)["jobs"], scrape(follower)
     equal([(j.get("log"), j["name"], counts(j), j["at_limit"]) for j in shown["consumers"][:3]],
-          [("q", "full", (75, 1024, 1), True), (None, "parks", (3, 1, 1), False),
+          [("q", "full", (75, MAX_JOBS - 1, 1), True), (None, "parks", (3, 1, 1), False),
            ("slow", "unused", (1, 0, 0), False)], "the first consumers")
     equal((shown["count"], len(shown["consumers"]), sum("consumer_id=" in s for s in values)),
-          (43, 32, 32 * 5), "consumers and series")
+          (43, 32, 43 * 6), "consumers and series")
     equal([values[f"replog_{name}"] for name in ("shared_consumers", "jobs_waiting", "jobs_open",
-                                                 "jobs_parked")], [43, 79, 1025, 2], "the metrics")
+                                                 "jobs_parked")], [43, 79, MAX_JOBS, 2], "metrics")
     consumer_id = shown["consumers"][0]["id"]
     labels = f'log_id="{log_id}",consumer_id="{consumer_id}",log="q",consumer="full"'
     equal([values[f"replog_consumer_jobs_{name}{{{labels}}}"]
-           for name in ("waiting", "open", "parked", "at_limit")], [75, 1024, 1, 1], "its series")
+           for name in ("waiting", "open", "parked", "at_limit", "paused")],
+          [75, MAX_JOBS - 1, 1, 1, 1], "its series")
+    equal([v for s, v in values.items() if 'log="idle",consumer=' in s], [0] * 40 * 6, "idle ones")
 
     ages = ["replog_jobs_oldest_seconds", f"replog_consumer_jobs_oldest_seconds{{{labels}}}"]
     wait(lambda: all(scrape(follower)[age] > values[age] + 0.2 for age in ages), 10,
@@ -135,6 +150,9 @@ def test_the_port_hides_the_consumers_of_named_logs_by_default(t: Test) -> None:
     equal([e["fields"] for e in shown["events"] if e["event"] == "job_parked"],
           ["parked=1", "parked=1", "consumer=public parked=1"], "the events")
     equal(sum(s.startswith("replog_consumer_jobs_parked{") for s in scrape(c[1])), 3, "series")
+    logs.create("secret-dead")
+    park_one(logs, "secret", "secret-c", 1, dead_letter="secret-dead")
+    wait(lambda: fetch(c[1], "/status.json").count(b"job_parked") == 4, 10, "a further event")
     for path in ("/metrics", "/status.json"):
         check(b"secret" not in fetch(c[1], path), f"{path} has a name")
 
@@ -196,9 +214,10 @@ def test_the_page_has_a_table_of_named_logs(t: Test) -> None:
         odd = "@a.b-c_d:/+=#" + "W" * 115
         Jobs(logs, "orders", "senders").create().one()
         park_one(logs, "", "thumbnails", 1)
-        park_one(logs, "tenant/1", odd, 1100, ordered=True).take()
+        fill_and_pause(logs, "tenant/1", odd)
+        page.shows("#jobs tbody tr", "Paused")
         page.shows("#jobs tbody tr", "opens no further jobs")
         equal(page.text("#jobs tbody tr").split()[:3], [odd, "log", "tenant/1"], "the first row")
-        equal(page.text("#jobs tfoot").split("\t")[:4], ["All 3", "78", "1,025", "2"], "totals")
+        equal(page.text("#jobs tfoot").split("\t")[:4], ["All 3", "78", "262,144", "2"], "totals")
         page.shows("#events", "parked a job of consumer thumbnails")
         page.check_layout("jobs")
