@@ -1,4 +1,4 @@
-/* Tests the decoders of MANIFEST, VOTE, control records and the store's session entries. Byte 0
+/* Tests the decoders of MANIFEST, VOTE, control records and stored sessions and consumers. Byte 0
  * selects one. Byte 1 determines whether hash and length are corrected first.
  *
  * Accepted content must stay the same when it is stored and read again. The directory must open
@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "disk_mem.h"
 #include "fuzz.h"
+#include "job_formats.h"
 #include "state/session.h"
 #include "record/control_record.h"
 #include "wal/manifest.h"
@@ -107,10 +108,9 @@ static bool same_bytes(struct buffer *out, struct slice value) {
     return is_same;
 }
 
-/* Tests the records about sessions, consumers and conditions. */
+/* Tests the records about sessions, consumers, jobs and conditions. */
 static bool names(struct slice value) {
     struct session_record session;
-    struct consumer_record consumer;
     struct rejected_record rejected;
     struct buffer out = {0};
     replog_error err;
@@ -119,17 +119,13 @@ static bool names(struct slice value) {
         session_record_encode(&session, &out);
         CHECK(same_bytes(&out, value));
     }
-    bool is_consumer = !consumer_record_decode(value, &consumer, &err);
-    if (is_consumer) {
-        consumer_record_encode(&consumer, &out);
-        CHECK(same_bytes(&out, value));
-    }
+    bool is_consumer = is_consumer_record(value), is_stored = is_stored_consumer(value);
     bool is_rejected = !rejected_record_decode(value, &rejected, &err);
     if (is_rejected) {
         rejected_record_encode(&rejected, &out);
         CHECK(same_bytes(&out, value));
     }
-    return is_session || is_consumer || is_rejected;
+    return is_work_record(value) || is_session || is_consumer || is_stored || is_rejected;
 }
 
 static bool markers(const uint8_t *bytes, size_t n) {

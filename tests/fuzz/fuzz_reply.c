@@ -228,6 +228,24 @@ static void print_consumer(const replog_consumer *consumer) {
     buffer_free(&line);
 }
 
+static void check_policy(const struct job_policy *p) {
+    CHECK(p->n_backoff <= REPLOG_MAX_BACKOFF_STEPS);
+    CHECK(memchr(p->dead_letter, 0, sizeof p->dead_letter));
+}
+
+/* Takes the bytes for the replies with settings of jobs, and for a ListJobsReply. */
+static void jobs(const uint8_t *bytes, size_t n) {
+    replog_consumer_v3 consumer;
+    struct job_policy policy;
+    struct job_details d;
+    struct pb_reader at = pb_read(bytes, n);
+    if (consumer_decode_reply_with(bytes, n, &consumer, &policy)) check_policy(&policy);
+    while (list_consumers_decode_with(&at, &consumer, &policy)) check_policy(&policy);
+    at = pb_read(bytes, n);
+    while (list_jobs_decode(&at, &(replog_job_info){0}, &d, &(uint64_t){0}))
+        CHECK(memchr(d.worker, 0, sizeof d.worker) && memchr(d.reason, 0, sizeof d.reason));
+}
+
 static void names(struct fuzz *f) {
     struct slice bytes = fuzz_bytes(f, f->left);
     uint8_t *exact = fuzz_exact(bytes.data, bytes.size_bytes);
@@ -242,6 +260,7 @@ static void names(struct fuzz *f) {
     while (list_sessions_decode(&at, &session))
         CHECK(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);
     (void)open_session_decode_reply(exact, bytes.size_bytes, &opened);
+    jobs(exact, bytes.size_bytes);
     free(exact);
 }
 

@@ -2,6 +2,7 @@
  * (src/wire/read.c), Scan (src/wire/scan.c), and those about consumers and sessions
  * (src/wire/consumer.c). Byte 0 selects one. An accepted append must be a valid block, with the
  * same records that protobuf-c reads from the bytes. */
+#include "base/json.h"
 #include "fuzz.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
@@ -118,8 +119,22 @@ static void work_request_bytes(const uint8_t *bytes, size_t n) {
     struct work_ask ask;
     if (work_decode_request(bytes, n, &ask, NULL, NULL) != REPLOG_OK) return;
     CHECK(work_decode_request(bytes, n, &ask, leases, NULL) == REPLOG_OK);
-    for (const struct work_lease *l = leases; l < leases + ask.n_leases; l++)
+    CHECK(!ask.worker[0] || name_is_valid(slice_of_text(ask.worker)));
+    for (const struct work_lease *l = leases; l < leases + ask.n_leases; l++) {
+        size_t size = l->reason.size_bytes;
         CHECK(l->delay_ms <= (l->use == LEASE_RELEASE ? REPLOG_MAX_JOB_DELAY_MS : 0));
+        CHECK(l->use == LEASE_RELEASE || !(size || l->is_interrupted || l->no_retry));
+        CHECK(!l->no_retry || !(l->delay_ms || l->is_interrupted));
+        CHECK(size <= REPLOG_MAX_REASON_BYTES);
+        CHECK(!size || (json_is_utf8(l->reason.data, size) && !memchr(l->reason.data, 0, size)));
+        ask.reason_bytes -= size;
+    }
+    CHECK(ask.reason_bytes == 0);
+}
+
+static void jobs_request_bytes(const uint8_t *bytes, size_t n) {
+    struct jobs_ask ask;
+    CHECK(!jobs_decode_request(bytes, n, &ask) || name_is_valid(slice_of_text(ask.consumer)));
 }
 
 /* ---- Consumers and sessions */
@@ -135,6 +150,18 @@ static void same_record(const struct consumer_record *record) {
     CHECK(a->next_seq == b->next_seq && a->hold_limit_bytes == b->hold_limit_bytes);
     CHECK(consumer_flags(a) == consumer_flags(b) && consumer_limits(a) == consumer_limits(b));
     buffer_free(&value);
+}
+
+static void settings_bytes(enum consumer_change change, const uint8_t *bytes, size_t n) {
+    struct consumer_record record;
+    replog_error err;
+    if (consumer_decode_settings(change, (struct slice){bytes, n}, &record, &err)) return;
+    const struct consumer *c = &record.consumer;
+    CHECK(c->lease_ms <= REPLOG_MAX_LEASE_MS && c->attempts <= REPLOG_MAX_ATTEMPTS);
+    CHECK(c->policy.time_limit_ms <= REPLOG_MAX_TIME_LIMIT_MS);
+    for (unsigned i = 0; i < c->policy.n_backoff; i++)
+        CHECK(c->policy.backoff_ms[i] <= REPLOG_MAX_BACKOFF_MS);
+    same_record(&record);
 }
 
 /* Returns true if the field occurs once. protobuf-c merges several messages in its own way. */
@@ -217,6 +244,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint8_t *bytes = fuzz_exact(f.data, f.left);
     decode[kind](bytes, f.left);
     work_request_bytes(bytes, f.left);
+    jobs_request_bytes(bytes, f.left);
+    settings_bytes(CONSUMER_CREATE, bytes, f.left);
+    settings_bytes(CONSUMER_SET, bytes, f.left);
     free(bytes);
     return 0;
 }

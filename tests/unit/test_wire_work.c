@@ -8,7 +8,9 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "base/hash.h"
+#include "replog.fields.h"
 #include "wire/append.h"
 #include "wire/request.h"
 #include "wire/work.h"
@@ -46,11 +48,12 @@ static void requests_go_round(void **state) {
     const struct work_lease sent[] = {{.seq = 7, .token = 9, .use = LEASE_UNUSED},
                                       {.seq = UINT64_MAX, .token = 1, .use = LEASE_DONE}};
     struct work_lease got[2];
-    struct work_ask ask = {"mail/1", 3, 500, 77, 2};
+    struct work_ask ask = {"mail/1", "host:1", 3, 500, 77, 2, 0};
     struct buffer b = {0};
     work_encode_request(&b, &ask, sent);
     assert_int_equal(work_decode_request(b.data, b.size_bytes, &ask, got, NULL), REPLOG_OK);
     assert_string_equal(ask.consumer, "mail/1");
+    assert_string_equal(ask.worker, "host:1");
     assert_true(ask.take == 3 && ask.wait_ms == 500 && ask.cluster_id == 77 && ask.n_leases == 2);
     for (int i = 0; i < 2; i++)
         assert_true(got[i].seq == sent[i].seq && got[i].token == sent[i].token &&
@@ -100,23 +103,24 @@ static bool is_record(uint8_t *bytes, size_t size_bytes) {
 
 static void records_go_round(void **state) {
     (void)state;
-    const struct job_state leased = {9, 10, 11, 12, 13, JOB_LEASED};
+    const struct job_state leased = {9, 10, 11, 12, 13, .stage = JOB_LEASED};
     struct buffer jobs = {0}, b = {0};
     struct job_state job;
-    job_state_encode(&(struct job_state){.seq = 8}, &jobs);
-    job_state_encode(&leased, &jobs);
+    job_state_encode(&(struct job_state){.seq = 8}, NULL, &jobs);
+    job_state_encode(&leased, NULL, &jobs);
     struct work_record got, sent = {.move.consumer = {.name = "w", .next_seq = 9},
-                                    .tally = {1, 2, 3, 4, 5, 6},
+                                    .tally = {1, 2, 3, 4, 5, 6, 7},
                                     .jobs = {jobs.data, jobs.size_bytes}};
     work_record_encode(&sent, &b);
     assert_int_equal(work_record_decode((struct slice){b.data, b.size_bytes}, &got, NULL), 0);
     assert_true(got.move.change == CONSUMER_MOVE && got.move.consumer.next_seq == 9);
-    assert_memory_equal(&got.tally, &sent.tally, sizeof got.tally);
+    assert_memory_equal(&got.tally, &sent.tally, offsetof(struct job_tally, n_skipped));
+    assert_int_equal(got.tally.n_skipped, 7);
     struct cursor c = {.data = got.jobs.data, .size_bytes = got.jobs.size_bytes};
-    assert_true(job_state_next(&c, &job) && job.seq == 8 && job.stage == JOB_ENDED);
-    assert_true(job_state_next(&c, &job));
-    assert_memory_equal(&job, &leased, sizeof job);
-    assert_true(!job_state_next(&c, &job) && !c.failed);
+    assert_true(job_state_next(&c, &job, NULL) && job.seq == 8 && job.stage == JOB_ENDED);
+    assert_true(job_state_next(&c, &job, NULL));
+    assert_memory_equal(&job, &leased, offsetof(struct job_state, doubts));
+    assert_true(!job_state_next(&c, &job, NULL) && !c.failed);
     assert_true(count_refused(is_record, b.data, b.size_bytes) >= b.size_bytes - 3);
     buffer_free(&jobs);
     buffer_free(&b);
@@ -191,6 +195,56 @@ static void only_a_release_in_a_named_log_has_a_delay(void **state) {
     assert_false(takes_delay("", LEASE_RELEASE, 1));
 }
 
+/* Checks the reason that a member takes from the only lease of a request, and frees that. */
+static void expect_reason(struct buffer *b, const char *text, size_t n) {
+    struct work_ask ask;
+    struct work_lease got;
+    assert_int_equal(work_decode_request(b->data, b->size_bytes, &ask, &got, NULL), REPLOG_OK);
+    assert_true(got.reason.size_bytes == n && ask.reason_bytes == n);
+    if (n) assert_memory_equal(got.reason.data, text, n);
+    buffer_free(b);
+}
+
+/* Encodes a release like a client that does not clean its reason. */
+static void encode_unchecked(struct buffer *b, struct slice reason) {
+    pb_put_text(b, PB_WORK_REQUEST_CONSUMER, "w");
+    size_t content = pb_begin(b, PB_WORK_REQUEST_RELEASE);
+    pb_put_varint(b, PB_LEASE_SEQ, 1);
+    pb_put_varint(b, PB_LEASE_TOKEN, 1);
+    pb_put_bytes(b, PB_LEASE_REASON, reason.data, reason.size_bytes);
+    pb_end(b, content);
+}
+
+/* The encoder replaces bytes that are no characters, and the decoder stops at the first one. */
+static void a_reason_is_cut_between_characters(void **state) {
+    (void)state;
+    static const char *const good[] = {"a", "\n", "\xc3\xa4", "\xe2\x82\xac", "\xf0\x9f\x98\x80"};
+    static const char *const bad[] = {"",         "\xff",         "\xc0\x80",
+                                      "\xe2\x82", "\xed\xa0\x80", "\xf4\x90\x80\x80"};
+    for (uint64_t seed = 1; seed <= 2000; seed++) {
+        uint8_t raw[400];
+        char clean[sizeof raw];
+        uint64_t rng = seed, size = rng_between(&rng, 1, sizeof raw - 4);
+        size_t n = 0, clean_bytes = 0, valid_bytes = SIZE_MAX;
+        while (n < size) {
+            bool is_bad = rng_next(&rng) % 100 == 0;
+            const char *piece = is_bad ? bad[rng_next(&rng) % 6] : good[rng_next(&rng) % 5];
+            if (is_bad) valid_bytes = min_u64(valid_bytes, n);
+            for (size_t i = 0; i < max_u64(strlen(piece), 1); i++) {
+                raw[n] = (uint8_t)piece[i];
+                clean[n++] = (char)(is_bad ? '?' : piece[i]);
+                if (n <= REPLOG_MAX_REASON_BYTES && (is_bad || !piece[i + 1])) clean_bytes = n;
+            }
+        }
+        struct work_lease sent = {.seq = 1, .token = 1, .use = LEASE_RELEASE, .reason = {raw, n}};
+        struct buffer b = {0};
+        work_encode_request(&b, &(struct work_ask){.consumer = "w", .n_leases = 1}, &sent);
+        expect_reason(&b, clean, clean_bytes);
+        encode_unchecked(&b, sent.reason);
+        expect_reason(&b, clean, min_u64(valid_bytes, clean_bytes));
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(requests_go_round),
@@ -198,6 +252,7 @@ int main(void) {
         cmocka_unit_test(records_go_round),
         cmocka_unit_test(the_largest_append_carries_its_job),
         cmocka_unit_test(only_a_release_in_a_named_log_has_a_delay),
+        cmocka_unit_test(a_reason_is_cut_between_characters),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,287 @@
+/* Tests the rules for jobs with seeded workers: attempts, delays, limits and the stored state. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "job_stage.h"
+
+/* ---- Jobs that kill their process */
+
+enum { N_JOBS = 60, MAX_PROCESSES = 6, MAX_SLOTS = 12, TICK_MS = 50 };
+
+struct process {
+    struct job_holder *holder;
+    size_t n;
+    struct run {
+        struct queue *q;
+        struct work_lease lease;
+    } runs[MAX_SLOTS];
+};
+
+struct poison {
+    uint64_t seqs[2]; /* of each queue; 0: it has none */
+    size_t n_slots, n_done, n_deaths;
+};
+
+static bool is_poison(const struct poison *p, const struct run *r) {
+    return r->lease.seq == p->seqs[r->q - stage.queues];
+}
+
+static void ask(const struct poison *p, struct process *me) {
+    struct queue *q = &stage.queues[below(2)];
+    struct job_taker taker = new_taker(me->holder);
+    taker.is_unconfirmed = below(2);
+    while (me->n < p->n_slots) {
+        struct run r = {q, take_next(q, &taker)};
+        if (!r.lease.seq) return;
+        if (!is_poison(p, &r))
+            assert_int_equal(job_window_find(&q->w, r.lease.seq)->state.attempts, 1);
+        me->runs[me->n++] = r;
+    }
+}
+
+static void work(struct poison *p, struct process *me) {
+    for (size_t i = me->n; i-- > 0;) {
+        struct run *r = &me->runs[i];
+        bool ends = below(4) == 0;
+        if (ends && is_poison(p, r)) {
+            job_holder_assign(&me->holder, NULL);
+            *me = (struct process){.holder = new_holder()};
+            p->n_deaths++;
+            return;
+        }
+        assert_true(use(r->q, me->holder, r->lease, ends ? LEASE_DONE : LEASE_RENEW));
+        p->n_done += ends;
+        if (ends) *r = me->runs[--me->n];
+    }
+    assert_int_equal(me->holder->n_leased, me->n);
+}
+
+static void elect(void) {
+    for (struct queue *q = stage.queues; q < stage.queues + stage.n_queues; q++) {
+        queue_write(q);
+        struct job_window loaded = queue_load(q);
+        job_window_clear(&q->w);
+        q->w = loaded;
+    }
+}
+
+static void run_with_poison(size_t n_poisons) {
+    struct process all[MAX_PROCESSES];
+    struct poison p = {.n_slots = 1 + below(MAX_SLOTS)};
+    uint32_t n = 1 + below(MAX_PROCESSES), attempts = 2 + below(4);
+    for (size_t i = 0; i < 2; i++) {
+        (void)queue_new((struct consumer){.lease_ms = 100 + below(900), .attempts = attempts}, 64,
+                        N_JOBS);
+        if (i < n_poisons) p.seqs[i] = 1 + below(N_JOBS);
+    }
+    for (size_t i = 0; i < n; i++) all[i] = (struct process){.holder = new_holder()};
+    const struct job_window *a = &stage.queues[0].w, *b = &stage.queues[1].w;
+    while (p.n_done + job_window_count(a, SET_PARKED) + job_window_count(b, SET_PARKED) <
+           2 * (size_t)N_JOBS) {
+        assert_true(stage.now_ms < 600000);
+        for (size_t i = 0; i < n; i++) {
+            ask(&p, &all[i]);
+            work(&p, &all[i]);
+        }
+        pass_time(TICK_MS);
+    }
+    assert_int_equal(p.n_done + n_poisons, 2 * N_JOBS);
+    assert_in_range(p.n_deaths, n_poisons * attempts, n_poisons * (attempts + JOB_MAX_DOUBTS));
+    for (size_t i = 0; i < n; i++) job_holder_assign(&all[i].holder, NULL);
+}
+
+static void a_job_that_kills_its_process_is_parked_alone(void **state) {
+    (void)state;
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        stage_begin(seed);
+        run_with_poison(1 + seed % 2);
+        stage_end();
+    }
+}
+
+/* ---- Delays */
+
+/* Fails many jobs together. `steps_ms` has the expected delays, and ends with 0. */
+static void check_delays(struct consumer consumer, const uint64_t *steps_ms) {
+    stage_begin(1);
+    consumer.attempts = 100;
+    struct queue *q = queue_new(consumer, 64, 200);
+    for (uint64_t ms; (ms = *steps_ms++);) {
+        uint64_t least_ms = UINT64_MAX, most_ms = 0;
+        for (uint64_t seq = 1; seq <= q->last_seq; seq++) {
+            assert_true(use(q, NULL, take(q, NULL), LEASE_RELEASE));
+            uint64_t delay_ms = job_window_find(&q->w, seq)->due_ms - stage.now_ms;
+            least_ms = min_u64(least_ms, delay_ms);
+            most_ms = max_u64(most_ms, delay_ms);
+        }
+        assert_in_range(least_ms, ms, ms + ms / 20);
+        assert_in_range(most_ms, ms + ms / 5, ms + ms / 4);
+        pass_time(ms - 1);
+        elect();
+        assert_int_equal(take(q, NULL).seq, 0);
+        pass_time(ms / 4 + 1);
+    }
+    stage_end();
+}
+
+static void jitter_adds_up_to_a_quarter(void **state) {
+    (void)state;
+    const uint32_t max_ms = REPLOG_MAX_BACKOFF_MS;
+    const struct job_policy policy = {.n_backoff = 3, .backoff_ms = {5000, 1, max_ms}};
+    check_delays((struct consumer){.lease_ms = 100}, (uint64_t[]){100, 200, 400, 0});
+    check_delays((struct consumer){.lease_ms = 30000},
+                 (uint64_t[]){1000, 2000, 4000, 8000, 16000, 32000, 64000, 128000, 256000, 300000,
+                              300000, 0});
+    check_delays((struct consumer){.lease_ms = 100, .policy = policy},
+                 (uint64_t[]){5000, 1, max_ms, max_ms, 0});
+}
+
+/* ---- Limits, which a window scales with its max_open */
+
+enum { MAX_OPEN = 2, SCALE = REPLOG_MAX_OPEN_JOBS / MAX_OPEN };
+
+static struct queue *small_queue(uint32_t attempts, bool is_ordered) {
+    return queue_new(
+        (struct consumer){.lease_ms = 100, .attempts = attempts, .is_ordered = is_ordered},
+        MAX_OPEN, STAGE_SEQS - 1);
+}
+
+/* Uses each job that can be leased in this way, and returns their number. */
+static size_t use_all(struct queue *q, enum lease_use how) {
+    size_t n = 0;
+    for (struct work_lease lease; (lease = take(q, NULL)).seq; n++)
+        assert_true(use(q, NULL, lease, how));
+    return n;
+}
+
+static void check_limit(struct queue *q, enum lease_use how, size_t limit) {
+    assert_int_equal(use_all(q, how), limit / SCALE);
+    job_window_end(&q->w, job_window_find(&q->w, 1), false);
+    assert_int_equal(use_all(q, how), 1);
+}
+
+static void a_consumer_opens_jobs_up_to_its_limits(void **state) {
+    (void)state;
+    stage_begin(1);
+    check_limit(small_queue(5, false), LEASE_RENEW, REPLOG_MAX_OPEN_JOBS);
+    check_limit(small_queue(1, false), LEASE_RELEASE, REPLOG_MAX_PARKED_JOBS);
+    check_limit(small_queue(5, false), LEASE_RELEASE, REPLOG_MAX_CONSUMER_JOBS);
+    struct queue *q = small_queue(1, true);
+    assert_int_equal(use_all(q, LEASE_RELEASE), 5); /* they block all others */
+    assert_int_equal(job_window_count(&q->w, SET_OPEN) + 5, REPLOG_MAX_CONSUMER_JOBS / SCALE);
+    q = small_queue(1, false);
+    size_t n_skipped = 0;
+    while (job_window_skip_waiting(&q->w, q->last_seq - 2 * n_skipped)) n_skipped++;
+    assert_int_equal(n_skipped, REPLOG_MAX_SKIPPED_JOBS / SCALE);
+    assert_int_equal(use_all(q, LEASE_DONE), q->last_seq - n_skipped);
+    stage_end();
+}
+
+static void a_full_cluster_leaves_each_consumer_some_jobs(void **state) {
+    (void)state;
+    stage_begin(1);
+    while (stage.all_jobs < REPLOG_MAX_CLUSTER_JOBS / SCALE)
+        check_limit(small_queue(5, false), LEASE_RELEASE, REPLOG_MAX_CONSUMER_JOBS);
+    assert_int_equal(use_all(small_queue(5, false), LEASE_DONE), STAGE_SEQS - 1);
+    struct queue *q = small_queue(5, false);
+    check_limit(q, LEASE_RELEASE, REPLOG_MAX_OPEN_JOBS);
+    job_window_clear(&stage.queues[0].w);
+    assert_int_equal(use_all(q, LEASE_RELEASE) + MAX_OPEN, REPLOG_MAX_CONSUMER_JOBS / SCALE);
+    stage_end();
+}
+
+/* ---- The stored state */
+
+static void check_same_job(const struct job *a, const struct job *b) {
+    const struct job_state *x = &a->state, *y = &b->state;
+    assert_true(x->stage == y->stage && x->attempts == y->attempts && x->token == y->token);
+    assert_true(x->time_us == y->time_us && x->key_hash == y->key_hash);
+    assert_true(x->at_us == y->at_us && x->lease_ms == y->lease_ms && x->doubts == y->doubts);
+    assert_true(x->is_excused == y->is_excused && x->is_overdue == y->is_overdue);
+    assert_true(a->holder == b->holder && job_is_blocked(a) == job_is_blocked(b));
+    assert_string_equal(a->reason ? a->reason : "", b->reason ? b->reason : "");
+    assert_int_equal(b->due_ms, x->stage == JOB_LEASED ? stage.now_ms + x->lease_ms : a->due_ms);
+}
+
+static void check_stored(struct queue *q) {
+    queue_write(q);
+    struct job_window loaded = queue_load(q);
+    for (uint64_t seq = 1; seq <= q->last_seq; seq++) {
+        const struct job *a = job_window_find(&q->w, seq), *b = job_window_find(&loaded, seq);
+        assert_int_equal(!a, !b);
+        if (a && b) check_same_job(a, b);
+        assert_int_equal(job_window_has_ended(&q->w, seq), job_window_has_ended(&loaded, seq));
+    }
+    assert_int_equal(q->tally.n_open, job_window_count(&loaded, SET_OPEN));
+    assert_int_equal(q->tally.n_parked, job_window_count(&loaded, SET_PARKED));
+    assert_int_equal(q->tally.n_skipped, loaded.n_skipped);
+    job_window_clear(&loaded);
+}
+
+static void act_as_worker(struct queue *q, struct job_holder *holder, struct work_lease *held) {
+    struct work_lease lease = *held;
+    enum lease_use how = (enum lease_use)below(4);
+    if (how == LEASE_RELEASE) {
+        lease.reason = slice_of_text(&"why"[below(4)]);
+        lease.no_retry = below(8) == 0;
+        lease.is_interrupted = !lease.no_retry && below(3) == 0;
+        lease.delay_ms = lease.no_retry || below(2) ? 0 : below(500);
+    }
+    if (!use(q, holder, lease, how) || how != LEASE_RENEW) *held = take(q, holder);
+}
+
+static void act_as_operator(struct queue *q) {
+    uint64_t seq = 1 + below(q->last_seq);
+    struct job *job = job_window_find(&q->w, seq);
+    if (job)
+        job_window_end(&q->w, job, false);
+    else if (!job_window_has_ended(&q->w, seq))
+        assert_true(job_window_skip_waiting(&q->w, seq));
+    if ((job = job_table_first(&q->w.table, SET_PARKED))) job_retry(&q->w, job);
+}
+
+static void a_new_leader_loads_the_same_jobs(void **state) {
+    (void)state;
+    for (uint64_t seed = 1; seed <= 48; seed++) {
+        stage_begin(seed);
+        struct job_holder *holders[] = {NULL, new_holder(), new_holder()};
+        struct work_lease held[9] = {0};
+        struct queue *q =
+            queue_new((struct consumer){.lease_ms = 200,
+                                        .attempts = 1 + below(4),
+                                        .is_ordered = seed % 2,
+                                        .policy.time_limit_ms = (uint32_t)(seed % 3) * 150},
+                      8, 100);
+        for (int step = 0; step < 300; step++) {
+            uint32_t i = below(9);
+            act_as_worker(q, holders[i % 3], &held[i]);
+            pass_time(below(60));
+            if (below(10) == 0) act_as_operator(q);
+            if (below(20) == 0) job_window_drop_records(&q->w);
+            if (below(3) == 0) check_stored(q);
+            if (below(40) == 0) elect();
+        }
+        job_window_clear(&q->w);
+        for (size_t i = 1; i < 3; i++) {
+            const struct job_holder *h = holders[i];
+            assert_true(h->n_refs == 1 && !h->n_leased && !h->n_suspects && !h->n_lone);
+            job_holder_assign(&holders[i], NULL);
+        }
+        stage_end();
+    }
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_job_that_kills_its_process_is_parked_alone),
+        cmocka_unit_test(jitter_adds_up_to_a_quarter),
+        cmocka_unit_test(a_consumer_opens_jobs_up_to_its_limits),
+        cmocka_unit_test(a_full_cluster_leaves_each_consumer_some_jobs),
+        cmocka_unit_test(a_new_leader_loads_the_same_jobs),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
