@@ -80,6 +80,7 @@ def park_a_job(t, c, alerts):
     yield from alerts.fires("ReplogJobsParked", log_id=0, consumer=jobs.name)
     for _ in range(16):
         list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 1024)))
+        jobs.work(release=jobs.take(1024))
     yield from repeating(lambda: jobs.work(release=jobs.take(1024)),
                          alerts.fires("ReplogJobsAtLimit", consumer=jobs.name))
 

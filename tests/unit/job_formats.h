@@ -51,7 +51,7 @@ static inline bool is_consumer_record(struct slice value) {
     return true;
 }
 
-/* Unknown flags and a placed_seq of 0 are accepted, but never written. */
+/* Skips the comparison for unknown flags or a placed_seq of 0, which are never written. */
 static inline bool is_stored_consumer(struct slice value) {
     enum { AT_FLAGS = 16 };
     struct consumer_table *t = consumer_table_new();
