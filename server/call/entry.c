@@ -117,7 +117,7 @@ static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
 }
 
 static void log_call(const struct entry *e, const struct rpc_call *call, struct slice request) {
-    char text[300];
+    char text[768];
     request_describe(e->method->path, request, text, sizeof text);
     access_log_call(e->s, call, e->method->path, text);
 }

@@ -60,6 +60,19 @@ static replog_status permit_logs(struct passage *p, const struct rpc_call *call,
     return status;
 }
 
+/* Checks the right to append to a dead-letter log. The method's role covers reading the jobs. */
+static replog_status permit_dead_letter(struct passage *p, const struct rpc_call *call,
+                                        struct slice request, replog_error *err) {
+    const struct method *method = p->entry->method;
+    struct consumer_record record;
+    replog_status status = consumer_decode_settings(
+        method->flags & METHOD_SETS_CONSUMER ? CONSUMER_SET : CONSUMER_CREATE, request, &record,
+        err);
+    const char *log = record.consumer.policy.dead_letter;
+    if (status != REPLOG_OK || !log[0]) return status;
+    return access_check(p->entry->s, call, method, slice_of_text(log), &p->ticket, err);
+}
+
 replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
                            replog_error *err) {
     struct passage *p = passage_of(call);
@@ -67,7 +80,10 @@ replog_status scope_permit(const struct rpc_call *call, struct slice request, st
     /* For other methods, the role decides alone, and access_permit has checked it. */
     if (!(method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS))) return REPLOG_OK;
     replog_status status = access_check(p->entry->s, call, method, log, &p->ticket, err);
-    if (status != REPLOG_OK || !p->entry->is_append || !p->entry->s->access) return status;
+    if (status != REPLOG_OK || !p->entry->s->access) return status;
+    if (method->flags & (METHOD_CREATES_CONSUMER | METHOD_SETS_CONSUMER))
+        return permit_dead_letter(p, call, request, err);
+    if (!p->entry->is_append) return REPLOG_OK;
     status = permit_logs(p, call, request, err);
     return status ? status : permit_job(p->entry->s, call, request, err);
 }

@@ -28,7 +28,8 @@ static void changed(struct replica_request *request, const struct replica_reply 
     if (!u->log[0])
         consumer.base.lost =
             consumer_is_lost(replica_default_bounds(u->s->replica), &reply->consumer);
-    if (u->consumer.change != CONSUMER_DELETE) consumer_encode_reply(&out, &consumer);
+    if (u->consumer.change != CONSUMER_DELETE)
+        consumer_encode_reply(&out, &consumer, &reply->consumer.policy);
     prepared_encode_reply(&out, reply->prepared_seq);
     unary_answer(u, &out);
 }
@@ -38,7 +39,8 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
                    const struct consumer_record *record, bool keeps_holds, uint64_t as_of_seq) {
     struct unary *u =
         unary_take_log(unary_new(call, (struct slice){0}, changed), bytes, size_bytes);
-    if (!u || (record->consumer.is_shared && logs_lack_space(u, "shared consumer"))) return;
+    bool shares = record->change == CONSUMER_CREATE && record->consumer.is_shared;
+    if (!u || (shares && logs_lack_space(u, "shared consumer"))) return;
     u->consumer = *record;
     struct core_event event = {.type = CORE_EV_CONSUMER,
                                .consumer = {.record = &u->consumer,
@@ -51,19 +53,24 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     unary_ask(u, &event);
 }
 
-static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+static void configure(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
+                      enum consumer_change kind) {
     struct consumer_record record;
-    if (!create_consumer_decode_request(bytes, size_bytes, &record)) {
-        server_refuse_request(call, "a consumer needs a name: " NAME_RULES);
-        return;
-    }
     replog_error err;
-    if (create_consumer_check(&record.consumer, &err) != REPLOG_OK) {
+    if (consumer_decode_settings(kind, (struct slice){bytes, size_bytes}, &record, &err)) {
         server_refuse_request(call, err.text);
         return;
     }
     if (record.consumer.holds) forward_log_call(call, bytes, size_bytes);
     change(call, bytes, size_bytes, &record, false, 0);
+}
+
+static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    configure(call, bytes, size_bytes, CONSUMER_CREATE);
+}
+
+static void set_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    configure(call, bytes, size_bytes, CONSUMER_SET);
 }
 
 static void commit_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -91,6 +98,7 @@ static void delete_message(struct rpc_call *call, const uint8_t *bytes, size_t s
 }
 
 const struct rpc_handlers create_consumer_handlers = {.message = create_message};
+const struct rpc_handlers set_consumer_handlers = {.message = set_message};
 const struct rpc_handlers commit_position_handlers = {.message = commit_message};
 const struct rpc_handlers delete_consumer_handlers = {.message = delete_message};
 
@@ -129,7 +137,7 @@ static void answer_list(struct task *task) {
             unary_fail(u, &err);
             return;
         }
-        list_consumers_encode(&out, &one);
+        list_consumers_encode(&out, &one, &l->consumers[i].policy);
     }
     unary_answer(u, &out);
 }

@@ -42,9 +42,9 @@ extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint
 
 /* ---- consumer_service.c */
 
-extern const struct rpc_handlers create_consumer_handlers, commit_position_handlers,
-    delete_consumer_handlers, list_consumers_handlers, close_session_handlers,
-    list_sessions_handlers;
+extern const struct rpc_handlers create_consumer_handlers, set_consumer_handlers,
+    commit_position_handlers, delete_consumer_handlers, list_consumers_handlers,
+    close_session_handlers, list_sessions_handlers;
 /* Returns true if records that a consumer of the default log has not processed were dropped or
  * given up. */
 bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer);

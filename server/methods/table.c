@@ -77,6 +77,9 @@ static const struct method table[] = {
      &retry_jobs_handlers, NULL},
     {LOGS "SkipJob", ROLE_READ, METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS,
      &skip_job_handlers, NULL},
+    {LOGS "SetConsumer", ROLE_APPEND,
+     METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_SETS_CONSUMER,
+     &set_consumer_handlers, NULL},
     {LOGS "ListTimers", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_timers_handlers, NULL},
     {LOGS "CancelTimer", ROLE_APPEND, METHOD_LEADER | METHOD_OF_LOGS, &cancel_timer_handlers, NULL},
 

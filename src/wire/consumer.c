@@ -7,7 +7,56 @@
 #include "replog.pb-c.h"
 #include "wire/message.h"
 #include "wire/request.h"
-#include "wire/request.h"
+
+/* ---- Policies */
+
+static const struct job_policy no_policy;
+
+static Replog__V1__Backoff backoff_of(const struct job_policy *p) {
+    return MESSAGE(backoff, .n_delays_ms = p->n_backoff, .delays_ms = (uint32_t *)p->backoff_ms);
+}
+
+/* Copies the settings that have a length. `backoff` may be NULL. */
+static replog_status fill_policy(struct job_policy *p, const Replog__V1__Backoff *backoff,
+                                 const char *dead_letter, replog_error *err) {
+    size_t n = backoff ? backoff->n_delays_ms : 0;
+    if (n > REPLOG_MAX_BACKOFF_STEPS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, BACKOFF_TOO_LONG, n,
+                         REPLOG_MAX_BACKOFF_STEPS);
+    if (dead_letter[0] && !name_is_valid(slice_of_text(dead_letter)))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, DEAD_LETTER_INVALID);
+    if (n) memcpy(p->backoff_ms, backoff->delays_ms, n * sizeof *p->backoff_ms);
+    p->n_backoff = (uint8_t)n;
+    MESSAGE_TEXT(p->dead_letter, dead_letter);
+    return REPLOG_OK;
+}
+
+static replog_status take_policy(struct job_policy *p, const Replog__V1__Consumer *m,
+                                 replog_error *err) {
+    *p = (struct job_policy){.time_limit_ms = m->time_limit_ms, .is_paused = m->paused};
+    return fill_policy(p, m->backoff, m->dead_letter, err);
+}
+
+replog_status consumer_check_number(enum job_setting setting, uint64_t n, replog_error *err) {
+    bool is_short = n && n < REPLOG_MIN_LEASE_MS;
+    if (setting == SETTING_LEASE && (is_short || n > REPLOG_MAX_LEASE_MS))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "lease_ms is %" PRIu64 ": use %u to %u. A worker renews the lease of a "
+                         "long job",
+                         n, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS);
+    if (setting == SETTING_ATTEMPTS && n > REPLOG_MAX_ATTEMPTS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "attempts is %" PRIu64 ", limit %u", n,
+                         REPLOG_MAX_ATTEMPTS);
+    if (setting == SETTING_TIME_LIMIT && (is_short || n > REPLOG_MAX_TIME_LIMIT_MS))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the time limit is %" PRIu64 " ms: use %u to %u, or 0 for none", n,
+                         REPLOG_MIN_LEASE_MS, REPLOG_MAX_TIME_LIMIT_MS);
+    if (setting == SETTING_BACKOFF && n > REPLOG_MAX_BACKOFF_MS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a delay of the backoff is %" PRIu64 " ms, limit %u: shorten it", n,
+                         REPLOG_MAX_BACKOFF_MS);
+    return REPLOG_OK;
+}
 
 /* ---- Consumer */
 
@@ -26,26 +75,30 @@ void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out)
 }
 
 static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v3 *consumer,
-                         bool has_jobs) {
+                         const struct job_policy *policy, bool has_jobs) {
     const replog_consumer *base = &consumer->base;
     const replog_sharing *sharing = &consumer->sharing;
     const replog_job_counts *n = &consumer->jobs;
     Replog__V1__JobCounts jobs = MESSAGE(job_counts, .waiting = n->waiting, .open = n->open,
                                          .parked = n->parked, .oldest_ms = n->oldest_ms);
-    Replog__V1__Consumer m =
-        MESSAGE(consumer, .name = (char *)base->name, .next_seq = base->next_seq,
-                .hold = base->hold, .hold_limit_bytes = base->hold_limit_bytes, .lost = base->lost,
-                .deleted = base->deleted, .lag = consumer->lag, .shared = sharing->shared,
-                .ordered = sharing->ordered, .lease_ms = sharing->lease_ms,
-                .attempts = sharing->attempts, .jobs = has_jobs ? &jobs : NULL);
+    Replog__V1__Backoff backoff = backoff_of(policy);
+    Replog__V1__Consumer m = MESSAGE(
+        consumer, .name = (char *)base->name, .next_seq = base->next_seq, .hold = base->hold,
+        .hold_limit_bytes = base->hold_limit_bytes, .lost = base->lost, .deleted = base->deleted,
+        .lag = consumer->lag, .shared = sharing->shared, .ordered = sharing->ordered,
+        .lease_ms = sharing->lease_ms, .attempts = sharing->attempts,
+        .jobs = has_jobs ? &jobs : NULL, .time_limit_ms = policy->time_limit_ms,
+        .backoff = policy->n_backoff ? &backoff : NULL, .dead_letter = (char *)policy->dead_letter,
+        .paused = policy->is_paused);
     message_pack_field(out, number, &m.base);
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, false);
+    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, &no_policy, false);
 }
 
-static void take_consumer(replog_consumer_v3 *consumer, const Replog__V1__Consumer *m) {
+static bool take_consumer(replog_consumer_v3 *consumer, struct job_policy *policy,
+                          const Replog__V1__Consumer *m) {
     *consumer = (replog_consumer_v3){.base = {.next_seq = m->next_seq,
                                               .hold = m->hold,
                                               .hold_limit_bytes = m->hold_limit_bytes,
@@ -57,47 +110,80 @@ static void take_consumer(replog_consumer_v3 *consumer, const Replog__V1__Consum
     if (m->jobs)
         consumer->jobs = (replog_job_counts){m->jobs->waiting, m->jobs->open, m->jobs->parked,
                                              m->jobs->oldest_ms};
+    return take_policy(policy, m, NULL) == REPLOG_OK;
 }
 
-static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consumer) {
+static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consumer,
+                         struct job_policy *policy) {
     struct unpacked u = {0};
-    take_consumer(consumer,
-                  MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
-    return message_finish(&u) && field->wire_type == PB_BYTES;
+    bool ok = take_consumer(
+        consumer, policy, MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
+    return message_finish(&u) && ok && field->wire_type == PB_BYTES;
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
     replog_consumer_v3 whole;
-    bool ok = decode_whole(field, &whole);
+    bool ok = decode_whole(field, &whole, &(struct job_policy){0});
     *consumer = whole.base;
     return ok;
 }
 
 /* ---- Requests */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer) {
+void create_consumer_encode_with(struct buffer *out, const replog_consumer_v3 *consumer,
+                                 const struct job_policy *policy) {
     encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER,
                  &(replog_consumer_v3){.base = consumer->base, .sharing = consumer->sharing},
-                 false);
+                 policy, false);
+}
+
+void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer) {
+    create_consumer_encode_with(out, consumer, &no_policy);
+}
+
+static replog_status take_name(struct consumer *c, const char *name, replog_error *err) {
+    MESSAGE_TEXT(c->name, name);
+    if (name_is_valid(slice_of_text(name))) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "a consumer needs a name: " NAME_RULES);
+}
+
+static replog_status finish_request(struct unpacked *u, replog_status status, replog_error *err) {
+    if (message_finish(u)) return status;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "the request is malformed, or has a NUL in a name: " NAME_RULES);
+}
+
+static replog_status decode_create(struct slice request, struct consumer *c, replog_error *err) {
+    struct unpacked u = {0};
+    const Replog__V1__Consumer *m =
+        MESSAGE_UNPACK(&u, create_consumer_request, request.data, request.size_bytes)->consumer;
+    replog_status status = take_name(c, m ? m->name : "", err);
+    if (m && status == REPLOG_OK) {
+        c->next_seq = m->next_seq;
+        c->holds = m->hold || m->shared;
+        c->is_shared = m->shared;
+        c->is_ordered = m->ordered;
+        c->lease_ms = m->lease_ms;
+        c->attempts = m->attempts;
+        c->hold_limit_bytes = m->hold_limit_bytes;
+        status = take_policy(&c->policy, m, err);
+    }
+    return finish_request(&u, status, err);
 }
 
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record) {
-    struct unpacked u = {.accepts = name_is_valid};
-    const Replog__V1__CreateConsumerRequest *m =
-        MESSAGE_UNPACK(&u, create_consumer_request, bytes, size_bytes);
     *record = (struct consumer_record){.change = CONSUMER_CREATE};
-    if (m->consumer) {
-        MESSAGE_TEXT(record->consumer.name, m->consumer->name);
-        record->consumer.next_seq = m->consumer->next_seq;
-        record->consumer.holds = m->consumer->hold || m->consumer->shared;
-        record->consumer.is_shared = m->consumer->shared;
-        record->consumer.is_ordered = m->consumer->ordered;
-        record->consumer.lease_ms = m->consumer->lease_ms;
-        record->consumer.attempts = m->consumer->attempts;
-        record->consumer.hold_limit_bytes = m->consumer->hold_limit_bytes;
-    }
-    return message_finish(&u) && record->consumer.name[0];
+    return decode_create((struct slice){bytes, size_bytes}, &record->consumer, NULL) == REPLOG_OK;
+}
+
+static replog_status check_numbers(const struct consumer *c, replog_error *err) {
+    replog_status status = consumer_check_number(SETTING_LEASE, c->lease_ms, err);
+    if (!status) status = consumer_check_number(SETTING_ATTEMPTS, c->attempts, err);
+    if (!status) status = consumer_check_number(SETTING_TIME_LIMIT, c->policy.time_limit_ms, err);
+    for (unsigned i = 0; !status && i < c->policy.n_backoff; i++)
+        status = consumer_check_number(SETTING_BACKOFF, c->policy.backoff_ms[i], err);
+    return status;
 }
 
 replog_status create_consumer_check(const struct consumer *c, replog_error *err) {
@@ -108,14 +194,79 @@ replog_status create_consumer_check(const struct consumer *c, replog_error *err)
     if (c->is_shared && c->hold_limit_bytes)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "a shared consumer keeps all unfinished jobs: remove the hold limit");
-    if (c->lease_ms && (c->lease_ms < REPLOG_MIN_LEASE_MS || c->lease_ms > REPLOG_MAX_LEASE_MS))
+    if (c->policy.is_paused)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "lease_ms is %" PRIu32 ": use %u to %u. A worker renews the lease of a "
-                         "long job",
-                         c->lease_ms, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS);
-    if (c->attempts > REPLOG_MAX_ATTEMPTS)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "attempts is %" PRIu32 ", limit %u",
-                         c->attempts, REPLOG_MAX_ATTEMPTS);
+                         "a consumer cannot be created paused: call SetConsumer afterwards");
+    if (!c->is_shared && job_policy_is_set(&c->policy))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "time_limit_ms, backoff and dead_letter are settings of a shared consumer: "
+            "set shared, too");
+    return check_numbers(c, err);
+}
+
+#define CASE_IF(setting, name)                                                                     \
+    (p->changed & (setting) ? REPLOG__V1__SET_CONSUMER_REQUEST__NEW_##name : 0)
+
+void set_consumer_encode_request(struct buffer *out, const struct consumer *c) {
+    const struct job_policy *p = &c->policy;
+    Replog__V1__Backoff backoff = backoff_of(p);
+    Replog__V1__SetConsumerRequest m =
+        MESSAGE(set_consumer_request, .name = (char *)c->name, .lease_ms = c->lease_ms,
+                .attempts = c->attempts, .time_limit_ms = p->time_limit_ms,
+                .dead_letter = (char *)p->dead_letter, .paused = p->is_paused);
+    m.new_lease_case = CASE_IF(SETTING_LEASE, LEASE_LEASE_MS);
+    m.new_attempts_case = CASE_IF(SETTING_ATTEMPTS, ATTEMPTS_ATTEMPTS);
+    m.new_time_limit_case = CASE_IF(SETTING_TIME_LIMIT, TIME_LIMIT_TIME_LIMIT_MS);
+    m.new_dead_letter_case = CASE_IF(SETTING_DEAD_LETTER, DEAD_LETTER_DEAD_LETTER);
+    m.new_paused_case = CASE_IF(SETTING_PAUSED, PAUSED_PAUSED);
+    if (p->changed & SETTING_BACKOFF) m.backoff = &backoff;
+    message_pack(out, &m.base);
+}
+
+static replog_status decode_set(struct slice request, struct consumer *c, replog_error *err) {
+    struct unpacked u = {0};
+    const Replog__V1__SetConsumerRequest *m =
+        MESSAGE_UNPACK(&u, set_consumer_request, request.data, request.size_bytes);
+    struct job_policy *p = &c->policy;
+    c->is_shared = c->holds = true;
+    c->lease_ms = m->lease_ms;
+    c->attempts = m->attempts;
+    p->time_limit_ms = m->time_limit_ms;
+    p->is_paused = m->paused;
+    if (m->new_lease_case) p->changed |= SETTING_LEASE;
+    if (m->new_attempts_case) p->changed |= SETTING_ATTEMPTS;
+    if (m->new_time_limit_case) p->changed |= SETTING_TIME_LIMIT;
+    if (m->backoff) p->changed |= SETTING_BACKOFF;
+    if (m->new_dead_letter_case) p->changed |= SETTING_DEAD_LETTER;
+    if (m->new_paused_case) p->changed |= SETTING_PAUSED;
+    replog_status status = take_name(c, m->name, err);
+    if (!status)
+        status = fill_policy(p, m->backoff, m->new_dead_letter_case ? m->dead_letter : "", err);
+    if (!status && !p->changed)
+        status =
+            error_set(err, REPLOG_INVALID_ARGUMENT, "nothing to change: give at least one setting");
+    return finish_request(&u, status, err);
+}
+
+replog_status consumer_decode_settings(enum consumer_change change, struct slice request,
+                                       struct consumer_record *record, replog_error *err) {
+    struct consumer *c = &record->consumer;
+    bool is_set = change == CONSUMER_SET;
+    *record = (struct consumer_record){.change = change};
+    replog_status status = is_set ? decode_set(request, c, err) : decode_create(request, c, err);
+    if (!status) status = is_set ? check_numbers(c, err) : create_consumer_check(c, err);
+    if (status || !job_policy_is_set(&c->policy)) return status;
+    struct slice log = request_log(request.data, request.size_bytes);
+    if (log.size_bytes == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a consumer of the default log %s: use a named log",
+                         is_set ? "cannot be changed or paused"
+                                : "has no time limit, backoff or dead-letter log");
+    if (slice_compare(log, slice_of_text(c->policy.dead_letter)) == 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the dead-letter log is the consumer's own log, where its jobs would run "
+                         "again: name another log");
     return REPLOG_OK;
 }
 
@@ -153,22 +304,30 @@ bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
     return message_finish(&u) && record->consumer.name[0];
 }
 
-/* ---- Replies: both have the consumer in the same field. */
+/* ---- Replies: all have the consumer in the same field. */
 
 _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_COMMIT_POSITION_REPLY_CONSUMER,
                "CreateConsumerReply and CommitPositionReply are alike");
+_Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_SET_CONSUMER_REPLY_CONSUMER,
+               "CreateConsumerReply and SetConsumerReply are alike");
 
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer) {
-    encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, false);
+void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer,
+                           const struct job_policy *policy) {
+    encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, policy, false);
 }
 
 bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer) {
+    return consumer_decode_reply_with(bytes, size_bytes, consumer, &(struct job_policy){0});
+}
+
+bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes,
+                                replog_consumer_v3 *consumer, struct job_policy *policy) {
     struct unpacked u = {0};
     const Replog__V1__CreateConsumerReply *m =
         MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
     *consumer = (replog_consumer_v3){0};
-    if (m->consumer) take_consumer(consumer, m->consumer);
-    return message_finish(&u) && consumer->base.name[0];
+    bool ok = m->consumer && take_consumer(consumer, policy, m->consumer);
+    return message_finish(&u) && ok && consumer->base.name[0];
 }
 
 /* ---- Changes in two calls */
@@ -212,14 +371,21 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
     return false;
 }
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer) {
-    encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, consumer->sharing.shared);
+void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
+                           const struct job_policy *policy) {
+    encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, policy,
+                 consumer->sharing.shared);
 }
 
 bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer) {
+    return list_consumers_decode_with(at, consumer, &(struct job_policy){0});
+}
+
+bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
+                                struct job_policy *policy) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
-    at->failed = !decode_whole(&f, consumer);
+    at->failed = !decode_whole(&f, consumer, policy);
     return !at->failed;
 }
 

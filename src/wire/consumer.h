@@ -10,10 +10,14 @@
 #include "record/control_record.h"
 
 /* Text of the error after name_is_valid has returned false. */
-#define NAME_RULES "a name has 1 to 128 characters: letters, digits, and .-_:/@+=#"
+#define NAME_RULES          "a name has 1 to 128 characters: letters, digits, and .-_:/@+=#"
+#define DEAD_LETTER_INVALID "invalid name of the dead-letter log: " NAME_RULES
+#define BACKOFF_TOO_LONG    "the backoff has %zu delays, limit %u: omit some. The last one repeats"
 
 /* ---- Consumer */
 
+/* Checks a setting, or one delay of a backoff. INVALID_ARGUMENT: it is beyond its limits. */
+replog_status consumer_check_number(enum job_setting setting, uint64_t n, replog_error *err);
 /* Copies the fields that a consumer of the log has. Its `lost` also depends on the log. */
 void consumer_from_record(const struct consumer *consumer, replog_consumer *out);
 /* Does the same, with its settings as a shared consumer. */
@@ -22,15 +26,24 @@ void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out)
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer);
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
 
-/* ---- CreateConsumer, CommitPosition, DeleteConsumer: the requests become CONSUMER records. Each
- * decoder also returns false if the name is not valid. */
+/* ---- CreateConsumer, SetConsumer, CommitPosition, DeleteConsumer: the requests become CONSUMER
+ * records. Each decoder also returns false if the name is not valid. */
 
 void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer);
+/* Does the same with a policy, like the other functions that end in _with. */
+void create_consumer_encode_with(struct buffer *out, const replog_consumer_v3 *consumer,
+                                 const struct job_policy *policy);
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
 /* Checks the settings of a decoded request. INVALID_ARGUMENT: they contradict each other, or are
  * beyond a limit. */
 replog_status create_consumer_check(const struct consumer *consumer, replog_error *err);
+/* Encodes the name, and the settings in policy.changed. */
+void set_consumer_encode_request(struct buffer *out, const struct consumer *consumer);
+/* Decodes a request for CONSUMER_CREATE or CONSUMER_SET, and makes all checks, also those that
+ * concern its log. Returns INVALID_ARGUMENT if one fails. */
+replog_status consumer_decode_settings(enum consumer_change change, struct slice request,
+                                       struct consumer_record *record, replog_error *err);
 /* Where a position comes from. 0: unknown. */
 struct position_origin {
     uint64_t cluster_id;
@@ -43,9 +56,12 @@ bool commit_position_decode_request(const uint8_t *bytes, size_t size_bytes,
 void delete_consumer_encode_request(struct buffer *out, const char *name);
 bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
-/* Encodes the reply to CreateConsumer or CommitPosition. */
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer);
+/* Encodes the reply to CreateConsumer, SetConsumer or CommitPosition. */
+void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer,
+                           const struct job_policy *policy);
 bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer);
+bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes,
+                                replog_consumer_v3 *consumer, struct job_policy *policy);
 
 /* ---- The fields for a seek or a deletion in two calls. The encoders add to a message. */
 
@@ -58,10 +74,13 @@ uint64_t prepared_decode_reply(struct slice reply);
 
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer);
+void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
+                           const struct job_policy *policy);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
 bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer);
+bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
+                                struct job_policy *policy);
 
 /* ---- Sessions with a name */
 

@@ -15,6 +15,18 @@ void message_pack_field(struct buffer *out, uint32_t number, const ProtobufCMess
     message_pack(out, message);
 }
 
+/* Returns true if a list has only numbers of 32 bits. It may be packed. */
+static bool has_small_numbers(const struct pb_field *f) {
+    if (f->wire_type != PB_BYTES) return pb_get_u32(f, &(uint32_t){0});
+    unsigned shift = 0;
+    for (size_t i = 0; i < f->bytes.size_bytes; i++) {
+        uint8_t byte = f->bytes.data[i];
+        if (shift == 28 && byte > 0x0f) return false;
+        shift = byte & 0x80 ? shift + 7 : 0;
+    }
+    return shift == 0;
+}
+
 /* Returns false for input that protobuf-c would accept with another meaning: it ends a string at a
  * NUL, drops the high bits of a number, reads any wire type as a bool, and forgets the numbers in
  * the first part of a message that comes in two. No message contains itself, so the depth of the
@@ -39,7 +51,7 @@ static bool is_exact(const struct unpacked *u, const ProtobufCMessageDescriptor 
         else if (d->type == PROTOBUF_C_TYPE_UINT64 && is_list)
             ok = pb_get_u64_list(&f, NULL, 0, &number);
         else if (d->type == PROTOBUF_C_TYPE_UINT32)
-            ok = pb_get_u32(&f, &number);
+            ok = is_list ? has_small_numbers(&f) : pb_get_u32(&f, &number);
         else if (d->type == PROTOBUF_C_TYPE_ENUM)
             ok = pb_get_u32(&f, &number) &&
                  protobuf_c_enum_descriptor_get_value(d->descriptor, (int)number);

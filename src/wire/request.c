@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "replog.pb-c.h"
 #include "wire/consumer.h"
+#include "wire/message.h"
 
 bool request_find(struct slice message, uint32_t number, struct pb_field *field) {
     if (message.size_bytes == 0) return false; /* `data` may be NULL */
@@ -107,7 +108,18 @@ static void describe_field(const ProtobufCFieldDescriptor *type, const struct pb
         (void)snprintf(text + n, size - n, "%s%s=%" PRIu64, space, type->name, f->value);
 }
 
-/* Calls describe_field for the known fields, also of a message within the message. */
+/* Writes the delays of a Backoff; none if it restores the default. */
+static void describe_backoff(struct slice message, char *text, size_t size) {
+    struct unpacked u = {0};
+    const Replog__V1__Backoff *m = MESSAGE_UNPACK(&u, backoff, message.data, message.size_bytes);
+    size_t n = strlen(text);
+    n += (size_t)snprintf(text + n, size - n, "%sbackoff=", n ? " " : "");
+    for (size_t i = 0; i < m->n_delays_ms && n < size; i++)
+        n += (size_t)snprintf(text + n, size - n, "%s%" PRIu32, i ? "," : "", m->delays_ms[i]);
+    (void)message_finish(&u);
+}
+
+/* Describes the known fields, also of the messages within the message. None contains itself. */
 static void describe_fields(const ProtobufCMessageDescriptor *type, struct slice message,
                             char *text, size_t size) {
     struct pb_reader r = pb_read(message.data, message.size_bytes);
@@ -116,12 +128,10 @@ static void describe_fields(const ProtobufCMessageDescriptor *type, struct slice
             protobuf_c_message_descriptor_get_field(type, f.number);
         if (field && field->type != PROTOBUF_C_TYPE_MESSAGE) describe_field(field, &f, text, size);
         if (!field || field->type != PROTOBUF_C_TYPE_MESSAGE || f.wire_type != PB_BYTES) continue;
-        struct pb_reader inner = pb_read(f.bytes.data, f.bytes.size_bytes);
-        for (struct pb_field g; pb_next(&inner, &g);) {
-            const ProtobufCFieldDescriptor *part =
-                protobuf_c_message_descriptor_get_field(field->descriptor, g.number);
-            if (part) describe_field(part, &g, text, size);
-        }
+        if (field->descriptor == &replog__v1__backoff__descriptor)
+            describe_backoff(f.bytes, text, size);
+        else
+            describe_fields(field->descriptor, f.bytes, text, size);
     }
 }
 

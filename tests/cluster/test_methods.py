@@ -90,6 +90,7 @@ def use_jobs(call):
     call("SkipJob", consumer="workers", seq=leases[0].seq)
     equal(call("RetryJobs", consumer="workers").retried, 1, "RetryJobs")
     wait(lambda: jobs() == [(leases[1].seq, call.pb.PENDING)], T, "one job waits")
+    equal(call("SetConsumer", name="workers", attempts=9).consumer.attempts, 9, "SetConsumer")
     call("DeleteConsumer", name="workers")
 
 

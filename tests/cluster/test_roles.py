@@ -15,7 +15,7 @@ LOGS = ["Status", "ListLogs"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
         "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
-          "CreateConsumer", "DeleteConsumer", "CancelTimer"]
+          "CreateConsumer", "SetConsumer", "DeleteConsumer", "CancelTimer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")
 TOKEN = "correct horse battery staple"
 

@@ -30,7 +30,7 @@ REQUESTS = {
     "PreviewSetLog": {"retain_ms": 1}, "GetMany": {"keys": [b"k"]},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
-    "ListTimers": {}, "CancelTimer": {"seq": 1},
+    "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {},
 }
@@ -255,6 +255,22 @@ def test_a_worker_needs_the_rights_to_its_jobs_and_to_its_results(t):
         check(ann.put("ann/1", b"r", job=leases[2]) and bob.put("bob/1", b"r", job=leases[1]), "ok")
 
 
+def test_a_dead_letter_log_needs_the_right_to_append(t):
+    shop = Shop(t)
+    shop.fill("shared", "ann/1", "ann/2", "bob/1")
+    for node in (shop.leader, shop.follower):
+        ann, name = shop.caller("ann", node), f"ann/{node.id}"
+        own = Jobs(ann, "ann/1", name).create(dead_letter="ann/2")
+        for log in ("shared", "bob/1", "bob/missing"):
+            for call in (own.set, Jobs(ann, "ann/1", "new").create):
+                fails(lambda: call(dead_letter=log), DENIED, f'"append {log}"')
+        equal([own.set(dead_letter=log).dead_letter for log in ("", "ann/2")], ["", "ann/2"], "set")
+        for log in ("shared", "bob/1"):
+            Jobs(shop.admin, log, name).create()
+            fails(lambda: Jobs(ann, log, name).set(dead_letter="ann/2"), DENIED, f'"append {log}"')
+    equal(shop.leader.log().count("=SetConsumer caller=ann"), 4, "the logged calls")
+
+
 def test_a_name_with_the_same_hash_reaches_no_other_log(t):
     foreign, twin = "hlibblidgcihmgfn", "nfnppceaeifjhodm"
     shop = Shop(t, size=1)
@@ -263,7 +279,8 @@ def test_a_name_with_the_same_hash_reaches_no_other_log(t):
     ann = shop.caller("ann", shop.leader)
     fails(lambda: ann.create(twin), "INVALID_ARGUMENT", "hash")
     for name in ("Append", "Read", "Get", "Scan", "ListConsumers", "CreateConsumer",
-                 "CommitPosition", "DeleteConsumer", "Truncate", "SetLog", "DeleteLog"):
+                 "CommitPosition", "DeleteConsumer", "SetConsumer", "Truncate", "SetLog",
+                 "DeleteLog"):
         fails(lambda: ann.open(name, log=twin, **REQUESTS[name]), "NOT_FOUND")
     equal([c.name for c in shop.admin("ListConsumers", log=foreign).consumers], ["mailer"],
           "the consumers of the other log")

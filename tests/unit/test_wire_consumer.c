@@ -2,6 +2,7 @@
  * directions, invalid names, hostile bytes. */
 #include "replog.pb-c.h"
 #include "wire/consumer.h"
+#include "wire/request.h"
 #include "wire_reference.h"
 
 static const replog_consumer audit = {.name = "audit",
@@ -46,6 +47,41 @@ static void create_consumer(void **state) {
     assert_false(record.consumer.is_given_up); /* only the leader decides that */
     buffer_free(&b);
     assert_false(create_consumer_decode_request(NULL, 0, &record));
+}
+
+static replog_status decode_set(struct slice fields, struct consumer_record *record) {
+    struct buffer b = {0};
+    buffer_append(&b, fields.data, fields.size_bytes);
+    request_encode_log(&b, text("q"));
+    replog_status status =
+        consumer_decode_settings(CONSUMER_SET, (struct slice){b.data, b.size_bytes}, record, NULL);
+    buffer_free(&b);
+    return status;
+}
+
+static void a_set_has_exactly_the_given_settings_also_if_they_are_zero(void **state) {
+    (void)state;
+    for (unsigned changed = 0; changed <= SETTING_ALL; changed++) {
+        struct buffer b = {0};
+        struct consumer_record record;
+        set_consumer_encode_request(
+            &b, &(struct consumer){.name = "w", .policy.changed = (uint8_t)changed});
+        assert_int_equal(decode_set((struct slice){b.data, b.size_bytes}, &record),
+                         changed ? REPLOG_OK : REPLOG_INVALID_ARGUMENT);
+        assert_int_equal(record.consumer.policy.changed, changed);
+        buffer_free(&b);
+    }
+}
+
+static void delays_may_be_packed_and_never_lose_high_bits(void **state) {
+    (void)state;
+    struct consumer_record record;
+    const struct job_policy *p = &record.consumer.policy;
+    assert_int_equal(decode_set(text("\12\1w\52\6\12\2\5\6\10\7"), &record), REPLOG_OK);
+    assert_true(p->n_backoff == 3 && p->backoff_ms[0] == 5 && p->backoff_ms[2] == 7);
+    assert_int_equal(decode_set(text("\12\1w\52\7\12\5\201\200\200\200\20"), &record),
+                     REPLOG_INVALID_ARGUMENT);
+    assert_int_equal(decode_set(text("\12\1w\52\3\12\1\201"), &record), REPLOG_INVALID_ARGUMENT);
 }
 
 static void commit_position(void **state) {
@@ -125,7 +161,7 @@ static void replies_with_one_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
     replog_consumer_v3 got;
-    consumer_encode_reply(&b, &(replog_consumer_v3){.base = audit});
+    consumer_encode_reply(&b, &(replog_consumer_v3){.base = audit}, &(struct job_policy){0});
     Replog__V1__CreateConsumerReply *created =
         reference_unpack(&replog__v1__create_consumer_reply__descriptor, &b);
     assert_audit(created->consumer);
@@ -159,8 +195,10 @@ static void lists_of_consumers(void **state) {
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
     replog_consumer_v3 got;
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = other, .lag = 0});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
+                          &(struct job_policy){0});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = other, .lag = 0},
+                          &(struct job_policy){0});
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -258,6 +296,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
     struct position_origin origin;
     if (create_consumer_decode_request(bytes, size_bytes, &record))
         assert_true(name_is_valid(text(record.consumer.name)));
+    if (decode_set((struct slice){bytes, size_bytes}, &record) == REPLOG_OK)
+        assert_true(name_is_valid(text(record.consumer.name)) && record.consumer.policy.changed);
     if (commit_position_decode_request(bytes, size_bytes, &record, &origin))
         assert_true(name_is_valid(text(record.consumer.name)) && record.consumer.next_seq > 0);
     if (delete_consumer_decode_request(bytes, size_bytes, &record))
@@ -278,8 +318,10 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
+                          &(struct job_policy){0});
+    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
+                          &(struct job_policy){0});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});
@@ -287,12 +329,19 @@ static void damaged_messages_are_safe(void **state) {
     buffer_clear(&b);
     commit_position_encode_request(&b, "audit", 300, true, (struct position_origin){7, 9});
     decode_damaged(&b, decode_all);
+    buffer_clear(&b);
+    const struct job_policy policy = {
+        .changed = SETTING_ALL, .n_backoff = REPLOG_MAX_BACKOFF_STEPS, .dead_letter = "dead"};
+    set_consumer_encode_request(&b, &(struct consumer){.name = "w", .policy = policy});
+    decode_damaged(&b, decode_all);
     buffer_free(&b);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(create_consumer),
+        cmocka_unit_test(a_set_has_exactly_the_given_settings_also_if_they_are_zero),
+        cmocka_unit_test(delays_may_be_packed_and_never_lose_high_bits),
         cmocka_unit_test(commit_position),
         cmocka_unit_test(delete_consumer),
         cmocka_unit_test(invalid_names_are_refused),
