@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/settings.h"
 #include "client/lib/probe.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"
@@ -191,15 +192,6 @@ replog_status replog_committed(replog_client *client, uint32_t timeout_ms, uint6
 
 /* ---- Consumers */
 
-/* Decodes and releases a reply that is a consumer. `result` may be NULL. */
-static replog_status take_consumer(const struct client_reply *reply, const char *method,
-                                   replog_consumer_v3 *result, replog_error *err) {
-    replog_consumer_v3 got;
-    bool valid = consumer_decode_reply(reply->message->data, reply->message->size_bytes, &got);
-    if (valid && result) *result = got;
-    return client_finish_reply(reply, method, valid, err);
-}
-
 /* Makes one call of change_once; the first one if prepared_seq is 0. Version 0.4 rejects its
  * field for a named log, and gets the plain request. It has no shared consumers. */
 static replog_status call_prepared(replog_client *client, const char *log, const char *method,
@@ -246,9 +238,10 @@ static replog_status move_consumer(replog_client *client, const char *log, struc
              : client_unary_in(client, log, "CommitPosition", request, timeout_ms, false, &reply,
                                err);
     buffer_free(request);
-    if (!status) status = take_consumer(&reply, "CommitPosition", &got, err);
-    if (!status && result) *result = got.base;
-    return status;
+    if (status) return status;
+    bool valid = consumer_decode_reply(reply.message->data, reply.message->size_bytes, &got);
+    if (valid && result) *result = got.base;
+    return client_finish_reply(&reply, "CommitPosition", valid, err);
 }
 
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,
@@ -263,17 +256,10 @@ replog_status replog_create_consumer(replog_client *client, const replog_consume
 replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
                                         uint32_t timeout_ms, replog_consumer_v3 *result,
                                         replog_error *err) {
-    const replog_sharing *s = &wanted->sharing;
-    struct buffer request = {0};
-    struct client_reply reply;
-    create_consumer_encode_request(&request, wanted);
-    replog_status status =
-        s->shared || s->ordered || s->lease_ms || s->attempts
-            ? client_unary_of_jobs(client, "Logs/CreateConsumer", &request, timeout_ms, &reply, err)
-            : client_unary_in(client, client_log_of(client), "CreateConsumer", &request, timeout_ms,
-                              false, &reply, err);
-    buffer_free(&request);
-    return status ? status : take_consumer(&reply, "CreateConsumer", result, err);
+    struct whole_consumer c = {.v3 = *wanted};
+    replog_status status = client_create_consumer(client, &c, timeout_ms, err);
+    if (!status && result) *result = c.v3;
+    return status;
 }
 
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
@@ -345,6 +331,22 @@ static replog_status list_all(replog_client *client, const char *log, const char
     *items = list;
     *n = n_items;
     return REPLOG_OK;
+}
+
+static bool next_whole_consumer(struct pb_reader *at, void *item) {
+    struct whole_consumer *c = item;
+    return list_consumers_decode_with(at, &c->v3, &c->policy);
+}
+
+replog_status client_list_consumers(replog_client *client, uint32_t timeout_ms,
+                                    struct whole_consumer **consumers, size_t *n,
+                                    replog_error *err) {
+    void *items;
+    replog_status status =
+        list_all(client, client_log_of(client), "ListConsumers", next_whole_consumer,
+                 sizeof **consumers, timeout_ms, &items, n, err);
+    if (!status) *consumers = items;
+    return status;
 }
 
 static bool next_consumer_v3(struct pb_reader *at, void *item) {

@@ -1,4 +1,6 @@
 /* Names, lists, retries and skips the jobs of a shared consumer. */
+#include "replog/jobs.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +9,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
+#include "client/lib/settings.h"
 #include "wire/request.h"
 #include "wire/work.h"
 
@@ -59,45 +62,123 @@ static replog_status ask(replog_client *client, const char *method, const char *
 
 /* ---- Lists */
 
-struct list {
-    replog_job_info *jobs; /* has room for one more, after the first page */
-    size_t n, capacity;
-    uint64_t next_seq; /* of the next page */
+struct replog_jobs {
+    struct client_scope log; /* a handle of its own, also for the default log */
+    char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    struct blob *page;
+    struct pb_reader at;        /* within `page` */
+    uint64_t next_seq;          /* of the next page; 0: there is none */
+    struct job_details details; /* of the last returned job */
 };
 
-/* Adds the jobs of a page. Pages must ascend and have jobs, so that they end. */
-static replog_status add_page(struct list *l, const struct client_reply *reply, replog_error *err) {
-    struct pb_reader at = pb_read(reply->message->data, reply->message->size_bytes);
-    uint64_t from_seq = l->next_seq;
-    size_t n_before = l->n;
-    bool has_room;
-    l->next_seq = 0;
-    while ((has_room = ARRAY_GROW(l->jobs, l->n, l->capacity)) &&
-           list_jobs_decode(&at, &l->jobs[l->n], &(struct job_details){0}, &l->next_seq))
-        l->n++;
-    bool valid = !at.failed && (!l->next_seq || (l->next_seq > from_seq && l->n > n_before));
-    replog_status status = client_finish_reply(reply, "ListJobs", valid, err);
-    return has_room ? status : error_no_memory(err, "the list");
+/* Replaces the page with the next one. Pages must ascend and have jobs, so that they end. */
+static replog_status fetch_page(replog_jobs *l, uint32_t timeout_ms, replog_error *err) {
+    struct client_reply reply;
+    replog_status status = ask((replog_client *)(void *)&l->log, "Logs/ListJobs", l->consumer,
+                               l->next_seq, timeout_ms, &reply, err);
+    if (status) return status;
+    struct pb_reader first = pb_read(reply.message->data, reply.message->size_bytes), at = first;
+    struct job_details details;
+    uint64_t next_seq = 0;
+    bool has_jobs = false;
+    for (replog_job_info job; list_jobs_decode(&at, &job, &details, &next_seq);) has_jobs = true;
+    if (at.failed || (next_seq && (next_seq <= l->next_seq || !has_jobs)))
+        return client_finish_reply(&reply, "ListJobs", false, err);
+    blob_unref(l->page);
+    l->page = reply.message;
+    l->at = first;
+    l->next_seq = next_seq;
+    return REPLOG_OK;
+}
+
+static bool next_in_page(replog_jobs *l, replog_job_info *job) {
+    return list_jobs_decode(&l->at, job, &l->details, &l->next_seq);
+}
+
+/* Fills a list with its first page. Takes no reference to the client. */
+static replog_status begin_list(replog_jobs *l, replog_client *log, const char *consumer,
+                                uint32_t timeout_ms, replog_error *err) {
+    *l = (replog_jobs){.log.owner = client_of(log)};
+    replog_status status = client_check_consumer_name(consumer, err);
+    if (status) return status;
+    snprintf(l->log.log, sizeof l->log.log, "%s", client_log_of(log));
+    snprintf(l->consumer, sizeof l->consumer, "%s", consumer);
+    return fetch_page(l, timeout_ms, err);
 }
 
 replog_status replog_list_jobs(replog_client *client, const char *consumer, uint32_t timeout_ms,
                                replog_job_info **jobs, size_t *n, replog_error *err) {
     uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
-    struct list l = {0};
-    replog_status status;
-    do {
-        struct client_reply reply;
-        status = ask(client, "Logs/ListJobs", consumer, l.next_seq, client_left_ms(deadline_ms),
-                     &reply, err);
-        if (!status) status = add_page(&l, &reply, err);
-    } while (!status && l.next_seq);
+    replog_job_info *all = NULL;
+    size_t n_all = 0, capacity = 0;
+    replog_jobs l;
+    replog_status status = begin_list(&l, client, consumer, timeout_ms, err);
+    while (!status) {
+        if (!ARRAY_GROW(all, n_all, capacity))
+            status = error_no_memory(err, "the list");
+        else if (next_in_page(&l, &all[n_all]))
+            n_all++;
+        else if (l.next_seq)
+            status = fetch_page(&l, client_left_ms(deadline_ms), err);
+        else
+            break;
+    }
+    blob_unref(l.page);
     if (status) {
-        free(l.jobs);
+        free(all);
         return status;
     }
-    *jobs = l.jobs;
-    *n = l.n;
+    *jobs = all;
+    *n = n_all;
     return REPLOG_OK;
+}
+
+replog_status replog_jobs_open(replog_client *log, const char *consumer, uint32_t timeout_ms,
+                               replog_jobs **jobs, replog_error *err) {
+    replog_jobs *l = malloc(sizeof *l);
+    if (!l) return error_no_memory(err, "a list of jobs");
+    atomic_fetch_add(&client_of(log)->refs, 1);
+    replog_status status = begin_list(l, log, consumer, timeout_ms, err);
+    if (status)
+        replog_jobs_close(l);
+    else
+        *jobs = l;
+    return status;
+}
+
+replog_status replog_jobs_next(replog_jobs *l, uint32_t timeout_ms, replog_job_info *job,
+                               replog_error *err) {
+    replog_status status = client_check_open(l->log.owner, err);
+    while (!status && !next_in_page(l, job)) {
+        if (!l->next_seq) return error_set(err, REPLOG_NOT_FOUND, "there are no more jobs");
+        status = fetch_page(l, timeout_ms, err);
+    }
+    if (status != REPLOG_NOT_FOUND) return status;
+    if (err) err->status = REPLOG_FAILED_PRECONDITION; /* NOT_FOUND would mean the end */
+    return REPLOG_FAILED_PRECONDITION;
+}
+
+const char *replog_jobs_worker(const replog_jobs *l) {
+    return l->details.worker;
+}
+
+const char *replog_jobs_reason(const replog_jobs *l) {
+    return l->details.reason;
+}
+
+uint64_t replog_jobs_due(const replog_jobs *l) {
+    return l->details.due_us;
+}
+
+uint64_t replog_jobs_leased(const replog_jobs *l) {
+    return l->details.leased_us;
+}
+
+void replog_jobs_close(replog_jobs *l) {
+    if (!l) return;
+    if (!client_is_inherited(l->log.owner)) client_unref(l->log.owner);
+    blob_unref(l->page);
+    free(l);
 }
 
 /* ---- Changes */
@@ -134,4 +215,22 @@ replog_status replog_skip_job(replog_client *client, const char *consumer, uint6
     if (ask(client, "Logs/SkipJob", consumer, seq, timeout_ms, &reply, &why))
         return refusal(&reply, &why, err);
     return client_finish_reply(&reply, "SkipJob", true, err);
+}
+
+replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, uint32_t timeout_ms,
+                                      uint64_t *n_skipped, replog_error *err) {
+    struct jobs_ask q = {.is_parked = true};
+    struct buffer request = {0};
+    struct client_reply reply;
+    uint64_t n;
+    replog_status status = client_check_consumer_name(consumer, err);
+    if (status) return status;
+    snprintf(q.consumer, sizeof q.consumer, "%s", consumer);
+    jobs_encode_request(&request, &q);
+    status = client_unary_of_new_jobs(log, "Logs/SkipJob", "skipping all parked jobs", &request,
+                                      timeout_ms, &reply, err);
+    if (status) return status;
+    bool valid = retry_jobs_decode_reply(reply.message->data, reply.message->size_bytes, &n);
+    if (valid && n_skipped) *n_skipped = n;
+    return client_finish_reply(&reply, "SkipJob", valid, err);
 }

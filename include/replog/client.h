@@ -484,7 +484,7 @@ typedef struct replog_sharing {
     bool shared;
     bool ordered;      /* a job waits until all earlier ones with its key are finished */
     uint32_t lease_ms; /* a job returns if its worker is silent for this time; 0 means 30000 */
-    uint32_t attempts; /* a job is parked after this number of leases; 0 means 5 */
+    uint32_t attempts; /* a job is parked after this number of failures; 0 means 5 */
 } replog_sharing;
 typedef struct replog_job_counts {
     uint64_t waiting;   /* records that have not become open jobs yet */
@@ -519,11 +519,11 @@ replog_status replog_delete_consumer(replog_client *client, const char *name, ui
 /* ---- Jobs: the records of a shared consumer. replog/worker.h has the workers that process them
  *
  * NOT_FOUND: there is no such consumer. FAILED_PRECONDITION: it is not shared. UNIMPLEMENTED: a
- * member is too old for jobs. */
+ * member is too old for jobs. replog/jobs.h has further settings, and the details of jobs. */
 
 typedef struct replog_job {
     replog_entry entry; /* a PUT or DELETE */
-    uint32_t attempt;   /* 1 for its first lease */
+    uint32_t attempt;   /* 1 for its first lease; rises with each failure */
     uint64_t token;     /* identifies the lease, and rises with each one of this job */
 } replog_job;
 #define REPLOG_JOB_ID_BYTES 42 /* of the longest id of a job, with its NUL */
@@ -541,7 +541,7 @@ typedef struct replog_job_info {
     uint64_t seq;
     uint64_t time_us; /* of its append, in microseconds since 1970 */
     replog_job_state state;
-    uint32_t attempts; /* leases so far */
+    uint32_t attempts; /* its failures, and a running lease */
 } replog_job_info;
 
 /* Returns the open and parked jobs in the order of their seqs, in an array that the caller frees
@@ -553,7 +553,8 @@ replog_status replog_list_jobs(replog_client *client, const char *consumer, uint
  * call. NOT_FOUND: there is no such job. FAILED_PRECONDITION: it is not parked. */
 replog_status replog_retry_jobs(replog_client *client, const char *consumer, uint64_t seq,
                                 uint32_t timeout_ms, uint64_t *n_retried, replog_error *err);
-/* Ends an open or parked job without a worker. NOT_FOUND: there is no such job. */
+/* Ends a job without a worker. It is open or parked; in a named log, it may also still wait, from
+ * version 0.6 on. NOT_FOUND: there is no such job. */
 replog_status replog_skip_job(replog_client *client, const char *consumer, uint64_t seq,
                               uint32_t timeout_ms, replog_error *err);
 

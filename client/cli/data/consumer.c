@@ -7,21 +7,34 @@
 #include "base/number.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/data/jobs.h"
+#include "wire/consumer.h"
 
+#pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_consumer[] =
     "usage: replog consumer create NAME [--hold] [--hold-limit SIZE] [--from SEQ]\n"
     "       replog consumer create NAME --shared [--ordered] [--lease-ms MS] [--attempts N]\n"
+    "                              [--time-limit TIME] [--backoff TIMES] [--dead-letter LOG]\n"
+    "       replog consumer set NAME [--lease-ms MS] [--attempts N] [--time-limit TIME]\n"
+    "                           [--backoff TIMES] [--dead-letter LOG | --no-dead-letter]\n"
+    "       replog consumer pause NAME\n"
+    "       replog consumer resume NAME\n"
     "       replog consumer list\n"
     "       replog consumer seek NAME SEQ\n"
     "       replog consumer delete NAME\n"
     "       replog consumer jobs NAME\n"
     "       replog consumer retry NAME [SEQ]\n"
     "       replog consumer skip NAME SEQ\n"
+    "       replog consumer skip NAME --parked\n"
     "\n"
     "A consumer is a named position in the log. 'replog read --consumer NAME' continues there.\n"
     "The records of a shared consumer are jobs instead, which 'replog work NAME' runs.\n"
+    "set, pause and resume need a named log. So do --time-limit, --backoff and --dead-letter,\n"
+    "which imply --shared.\n"
     "\n"
     "  create  begins at the first record of the log. An existing consumer is left as it is\n"
+    "  set     changes the given settings of a shared consumer. All jobs keep their state\n"
+    "  pause   leases no further jobs. Running ones can finish\n"
+    "  resume  ends the pause\n"
     "  list    shows where each consumer is, how far it is behind, and whether it is lost:\n"
     "          records that it has not read were dropped. For a shared one, it also shows\n"
     "          the numbers of jobs, and the age of the oldest one that is waiting or open\n"
@@ -29,9 +42,10 @@ const char help_consumer[] =
     "          its next commit. Stop it before if it has version 0.3, or the cluster has not\n"
     "          reached feature level 3: it could move the consumer on\n"
     "  delete  deletes a consumer, so that it no longer holds back truncation\n"
-    "  jobs    shows the seq, state, attempts and time of each open or parked job\n"
+    "  jobs    shows the seq, state, attempts and time of each open or parked job. In a named\n"
+    "          log, also its worker, its due time or the start of its lease, and the last reason\n"
     "  retry   lets the parked job SEQ begin again, or all parked jobs\n"
-    "  skip    ends an open or parked job without a worker\n"
+    "  skip    ends an open or parked job without a worker; in a named log, also a waiting one\n"
     "\n"
     "      --hold             truncation waits for the consumer\n"
     "      --hold-limit SIZE  the same, but gives it up when it holds back more than SIZE of\n"
@@ -41,10 +55,16 @@ const char help_consumer[] =
     "      --ordered          a job waits until all earlier ones with its key have ended\n"
     "      --lease-ms MS      a job returns if its worker is silent for this time, as in 500ms\n"
     "                         or 5m (default 30s)\n"
-    "      --attempts N       parks a job after N leases (default 5)\n"
+    "      --attempts N       parks a job after N failures (default 5)\n"
+    "      --time-limit TIME  an attempt fails after this time. 0 or none removes the limit\n"
+    "      --backoff TIMES    up to 16 delays between attempts, as in 1s,1m,1h. The last one\n"
+    "                         repeats. 'default' is 1s, doubling up to 5m. Jitter adds up to 25 %\n"
+    "      --dead-letter LOG  moves parked jobs to this existing log, also those parked already\n"
+    "      --no-dead-letter   jobs stay parked again\n"
+    "      --parked           skips all parked jobs\n"
     "\n"
     "JSON:\n"
-    "create, list and seek print one object for each consumer.\n"
+    "create, set, pause, resume, list and seek print one object for each consumer.\n"
     "  name              the name of the consumer\n"
     "  next_seq          the first record that it has not processed\n"
     "  hold              true if truncation waits for it\n"
@@ -56,25 +76,34 @@ const char help_consumer[] =
     "                    consumer, and seek omits them\n"
     "  ordered           true if its jobs keep the order of each key\n"
     "  lease_ms          the duration of a lease\n"
-    "  attempts          the number of leases after which a job is parked\n"
+    "  attempts          the number of failures after which a job is parked\n"
+    "  time_limit_ms     the limit of an attempt. Only if it is set, like the next three\n"
+    "  backoff_ms        an array of delays\n"
+    "  dead_letter       the name of the dead-letter log\n"
+    "  paused            true\n"
     "  waiting           only list, like the next ones: records that are no open jobs yet\n"
     "  open              jobs that are leased or pending\n"
     "  parked            jobs that have had their last attempt\n"
     "  oldest_ms         the age of the oldest job that is waiting or open; 0: none\n"
     "\n"
     "jobs prints one object for each job.\n"
-    "  seq       the seq of its record\n"
-    "  state     pending, leased or parked\n"
-    "  attempts  its leases so far\n"
-    "  time_us   the time of its append, in microseconds since 1970\n"
+    "  seq        the seq of its record\n"
+    "  state      pending, leased or parked\n"
+    "  attempts   its failures, and a running lease\n"
+    "  time_us    the time of its append, in microseconds since 1970\n"
+    "  worker     the process of its present or last lease. Only if known, like the next ones\n"
+    "  leased_us  the start of its lease\n"
+    "  due_us     the end of its delay\n"
+    "  reason     that of its last failure\n"
     "\n"
     "retry prints one object.\n"
     "  name     the name of the consumer\n"
     "  retried  the number of jobs that begin again\n"
     "\n"
     "skip prints one object.\n"
-    "  name     the name of the consumer\n"
-    "  skipped  the seq of the job\n"
+    "  name          the name of the consumer\n"
+    "  skipped       the seq of the job\n"
+    "  skipped_jobs  instead, with --parked: their number\n"
     "\n"
     "delete prints one object.\n"
     "  name     the deleted name\n"
@@ -102,38 +131,39 @@ const char help_session[] =
 
 /* ---- Consumers */
 
-enum { PLAUSIBLE_HOLD_BYTES = 64 << 10, PLAUSIBLE_LEASE_MS = 1000 };
+enum { PLAUSIBLE_HOLD_BYTES = 64 << 10, PLAUSIBLE_MS = 1000 };
 
 /* Only a consumer from a list has its lag and the numbers of its jobs. */
-static void print_consumer(const struct cli *cli, const replog_consumer_v3 *whole, bool is_listed) {
-    const replog_consumer *c = &whole->base;
+static void print_consumer(const struct cli *cli, const struct whole_consumer *whole,
+                           bool is_listed) {
+    const replog_consumer *c = &whole->v3.base;
     struct buffer line = {0};
     if (cli->json) {
         cli_json_consumer(&line, c);
         if (!line.failed) line.size_bytes--; /* the closing brace */
-        if (is_listed) json_number_member(&line, "lag", whole->lag);
+        if (is_listed) json_number_member(&line, "lag", whole->v3.lag);
     } else {
         buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
         if (c->hold && !c->lost) buffer_printf(&line, "\tholds the log");
         if (c->hold_limit_bytes && !c->lost)
             buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
         if (c->lost) buffer_printf(&line, "\tlost");
-        if (is_listed && whole->lag && !c->lost)
-            buffer_printf(&line, "\t%" PRIu64 " %s behind", whole->lag,
+        if (is_listed && whole->v3.lag && !c->lost)
+            buffer_printf(&line, "\t%" PRIu64 " %s behind", whole->v3.lag,
                           cli->log ? "records" : "seqs");
     }
-    if (whole->sharing.shared) jobs_describe(cli, &line, whole, is_listed);
+    if (whole->v3.sharing.shared) jobs_describe(cli, &line, whole, is_listed);
     if (cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
 }
 
 static int list_consumers(struct cli *cli) {
-    replog_consumer_v3 *consumers;
+    struct whole_consumer *consumers;
     size_t n;
     replog_error err;
     replog_status status =
-        replog_list_consumers_v3(cli->client, cli->timeout_ms, &consumers, &n, &err);
+        client_list_consumers(cli->client, cli->timeout_ms, &consumers, &n, &err);
     if (status) return cli_failed(status, err.text);
     for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i], true);
     free(consumers);
@@ -166,32 +196,32 @@ static void compare(const replog_consumer *wanted, const replog_consumer *found)
         found->name, other, wanted->next_seq ? wanted->next_seq : found->next_seq);
 }
 
-static int create_consumer(struct cli *cli, const replog_consumer_v3 *wanted) {
-    const replog_consumer *c = &wanted->base;
-    replog_consumer_v3 result;
+static int create_consumer(struct cli *cli, const struct whole_consumer *wanted) {
+    const replog_consumer *c = &wanted->v3.base;
+    struct whole_consumer result = *wanted;
     replog_error err;
     /* A new consumer of a named log begins at its creation, if the position is before that. */
     bool compares = c->next_seq != 1 || !cli->log || may_exist(cli, c->name);
-    replog_status status =
-        replog_create_consumer_v3(cli->client, wanted, cli->timeout_ms, &result, &err);
+    replog_status status = client_create_consumer(cli->client, &result, cli->timeout_ms, &err);
     if (status) return cli_failed(status, err.text);
-    if (compares) compare(c, &result.base);
+    if (compares) compare(c, &result.v3.base);
     print_consumer(cli, &result, false);
     return CLI_DONE;
 }
 
-enum verb { CREATE, LIST, SEEK, DELETE, JOBS, RETRY, SKIP, N_VERBS };
+enum verb { CREATE, SET, PAUSE, RESUME, LIST, SEEK, DELETE, JOBS, RETRY, SKIP, N_VERBS };
 static const struct {
     const char *name;
     int least, most; /* arguments */
 } verbs[N_VERBS] = {[CREATE] = {"create", 1, 1}, [LIST] = {"list", 0, 0}, [SEEK] = {"seek", 2, 2},
                     [DELETE] = {"delete", 1, 1}, [JOBS] = {"jobs", 1, 1}, [RETRY] = {"retry", 1, 2},
-                    [SKIP] = {"skip", 2, 2}};
+                    [SKIP] = {"skip", 1, 2},     [SET] = {"set", 1, 1},   [PAUSE] = {"pause", 1, 1},
+                    [RESUME] = {"resume", 1, 1}};
 
 /* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
-static int run_consumer(struct cli *cli, enum verb verb, const replog_consumer_v3 *wanted) {
-    const replog_consumer *c = &wanted->base;
-    replog_consumer_v3 result = {0};
+static int run_consumer(struct cli *cli, enum verb verb, const struct whole_consumer *wanted) {
+    const replog_consumer *c = &wanted->v3.base;
+    struct whole_consumer result = *wanted;
     replog_error err;
     replog_status status;
     int failed = cli_connect(cli, NULL);
@@ -205,8 +235,11 @@ static int run_consumer(struct cli *cli, enum verb verb, const replog_consumer_v
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
         return status ? cli_failed(status, err.text) : cli_print_deleted(cli, c->name);
     }
-    status = replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
-                                    &result.base, &err);
+    if (verb == SEEK)
+        status = replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
+                                        &result.v3.base, &err);
+    else
+        status = client_set_consumer(cli->client, &result, cli->timeout_ms, &err);
     if (status) return cli_failed(status, err.text);
     print_consumer(cli, &result, false);
     return CLI_DONE;
@@ -219,37 +252,110 @@ static int check_name(const char *command, const char *name, char copy[REPLOG_MA
     return CLI_DONE;
 }
 
-enum { HOLD = 256, HOLD_LIMIT, FROM, SHARED, ORDERED, LEASE_MS, ATTEMPTS };
+enum {
+    HOLD = 256,
+    HOLD_LIMIT,
+    FROM,
+    SHARED,
+    ORDERED,
+    PARKED,
+    LEASE_MS,
+    ATTEMPTS,
+    TIME_LIMIT,
+    BACKOFF,
+    DEAD_LETTER,
+    NO_DEAD_LETTER
+};
 
-/* Takes an option of `create`. Returns false after an error message. */
-static bool take_option(int option, replog_consumer_v3 *c) {
-    uint64_t n = 0;
+/* Parses a duration. Returns false after an error message, like the next functions. */
+static bool take_ms(const char *name, const char *text, uint32_t low, uint32_t high, uint32_t *ms) {
+    uint64_t n;
+    if (!cli_quantity(name, text, UNIT_MS, low, high, &n)) return false;
+    cli_doubt(name, text, UNIT_MS, PLAUSIBLE_MS);
+    *ms = (uint32_t)n;
+    return true;
+}
+
+static bool take_time_limit(const char *text, struct job_policy *p) {
+    p->changed |= SETTING_TIME_LIMIT;
+    p->time_limit_ms = 0;
+    return strcmp(text, "none") == 0 ||
+           quantity_parse(text, UNIT_MS, 0, 0, &(uint64_t){0}, NULL) == REPLOG_OK ||
+           take_ms("--time-limit", text, REPLOG_MIN_LEASE_MS, REPLOG_MAX_TIME_LIMIT_MS,
+                   &p->time_limit_ms);
+}
+
+/* Overwrites the commas of `text`. */
+static bool take_backoff(char *text, struct job_policy *p) {
+    size_t n = 0;
+    uint32_t ms;
+    if (strcmp(text, "default") == 0) text = NULL;
+    for (const char *delay; (delay = strsep(&text, ",")); n++) {
+        if (!take_ms("--backoff", delay + strspn(delay, " "), 0, REPLOG_MAX_BACKOFF_MS, &ms))
+            return false;
+        if (n < REPLOG_MAX_BACKOFF_STEPS) p->backoff_ms[n] = ms;
+    }
+    if (n > REPLOG_MAX_BACKOFF_STEPS) {
+        cli_usage(NULL, BACKOFF_TOO_LONG, n, REPLOG_MAX_BACKOFF_STEPS);
+        return false;
+    }
+    p->changed |= SETTING_BACKOFF;
+    p->n_backoff = (uint8_t)n;
+    return true;
+}
+
+/* Takes an option that both `create` and `set` have. */
+static bool take_setting(int option, replog_sharing *sharing, struct job_policy *p) {
+    uint64_t n;
+    if (option == TIME_LIMIT) return take_time_limit(optarg, p);
+    if (option == BACKOFF) return take_backoff(optarg, p);
+    if (option == LEASE_MS) {
+        p->changed |= SETTING_LEASE;
+        return take_ms("--lease-ms", optarg, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS,
+                       &sharing->lease_ms);
+    }
+    if (option == ATTEMPTS) {
+        if (!cli_number("--attempts", optarg, 1, REPLOG_MAX_ATTEMPTS, &n)) return false;
+        p->changed |= SETTING_ATTEMPTS;
+        sharing->attempts = (uint32_t)n;
+        return true;
+    }
+    p->changed |= SETTING_DEAD_LETTER;
+    snprintf(p->dead_letter, sizeof p->dead_letter, "%s", option == DEAD_LETTER ? optarg : "");
+    return option == NO_DEAD_LETTER || cli_log_name("--dead-letter", optarg);
+}
+
+static bool take_option(int option, struct whole_consumer *whole) {
+    replog_consumer_v3 *c = &whole->v3;
+    if (option >= LEASE_MS) return take_setting(option, &c->sharing, &whole->policy);
     c->base.hold |= option == HOLD || option == HOLD_LIMIT || option == SHARED;
     c->sharing.shared |= option == SHARED;
     c->sharing.ordered |= option == ORDERED;
     if (option == FROM) return cli_number("--from", optarg, 1, UINT64_MAX, &c->base.next_seq);
     if (option == HOLD_LIMIT) {
-        if (!cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX, &n)) return false;
-        cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
-        c->base.hold_limit_bytes = n;
-    } else if (option == LEASE_MS) {
-        if (!cli_quantity("--lease-ms", optarg, UNIT_MS, REPLOG_MIN_LEASE_MS, REPLOG_MAX_LEASE_MS,
-                          &n))
+        if (!cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX,
+                          &c->base.hold_limit_bytes))
             return false;
-        cli_doubt("--lease-ms", optarg, UNIT_MS, PLAUSIBLE_LEASE_MS);
-        c->sharing.lease_ms = (uint32_t)n;
-    } else if (option == ATTEMPTS) {
-        if (!cli_number("--attempts", optarg, 1, REPLOG_MAX_ATTEMPTS, &n)) return false;
-        c->sharing.attempts = (uint32_t)n;
+        cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
     }
     return option != '?';
 }
 
-static int check_options(enum verb verb, const replog_consumer_v3 *c) {
-    bool needs_shared = c->sharing.ordered || c->sharing.lease_ms || c->sharing.attempts;
-    if ((c->base.hold || c->base.next_seq || needs_shared) && verb != CREATE)
+/* Checks that the options suit the verb, and adds the settings that both imply. */
+static int complete_options(enum verb verb, bool is_parked, struct whole_consumer *whole) {
+    replog_consumer_v3 *c = &whole->v3;
+    unsigned given = whole->policy.changed;
+    if (((c->base.hold || c->base.next_seq || c->sharing.ordered) && verb != CREATE) ||
+        (given && verb != CREATE && verb != SET) || (is_parked && verb != SKIP))
         return cli_usage("consumer", "%s has no such option", verbs[verb].name);
-    if (needs_shared && !c->sharing.shared)
+    if (verb == SET && !given)
+        return cli_usage("consumer", "set needs a setting, such as --attempts");
+    if (verb == PAUSE || verb == RESUME)
+        whole->policy = (struct job_policy){.changed = SETTING_PAUSED, .is_paused = verb == PAUSE};
+    if (verb != CREATE) return CLI_DONE;
+    if (given & (SETTING_TIME_LIMIT | SETTING_BACKOFF | SETTING_DEAD_LETTER))
+        c->base.hold = c->sharing.shared = true;
+    if ((given || c->sharing.ordered) && !c->sharing.shared)
         return cli_usage("consumer", "--ordered, --lease-ms and --attempts need --shared");
     if (c->sharing.shared && c->base.hold_limit_bytes)
         return cli_usage("consumer", "a shared consumer keeps all its jobs: omit --hold-limit");
@@ -264,10 +370,18 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
                                         {"ordered", no_argument, NULL, ORDERED},
                                         {"lease-ms", required_argument, NULL, LEASE_MS},
                                         {"attempts", required_argument, NULL, ATTEMPTS},
+                                        {"time-limit", required_argument, NULL, TIME_LIMIT},
+                                        {"backoff", required_argument, NULL, BACKOFF},
+                                        {"dead-letter", required_argument, NULL, DEAD_LETTER},
+                                        {"no-dead-letter", no_argument, NULL, NO_DEAD_LETTER},
+                                        {"parked", no_argument, NULL, PARKED},
                                         {0}};
-    replog_consumer_v3 c = {0};
-    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
+    struct whole_consumer c = {0};
+    bool is_parked = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        is_parked |= option == PARKED;
         if (!take_option(option, &c)) return CLI_USAGE;
+    }
     if (cli->help) return CLI_DONE;
     int n = argc - optind - 1;
     const char *word = n >= 0 ? argv[optind] : "";
@@ -275,13 +389,17 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
     while (verb < N_VERBS && strcmp(word, verbs[verb].name) != 0) verb++;
     if (verb == N_VERBS)
         return cli_usage(
-            "consumer", "expected create, list, seek, delete, jobs, retry or skip, got '%s'", word);
+            "consumer",
+            "expected create, set, pause, resume, list, seek, delete, jobs, retry or skip, got '%s'",
+            word);
+    if (verb == SKIP && n != (is_parked ? 1 : 2))
+        return cli_usage("consumer", "skip needs 2 arguments: NAME, and either SEQ or --parked");
     if (n < verbs[verb].least || n > verbs[verb].most)
         return cli_usage("consumer", "%s needs %s%d arguments, got %d", word,
                          verb == RETRY ? "1 or " : "", verbs[verb].most, n);
-    if (check_options(verb, &c)) return CLI_USAGE;
-    if (n > 0 && check_name("consumer", argv[optind + 1], c.base.name)) return CLI_USAGE;
-    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.base.next_seq))
+    if (complete_options(verb, is_parked, &c)) return CLI_USAGE;
+    if (n > 0 && check_name("consumer", argv[optind + 1], c.v3.base.name)) return CLI_USAGE;
+    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.v3.base.next_seq))
         return CLI_USAGE;
     return run_consumer(cli, verb, &c);
 }

@@ -1,9 +1,10 @@
 #include "client/cli/data/jobs.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "base/json.h"
+#include "base/visible.h"
+#include "replog/jobs.h"
 
 /* Writes an age in the largest unit of which it has at least two. */
 static const char *age_text(uint64_t age_ms, char text[QUANTITY_BYTES]) {
@@ -28,13 +29,8 @@ static void describe_as_json(struct buffer *line, const replog_consumer_v3 *c, b
     json_number_member(line, "oldest_ms", c->jobs.oldest_ms);
 }
 
-void jobs_describe(const struct cli *cli, struct buffer *line, const replog_consumer_v3 *c,
-                   bool is_listed) {
+static void describe_as_text(struct buffer *line, const replog_consumer_v3 *c, bool is_listed) {
     char text[QUANTITY_BYTES];
-    if (cli->json) {
-        describe_as_json(line, c, is_listed);
-        return;
-    }
     buffer_printf(line, "\tshared%s, lease %s, ", c->sharing.ordered ? ", ordered" : "",
                   quantity_format(c->sharing.lease_ms, UNIT_MS, text));
     add_attempts(line, c->sharing.attempts);
@@ -44,38 +40,82 @@ void jobs_describe(const struct cli *cli, struct buffer *line, const replog_cons
     if (c->jobs.oldest_ms) buffer_printf(line, ", oldest %s", age_text(c->jobs.oldest_ms, text));
 }
 
-static void describe_job(const struct cli *cli, struct buffer *line, const replog_job_info *job) {
-    char time[CLI_TIME_BYTES];
+static void policy_as_json(struct buffer *line, const struct job_policy *p) {
+    if (p->time_limit_ms) json_number_member(line, "time_limit_ms", p->time_limit_ms);
+    for (unsigned i = 0; i < p->n_backoff; i++)
+        buffer_printf(line, "%s%" PRIu32, i ? "," : ",\"backoff_ms\":[", p->backoff_ms[i]);
+    if (p->n_backoff) buffer_u8(line, ']');
+    if (p->dead_letter[0]) json_text_member(line, "dead_letter", p->dead_letter);
+    if (p->is_paused) buffer_printf(line, ",\"paused\":true");
+}
+
+static void policy_as_text(struct buffer *line, const struct job_policy *p) {
+    char text[QUANTITY_BYTES];
+    if (p->time_limit_ms)
+        buffer_printf(line, "\ttime limit %s", quantity_format(p->time_limit_ms, UNIT_MS, text));
+    for (unsigned i = 0; i < p->n_backoff; i++)
+        buffer_printf(line, "%s%s", i ? "," : "\tbackoff ",
+                      quantity_format(p->backoff_ms[i], UNIT_MS, text));
+    if (p->dead_letter[0]) buffer_printf(line, "\tdead letters to %s", p->dead_letter);
+    if (p->is_paused) buffer_printf(line, "\tpaused");
+}
+
+void jobs_describe(const struct cli *cli, struct buffer *line, const struct whole_consumer *c,
+                   bool is_listed) {
     if (cli->json) {
-        buffer_u8(line, '{');
-        json_number_member(line, "seq", job->seq);
-        json_text_member(line, "state", cli_job_state(job->state));
-        json_number_member(line, "attempts", job->attempts);
-        json_number_member(line, "time_us", job->time_us);
-        buffer_u8(line, '}');
-        return;
+        describe_as_json(line, &c->v3, is_listed);
+        policy_as_json(line, &c->policy);
+    } else {
+        describe_as_text(line, &c->v3, is_listed);
+        policy_as_text(line, &c->policy);
     }
+}
+
+static void job_as_json(struct buffer *line, const replog_job_info *job, const replog_jobs *list) {
+    buffer_u8(line, '{');
+    json_number_member(line, "seq", job->seq);
+    json_text_member(line, "state", cli_job_state(job->state));
+    json_number_member(line, "attempts", job->attempts);
+    json_number_member(line, "time_us", job->time_us);
+    if (*replog_jobs_worker(list)) json_text_member(line, "worker", replog_jobs_worker(list));
+    if (replog_jobs_leased(list)) json_number_member(line, "leased_us", replog_jobs_leased(list));
+    if (replog_jobs_due(list)) json_number_member(line, "due_us", replog_jobs_due(list));
+    if (*replog_jobs_reason(list)) json_text_member(line, "reason", replog_jobs_reason(list));
+    buffer_u8(line, '}');
+}
+
+/* Escapes the reason also for a pipe, because scripts expect one line for each job. */
+static void job_as_text(struct buffer *line, const replog_job_info *job, const replog_jobs *list) {
+    char time[CLI_TIME_BYTES], reason[REPLOG_MAX_REASON_BYTES * VISIBLE_CHAR_BYTES];
+    const char *worker = replog_jobs_worker(list);
+    uint64_t due_us = replog_jobs_due(list), at_us = due_us ? due_us : replog_jobs_leased(list);
     cli_format_time(job->time_us, time);
     buffer_printf(line, "%" PRIu64 "\t%s\t", job->seq, cli_job_state(job->state));
     add_attempts(line, job->attempts);
     buffer_printf(line, "\t%s", time);
+    visible_copy(reason, sizeof reason, replog_jobs_reason(list));
+    if (!worker[0] && !at_us && !reason[0]) return;
+    buffer_printf(line, "\t%s\t", worker[0] ? worker : "-");
+    cli_format_time(at_us, time);
+    if (at_us) buffer_printf(line, "%s ", due_us ? "due" : "since");
+    buffer_printf(line, "%s\t%s", at_us ? time : "-", reason[0] ? reason : "-");
 }
 
 int jobs_list(struct cli *cli, const char *name) {
-    replog_job_info *jobs;
-    size_t n;
+    replog_jobs *list;
+    replog_job_info job;
     replog_error err;
     struct buffer line = {0};
-    if (replog_list_jobs(cli->client, name, cli->timeout_ms, &jobs, &n, &err))
-        return cli_failed(err.status, err.text);
-    for (size_t i = 0; i < n; i++) {
+    replog_status status = replog_jobs_open(cli->client, name, cli->timeout_ms, &list, &err);
+    if (status) return cli_failed(status, err.text);
+    while (!(status = replog_jobs_next(list, cli->timeout_ms, &job, &err))) {
         buffer_clear(&line);
-        describe_job(cli, &line, &jobs[i]);
-        cli_print(&line);
+        (cli->json ? job_as_json : job_as_text)(&line, &job, list);
+        if (!cli_print(&line)) break; /* main reports that */
     }
     buffer_free(&line);
-    free(jobs);
-    return CLI_DONE;
+    replog_jobs_close(list);
+    return status && status != REPLOG_NOT_FOUND ? cli_failed(status, err.text) : CLI_DONE;
 }
 
 /* A valid name needs no escapes in JSON. */
@@ -91,8 +131,21 @@ int jobs_retry(struct cli *cli, const char *name, uint64_t seq) {
     return CLI_DONE;
 }
 
+static int skip_parked(struct cli *cli, const char *name) {
+    replog_error err;
+    uint64_t n;
+    if (replog_skip_parked_jobs(cli->client, name, cli->timeout_ms, &n, &err))
+        return cli_failed(err.status, err.text);
+    if (cli->json)
+        printf("{\"name\":\"%s\",\"skipped_jobs\":%" PRIu64 "}\n", name, n);
+    else
+        printf("skipped %" PRIu64 " job%s\n", n, n == 1 ? "" : "s");
+    return CLI_DONE;
+}
+
 int jobs_skip(struct cli *cli, const char *name, uint64_t seq) {
     replog_error err;
+    if (!seq) return skip_parked(cli, name);
     if (replog_skip_job(cli->client, name, seq, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
     if (cli->json) printf("{\"name\":\"%s\",\"skipped\":%" PRIu64 "}\n", name, seq);

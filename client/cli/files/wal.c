@@ -79,7 +79,9 @@ const char help_wal[] =
     "the last seq of the records that have set it.\n"
     "An ARCHIVE record has \"change\", and after_seq and upto_seq for add and rewrite.\n"
     "A WORK record has consumer_name, next_seq, the numbers open and parked, and the text\n"
-    "jobs. The end of a job's results has job_seq, job_token, job_consumer and job_log.\n";
+    "jobs. The end of a job's results has job_seq, job_token, job_consumer and job_log.\n"
+    "Its details list jobs with seq, worker, reason, at_us and doubts. A CONSUMER record with\n"
+    "settings of jobs has \"change\", consumer_name, and the settings that it gives.\n";
 
 void cli_log_dir(const char *dir, char path[CLI_PATH_BYTES]) {
     snprintf(path, CLI_PATH_BYTES, "%s/wal/MANIFEST", dir);
@@ -297,6 +299,50 @@ static replog_status add_carry(struct dump *d, const replog_record *record, repl
     return REPLOG_OK;
 }
 
+/* Adds the settings of a CONSUMER record that has a policy. */
+static replog_status add_policy(struct dump *d, const replog_record *record, replog_error *err) {
+    struct consumer_record r;
+    const struct job_policy *p = &r.consumer.policy;
+    replog_status status =
+        consumer_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
+    if (status || !job_policy_is_set(p)) return status;
+    int given = r.change == CONSUMER_SET ? p->changed : SETTING_ALL & ~SETTING_PAUSED;
+    add_text(d, "change", r.change == CONSUMER_SET ? "set" : "create");
+    add_text(d, "consumer_name", r.consumer.name);
+    if (given & SETTING_LEASE) add_number(d, "lease_ms", r.consumer.lease_ms);
+    if (given & SETTING_ATTEMPTS) add_number(d, "attempts", r.consumer.attempts);
+    if (given & SETTING_TIME_LIMIT) add_number(d, "time_limit_ms", p->time_limit_ms);
+    if (given & SETTING_BACKOFF) {
+        buffer_printf(&d->line, d->cli->json ? ",\"backoff_ms\":[" : "backoff_ms=[");
+        for (unsigned i = 0; i < p->n_backoff; i++)
+            buffer_printf(&d->line, "%s%" PRIu32, i ? "," : "", p->backoff_ms[i]);
+        buffer_printf(&d->line, d->cli->json ? "]" : "] ");
+    }
+    if (given & SETTING_DEAD_LETTER) add_text(d, "dead_letter", p->dead_letter);
+    if (given & SETTING_PAUSED) add_number(d, "paused", p->is_paused);
+    return REPLOG_OK;
+}
+
+/* Adds the jobs that have details, as JSON also in a line of text. */
+static void add_details(struct dump *d, struct slice jobs) {
+    struct buffer *b = &d->line;
+    struct cursor at = {.data = jobs.data, .size_bytes = jobs.size_bytes};
+    struct job_texts t = {0};
+    const char *start = d->cli->json ? ",\"details\":[" : "details=[";
+    size_t n = 0;
+    for (struct job_state job; job_state_next(&at, &job, &t);) {
+        if (!t.worker.size_bytes && !t.reason.size_bytes && !job.at_us && !job.doubts) continue;
+        buffer_printf(b, "%s{", n++ ? "," : start);
+        json_number_member(b, "seq", job.seq);
+        json_bytes_member(b, "worker", "worker_b64", t.worker.data, t.worker.size_bytes);
+        json_bytes_member(b, "reason", "reason_b64", t.reason.data, t.reason.size_bytes);
+        json_number_member(b, "at_us", job.at_us);
+        json_number_member(b, "doubts", job.doubts);
+        buffer_u8(b, '}');
+    }
+    if (n) buffer_printf(b, d->cli->json ? "]" : "] ");
+}
+
 static replog_status add_work(struct dump *d, const replog_record *record, replog_error *err) {
     struct work_record r;
     replog_status status =
@@ -312,6 +358,8 @@ static replog_status add_work(struct dump *d, const replog_record *record, replo
         buffer_printf(&jobs, "%s%" PRIu64 ":", jobs.size_bytes ? "," : "", job.seq);
         if (job.stage == JOB_ENDED)
             buffer_printf(&jobs, "ended");
+        else if (job.stage == JOB_SKIPPED)
+            buffer_printf(&jobs, "skipped");
         else
             buffer_printf(&jobs, "%s:%" PRIu32, cli_job_state((replog_job_state)job.stage),
                           job.attempts);
@@ -319,6 +367,7 @@ static replog_status add_work(struct dump *d, const replog_record *record, replo
     buffer_u8(&jobs, 0);
     status = jobs.failed ? error_no_memory(err, "a record") : REPLOG_OK;
     if (!status) add_text(d, "jobs", (const char *)jobs.data);
+    add_details(d, r.jobs);
     buffer_free(&jobs);
     return status;
 }
@@ -408,6 +457,7 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
     if (record->op == REPLOG_OP_LOG) status = add_change(d, record, err);
     if (record->op == REPLOG_OP_CARRY) status = add_carry(d, record, err);
     if (record->op == REPLOG_OP_ARCHIVE) status = add_archive(d, record, err);
+    if (record->op == REPLOG_OP_CONSUMER) status = add_policy(d, record, err);
     if (record->op == REPLOG_OP_WORK) status = add_work(d, record, err);
     if (!status && (header->flags & BLOCK_EXTRAS))
         status = add_extras(d, block_extras_of(record), err);

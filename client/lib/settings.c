@@ -1,0 +1,206 @@
+/* Creates, changes and reads the settings of shared consumers. */
+#include "client/lib/settings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "client/lib/client_impl.h"
+#include "replog/jobs.h"
+#include "wire/consumer.h"
+#include "wire/request.h"
+
+/* ---- The object */
+
+struct replog_settings {
+    uint32_t lease_ms, attempts;
+    struct job_policy policy; /* `changed` has the setters that were called */
+};
+
+replog_status replog_settings_new(replog_settings **settings, replog_error *err) {
+    *settings = calloc(1, sizeof **settings);
+    return *settings ? REPLOG_OK : error_no_memory(err, "the settings of a consumer");
+}
+
+void replog_settings_free(replog_settings *s) {
+    free(s);
+}
+
+static replog_status set_number(replog_settings *s, enum job_setting setting, uint32_t *field,
+                                uint64_t n, replog_error *err) {
+    replog_status status = consumer_check_number(setting, n, err);
+    if (status) return status;
+    *field = (uint32_t)n;
+    s->policy.changed |= (uint8_t)setting;
+    return REPLOG_OK;
+}
+
+replog_status replog_settings_set_lease(replog_settings *s, uint64_t lease_ms, replog_error *err) {
+    return set_number(s, SETTING_LEASE, &s->lease_ms, lease_ms, err);
+}
+
+replog_status replog_settings_set_attempts(replog_settings *s, uint64_t attempts,
+                                           replog_error *err) {
+    return set_number(s, SETTING_ATTEMPTS, &s->attempts, attempts, err);
+}
+
+replog_status replog_settings_set_time_limit(replog_settings *s, uint64_t time_limit_ms,
+                                             replog_error *err) {
+    return set_number(s, SETTING_TIME_LIMIT, &s->policy.time_limit_ms, time_limit_ms, err);
+}
+
+replog_status replog_settings_set_backoff(replog_settings *s, const uint64_t *delays_ms, size_t n,
+                                          replog_error *err) {
+    if (!delays_ms) n = 0;
+    if (n > REPLOG_MAX_BACKOFF_STEPS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, BACKOFF_TOO_LONG, n,
+                         REPLOG_MAX_BACKOFF_STEPS);
+    for (size_t i = 0; i < n; i++)
+        if (consumer_check_number(SETTING_BACKOFF, delays_ms[i], err))
+            return REPLOG_INVALID_ARGUMENT;
+    for (size_t i = 0; i < n; i++) s->policy.backoff_ms[i] = (uint32_t)delays_ms[i];
+    s->policy.n_backoff = (uint8_t)n;
+    s->policy.changed |= SETTING_BACKOFF;
+    return REPLOG_OK;
+}
+
+replog_status replog_settings_set_dead_letter(replog_settings *s, const char *log,
+                                              replog_error *err) {
+    if (!log) log = "";
+    if (log[0] && !name_is_valid(slice_of_text(log)))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, DEAD_LETTER_INVALID);
+    memmove(s->policy.dead_letter, log, strlen(log) + 1); /* it may come from the getter */
+    s->policy.changed |= SETTING_DEAD_LETTER;
+    return REPLOG_OK;
+}
+
+uint64_t replog_settings_time_limit(const replog_settings *s) {
+    return s->policy.time_limit_ms;
+}
+
+bool replog_settings_backoff(const replog_settings *s, size_t index, uint64_t *delay_ms) {
+    if (index >= s->policy.n_backoff) return false;
+    *delay_ms = s->policy.backoff_ms[index];
+    return true;
+}
+
+const char *replog_settings_dead_letter(const replog_settings *s) {
+    return s->policy.dead_letter;
+}
+
+bool replog_settings_paused(const replog_settings *s) {
+    return s->policy.is_paused;
+}
+
+/* ---- Calls */
+
+replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
+                                       struct buffer *request, uint32_t timeout_ms,
+                                       struct client_reply *reply, replog_error *err) {
+    struct slice log = slice_of_text(client_log_of(client));
+    replog_error why;
+    request_encode_log(request, log);
+    replog_status status = client_unary(client, method, request, timeout_ms, false, reply, &why);
+    buffer_free(request);
+    if (!status) return REPLOG_OK;
+    replog_cause cause = replog_error_cause(&why);
+    if (status != REPLOG_UNIMPLEMENTED && cause != REPLOG_CAUSE_UNKNOWN_FIELD)
+        return client_explain_log(err, log, status, cause, why.text);
+    return error_caused(err, status, REPLOG_CAUSE_OLD_MEMBERS,
+                        "%s needs version 0.6: upgrade all members (%.200s)", what, why.text);
+}
+
+/* Decodes and releases a reply that is a consumer. */
+static replog_status take_consumer(const struct client_reply *reply, const char *method,
+                                   struct whole_consumer *c, replog_error *err) {
+    bool valid = consumer_decode_reply_with(reply->message->data, reply->message->size_bytes,
+                                            &c->v3, &c->policy);
+    return client_finish_reply(reply, method, valid, err);
+}
+
+replog_status client_create_consumer(replog_client *client, struct whole_consumer *c,
+                                     uint32_t timeout_ms, replog_error *err) {
+    const replog_sharing *s = &c->v3.sharing;
+    struct buffer request = {0};
+    struct client_reply reply;
+    replog_status status;
+    c->policy.changed = 0;
+    c->policy.is_paused = false;
+    create_consumer_encode_with(&request, &c->v3, &c->policy);
+    if (job_policy_is_set(&c->policy))
+        status = client_unary_of_new_jobs(client, "Logs/CreateConsumer",
+                                          "a time limit, backoff or dead-letter log", &request,
+                                          timeout_ms, &reply, err);
+    else if (s->shared || s->ordered || s->lease_ms || s->attempts)
+        status =
+            client_unary_of_jobs(client, "Logs/CreateConsumer", &request, timeout_ms, &reply, err);
+    else
+        status = client_unary_in(client, client_log_of(client), "CreateConsumer", &request,
+                                 timeout_ms, false, &reply, err);
+    buffer_free(&request);
+    return status ? status : take_consumer(&reply, "CreateConsumer", c, err);
+}
+
+replog_status client_set_consumer(replog_client *client, struct whole_consumer *c,
+                                  uint32_t timeout_ms, replog_error *err) {
+    struct buffer request = {0};
+    struct consumer wanted = {.lease_ms = c->v3.sharing.lease_ms,
+                              .attempts = c->v3.sharing.attempts,
+                              .policy = c->policy};
+    memcpy(wanted.name, c->v3.base.name, sizeof wanted.name);
+    set_consumer_encode_request(&request, &wanted);
+    struct client_reply reply;
+    replog_status status =
+        client_unary_of_new_jobs(client, "Logs/SetConsumer", "changing or pausing a consumer",
+                                 &request, timeout_ms, &reply, err);
+    return status ? status : take_consumer(&reply, "SetConsumer", c, err);
+}
+
+replog_status replog_create_consumer_with(replog_client *log, const replog_consumer_v3 *wanted,
+                                          const replog_settings *s, uint32_t timeout_ms,
+                                          replog_consumer_v3 *result, replog_error *err) {
+    struct whole_consumer c = {.v3 = *wanted};
+    c.v3.sharing.shared = true;
+    if (s) c.policy = s->policy;
+    if (s && (s->policy.changed & SETTING_LEASE)) c.v3.sharing.lease_ms = s->lease_ms;
+    if (s && (s->policy.changed & SETTING_ATTEMPTS)) c.v3.sharing.attempts = s->attempts;
+    replog_status status = client_create_consumer(log, &c, timeout_ms, err);
+    if (!status && result) *result = c.v3;
+    return status;
+}
+
+replog_status replog_set_consumer(replog_client *log, const char *name, const replog_settings *s,
+                                  uint32_t timeout_ms, replog_error *err) {
+    struct whole_consumer c = {0};
+    replog_status status = client_check_consumer_name(name, err);
+    if (status) return status;
+    (void)snprintf(c.v3.base.name, sizeof c.v3.base.name, "%s", name);
+    if (s) {
+        c.v3.sharing = (replog_sharing){.lease_ms = s->lease_ms, .attempts = s->attempts};
+        c.policy = s->policy;
+    }
+    return client_set_consumer(log, &c, timeout_ms, err);
+}
+
+replog_status replog_pause_consumer(replog_client *log, const char *name, bool paused,
+                                    uint32_t timeout_ms, replog_error *err) {
+    const replog_settings s = {.policy = {.changed = SETTING_PAUSED, .is_paused = paused}};
+    return replog_set_consumer(log, name, &s, timeout_ms, err);
+}
+
+replog_status replog_get_consumer(replog_client *log, const char *name, uint32_t timeout_ms,
+                                  replog_consumer_v3 *result, replog_settings *s,
+                                  replog_error *err) {
+    struct whole_consumer *all;
+    size_t n, i = 0;
+    replog_status status = client_check_consumer_name(name, err);
+    if (!status) status = client_list_consumers(log, timeout_ms, &all, &n, err);
+    if (status) return status;
+    while (i < n && strcmp(all[i].v3.base.name, name) != 0) i++;
+    if (i < n && result) *result = all[i].v3;
+    if (i < n && s) *s = (replog_settings){.policy = all[i].policy};
+    free(all);
+    if (i < n) return REPLOG_OK;
+    return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_CONSUMER, "there is no consumer %s",
+                        name);
+}

@@ -1,0 +1,31 @@
+/* settings.h: consumers together with their policies, for replog/jobs.h and the command line. */
+#ifndef CLIENT_LIB_SETTINGS_H
+#define CLIENT_LIB_SETTINGS_H
+
+#include "record/job_policy.h"
+#include "replog/client.h"
+
+struct whole_consumer {
+    replog_consumer_v3 v3;
+    struct job_policy policy;
+};
+
+/* Does the same as replog_create_consumer_v3, and overwrites *c with the result. */
+replog_status client_create_consumer(replog_client *client, struct whole_consumer *c,
+                                     uint32_t timeout_ms, replog_error *err);
+/* Changes the settings in policy.changed, and overwrites *c with the result. */
+replog_status client_set_consumer(replog_client *client, struct whole_consumer *c,
+                                  uint32_t timeout_ms, replog_error *err);
+/* Does the same as replog_list_consumers_v3. */
+replog_status client_list_consumers(replog_client *client, uint32_t timeout_ms,
+                                    struct whole_consumer **consumers, size_t *n,
+                                    replog_error *err);
+
+struct client_reply;
+/* Does the same as client_unary_of_jobs for a request that needs version 0.6. `what` names its
+ * purpose in the error for an older member. */
+replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
+                                       struct buffer *request, uint32_t timeout_ms,
+                                       struct client_reply *reply, replog_error *err);
+
+#endif
