@@ -46,6 +46,7 @@ struct sim {
     bool wants_logs;    /* a client has asked for a named log */
     bool wants_jobs;    /* or for a shared consumer */
     bool wants_archive; /* or for the archive */
+    bool wants_details; /* or for a feature of LEVEL_JOBS */
     bool wants_extras;  /* or for a feature of LEVEL_EXTRAS */
     bool no_init;       /* nobody runs `replog init` when members start */
     bool unchecked;     /* the checkers are off: a test makes a member lie, which no member of a

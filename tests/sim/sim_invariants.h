@@ -7,7 +7,8 @@
  *   sim_invariants_raft.c      terms, votes, the commit seq, members, the progress of followers
  *   sim_invariants_log.c       the order of the seqs, the tail, replay, trimming, streams
  *   sim_invariants_tables.c    sessions, named logs, consumers
- *   sim_invariants_requests.c  waiting requests, and jobs
+ *   sim_invariants_requests.c  waiting requests
+ *   sim_invariants_jobs.c      the jobs of a leader
  *   sim_invariants_effects.c   the conditions under which the core may return an effect */
 #ifndef SIM_INVARIANTS_H
 #define SIM_INVARIANTS_H

@@ -1,9 +1,5 @@
-/* sim_invariants_requests.c: the invariants of the requests that wait in the core, and of the jobs
- * that a leader hands out. */
-#include "core/requests/job_queues.h"
+/* sim_invariants_requests.c: the invariants of the requests that wait in the core. */
 #include "sim_invariants_impl.h"
-
-/* ---- Requests */
 
 static void check_counters(const struct core *c) {
     const struct conditions *k = &c->conditions;
@@ -93,75 +89,4 @@ size_t invariants_waits(const struct core *c) {
         n += k->n;
     }
     return n;
-}
-
-/* ---- Jobs */
-
-static void check_job(const struct core *c, const struct job_window *w, const struct job *job) {
-    const struct job_state *s = &job->state;
-    ALWAYS("an ended job leaves the window", s->stage != JOB_ENDED);
-    if (s->stage != JOB_PENDING) /* its token is the end of its delay */
-        EQUAL("only a leased job has a token", s->stage == JOB_LEASED, s->token != 0);
-    ORDERED("the attempts of a job are limited", s->attempts, w->consumer.attempts);
-    if (job->due_ms) ORDERED("the window wakes for each timer", w->due_ms, job->due_ms);
-    if (s->stage == JOB_NEW) ALWAYS("a new job has its record", job->record && !s->attempts);
-    if (s->stage == JOB_PARKED)
-        EQUAL("a job is parked after its last attempt", s->attempts, w->consumer.attempts);
-    if (s->stage == JOB_PENDING && !job->is_blocked && !job->due_ms && !job->record)
-        ALWAYS("the record of a ready job is fetched", w->lacks_records);
-    if (s->stage != JOB_LEASED) return;
-    ALWAYS("a lease is an attempt, and expires", s->attempts && job->due_ms);
-    ALWAYS("a blocked job is not leased", !job->is_blocked);
-    ORDERED("a token is the seq of a later WORK record", s->seq + 1, s->token,
-            c->raft->log.last_seq);
-}
-
-static size_t check_key_order(const struct job_window *w, size_t at) {
-    uint64_t key_hash = w->jobs[at].state.key_hash;
-    size_t n_visited = 0;
-    bool has_earlier = false;
-    while (key_hash && !has_earlier && n_visited < at)
-        has_earlier = w->jobs[at - ++n_visited].state.key_hash == key_hash;
-    EQUAL("a job is blocked while an earlier one has its key", w->jobs[at].is_blocked, has_earlier);
-    return n_visited;
-}
-
-static size_t check_job_window(const struct core *c, const struct job_window *w) {
-    size_t n_visited = w->n, n_parked = 0, bytes = 0;
-    uint64_t seq = 0;
-    for (size_t i = 0; i < w->n; i++) {
-        const struct job *job = &w->jobs[i];
-        ORDERED("jobs are committed records, in order", seq + 1, job->state.seq, w->fetch_seq - 1,
-                c->raft->commit);
-        EQUAL("the new jobs are the last ones", job->state.stage == JOB_NEW, i >= w->n - w->n_new);
-        check_job(c, w, job);
-        n_visited += check_key_order(w, i);
-        seq = job->state.seq;
-        n_parked += job->state.stage == JOB_PARKED;
-        if (!job->record) continue;
-        EQUAL("a job has its own record", job->record->record.seq, seq);
-        bytes += job_record_bytes(job->record);
-    }
-    EQUAL("a window counts its parked jobs", w->n_parked, n_parked);
-    EQUAL("a window counts the bytes of its records", w->record_bytes, bytes);
-    return n_visited;
-}
-
-size_t invariants_jobs(const struct core *c) {
-    const struct job_queues *k = &c->jobs;
-    size_t n_visited = k->n, bytes = 0;
-    for (size_t i = 0; i < k->n; i++) {
-        const struct job_queue *q = k->items[i];
-        unsigned n_fetches = 0;
-        for (unsigned slot = 0; slot < JOB_FETCHES; slot++) n_fetches += k->slots[slot].queue == q;
-        EQUAL("a queue has one fetch at a time", n_fetches, (unsigned)q->is_fetching);
-        if (q->is_loaded)
-            ORDERED("a queue is loaded from a current store", q->load_seq, c->replay.applied_seq);
-        else
-            EQUAL("a queue has no jobs until it is loaded", q->window.n, 0);
-        n_visited += check_job_window(c, &q->window);
-        bytes += q->window.record_bytes;
-    }
-    EQUAL("the queues count the bytes of all windows", k->record_bytes, bytes);
-    return n_visited;
 }

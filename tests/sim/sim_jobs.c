@@ -1,6 +1,7 @@
 #include "sim_jobs.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -38,20 +39,52 @@ static void delete_consumer(struct sim_tenant *t, unsigned log) {
     (void)sim_tenant_call(t, SIM_LOGS("DeleteConsumer"), &request, log);
 }
 
+/* Draws a lease, attempts, and those settings of a policy that are in `settings`. */
+static struct consumer draw_settings(struct sim_tenant *t, unsigned log, uint64_t settings) {
+    struct consumer c = {.name = SIM_SHARED_NAME};
+    struct job_policy *p = &c.policy;
+    c.lease_ms =
+        (uint32_t)sim_tenant_pick(t, REPLOG_MIN_LEASE_MS, sim_tenant_one_in(t, 4) ? 1200 : 400);
+    c.attempts = (uint32_t)sim_tenant_pick(t, 1, 4);
+    if ((settings & SETTING_TIME_LIMIT) && !sim_tenant_one_in(t, 4))
+        p->time_limit_ms = (uint32_t)sim_tenant_pick(t, REPLOG_MIN_LEASE_MS, 800);
+    if (settings & SETTING_BACKOFF) p->n_backoff = (uint8_t)sim_tenant_pick(t, 0, 3);
+    for (unsigned i = 0; i < p->n_backoff; i++)
+        p->backoff_ms[i] = sim_tenant_one_in(t, 5) ? 0 : (uint32_t)sim_tenant_pick(t, 1, 800);
+    unsigned other = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
+    if ((settings & SETTING_DEAD_LETTER) && other != log) {
+        (void)snprintf(p->dead_letter, sizeof p->dead_letter, "%s", sim_log_name(other));
+        t->sim->wants_extras = true;
+    }
+    return c;
+}
+
+/* Changes some settings. SETTING_PAUSED pauses or resumes the consumer. */
+static void set_consumer(struct sim_tenant *t, const struct sim_queue *q, uint64_t settings) {
+    struct consumer c = draw_settings(t, q->log, settings);
+    struct buffer request = {0};
+    c.policy.changed = (uint8_t)settings;
+    c.policy.is_paused = !q->is_paused;
+    set_consumer_encode_request(&request, &c);
+    (void)sim_tenant_call(t, SIM_LOGS("SetConsumer"), &request, q->log);
+}
+
 /* Some consumers with that name are not shared. They are deleted when they are in the way. */
 static void create_consumer(struct sim_tenant *t, const struct sim_queue *q) {
     replog_consumer_v3 wanted = {.base.name = SIM_SHARED_NAME};
     struct buffer request = {0};
+    struct consumer c = {0};
     if (sim_tenant_one_in(t, 2)) wanted.base.next_seq = draw_position(t);
     if (!sim_tenant_one_in(t, 10)) {
         wanted.sharing.shared = t->sim->wants_jobs = t->sim->wants_logs = true;
         wanted.sharing.ordered = sim_tenant_one_in(t, 2);
-        wanted.sharing.lease_ms =
-            (uint32_t)sim_tenant_pick(t, REPLOG_MIN_LEASE_MS, sim_tenant_one_in(t, 4) ? 1200 : 400);
-        wanted.sharing.attempts = (uint32_t)sim_tenant_pick(t, 1, 4);
+        bool has_policy = q->log && sim_tenant_one_in(t, 2) && sim_jobs_use_details(t->sim, q->log);
+        c = draw_settings(t, q->log, has_policy ? SETTING_ALL : 0);
+        wanted.sharing.lease_ms = c.lease_ms;
+        wanted.sharing.attempts = c.attempts;
         sim_oracle_create_asked(t->sim);
     }
-    create_consumer_encode_request(&request, &wanted);
+    create_consumer_encode_with(&request, &wanted, &c.policy);
     replog_status status = sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, q->log);
     if (status == REPLOG_ALREADY_EXISTS && strstr(t->caller.text, "is not shared") &&
         sim_client_goes_on(t->client))
@@ -72,29 +105,36 @@ static void move_consumer(struct sim_tenant *t, const struct sim_queue *q, uint6
 static void change_jobs(struct sim_tenant *t, const struct sim_queue *q, uint64_t seq,
                         bool is_skip) {
     struct buffer request = {0};
-    jobs_encode_request(&request, &(struct jobs_ask){SIM_SHARED_NAME, seq});
+    jobs_encode_request(&request, &(struct jobs_ask){SIM_SHARED_NAME, seq, is_skip && !seq});
+    t->sim->wants_details |= is_skip && seq && q->log;
     sim_oracle_change_asked(t->sim, q->log, seq, is_skip);
     replog_status status =
         sim_tenant_call(t, is_skip ? SIM_LOGS("SkipJob") : SIM_LOGS("RetryJobs"), &request, q->log);
     if (!sim_jobs_catch_up(t->sim)) return;
-    if (status == REPLOG_OK)
-        sim_oracle_change_answered(t->sim, q, seq, is_skip);
-    else
-        sim_oracle_work_failed(t->sim, q, status, t->caller.text);
+    sim_oracle_change_answered(t->sim, q, seq, is_skip, status);
+    if (status != REPLOG_OK) sim_oracle_work_failed(t->sim, q, status, t->caller.text);
+}
+
+/* Skips one of the next records, or the seq after it, which may be no record of the log. */
+static void skip_waiting(struct sim_tenant *t, const struct sim_queue *q) {
+    if (q->n_opened == q->n_jobs) return;
+    uint64_t number = sim_tenant_pick(t, q->n_opened, min_u64(q->n_opened + 8, q->n_jobs - 1));
+    change_jobs(t, q, sim_oracle_job_seq(t->sim, q->log, number) + sim_tenant_one_in(t, 3), true);
 }
 
 /* Lists the jobs, and retries or skips one of them. */
 static void list_jobs(struct sim_tenant *t, const struct sim_queue *q) {
     static replog_job_info jobs[LIST_JOBS_MAX + 1];
+    static struct job_details details[LIST_JOBS_MAX + 1];
     struct buffer request = {0};
     uint64_t next_seq = 0;
     size_t n = 0;
     jobs_encode_request(&request, &(struct jobs_ask){.consumer = SIM_SHARED_NAME});
     if (sim_tenant_call(t, SIM_LOGS("ListJobs"), &request, q->log) != REPLOG_OK) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    while (list_jobs_decode(&at, &jobs[n], &next_seq)) CHECK(++n <= LIST_JOBS_MAX);
+    while (list_jobs_decode(&at, &jobs[n], &details[n], &next_seq)) CHECK(++n <= LIST_JOBS_MAX);
     CHECK(!at.failed);
-    sim_oracle_jobs_listed(t->sim, q, jobs, n);
+    sim_oracle_jobs_listed(t->sim, q, jobs, details, n);
     if (n == 0 || !sim_client_goes_on(t->client)) return;
     const replog_job_info *job = &jobs[sim_tenant_one_in(t, 2) ? 0 : sim_tenant_pick(t, 0, n - 1)];
     const struct sim_queue now = sim_oracle_queue(t->sim, q->log);
@@ -103,12 +143,13 @@ static void list_jobs(struct sim_tenant *t, const struct sim_queue *q) {
 
 static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
     replog_consumer_v3 consumer;
+    struct job_policy policy;
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    while (!is_found && list_consumers_decode(&at, &consumer))
+    while (!is_found && list_consumers_decode_with(&at, &consumer, &policy))
         is_found = strcmp(consumer.base.name, SIM_SHARED_NAME) == 0;
-    sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL);
+    sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL, &policy);
 }
 
 /* No new hold begins while sim_verify checks truncation. */
@@ -118,13 +159,21 @@ static void manage(struct sim_tenant *t) {
     bool may_hold = t->sim->now_us + LAST_WAIT_MS * UINT64_C(1000) < t->sim->healed_us;
     if (!q.id || kind == 0) {
         if (may_hold) create_consumer(t, &q);
+    } else if (q.is_paused && !sim_tenant_one_in(t, 4)) {
+        set_consumer(t, &q, SETTING_PAUSED);
     } else if (kind == 1) {
         if (may_hold) delete_consumer(t, q.log);
     } else if (kind <= 4) {
         move_consumer(t, &q, draw_position(t), may_hold && kind > 2);
     } else if (kind <= 6) {
-        change_jobs(t, &q, 0, false);
-    } else if (kind <= 17) {
+        change_jobs(t, &q, 0, sim_tenant_one_in(t, 2));
+    } else if (kind <= 16 && q.log && sim_jobs_use_details(t->sim, q.log)) {
+        if (kind <= 11)
+            skip_waiting(t, &q);
+        else
+            set_consumer(t, &q,
+                         kind == 12 ? SETTING_PAUSED : sim_tenant_pick(t, 1, SETTING_PAUSED - 1));
+    } else if (kind % 2) {
         list_jobs(t, &q);
     } else {
         list_consumers(t, &q);
@@ -133,14 +182,23 @@ static void manage(struct sim_tenant *t) {
 
 /* ---- The end of a run */
 
-/* Finishes the jobs of the worker, and takes new ones. Without any, retries the parked jobs. */
-static void work_on(struct sim_worker *w, const struct sim_queue *q) {
+/* Skips a job with a far delay, or retries parked jobs that have no dead-letter log. Returns false
+ * if there are none. */
+static bool help(struct sim_tenant *t, const struct sim_queue *q) {
+    uint64_t seq = sim_oracle_far_job(t->sim, q->log);
+    if (!seq && (!q->n_parked || sim_oracle_log(t->sim, q->dead_letter).id)) return false;
+    change_jobs(t, q, seq, seq != 0);
+    return true;
+}
+
+/* Finishes the jobs of the worker, and takes new ones. Delayed, blocked and parked jobs get help only
+ * after that, so they must not hold up the others. */
+static void work_on(struct sim_worker *w, const struct sim_queue *q, bool is_urgent) {
     struct sim_tenant *t = w->tenant;
     bool must_get = w->n_leases == 0 && sim_oracle_has_ready_job(t->sim, w->log);
     uint64_t since_us = t->sim->now_us;
-    if (!must_get && w->n_leases == 0 && q->n_parked > 0) {
-        change_jobs(t, q, 0, false);
-    } else if (sim_jobs_call(w, WORK_MAX_TAKE, LAST_WAIT_MS, 0) != REPLOG_OK) {
+    if ((!must_get || is_urgent) && w->n_leases == 0 && help(t, q)) return;
+    if (sim_jobs_call(w, WORK_MAX_TAKE, LAST_WAIT_MS, 0) != REPLOG_OK) {
         sim_thread_sleep(LOOK_US);
     } else if (must_get && t->sim->now_us - since_us >= LAST_WAIT_MS * UINT64_C(1000) &&
                sim_oracle_queue(t->sim, w->log).changed_seq == q->changed_seq) {
@@ -165,12 +223,12 @@ static void finish_jobs(struct sim_tenant *t, unsigned log) {
                      "[job-progress] the faults have ended, but job %" PRIu64 " does not end: %s",
                      sim_oracle_job_seq(sim, log, first), t->caller.text);
         sim_logs_put_off_end(sim, 3 * UINT64_C(1000) * LAST_WAIT_MS);
-        if (q.n_jobs - q.n_opened > 2 * n_last)
+        if (q.is_paused)
+            set_consumer(t, &q, SETTING_PAUSED);
+        else if (q.n_unfinished > 2 * n_last)
             move_consumer(t, &q, sim_oracle_job_seq(sim, log, q.n_jobs - n_last), true);
-        else if (q.n_parked > 0 && sim->now_us + STALLS_US / 2 > until_us && w.n_leases == 0)
-            change_jobs(t, &q, 0, false); /* a long backlog would keep the worker from it */
-        else
-            work_on(&w, &q);
+        else /* a long backlog would keep the worker from helping */
+            work_on(&w, &q, sim->now_us + STALLS_US / 2 > until_us);
     }
     if (!q.id || !sim_logs_must_settle(sim)) return;
     sim_logs_put_off_end(sim, UINT64_C(1000) * LAST_WAIT_MS);

@@ -18,6 +18,7 @@ enum { SIM_MOST_LEASES = WORK_MAX_TAKE + 1 };
 struct sim_worker {
     struct sim_tenant *tenant;
     unsigned log;
+    char name[REPLOG_MAX_WORKER_BYTES + 1]; /* empty: it has none */
     uint32_t lease_ms;
     struct work_lease leases[SIM_MOST_LEASES]; /* which it has, each with its next use */
     uint32_t n_leases;
@@ -26,8 +27,11 @@ struct sim_worker {
 
 /* Returns a log that often has a shared consumer. */
 unsigned sim_jobs_draw_log(struct sim_tenant *t);
-/* Returns the delay for a release, or 0. Each request for a lease has the same one. */
-uint32_t sim_jobs_delay_ms(struct sim *sim, unsigned log, uint64_t token);
+/* Returns a lease with its use. Each release of a lease has the same details. */
+struct work_lease sim_jobs_use(struct sim *sim, unsigned log, struct work_lease lease,
+                               enum lease_use use);
+/* Returns true if clients use the features of LEVEL_JOBS by now, and notes that for a named log. */
+bool sim_jobs_use_details(struct sim *sim, unsigned log);
 /* Waits until the oracle knows what members have answered about jobs. Returns false if it never
  * will. */
 bool sim_jobs_catch_up(struct sim *sim);

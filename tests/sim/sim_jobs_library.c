@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "client/lib/process_name.h"
 #include "replog/timers.h"
 #include "replog/worker.h"
 #include "sim_extras.h"
@@ -16,10 +17,17 @@ struct library_worker {
     unsigned log;
     replog_client *logs[SIM_N_LOGS + 1]; /* the client, and its handles */
     replog_worker *worker;
-    bool has_batch;
+    bool has_batch, is_stopped;
     struct work_lease leases[MOST_IN_BATCH]; /* of the last job or batch; seq 0: it has ended */
     size_t n;
 };
+
+#define PROCESS_NAME "library"
+
+/* Replaces client/lib/process_name.c, whose names differ between runs. */
+void process_name(char name[REPLOG_MAX_WORKER_BYTES + 1]) {
+    memcpy(name, PROCESS_NAME, sizeof PROCESS_NAME);
+}
 
 static void open_worker(struct library_worker *w) {
     struct sim_tenant *t = w->tenant;
@@ -44,7 +52,11 @@ static struct sim_work announce(struct library_worker *w, size_t i, enum lease_u
 }
 
 static void leave_jobs(struct library_worker *w) {
-    while (w->n > 0) (void)announce(w, --w->n, LEASE_RELEASE);
+    while (w->n > 0) {
+        struct work_lease *l = &w->leases[--w->n];
+        *l = (struct work_lease){l->seq, l->token, .is_interrupted = w->is_stopped};
+        (void)announce(w, w->n, LEASE_RELEASE);
+    }
 }
 
 /* Returns false if there is no job, or if the oracle cannot know it. */
@@ -69,7 +81,9 @@ static bool take_jobs(struct library_worker *w) {
         w->leases[w->n++] = (struct work_lease){.seq = job->entry.seq, .token = job->token};
     }
     if (!sim_jobs_catch_up(t->sim)) return false;
+    for (size_t i = 0; i < n; i++) (void)announce(w, i, LEASE_RENEW);
     sim_oracle_work_answered(t->sim, &(struct sim_work){.before.log = w->log,
+                                                        .worker = PROCESS_NAME,
                                                         .take = take,
                                                         .jobs = jobs,
                                                         .details = details,
@@ -85,9 +99,28 @@ static void work_long(struct library_worker *w) {
     uint64_t id = sim_oracle_queue(sim, w->log).id, n_leaders = sim_counters(sim)->leaders;
     sim_thread_sleep(LONG_JOB_US);
     if (must_hold && sim_logs_must_settle(sim) && sim_oracle_queue(sim, w->log).id == id &&
-        sim_counters(sim)->leaders == n_leaders && sim_oracle_has_failed(sim, lease))
+        sim_counters(sim)->leaders == n_leaders && sim_oracle_has_passed(sim, lease))
         sim_fail(sim, "[renewal] the faults have ended, but the library loses job %" PRIu64,
                  lease.seq);
+}
+
+/* Ends all jobs, or the one with index i, as that lease describes. */
+static replog_status call_end(struct library_worker *w, size_t i, bool is_all, replog_error *err) {
+    const struct work_lease *l = &w->leases[i];
+    const char *reason = (const char *)l->reason.data;
+    replog_worker *k = w->worker;
+    if (l->use == LEASE_DONE)
+        return is_all ? replog_worker_done(k, 0, err) : replog_worker_done_at(k, i, 0, err);
+    if (l->is_interrupted)
+        return is_all ? replog_worker_give_back(k, l->delay_ms, 0, err)
+                      : replog_worker_give_back_at(k, i, l->delay_ms, 0, err);
+    if (l->reason.size_bytes || l->no_retry)
+        return is_all ? replog_worker_fail(k, reason, l->delay_ms, !l->no_retry, 0, err)
+                      : replog_worker_fail_at(k, i, reason, l->delay_ms, !l->no_retry, 0, err);
+    if (l->delay_ms)
+        return is_all ? replog_worker_release_later(k, l->delay_ms, 0, err)
+                      : replog_worker_release_later_at(k, i, l->delay_ms, 0, err);
+    return is_all ? replog_worker_release(k, 0, err) : replog_worker_release_at(k, i, 0, err);
 }
 
 /* Ends the jobs from `first` up to before `end`, which are one or all. */
@@ -95,26 +128,19 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
     struct sim_tenant *t = w->tenant;
     struct sim_work works[MOST_IN_BATCH];
     replog_error err = {.text = ""};
-    replog_status status;
     bool is_done = use == LEASE_DONE, has_lost = false;
-    uint32_t delay_ms = is_done ? 0 : sim_jobs_delay_ms(t->sim, w->log, w->leases[first].token);
+    struct work_lease how = sim_jobs_use(t->sim, w->log, w->leases[first], use);
     for (size_t i = first; i < end; i++) {
-        w->leases[i].delay_ms = delay_ms;
+        how.seq = w->leases[i].seq;
+        how.token = w->leases[i].token;
+        w->leases[i] = how;
         works[i] = announce(w, i, use);
     }
-    if (delay_ms && end - first == w->n)
-        status = replog_worker_release_later(w->worker, delay_ms, 0, &err);
-    else if (delay_ms)
-        status = replog_worker_release_later_at(w->worker, first, delay_ms, 0, &err);
-    else if (end - first == w->n)
-        status = (is_done ? replog_worker_done : replog_worker_release)(w->worker, 0, &err);
-    else
-        status =
-            (is_done ? replog_worker_done_at : replog_worker_release_at)(w->worker, first, 0, &err);
+    replog_status status = call_end(w, first, end - first == w->n, &err);
     sim_trace(t->sim, t->caller.who, "ends job %" PRIu64 " with use %d: %s %s",
               w->leases[first].seq, use, replog_status_name(status), err.text);
     bool has_result = status == REPLOG_OK || status == REPLOG_ABORTED;
-    bool is_kept = delay_ms && status == REPLOG_FAILED_PRECONDITION; /* the level is too low */
+    bool is_kept = (how.delay_ms || how.no_retry) && status == REPLOG_FAILED_PRECONDITION;
     bool is_known = has_result && sim_jobs_catch_up(t->sim);
     for (size_t i = first; i < end; i++) {
         has_lost |= w->leases[i].is_lost = replog_worker_is_lost_at(w->worker, i);
@@ -157,7 +183,7 @@ static void append_results(struct library_worker *w, size_t i) {
 
 void sim_jobs_use_library(struct sim_tenant *t) {
     struct library_worker w = {.tenant = t, .log = sim_jobs_draw_log(t)};
-    if (!sim_oracle_queue(t->sim, w.log).id) return;
+    if (!sim_oracle_queue(t->sim, w.log).id || !sim_jobs_use_details(t->sim, w.log)) return;
     open_worker(&w);
     for (uint64_t n = sim_tenant_pick(t, 1, MOST_JOBS);
          n > 0 && sim_client_goes_on(t->client) && take_jobs(&w); n--) {
@@ -166,7 +192,8 @@ void sim_jobs_use_library(struct sim_tenant *t) {
             work_long(&w);
         else
             sim_thread_sleep(sim_tenant_pick(t, 0, 40000));
-        if (sim_tenant_one_in(t, 40)) replog_worker_stop(w.worker);
+        w.is_stopped = sim_tenant_one_in(t, 40);
+        if (w.is_stopped) replog_worker_stop(w.worker);
         if (kind == 0 || !sim_client_goes_on(t->client)) continue; /* the next call releases it */
         size_t i = w.n > 1 ? sim_tenant_pick(t, 0, w.n - 1) : 0;
         if (w.n > 1 && kind >= 8) end_jobs(&w, i, i + 1, kind == 8 ? LEASE_RELEASE : LEASE_DONE);

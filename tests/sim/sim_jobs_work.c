@@ -1,8 +1,10 @@
 /* sim_jobs_work.c: workers that call Work themselves. Some are slow, fall silent, or use leases
  * that have ended. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "sim_extras.h"
 #include "sim_impl.h"
 #include "sim_jobs.h"
@@ -12,6 +14,7 @@ enum {
     CATCH_UPS = 2000,
     DEADLINE_MS = 1500, /* after the wait of a call */
     MOST_ROUNDS = 30,
+    DEADLY = 5,   /* fragile workers die of every job whose seq is a multiple of this */
     POISONED = 11 /* careless workers release every job whose seq is a multiple of this */
 };
 
@@ -25,10 +28,27 @@ bool sim_jobs_catch_up(struct sim *sim) {
     return false;
 }
 
-uint32_t sim_jobs_delay_ms(struct sim *sim, unsigned log, uint64_t token) {
-    if (!sim->has_extras || !log || token % 4 == 0) return 0;
-    sim->wants_extras = true;
-    return 1 + (uint32_t)(hash64(&token, sizeof token) % (token % 4 == 1 ? 50 : 2 * SIM_NEAR_MS));
+/* In some runs, the level rises only when there are many jobs. */
+bool sim_jobs_use_details(struct sim *sim, unsigned log) {
+    if (log && sim->options.seed % 4 == 3 && sim->now_us < sim->quiet_us / 2) return false;
+    sim->wants_details |= log != 0;
+    return true;
+}
+
+struct work_lease sim_jobs_use(struct sim *sim, unsigned log, struct work_lease lease,
+                               enum lease_use use) {
+    static const char *const reasons[] = {"", "timeout", "Fehler: gr\xc3\xbcn\n"};
+    struct work_lease l = {lease.seq, lease.token, .use = use};
+    if (use != LEASE_RELEASE || !sim_jobs_use_details(sim, log)) return l;
+    uint64_t rng = l.seq << 32 ^ l.token, kind = rng_between(&rng, 0, 7);
+    l.no_retry = kind == 0;
+    l.is_interrupted = kind >= 6;
+    if (!l.is_interrupted) l.reason = slice_of_text(reasons[rng_between(&rng, 0, 2)]);
+    if (!log || l.no_retry || rng_between(&rng, 0, 1)) return l;
+    kind = rng_between(&rng, 0, 5);
+    l.delay_ms = kind == 0 ? SIM_FAR_DELAY_MS
+                           : (uint32_t)rng_between(&rng, 1, kind <= 2 ? 50 : 2 * SIM_NEAR_MS);
+    return l;
 }
 
 /* ---- One call */
@@ -37,12 +57,13 @@ static void send_work(struct sim_worker *w, const struct sim_work *work, uint32_
     static const char *const uses[] = {"done", "release", "renew", "unused"};
     struct sim_tenant *t = w->tenant;
     struct buffer request = {0};
-    const struct work_ask ask = {.consumer = SIM_SHARED_NAME,
-                                 .take = work->take,
-                                 .wait_ms = wait_ms,
-                                 .n_leases = w->n_leases};
+    struct work_ask ask = {.consumer = SIM_SHARED_NAME,
+                           .take = work->take,
+                           .wait_ms = wait_ms,
+                           .n_leases = w->n_leases};
     for (const struct work_lease *l = w->leases; l < w->leases + w->n_leases; l++)
         sim_note(t->sim, t->caller.who, uses[l->use], l->seq, l->token);
+    memcpy(ask.worker, w->name, sizeof ask.worker);
     work_encode_request(&request, &ask, w->leases);
     sim_oracle_work_asked(t->sim, work);
     if (wait_ms && !sim_tenant_one_in(t, 4))
@@ -83,7 +104,8 @@ static void update_leases(struct sim_worker *w, const replog_job *jobs, uint32_t
     for (const struct work_lease *l = w->leases; l < w->leases + w->n_leases; l++) {
         if (l->use == LEASE_RENEW && !l->is_lost)
             w->leases[n++] = *l;
-        else if (l->use == LEASE_RELEASE || sim_tenant_one_in(w->tenant, 4))
+        else if (l->use == LEASE_RELEASE || l->use == LEASE_RENEW ||
+                 sim_tenant_one_in(w->tenant, 4))
             w->stale = (struct work_lease){.seq = l->seq, .token = l->token};
     }
     for (uint32_t i = 0; i < n_jobs && n < WORK_MAX_TAKE; i++)
@@ -98,13 +120,14 @@ replog_status sim_jobs_call(struct sim_worker *w, uint32_t take, uint32_t wait_m
     struct sim_details details[WORK_MAX_TAKE + 1];
     struct sim_work work = {.before = sim_oracle_queue(c->sim, w->log),
                             .sent = sim_moment_now(c->sim),
+                            .worker = w->name,
                             .take = take,
                             .leases = w->leases,
                             .n_leases = w->n_leases,
                             .jobs = jobs,
                             .details = details};
     for (struct work_lease *l = w->leases; l < w->leases + w->n_leases; l++)
-        l->delay_ms = l->use == LEASE_RELEASE ? sim_jobs_delay_ms(c->sim, w->log, l->token) : 0;
+        *l = sim_jobs_use(c->sim, w->log, *l, l->use);
     send_work(w, &work, wait_ms);
     sim_call_wait(c, cancel_us ? 0 : SIZE_MAX);
     if (cancel_us) sim_thread_sleep(cancel_us);
@@ -115,6 +138,7 @@ replog_status sim_jobs_call(struct sim_worker *w, uint32_t take, uint32_t wait_m
         if (is_known) sim_oracle_work_failed(c->sim, &work.before, status, c->text);
         return status;
     }
+    work.reply_bytes = c->replies[0]->size_bytes;
     work.n_jobs = decode_reply(w, jobs, details);
     if (is_known) sim_oracle_work_answered(c->sim, &work);
     update_leases(w, jobs, is_known || sim_has_lost(c->sim) ? work.n_jobs : 0);
@@ -161,7 +185,7 @@ static void run_round(struct sim_worker *w, bool is_careless) {
     if (w->n_leases && sim_tenant_one_in(t, 4) && sim_client_goes_on(t->client)) append_results(w);
     if (!sim_client_goes_on(t->client)) return;
     for (struct work_lease *l = w->leases; l < w->leases + w->n_leases; l++)
-        *l = (struct work_lease){l->seq, l->token, .use = draw_use(t, l->seq, is_careless)};
+        l->use = draw_use(t, l->seq, is_careless);
     if (w->n_leases == SIM_MOST_LEASES) w->n_leases--;
     uint32_t take = (uint32_t)sim_tenant_pick(t, w->n_leases == 0, is_careless ? 3 : 40);
     uint32_t wait_ms = sim_tenant_one_in(t, 4) ? 0 : (uint32_t)sim_tenant_pick(t, 1, 800);
@@ -171,6 +195,22 @@ static void run_round(struct sim_worker *w, bool is_careless) {
         sim_thread_sleep(sim_tenant_pick(t, 1000, t->pause_us));
 }
 
+/* Some workers are threads of one process, which then has jobs of several queues. */
+static void draw_name(struct sim_worker *w) {
+    struct sim_tenant *t = w->tenant;
+    unsigned kind = (unsigned)sim_tenant_pick(t, 0, 9);
+    if (kind <= 1 || !sim_jobs_use_details(t->sim, w->log)) return;
+    (void)snprintf(w->name, sizeof w->name, kind <= 3 ? "team" : "%u:%u", t->number, kind);
+}
+
+/* In some runs, the workers of one log are fragile. Its jobs then collect doubts. */
+static bool dies(const struct sim_worker *w) {
+    if (w->log != 1 || w->tenant->sim->options.seed % 4 != 1) return false;
+    for (uint32_t i = 0; i < w->n_leases; i++)
+        if (w->leases[i].seq % DEADLY == 0) return true;
+    return false;
+}
+
 void sim_jobs_work(struct sim_tenant *t) {
     struct sim_worker w = {.tenant = t, .log = sim_jobs_draw_log(t)};
     bool is_careless = !sim_tenant_one_in(t, 4);
@@ -178,7 +218,11 @@ void sim_jobs_work(struct sim_tenant *t) {
     if (sim_tenant_one_in(t, 3))
         w.stale = (struct work_lease){.seq = sim_oracle_log_end(t->sim) + 1, .token = 1};
     uint64_t n_rounds = sim_oracle_queue(t->sim, w.log).id ? sim_tenant_pick(t, 1, MOST_ROUNDS) : 1;
-    for (; n_rounds > 0 && sim_client_goes_on(t->client); n_rounds--) run_round(&w, is_careless);
+    draw_name(&w);
+    for (; n_rounds > 0 && sim_client_goes_on(t->client); n_rounds--) {
+        run_round(&w, is_careless);
+        if (dies(&w)) return;
+    }
     if (!w.n_leases || sim_tenant_one_in(t, 2) || !sim_client_goes_on(t->client)) return;
     for (uint32_t i = 0; i < w.n_leases; i++) w.leases[i].use = LEASE_UNUSED;
     (void)sim_jobs_call(&w, 0, 0, 0);

@@ -134,6 +134,12 @@ static void print_timers(const struct sim_counters *c) {
            c->with_parts, c->fired, c->cancelled, c->expiries, c->delayed_jobs);
 }
 
+static void print_jobs(const struct sim_counters *c) {
+    printf(", %" PRIu64 " leases used late, %" PRIu64 " excused, %" PRIu64 " lone jobs, %" PRIu64
+           " dead letters",
+           c->late_uses, c->doubts, c->lone_jobs, c->dead_letters);
+}
+
 static void print_result(const struct result *r) {
     printf("seed %" PRIu64 ": %u nodes, %" PRIu64 " virtual s, %" PRIu64 " events, %" PRIu64
            " appends acknowledged, %" PRIu64 " leaders, faults: ",
@@ -312,6 +318,7 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            t.counters.carries, t.counters.leases, t.counters.results, t.counters.parked,
            t.counters.moved, t.counters.rewritten, t.counters.expired, t.counters.restores);
     print_timers(&t.counters);
+    print_jobs(&t.counters);
     printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);

@@ -40,6 +40,7 @@ void sim_oracle_begin(struct sim *sim, bool retains) {
 
 void sim_oracle_end(struct sim *sim) {
     struct oracle *o = oracle_of(sim);
+    oracle_letters_free(o);
     free(o->appends);
     free(o->blocks);
     free(o->sessions);
@@ -421,6 +422,8 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
         oracle_need_extras_level(o, "a block with extras or parts");
     if (oracle_ends_timers(header, bytes)) {
         oracle_end_timers(o, header, bytes);
+    } else if (oracle_is_letter(header, bytes)) {
+        oracle_add_letter(o, header, bytes);
     } else if (first.op == REPLOG_OP_PUT || first.op == REPLOG_OP_DELETE) {
         add_append(o, header, bytes, &first, &b);
         if (!b.is_foreign) o->last_data_seq = b.data_seq;

@@ -50,6 +50,10 @@ static void make_value(uint32_t append, uint32_t index, uint32_t n_records, uint
 }
 
 void oracle_record(struct oracle *o, uint32_t append, uint32_t index, struct oracle_record *out) {
+    if (o->appends[append].letter) {
+        index = o->appends[append].letter->index;
+        append = o->appends[append].letter->append;
+    }
     if (o->appends[append].plan.is_produced) {
         append += index;
         index = 0;
@@ -105,6 +109,7 @@ struct extras sim_oracle_extras(struct sim *sim, uint32_t append, uint32_t index
     const struct oracle_append *a = &o->appends[append];
     struct oracle_record r;
     struct extras e = {0};
+    if (a->letter) return a->letter->extras;
     if (!a->plan.has_extras) return e;
     uint64_t state = a->plan.is_produced ? ~a[index].seed : ~a->seed + index;
     oracle_record(o, append, index, &r);

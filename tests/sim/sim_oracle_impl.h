@@ -20,7 +20,15 @@ enum append_state {
     APPEND_UNKNOWN
 };
 
+/* A dead letter: the copy of a client's record, with other extras. */
+struct oracle_letter {
+    uint32_t append, index;
+    struct extras extras;
+    struct buffer headers;
+};
+
 struct oracle_append {
+    struct oracle_letter *letter; /* NULL: it is none */
     struct sim_append plan;
     uint64_t seed;
     uint64_t after_seq; /* the highest seq that anybody knew before the append was submitted */
@@ -230,6 +238,7 @@ const struct oracle_write *oracle_value_at(const struct oracle_key *k, uint64_t 
 
 /* ---- sim_oracle_logs.c */
 void oracle_logs_free(struct oracle *o);
+unsigned oracle_log_number(const struct oracle *o, struct slice name);
 /* Returns the sim_entry_hash of an entry whose key consists of these three parts. */
 uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t seq,
                            struct slice value);
@@ -274,8 +283,9 @@ void oracle_jobs_free(struct oracle *o);
 /* Returns the part of the shared consumers in the content of a store (sim_logs_model). */
 uint64_t oracle_jobs_content(const struct oracle *o);
 void oracle_need_work_level(const struct oracle *o, const char *what);
-/* Returns true if a CONSUMER record has no effect, because the consumer is shared. */
-bool oracle_jobs_ignore(const struct oracle *o, unsigned log, const struct consumer_record *r);
+/* Notes any CONSUMER record. Returns true if it leaves the position alone, because it is a SET or
+ * the consumer is shared. */
+bool oracle_jobs_absorb(struct oracle *o, unsigned log, const struct consumer_record *r);
 /* Notes a CONSUMER record that has taken effect, with the position after it. */
 void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_record *r,
                           uint64_t position);
@@ -287,7 +297,15 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
 void oracle_jobs_enter(struct oracle *o, unsigned log, const struct oracle_block *b);
 /* Notes a client's block: the job that it finishes, and its records if it is of the default log. */
 void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struct block_header *h);
+/* Returns true if a lease can still finish its job. */
 bool oracle_lease_holds(const struct oracle *o, const struct sim_job *lease);
+
+/* ---- sim_oracle_jobs_letters.c */
+/* Returns true if a leader has made the block to move a job to a dead-letter log. */
+bool oracle_is_letter(const struct block_header *h, const uint8_t *bytes);
+/* Checks and notes such a block. */
+void oracle_add_letter(struct oracle *o, const struct block_header *h, const uint8_t *bytes);
+void oracle_letters_free(struct oracle *o);
 
 /* ---- sim_oracle_names.c */
 

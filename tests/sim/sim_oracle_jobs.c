@@ -8,11 +8,15 @@
 #include "record/levels.h"
 #include "sim_oracle_jobs_impl.h"
 
-enum { FIRST_DELAY_MS = 1000, PARKED_TIMES = REPLOG_MAX_PARKED_JOBS / REPLOG_MAX_OPEN_JOBS };
+enum {
+    PARKED_TIMES = REPLOG_MAX_PARKED_JOBS / REPLOG_MAX_OPEN_JOBS,
+    OPENED_TIMES = REPLOG_MAX_CONSUMER_JOBS / REPLOG_MAX_OPEN_JOBS,
+    HAS_DETAILS = 0x80
+};
+#define HAS_SKIPPED UINT32_C(0x80000000)
 
-__attribute__((format(printf, 4, 5))) static _Noreturn void fail_job(const struct oracle *o,
-                                                                     const char *rule, uint64_t seq,
-                                                                     const char *format, ...) {
+void oracle_fail_job(const struct oracle *o, const char *rule, uint64_t seq, const char *format,
+                     ...) {
     char text[200];
     va_list args;
     va_start(args, format);
@@ -34,6 +38,8 @@ void oracle_jobs_free(struct oracle *o) {
         free(q->jobs);
         free(q);
     }
+    for (size_t i = 0; i < o->jobs->n_texts; i++) free(o->jobs->texts[i]);
+    free(o->jobs->texts);
     free(o->jobs->leases);
     free(o->jobs->changes);
     free(o->jobs);
@@ -55,11 +61,15 @@ struct oracle_job *oracle_find_job(const struct oracle_queue *q, uint64_t seq) {
     return low < q->n && q->jobs[low].seq == seq ? &q->jobs[low] : NULL;
 }
 
-struct oracle_lease *oracle_find_lease(const struct oracle *o, uint64_t seq, uint64_t token) {
-    struct oracle_lease *leases = o->jobs->leases;
-    for (size_t i = o->jobs->n_leases; i-- > 0 && leases[i].token >= token;)
-        if (leases[i].token == token && leases[i].seq == seq) return &leases[i];
-    return NULL;
+const char *oracle_text(struct oracle *o, struct slice text) {
+    struct oracle_jobs *k = o->jobs;
+    if (text.size_bytes == 0) return NULL;
+    for (size_t i = 0; i < k->n_texts; i++)
+        if (slice_compare(slice_of_text(k->texts[i]), text) == 0) return k->texts[i];
+    k->texts = oracle_grow(k->texts, k->n_texts, &k->texts_capacity, sizeof *k->texts);
+    k->texts[k->n_texts] = strndup((const char *)text.data, text.size_bytes);
+    CHECK(k->texts[k->n_texts]);
+    return k->texts[k->n_texts++];
 }
 
 const struct oracle_block *oracle_job_block(const struct oracle *o, uint64_t seq) {
@@ -71,6 +81,13 @@ void oracle_need_work_level(const struct oracle *o, const char *what) {
     if (o->level < LEVEL_WORK)
         sim_fail(o->sim, "[version] %s follows seq %" PRIu64 ", at feature level %" PRIu32, what,
                  o->end_seq, o->level);
+}
+
+static void need_jobs_level(const struct oracle *o, unsigned log, const char *what) {
+    if (o->level < LEVEL_JOBS || !log)
+        sim_fail(o->sim,
+                 "[version] %s follows seq %" PRIu64 " in log '%s', at feature level %" PRIu32,
+                 what, o->end_seq, sim_log_name(log), o->level);
 }
 
 /* ---- The content of the stores */
@@ -87,14 +104,15 @@ static void set_entry(struct oracle_queue *q, uint64_t *content, uint64_t seq, s
 }
 
 static void set_tally(struct oracle_queue *q, struct oracle_tally t) {
-    uint8_t bytes[40];
+    uint8_t bytes[44];
     put_u64(bytes, t.next_seq);
     put_u64(bytes + 8, t.oldest_us);
     put_u64(bytes + 16, t.passed);
     put_u64(bytes + 24, t.counted_seq);
     put_u32(bytes + 32, t.n_open);
-    put_u32(bytes + 36, t.n_parked);
-    set_entry(q, &q->tally_content, 0, (struct slice){bytes, sizeof bytes});
+    put_u32(bytes + 36, t.n_parked | (t.n_skipped ? HAS_SKIPPED : 0));
+    put_u32(bytes + 40, t.n_skipped);
+    set_entry(q, &q->tally_content, 0, (struct slice){bytes, t.n_skipped ? 44 : 40});
     q->tally = t;
 }
 
@@ -123,7 +141,8 @@ void oracle_jobs_end(struct oracle *o, unsigned log) {
     o->jobs->present[log] = NULL;
 }
 
-static void place(struct oracle *o, unsigned log, replog_sharing sharing, uint64_t position) {
+static void place(struct oracle *o, unsigned log, replog_sharing sharing,
+                  const struct job_policy *policy, uint64_t position) {
     struct oracle_queue *q = malloc(sizeof *q);
     uint64_t id = o->end_seq + 1;
     size_t hint = 0;
@@ -134,7 +153,8 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing, uint64
                                .id = id,
                                .ended_seq = UINT64_MAX,
                                .changed_seq = id,
-                               .sharing = sharing};
+                               .sharing = sharing,
+                               .policy = *policy};
     o->jobs->newest = o->jobs->present[log] = q;
     const struct oracle_block *b;
     for (uint64_t seq = position; (b = oracle_block_at(o, seq, &hint)); seq = b->last_seq + 1)
@@ -148,16 +168,53 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing, uint64
 
 static void check_position(const struct oracle *o, const struct oracle_queue *q, uint64_t seq) {
     if (q->first_unfinished < q->n && q->jobs[q->first_unfinished].seq < seq)
-        fail_job(o, "[job-passed]", q->jobs[q->first_unfinished].seq,
-                 "is not finished, but its consumer moves to %" PRIu64, seq);
+        oracle_fail_job(o, "[job-passed]", q->jobs[q->first_unfinished].seq,
+                        "is not finished, but its consumer moves to %" PRIu64, seq);
     if (seq > o->end_seq + 1)
         sim_fail(o->sim, "[job-passed] a consumer moves to %" PRIu64 ", beyond the log", seq);
 }
 
-bool oracle_jobs_ignore(const struct oracle *o, unsigned log, const struct consumer_record *r) {
-    if (r->consumer.is_shared) oracle_need_work_level(o, "a shared consumer");
-    return r->change == CONSUMER_MOVE && !r->consumer.is_shared && queue_of(o, log) &&
-           strcmp(r->consumer.name, SIM_SHARED_NAME) == 0;
+/* Without their details, a new leader times jobs according to the new settings. */
+static void forget_times(const struct oracle *o, struct oracle_queue *q) {
+    for (size_t i = q->first_unfinished; i < q->n_opened; i++) {
+        struct oracle_job *job = &q->jobs[i];
+        if (job->has_details) continue;
+        job->due_us = 0;
+        if (!job->token) continue;
+        struct oracle_lease *l = oracle_find_lease(o, job->seq, job->token);
+        l->lease_ms = (uint32_t)min_u64(l->lease_ms, oracle_lease_ms(q));
+    }
+}
+
+static void change_settings(struct oracle_queue *q, const struct consumer *c) {
+    const struct job_policy *p = &c->policy;
+    if (p->changed & SETTING_LEASE) q->sharing.lease_ms = c->lease_ms;
+    if (p->changed & SETTING_ATTEMPTS) q->sharing.attempts = c->attempts;
+    if (p->changed & SETTING_TIME_LIMIT) q->policy.time_limit_ms = p->time_limit_ms;
+    if (p->changed & SETTING_PAUSED) q->policy.is_paused = p->is_paused;
+    if (p->changed & SETTING_DEAD_LETTER)
+        memcpy(q->policy.dead_letter, p->dead_letter, sizeof p->dead_letter);
+    if (p->changed & SETTING_BACKOFF) {
+        memcpy(q->policy.backoff_ms, p->backoff_ms, sizeof p->backoff_ms);
+        q->policy.n_backoff = p->n_backoff;
+    }
+    q->policy.changed |= p->changed;
+}
+
+bool oracle_jobs_absorb(struct oracle *o, unsigned log, const struct consumer_record *r) {
+    const struct consumer *c = &r->consumer;
+    struct oracle_queue *q = strcmp(c->name, SIM_SHARED_NAME) == 0 ? queue_of(o, log) : NULL;
+    bool is_set = r->change == CONSUMER_SET;
+    if (c->is_shared) oracle_need_work_level(o, "a shared consumer");
+    if (is_set || job_policy_is_set(&c->policy)) need_jobs_level(o, log, "a policy");
+    if (c->policy.dead_letter[0]) oracle_need_extras_level(o, "a dead-letter log");
+    if (q && (is_set || r->change == CONSUMER_SEEK)) q->managed_seq = o->end_seq + 1;
+    if (q && is_set) {
+        change_settings(q, c);
+        forget_times(o, q);
+        q->changed_seq = q->managed_seq;
+    }
+    return is_set || (q && r->change == CONSUMER_MOVE && !c->is_shared);
 }
 
 void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_record *r,
@@ -166,50 +223,30 @@ void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_
     const struct oracle_queue *q = queue_of(o, log);
     if (strcmp(c->name, SIM_SHARED_NAME) != 0) return;
     if (r->change == CONSUMER_CREATE && c->is_shared)
-        place(o, log, (replog_sharing){true, c->is_ordered, c->lease_ms, c->attempts}, position);
+        place(o, log, (replog_sharing){true, c->is_ordered, c->lease_ms, c->attempts}, &c->policy,
+              position);
     if (!q) return;
-    if (r->change == CONSUMER_SEEK) place(o, log, q->sharing, position);
+    if (r->change == CONSUMER_SEEK) place(o, log, q->sharing, &q->policy, position);
     if (r->change == CONSUMER_MOVE) check_position(o, q, position);
     if (r->change == CONSUMER_DELETE) oracle_jobs_end(o, log);
     if (r->change == CONSUMER_GIVE_UP)
         sim_fail(o->sim, "[hold] a shared consumer is given up after seq %" PRIu64, o->end_seq);
 }
 
-/* ---- Leases */
+/* ---- Jobs */
 
-static bool was_asked(const struct oracle *o, unsigned log, uint64_t seq, bool is_skip) {
+bool oracle_was_asked(const struct oracle *o, const struct oracle_queue *q,
+                      const struct oracle_job *job, bool is_skip) {
     for (size_t i = 0; i < o->jobs->n_changes; i++) {
         const struct oracle_change *c = &o->jobs->changes[i];
-        if (c->log == log && c->is_skip == is_skip && (c->seq == seq || c->seq == 0)) return true;
+        if (c->log == q->log && c->is_skip == is_skip &&
+            (c->seq ? c->seq == job->seq : job->stage == STAGE_PARKED))
+            return true;
     }
     return false;
 }
 
-void oracle_check_end(const struct oracle *o, const struct oracle_lease *l) {
-    uint64_t ms = sim_ms_between(l->begun, l->ended);
-    if (l->end == END_DONE && !l->n_asked[LEASE_DONE] && !was_asked(o, l->queue->log, l->seq, true))
-        fail_job(o, "[job-done]", l->seq,
-                 "has ended, but nobody has finished it with token %" PRIu64, l->token);
-    if (l->end == END_FAILED && !l->n_asked[LEASE_RELEASE] && ms < l->queue->sharing.lease_ms)
-        fail_job(o, "[lease-time]", l->seq,
-                 "has lost its lease %" PRIu64 " within %" PRIu64 " ms, instead of %" PRIu32,
-                 l->token, ms, l->queue->sharing.lease_ms);
-    if (l->end == END_RETURNED && !l->n_asked[LEASE_UNUSED] && l->is_received &&
-        !(l->is_excused && l->n_asked[LEASE_RELEASE]))
-        fail_job(o, "[one-lease]", l->seq, "was taken back from the worker with token %" PRIu64,
-                 l->token);
-}
-
-static void end_lease(struct oracle *o, const struct oracle_job *job, enum oracle_end end) {
-    struct oracle_lease *lease = oracle_find_lease(o, job->seq, job->token);
-    lease->end = end;
-    lease->ended_seq = o->end_seq + 1;
-    lease->ended = sim_moment_now(o->sim);
-    oracle_check_end(o, lease);
-}
-
-/* Returns an earlier job with the same key that is not finished, or NULL. */
-static const struct oracle_job *blocker_of(const struct oracle_queue *q,
+const struct oracle_job *oracle_blocker_of(const struct oracle_queue *q,
                                            const struct oracle_job *job) {
     const struct oracle_job *other = q->jobs + q->first_unfinished;
     for (; job->key != ORACLE_MAX_KEYS && other < job; other++)
@@ -217,36 +254,10 @@ static const struct oracle_job *blocker_of(const struct oracle_queue *q,
     return NULL;
 }
 
-static void begin_lease(struct oracle *o, const struct oracle_queue *q,
-                        const struct oracle_job *job, const struct oracle_job *next) {
-    struct oracle_jobs *k = o->jobs;
-    if (next->token != o->end_seq + 1 || next->attempts != job->attempts + 1)
-        fail_job(o, "[attempts]", job->seq,
-                 "gets token %" PRIu64 " and attempt %" PRIu32 " after attempt %" PRIu32,
-                 next->token, next->attempts, job->attempts);
-    if (blocker_of(q, job))
-        fail_job(o, "[job-order]", job->seq, "overtakes job %" PRIu64 " of its key",
-                 blocker_of(q, job)->seq);
-    if (job->delay_ms && sim_age_ms(o->sim, job->changed_seq) < job->delay_ms)
-        fail_job(o, "[job-delay]", job->seq, "returns within %" PRIu64 " ms, instead of %" PRIu32,
-                 sim_age_ms(o->sim, job->changed_seq), job->delay_ms);
-    if (o->time_us < job->due_us)
-        fail_job(o, "[job-delay]", job->seq, "returns %" PRIu64 " us before the end of its delay",
-                 job->due_us - o->time_us);
-    k->leases = oracle_grow(k->leases, k->n_leases, &k->leases_capacity, sizeof *k->leases);
-    k->leases[k->n_leases++] =
-        (struct oracle_lease){.queue = q,
-                              .seq = job->seq,
-                              .token = next->token,
-                              .attempt = next->attempts,
-                              .begun = sim_moment_written(o->sim, next->token)};
-    sim_counters(o->sim)->leases++;
-}
-
-/* ---- Jobs */
-
+/* Delayed and blocked jobs count only for the last limit. */
 static bool has_room(const struct oracle *o, const struct oracle_queue *q) {
-    return q->n_open < o->jobs->max_open && q->n_parked < PARKED_TIMES * o->jobs->max_open;
+    return q->n_leased < o->jobs->max_open && q->n_parked < PARKED_TIMES * o->jobs->max_open &&
+           q->n_open + q->n_parked < OPENED_TIMES * o->jobs->max_open;
 }
 
 static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
@@ -254,11 +265,12 @@ static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job
     const struct oracle_block *b = oracle_job_block(o, job->seq);
     struct oracle_record r = {.key_number = ORACLE_MAX_KEYS};
     if (job != &q->jobs[q->n_opened])
-        fail_job(o, "[job-passed]", job->seq, "is opened before job %" PRIu64,
-                 q->jobs[q->n_opened].seq);
+        oracle_fail_job(o, "[job-passed]", job->seq, "is opened before job %" PRIu64,
+                        q->jobs[q->n_opened].seq);
     if (!has_room(o, q))
-        fail_job(o, "[job-window]", job->seq, "joins %" PRIu32 " open and %" PRIu32 " parked jobs",
-                 q->n_open, q->n_parked);
+        oracle_fail_job(o, "[job-window]", job->seq,
+                        "joins %" PRIu32 " leased, %" PRIu32 " open and %" PRIu32 " parked jobs",
+                        q->n_leased, q->n_open, q->n_parked);
     if (q->sharing.ordered && b->append != ORACLE_PROBE)
         oracle_record(o, b->append, (uint32_t)(job->seq - b->first_seq), &r);
     job->key = r.key_number;
@@ -266,109 +278,110 @@ static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job
     job->stage = STAGE_PENDING;
     q->n_opened++;
     q->n_open++;
-    if (next->stage != STAGE_LEASED && (next->stage != STAGE_PENDING || !blocker_of(q, job)))
-        fail_job(o, "[job-order]", job->seq, "is opened without a lease, but nothing precedes it");
+    if (next->stage != STAGE_LEASED && (next->stage != STAGE_PENDING || !oracle_blocker_of(q, job)))
+        oracle_fail_job(o, "[job-order]", job->seq,
+                        "is opened without a lease, but nothing precedes it");
 }
 
-/* Checks the change of a leased job. Returns its delay. */
-static uint32_t leave_lease(struct oracle *o, const struct oracle_queue *q,
-                            const struct oracle_job *job, const struct oracle_job *next) {
-    bool is_returned = next->stage == STAGE_PENDING && next->attempts + 1 == job->attempts;
-    bool is_last = job->attempts >= q->sharing.attempts;
-    if (next->stage == STAGE_LEASED)
-        fail_job(o, "[one-lease]", job->seq, "is leased again, but its lease %" PRIu64 " holds",
-                 job->token);
-    if (next->stage == STAGE_ENDED || is_returned) {
-        end_lease(o, job, is_returned ? END_RETURNED : END_DONE);
-        return 0;
-    }
-    if (next->attempts != job->attempts || is_last != (next->stage == STAGE_PARKED))
-        fail_job(o, "[attempts]", job->seq, "is%s parked after attempt %" PRIu32 " of %" PRIu32,
-                 next->stage == STAGE_PARKED ? "" : " not", job->attempts, q->sharing.attempts);
-    end_lease(o, job, END_FAILED);
-    sim_counters(o->sim)->parked += is_last;
-    uint32_t ms = q->sharing.lease_ms < FIRST_DELAY_MS ? q->sharing.lease_ms : FIRST_DELAY_MS;
-    return ms << (job->attempts - 1);
-}
-
-/* Checks a leased job that becomes pending. Its token is not 0 if its worker has chosen a delay. */
-static void note_delay(struct oracle *o, const struct oracle_job *job, struct oracle_job *next) {
-    struct oracle_lease *lease = oracle_find_lease(o, job->seq, job->token);
-    lease->is_undelayed = next->token == 0;
-    if (lease->is_undelayed) return;
-    oracle_need_extras_level(o, "a delayed job");
-    next->delay_ms = 0;
-    next->due_us = o->time_us + UINT64_C(1000) * lease->delay_ms;
-    if (!lease->delay_ms || next->token != next->due_us)
-        fail_job(o, "[job-delay]", job->seq, "is delayed by %" PRId64 " us, not by %" PRIu32 " ms",
-                 (int64_t)(next->token - o->time_us), lease->delay_ms);
-    sim_counters(o->sim)->delayed_jobs++;
-}
-
-/* Checks the change of a pending or parked job. */
-static void leave_rest(struct oracle *o, const struct oracle_queue *q, const struct oracle_job *job,
-                       const struct oracle_job *next) {
-    if (next->stage == STAGE_ENDED) {
-        if (!was_asked(o, q->log, job->seq, true))
-            fail_job(o, "[job-done]", job->seq, "ends without a lease, and nobody has skipped it");
-    } else if (job->stage == STAGE_PENDING && next->stage == STAGE_LEASED) {
-        begin_lease(o, q, job, next);
-    } else if (job->stage != STAGE_PARKED || next->stage != STAGE_PENDING || next->attempts ||
-               !was_asked(o, q->log, job->seq, false)) {
-        fail_job(o, "[attempts]", job->seq, "changes from stage %d to %d without a reason",
-                 job->stage, next->stage);
-    }
+/* A skipped record waits for its turn, and then ends. */
+static void skip_waiting(const struct oracle *o, struct oracle_queue *q,
+                         const struct oracle_job *job, const struct oracle_job *next) {
+    need_jobs_level(o, q->log, "the skip of a waiting job");
+    if (job->stage == STAGE_WAITING && oracle_was_asked(o, q, job, true)) return;
+    if (next->stage != STAGE_ENDED || job != &q->jobs[q->n_opened])
+        oracle_fail_job(o, "[job-skip]", job->seq, "changes from stage %d to %d", job->stage,
+                        next->stage);
+    q->n_opened++;
 }
 
 static bool is_open(enum oracle_stage stage) {
     return stage == STAGE_PENDING || stage == STAGE_LEASED;
 }
 
+/* `n` is 1 or -1. */
+static void count_job(struct oracle_queue *q, const struct oracle_job *job, int n) {
+    if (is_open(job->stage)) q->n_open += (uint32_t)n;
+    if (job->stage == STAGE_PARKED) q->n_parked += (uint32_t)n;
+    if (job->stage == STAGE_SKIPPED) q->n_skipped += (uint32_t)n;
+    if (job->stage == STAGE_LEASED) q->n_leased += (uint32_t)n;
+    if (job->stage == STAGE_LEASED && job->doubts == LONE_DOUBTS) q->n_lone += (uint32_t)n;
+}
+
 /* `entry` is the form of the job in the store. */
 static void set_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
                     const struct oracle_job *next, struct slice entry) {
-    q->n_open += (uint32_t)is_open(next->stage) - is_open(job->stage);
-    q->n_parked += (uint32_t)(next->stage == STAGE_PARKED) - (job->stage == STAGE_PARKED);
+    const struct oracle_job old = *job;
+    count_job(q, job, -1);
+    count_job(q, next, 1);
+    *job = *next;
+    job->time_us = old.time_us;
+    job->key = old.key;
+    job->content = old.content;
     q->changed_seq = job->changed_seq = o->end_seq + 1;
-    job->stage = next->stage;
-    job->attempts = next->attempts;
-    job->token = next->token;
-    job->delay_ms = next->delay_ms;
-    job->due_us = next->due_us;
     set_entry(q, &job->content, job->seq, next->stage == STAGE_ENDED ? (struct slice){0} : entry);
     while (q->first_unfinished < q->n && q->jobs[q->first_unfinished].stage == STAGE_ENDED)
         q->first_unfinished++;
 }
 
+void oracle_end_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
+                    enum oracle_end end) {
+    oracle_end_lease(o, job, end);
+    set_job(o, q, job, &(struct oracle_job){.seq = job->seq, .stage = STAGE_ENDED},
+            (struct slice){0});
+}
+
+static const char *decode_text(struct oracle *o, struct cursor *c, size_t size_bytes) {
+    const struct slice text = {cursor_bytes(c, size_bytes), size_bytes};
+    CHECK(!c->failed);
+    return oracle_text(o, text);
+}
+
+static struct oracle_job decode_job(struct oracle *o, struct cursor *c) {
+    uint8_t stage = cursor_u8(c);
+    struct oracle_job job = {.stage = (enum oracle_stage)(stage & ~HAS_DETAILS),
+                             .has_details = stage & HAS_DETAILS,
+                             .seq = cursor_u64(c)};
+    if (job.stage == STAGE_ENDED) return job;
+    job.attempts = cursor_u32(c);
+    job.key_hash = cursor_u64(c);
+    job.time_us = cursor_u64(c);
+    job.token = cursor_u64(c);
+    if (!job.has_details) return job;
+    job.doubts = cursor_u8(c);
+    uint8_t flags = cursor_u8(c);
+    job.is_excused = flags & 1;
+    job.is_overdue = flags & 2;
+    job.lease_ms = cursor_u32(c);
+    job.at_us = cursor_u64(c);
+    job.worker = decode_text(o, c, cursor_u8(c));
+    job.reason = decode_text(o, c, cursor_u32(c));
+    return job;
+}
+
 /* Decodes one changed job of a WORK record, and applies it. */
 static void change_job(struct oracle *o, struct oracle_queue *q, struct cursor *c) {
     size_t offset = c->offset;
-    struct oracle_job next = {.stage = (enum oracle_stage)cursor_u8(c)};
-    next.seq = cursor_u64(c);
-    if (next.stage != STAGE_ENDED) {
-        next.attempts = cursor_u32(c);
-        next.key_hash = cursor_u64(c);
-        next.time_us = cursor_u64(c);
-        next.token = cursor_u64(c);
-    }
-    CHECK(!c->failed && next.stage <= STAGE_PARKED);
+    struct oracle_job next = decode_job(o, c);
+    CHECK(!c->failed && next.stage <= STAGE_SKIPPED);
+    if (next.has_details) need_jobs_level(o, q->log, "a job with details");
     struct oracle_job *job = oracle_find_job(q, next.seq);
-    if (!job) fail_job(o, "[job-record]", next.seq, "is no record of its consumer");
+    if (!job) oracle_fail_job(o, "[job-record]", next.seq, "is no record of its consumer");
     if (job->stage == STAGE_ENDED)
-        fail_job(o, "[job-returns]", job->seq, "changes, but has ended at %" PRIu64,
-                 job->changed_seq);
-    bool is_new = job->stage == STAGE_WAITING;
-    bool is_released = job->stage == STAGE_LEASED && next.stage == STAGE_PENDING;
-    if (is_new) open_job(o, q, job, &next);
-    if (next.stage != STAGE_ENDED &&
-        (next.time_us != job->time_us || next.key_hash != job->key_hash ||
-         (!is_released && (next.stage == STAGE_LEASED) != (next.token != 0))))
-        fail_job(o, "[job-record]", job->seq, "gets a wrong time, key or token");
-    if (job->stage == STAGE_LEASED)
-        next.delay_ms = leave_lease(o, q, job, &next);
-    else if (!is_new || next.stage != STAGE_PENDING)
-        leave_rest(o, q, job, &next);
-    if (is_released) note_delay(o, job, &next);
+        oracle_fail_job(o, "[job-returns]", job->seq, "changes, but has ended at %" PRIu64,
+                        job->changed_seq);
+    if (job->stage == STAGE_SKIPPED || next.stage == STAGE_SKIPPED) {
+        skip_waiting(o, q, job, &next);
+    } else {
+        bool is_new = job->stage == STAGE_WAITING;
+        if (is_new) open_job(o, q, job, &next);
+        if (next.stage != STAGE_ENDED &&
+            (next.time_us != job->time_us || next.key_hash != job->key_hash ||
+             next.has_details < job->has_details))
+            oracle_fail_job(o, "[job-record]", job->seq,
+                            "gets a wrong time or key, or loses its details");
+        if (!is_new || next.stage != STAGE_PENDING || next.token || next.attempts)
+            oracle_check_change(o, q, job, &next);
+    }
     set_job(o, q, job, &next, (struct slice){c->data + offset, c->offset - offset});
 }
 
@@ -380,6 +393,7 @@ static const char *judge_tally(const struct oracle *o, const struct oracle_queue
     size_t oldest = q->first_unfinished;
     while (oldest < q->n && !is_open(q->jobs[oldest].stage) && oldest < q->n_opened) oldest++;
     if (t->n_open != q->n_open || t->n_parked != q->n_parked) return "open or parked jobs";
+    if (t->n_skipped != q->n_skipped) return "skipped jobs";
     if ((q->n_opened > 0 && t->next_seq <= q->jobs[q->n_opened - 1].seq) ||
         t->next_seq > (q->n_opened < q->n ? q->jobs[q->n_opened].seq : o->end_seq + 1))
         return "next seq";
@@ -393,8 +407,8 @@ static const char *judge_tally(const struct oracle *o, const struct oracle_queue
 
 /* A record without jobs may only complete the tally. */
 static bool is_useful(const struct oracle_tally *old, const struct oracle_tally *t) {
-    return t->n_open != old->n_open || t->counted_seq > old->counted_seq ||
-           (t->oldest_us && !old->oldest_us);
+    return t->n_open != old->n_open || t->n_parked != old->n_parked ||
+           t->counted_seq > old->counted_seq || (t->oldest_us && !old->oldest_us);
 }
 
 uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r) {
@@ -410,6 +424,8 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
     t.counted_seq = cursor_u64(&c);
     t.n_open = cursor_u32(&c);
     t.n_parked = cursor_u32(&c);
+    t.n_skipped = t.n_parked & HAS_SKIPPED ? cursor_u32(&c) : 0;
+    t.n_parked &= ~HAS_SKIPPED;
     CHECK(cursor_u8(&c) == strlen(SIM_SHARED_NAME) && cursor_bytes(&c, strlen(SIM_SHARED_NAME)));
     if (c.offset == c.size_bytes && !is_useful(&q->tally, &t))
         sim_fail(o->sim, "[idle-work] the WORK at %" PRIu64 " changes nothing", r->seq);
@@ -431,18 +447,16 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
 bool oracle_lease_holds(const struct oracle *o, const struct sim_job *lease) {
     const struct oracle_queue *q = queue_of(o, lease->log);
     const struct oracle_job *job = q ? oracle_find_job(q, lease->seq) : NULL;
-    return job && job->stage == STAGE_LEASED && job->token == lease->token;
+    return job && job->token == lease->token;
 }
 
 static void finish_job(struct oracle *o, const struct sim_job *lease) {
     oracle_need_work_level(o, "a block with results");
     if (!oracle_lease_holds(o, lease))
-        fail_job(o, "[job-results]", lease->seq, "gets results, but its lease %" PRIu64 " is over",
-                 lease->token);
+        oracle_fail_job(o, "[job-results]", lease->seq,
+                        "gets results, but its lease %" PRIu64 " is over", lease->token);
     struct oracle_queue *q = queue_of(o, lease->log);
-    struct oracle_job *job = oracle_find_job(q, lease->seq);
-    end_lease(o, job, END_RESULTS);
-    set_job(o, q, job, &(struct oracle_job){.stage = STAGE_ENDED}, (struct slice){0});
+    oracle_end_job(o, q, oracle_find_job(q, lease->seq), END_RESULTS);
     sim_counters(o->sim)->results++;
 }
 
@@ -477,6 +491,10 @@ struct sim_queue sim_oracle_queue(struct sim *sim, unsigned log) {
                               .first_unfinished = q->first_unfinished,
                               .n_unfinished = q->n - q->n_opened + q->n_open + q->n_parked,
                               .n_parked = q->n_parked,
+                              .n_skipped = q->n_skipped,
+                              .is_paused = q->policy.is_paused,
+                              .dead_letter =
+                                  oracle_log_number(o, slice_of_text(q->policy.dead_letter)),
                               .is_counted = q->tally.counted_seq == q->id};
 }
 
@@ -487,17 +505,33 @@ uint64_t sim_oracle_job_seq(struct sim *sim, unsigned log, uint64_t number) {
 bool sim_oracle_has_ready_job(struct sim *sim, unsigned log) {
     const struct oracle *o = oracle_of(sim);
     const struct oracle_queue *q = queue_of(o, log);
+    if (q->policy.is_paused || q->n_leased >= o->jobs->max_open) return false;
     for (const struct oracle_job *job = q->jobs + q->first_unfinished; job < q->jobs + q->n_opened;
          job++)
-        if (job->stage == STAGE_PENDING && !job->attempts && !job->due_us && !blocker_of(q, job))
+        if (job->stage == STAGE_PENDING && !job->due_us && !job->at_us &&
+            (job->has_details || !job->timed_seq) && !oracle_blocker_of(q, job))
             return true;
     return q->n_opened < q->n && has_room(o, q);
 }
 
-bool sim_oracle_is_leased(struct sim *sim, struct sim_job lease) {
-    return oracle_lease_holds(oracle_of(sim), &lease);
+uint64_t sim_oracle_far_job(struct sim *sim, unsigned log) {
+    const struct oracle *o = oracle_of(sim);
+    const struct oracle_queue *q = queue_of(o, log);
+    for (size_t i = q->first_unfinished; i < q->n_opened; i++) {
+        const struct oracle_job *job = &q->jobs[i];
+        if (job->due_us && job->due_us >= oracle_block_at(o, job->timed_seq, NULL)->time_us +
+                                              UINT64_C(1000) * SIM_FAR_DELAY_MS)
+            return job->seq;
+    }
+    return 0;
 }
 
-bool sim_oracle_has_failed(struct sim *sim, struct sim_job lease) {
-    return oracle_find_lease(oracle_of(sim), lease.seq, lease.token)->end == END_FAILED;
+bool sim_oracle_is_leased(struct sim *sim, struct sim_job lease) {
+    const struct oracle *o = oracle_of(sim);
+    return oracle_lease_holds(o, &lease) && !oracle_find_lease(o, lease.seq, lease.token)->end;
+}
+
+bool sim_oracle_has_passed(struct sim *sim, struct sim_job lease) {
+    const struct oracle_lease *l = oracle_find_lease(oracle_of(sim), lease.seq, lease.token);
+    return (l->end == END_PASSED || l->end == END_REVOKED) && !l->overdue_seq;
 }

@@ -21,7 +21,7 @@ const char *sim_log_consumer_name(unsigned consumer) {
     return names[consumer];
 }
 
-static unsigned number_of(const struct oracle *o, struct slice name) {
+unsigned oracle_log_number(const struct oracle *o, struct slice name) {
     for (unsigned log = 0; log <= SIM_N_LOGS; log++)
         if (slice_compare(slice_of_text(sim_log_name(log)), name) == 0) return log;
     sim_fail(o->sim, "[log-name] the block after seq %" PRIu64 " names an unknown log", o->end_seq);
@@ -120,7 +120,7 @@ static void drop_parts(struct oracle_log *log, uint64_t first_seq, uint64_t seq)
 
 struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part) {
     if (!part->log.data) return NULL;
-    unsigned name = number_of(o, part->log);
+    unsigned name = oracle_log_number(o, part->log);
     struct oracle_log *log = oracle_find_log(o, name);
     if (!log)
         sim_fail(o->sim, "[no-log] seq %" PRIu64 " is appended to log '%s', which does not exist",
@@ -295,7 +295,7 @@ static void note_consumer(struct oracle *o, struct oracle_log *log, const replog
     CHECK(!consumer_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
     while (i > 1 && strcmp(sim_log_consumer_name(i), record.consumer.name) != 0) i--;
     struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
-    if (oracle_jobs_ignore(o, log->name, &record) || !change_consumer(o, log, &record, &c)) return;
+    if (oracle_jobs_absorb(o, log->name, &record) || !change_consumer(o, log, &record, &c)) return;
     add_move(log, c, r->seq);
     oracle_jobs_consumer(o, log->name, &record, c.next_seq);
 }
@@ -477,7 +477,7 @@ static uint64_t needed_seq(struct sim *sim, uint64_t base_seq) {
 
 void oracle_note_foreign(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
                          const replog_record *r) {
-    unsigned name = number_of(o, block_log_name(bytes, h->length));
+    unsigned name = oracle_log_number(o, block_log_name(bytes, h->length));
     if (r->op == REPLOG_OP_LOG) note_change(o, name, r);
     if (r->op == REPLOG_OP_CARRY) note_carry(o, r);
     if (r->op == REPLOG_OP_ARCHIVE) oracle_note_archive(o, name, r);

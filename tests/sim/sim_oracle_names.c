@@ -120,7 +120,7 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
           REPLOG_OK);
     uint64_t next_seq = record.consumer.next_seq;
     struct oracle_consumer *c = find_consumer(o, record.consumer.name);
-    if (oracle_jobs_ignore(o, 0, &record)) return;
+    if (oracle_jobs_absorb(o, 0, &record)) return;
     if (record.change == CONSUMER_CREATE && !c) create(o, &record);
     if (!c) return;
     if (record.change == CONSUMER_SEEK ? next_seq > o->dropped_seq
@@ -128,6 +128,7 @@ static void note_consumer(struct oracle *o, const replog_record *r) {
         oracle_jobs_consumer(o, 0, &record, next_seq);
     switch (record.change) {
     case CONSUMER_CREATE:
+    case CONSUMER_SET:
         break;
     case CONSUMER_MOVE:
         check_move(o, c, r->seq, next_seq);

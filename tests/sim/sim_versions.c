@@ -18,7 +18,8 @@ void sim_versions_start(struct sim *sim) {
     bool is_new = rng_between(&rng, 1, 4) == 1;
     uint32_t older = rng_between(&rng, 0, 1) ? LEVEL_LAST : LEVEL_NAMES;
     if (sim->has_extras && older == LEVEL_NAMES) older = LEVEL_REWRITES;
-    if (sim->has_jobs && older == LEVEL_NAMES) older = LEVEL_LOGS;
+    if (sim->has_jobs && older == LEVEL_NAMES)
+        older = sim->options.seed % 2 ? LEVEL_ARCHIVE : LEVEL_LOGS;
     for (uint64_t id = 1; id <= sim->n_nodes && sim->has_versions; id++)
         sim_member(sim, id)->level = is_new || rng_between(&rng, 0, 1) ? LEVEL_TEST : older;
 }

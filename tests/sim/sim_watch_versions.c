@@ -61,6 +61,7 @@ void watch_check_version(const struct sim_member *m) {
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
     uint32_t wanted = sim->wants_extras    ? LEVEL_EXTRAS
+                      : sim->wants_details ? LEVEL_JOBS
                       : sim->wants_archive ? LEVEL_REWRITES
                       : sim->wants_jobs    ? LEVEL_WORK
                       : sim->wants_logs    ? LEVEL_RUNS
