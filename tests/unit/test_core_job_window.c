@@ -88,6 +88,7 @@ static void run_with_poison(size_t n_poisons) {
             work(&p, &all[i]);
         }
         pass_time(TICK_MS);
+        if (below(60) == 0) elect();
     }
     assert_int_equal(p.n_done + n_poisons, 2 * N_JOBS);
     assert_in_range(p.n_deaths, n_poisons * attempts, n_poisons * (attempts + JOB_MAX_DOUBTS));
