@@ -6,10 +6,16 @@
 """
 
 import json
-import signal
 import sys
 
-from replog import Client, put
+from replog import Client, Job, put
+
+
+def work(job: Job) -> None:
+    """An exception fails the job: it returns later, and is parked in the end."""
+    text = json.loads(job.value)["text"].upper()  # put your work here
+    job.done(put(str(job.seq), text), log=results)  # one atomic step
+
 
 if sys.argv[2:] != ["work"] and sys.argv[2:-1] != ["add"]:
     sys.exit(__doc__)
@@ -20,14 +26,5 @@ with Client(sys.argv[1]) as client:
     jobs.create_consumer("workers", shared=True)
     if sys.argv[2] == "add":
         print(jobs.append(put("", sys.argv[3])).first_seq)
-        sys.exit()
-    with jobs.work("workers") as worker:
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, lambda *_: worker.stop())  # after the present job
-        for job in worker:
-            try:
-                with job:  # an exception releases it: it returns later, and is parked in the end
-                    text = json.loads(job.value)["text"].upper()  # put your work here
-                    job.done(put(str(job.seq), text), log=results)  # one atomic step
-            except Exception as error:
-                print(f"job {job.seq}, attempt {job.attempt}: {error!r}", file=sys.stderr)
+    else:
+        jobs.run("workers", work)  # until SIGTERM or Ctrl-C

@@ -1,16 +1,17 @@
-"""Tests the workers of client/python, with the cases of clients/python_jobs.py."""
+"""Tests the workers of client/python and their examples. The conformance suite has the rest."""
 
 import json
 import re
 import signal
 import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from documents import ROOT
+from documents import ROOT, text_of
 from faulty_proxy import FaultyProxy
 from harness import Test, check, equal, spawn, wait
-from jobs import Jobs, linked_member
-from links import CLIENT
+from jobs import Jobs
 from named_logs import Logs
 from npm import CLIENTS
 from python_client import PYTHON
@@ -31,19 +32,24 @@ def test_workers_and_their_jobs(t: Test, kind: str) -> None:
     check(status == 0 and not re.search("Traceback|never|destroyed", text), text)
 
 
-def test_all_pages_are_listed_and_the_end_of_a_program_ends_its_leases(t: Test) -> None:
+@pytest.mark.parametrize("kind", ["Threads", "Tasks"], ids=["threads", "asyncio"])
+def test_the_runner(t: Test, kind: str) -> None:
     c = t.cluster(1, extra=["--sync", "none"])
-    jobs = Jobs(Logs(t, c[1]), "").create(attempts=1)
-    c.append_lines([f"k{n} v" for n in range(1001)], batch=500)  # after the one of `ready`
-    while jobs.counts()[2] < 1001:
-        jobs.work(release=jobs.take(min(256, 1001 - jobs.counts()[2]), 20_000))
+    ended = t.run("env", "-u", "GRPC_ENABLE_FORK_SUPPORT", *PYTHON, f"{CLIENTS}/python_runner.py",
+                  c.endpoints, kind, timeout=55).ok()
+    check(not re.search("Traceback|never|destroyed", ended.text), ended)
+
+
+def test_the_end_of_a_program_ends_its_leases(t: Test) -> None:
+    c = t.cluster(1, extra=["--sync", "none"])
+    jobs = Jobs(Logs(t, c[1]), "").create(attempts=1)  # for the record of `ready`
     program = f"""import replog
 client = replog.Client("{c.endpoints}")
 job = next(client.work("w"))
 print(len(client.jobs("w")))"""
     ended = t.run(*PYTHON, "-c", program).ok()
-    equal((ended.out, ended.err), (b"1002\n", b""), "the output")
-    equal(jobs.counts(), (0, 0, 1002), "the jobs after the end of the program")
+    equal((ended.out, ended.err), (b"1\n", b""), "the output")
+    equal(jobs.counts(), (0, 0, 1), "the jobs after the end of the program")
 
 
 def test_the_example_accepts_a_retention_and_ends_with_ctrl_c(t: Test) -> None:
@@ -58,13 +64,46 @@ def test_the_example_accepts_a_retention_and_ends_with_ctrl_c(t: Test) -> None:
     equal((worker.communicate(timeout=30)[1], worker.returncode), (b"", 0), "the end")
 
 
-def test_large_results_on_a_slow_link_cost_no_attempt(t: Test) -> None:
-    c, links = linked_member(t)
-    jobs = Jobs(Logs(t, c[1]), "").create(lease_ms=2000, attempts=1)  # for the record of `ready`
-    jobs.logs.create("out")
-    links.join(CLIENT, [1], round_trip_ms=20, mbit=3)
-    t.run(*PYTHON, "-c", f"""import replog
-client = replog.Client("{c.endpoints}", timeout=60)
-with client.work("w") as worker:
-    next(worker).done(replog.put(b"k", bytes(1 << 20)), log=client.log("out"))""").ok()
-    equal(jobs.counts(), (0, 0, 0), "the jobs")
+def test_webhooks_are_retried_and_end_as_dead_letters(t: Test) -> None:
+    c, example = t.cluster(1, extra=["--sync", "none"]), "docs/examples/webhooks.py"
+    check(len(text_of(example).splitlines()) < 80, "the example is short")
+    service, calls = [*PYTHON, f"{ROOT}/{example}", c.endpoints], []
+    replies = {"/busy?a=1": [429, 0, 204], "/gone": [410], "/down": [503] * 8}  # 0: no reply
+    counts = {path: len(statuses) for path, statuses in replies.items()}
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            calls.append((self.path, self.headers["X-Trace-Id"], self.headers["Idempotency-Key"],
+                          self.rfile.read(int(self.headers["Content-Length"]))))
+            if status := replies[self.path].pop(0):
+                self.send_response_only(status)
+                self.send_header("Retry-After", "0" if status == 429 else "tomorrow")
+                self.end_headers()
+
+    def consumer() -> dict:
+        return json.loads(c.cli("--log", "webhooks", "--json", "consumer", "list").ok().out)
+
+    with HTTPServer(("127.0.0.1", 0), Receiver) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        try:
+            for path in replies:
+                t.run(*service, "send", f"http://127.0.0.1:{server.server_port}{path}", "{}",
+                      f"trace{path}").ok()
+            trace = t.run(*service, "send", "nonsense", "{}").ok().out.decode().strip()
+            check(sum(consumer()["backoff_ms"]) > 20 * 3_600_000, "the retries last for hours")
+            c.cli("--log", "webhooks", "consumer", "set", "senders", "--backoff", "10").ok()
+            worker = spawn([*service, "work"])
+            wait(lambda: int(consumer()["lag"]) == 0, 30, "the end of all jobs")
+            worker.terminate()
+            equal(worker.wait(30), 0, "the exit status")
+        finally:
+            server.shutdown()
+    equal(sorted((*call[:2], call[3], calls.count(call)) for call in set(calls)),
+          sorted((path, f"trace{path}", b"{}", n) for path, n in counts.items()), "the requests")
+    equal(len({call[2] for call in calls}), 3, "the idempotency keys")
+    dead = t.run(*PYTHON, "-c", f"""import replog
+for record in replog.Client("{c.endpoints}").log("webhooks/dead").read():
+    print(record.header("trace-id").decode(), record.header("replog-dead-reason").decode())""").ok()
+    equal(sorted(dead.out.decode().splitlines()),
+          [f"{trace} the key is no http or https URL", "trace/down HTTP 503",
+           "trace/gone HTTP 410"], "the dead letters")

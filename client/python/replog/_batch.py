@@ -127,7 +127,7 @@ def check_record(key: bytes, value: bytes | None) -> int:
     return key_bytes + value_bytes
 
 
-def _name_of(log: str | Handle | None, core: object) -> str:
+def name_of(log: str | Handle | None, core: object) -> str:
     """Returns the name for the option `log`; empty for None."""
     if log is None:
         return ""
@@ -150,7 +150,7 @@ def _guard(condition: Condition, core: object) -> pb.Condition:
                         "from get, or 0 for a new key")
     guard = message(pb.Condition, key=to_bytes(condition.key), seq=condition.seq)
     if condition.log is not None:
-        guard.log = _name_of(condition.log, core)
+        guard.log = name_of(condition.log, core)
     return guard
 
 
@@ -201,7 +201,7 @@ def _encode_parts(log: str, writes: Sequence[Write], guards: list[pb.Condition],
             raise _not_a_write()
         extras, name = NO_EXTRAS, log
         if isinstance(write, WriteWithOptions):
-            extras, name = write.extras, _name_of(write.log, core) or log
+            extras, name = write.extras, name_of(write.log, core) or log
         request_log = request_log or name
         key, value = to_bytes(write.key), None if write.value is None else to_bytes(write.value)
         size_bytes += check_record(key, value) + 8 + extras.size_bytes

@@ -1,19 +1,23 @@
 """The synchronous client."""
 
-from collections.abc import Iterable, Iterator, Sequence
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Self
 
 from ._batch import Ack, Condition, Write
 from ._checks import checked_name
 from ._core import Core
+from ._extras import Duration
 from ._io import Threads, run
 from ._producer import Producer
 from ._reader import Reader, Scan
+from ._runner import GRACE_S, Runner
+from ._settings import Settings
 from ._tls import Tls
 from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Session, Timer,
                      Truncation)
-from ._worker import Worker
+from ._worker import Job, Worker
 
 
 class Log:
@@ -133,16 +137,42 @@ class Log:
     def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                         hold_limit_bytes: int = 0, shared: bool = False, ordered: bool = False,
                         lease_ms: int = 0, attempts: int = 0,
+                        time_limit: Duration | None = None, backoff: Sequence[Duration] = (),
+                        dead_letter: "str | Log | None" = None,
                         timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged.
 
         `next_seq` 0 is the beginning of the log. Raises "OUT_OF_RANGE" if it is not in the log.
         With `shared`, `lease_ms` 0 is 30 seconds, and `attempts` 0 is 5. "ALREADY_EXISTS" is raised
         if the existing consumer differs in `shared`, or in a given setting of a shared one.
+        Settings that `set_consumer` has changed are not compared.
+
+        `time_limit`, `backoff` and `dead_letter` need a named log, and imply `shared`. Their
+        durations are seconds or timedeltas, up to 7 days. `Consumer` describes them.
         """
-        return run(self._core.create_consumer(self._log_name, name, next_seq, hold,
-                                              hold_limit_bytes, shared, ordered, lease_ms, attempts,
-                                              timeout))
+        return run(self._core.create_consumer(
+            self._log_name, name, next_seq, hold, hold_limit_bytes, shared, ordered,
+            Settings(lease_ms, attempts, time_limit, backoff, dead_letter), timeout))
+
+    def set_consumer(self, name: str, *, lease_ms: int | None = None,
+                     attempts: int | None = None, time_limit: Duration | None = None,
+                     backoff: Sequence[Duration] | None = None,
+                     dead_letter: "str | Log | None" = None,
+                     timeout: float | None = None) -> Consumer:
+        """Changes a shared consumer of a named log, and keeps its jobs.
+
+        None keeps a setting. 0, [] and "" restore its default.
+        """
+        settings = Settings(lease_ms, attempts, time_limit, backoff, dead_letter)
+        return run(self._core.set_consumer(self._log_name, name, settings, timeout))
+
+    def pause_consumer(self, name: str, *, timeout: float | None = None) -> Consumer:
+        """Lets a shared consumer of a named log lease no further jobs. Running ones continue."""
+        return run(self._core.set_consumer(self._log_name, name, Settings(paused=True), timeout))
+
+    def resume_consumer(self, name: str, *, timeout: float | None = None) -> Consumer:
+        """Ends the effect of `pause_consumer`."""
+        return run(self._core.set_consumer(self._log_name, name, Settings(paused=False), timeout))
 
     def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                         timeout: float | None = None) -> Consumer:
@@ -167,6 +197,28 @@ class Log:
         """
         return Worker(self._core, self._log_name, name)
 
+    def run(self, name: str, handler: Callable[[Job], object], *,
+            concurrency: int = 1, grace: Duration = GRACE_S,
+            stop: threading.Event | None = None, signals: bool = True) -> None:
+        """Calls `handler` on a thread for each job of a shared consumer, until a stop.
+
+        A return finishes the job, unless the handler has ended it. An exception fails the job, and
+        goes to the logger "replog". A thread whose job has lost its lease is replaced.
+
+        Args:
+            concurrency: The number of jobs at a time, at most 1,000.
+            grace: The time for running jobs after a stop. A second signal ends it. The remaining
+                jobs return without using an attempt, and their threads end with the process.
+            stop: Stops the runner when it is set.
+            signals: In the main thread, SIGTERM and SIGINT stop the runner. Their handlers are
+                restored at its end.
+
+        Raises:
+            ReplogError: As for a `Worker`, or "RESOURCE_EXHAUSTED" if too many handlers hang.
+        """
+        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, grace, stop)
+        run(runner.run(signals))
+
     def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:
         """Returns the open and parked jobs of a shared consumer in the order of their seqs.
 
@@ -182,8 +234,12 @@ class Log:
         return run(self._core.retry_jobs(self._log_name, name, seq, timeout))
 
     def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
-        """Ends an open or parked job without a worker. Raises "NOT_FOUND" if there is none."""
+        """Ends an unfinished job without a worker. Raises "NOT_FOUND" if there is none."""
         run(self._core.skip_job(self._log_name, name, seq, timeout))
+
+    def skip_parked_jobs(self, name: str, *, timeout: float | None = None) -> int:
+        """Ends all parked jobs, and returns their number. A lost reply makes that too low."""
+        return run(self._core.skip_parked_jobs(self._log_name, name, timeout))
 
     def timers(self, *, timeout: float | None = None) -> Iterator[Timer]:
         """Iterates over the waiting timers of a named log, in the order in which they fire.

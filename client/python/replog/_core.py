@@ -6,7 +6,7 @@ import dataclasses
 import sys
 import threading
 import weakref
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Any, NamedTuple, TypeVar
@@ -23,6 +23,7 @@ from ._members import Members
 from ._producer import BaseProducer
 from ._reader import BaseReader, BaseScan
 from ._sender import Sender
+from ._settings import Settings
 from ._tls import Tls
 from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
                      Position, Session, Timer, Truncation)
@@ -76,14 +77,15 @@ class Core:
                          and not main.is_alive())
 
     async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
-                     ack: Ack, timeout: float | None, job: pb.JobLease | None = None) -> Any:
+                     ack: Ack, timeout: float | None, job: pb.JobLease | None = None,
+                     patient_until: Callable[[], float] | None = None) -> Any:
         """Returns the future of the append."""
         options, records = encode(log, writes, conditions, ack, job, self)
         timeout_s = self._limit_s(timeout)
         is_for_all = ack == "all" and not self._name
         window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
         future = await window.add(options, records, timeout_s, self._is_patient and timeout is None,
-                                  self._in_callback)
+                                  self._in_callback, patient_until)
         if self._is_late and not self._in_callback():
             await self.deliver(may_wait=True)
         return future
@@ -177,17 +179,31 @@ class Core:
                           commits)._open()
 
     async def create_consumer(self, log: str, name: str, next_seq: int, hold: bool,
-                              hold_limit_bytes: int, shared: bool, ordered: bool, lease_ms: int,
-                              attempts: int, timeout: float | None) -> Consumer:
-        if not shared and (ordered or lease_ms or attempts):
+                              hold_limit_bytes: int, shared: bool, ordered: bool,
+                              settings: Settings, timeout: float | None) -> Consumer:
+        fields = {field: value for field, value in settings.fields(self).items()
+                  if value and value != pb.Backoff()}
+        if fields.keys() - {"lease_ms", "attempts"}:
+            check_named(log, "a consumer with time_limit, backoff or dead_letter")
+            shared = True
+        if not shared and (ordered or fields):
             raise ReplogError("INVALID_ARGUMENT", "ordered, lease_ms and attempts are settings of "
                                                   "a shared consumer: pass shared=True")
         request = pb.CreateConsumerRequest(log=log, consumer=message(
             pb.Consumer, name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes,
-            shared=shared, ordered=ordered, lease_ms=checked_number("lease_ms", lease_ms, bits=32),
-            attempts=checked_number("attempts", attempts, bits=32)))
+            shared=shared, ordered=ordered, **fields))
         reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
                                          self._limit_s(timeout), writes=True)
+        return _consumer(reply.consumer)
+
+    async def set_consumer(self, log: str, name: str, settings: Settings,
+                           timeout: float | None) -> Consumer:
+        check_named(log, "a change of a consumer")
+        request = pb.SetConsumerRequest(name=checked_name(name, "the name of the consumer"),
+                                        log=log, **settings.fields(self))
+        with _needs_0_6("a change of a consumer"):
+            reply = await self._members.call("SetConsumer", request, pb.SetConsumerReply,
+                                             self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
 
     async def commit_position(self, log: str, name: str, position: int | Position, seek: bool,
@@ -235,7 +251,7 @@ class Core:
         with self._lock:
             if self._members.closed.is_set():
                 raise closed_error()
-            self._slots = self._slots or Slots(self._members)
+            self._slots = self._slots or Slots(self._members, self._timeout_s)
             return self._slots.add(log, consumer)
 
     async def jobs(self, log: str, name: str, timeout: float | None) -> list[JobInfo]:
@@ -270,6 +286,12 @@ class Core:
         except ReplogError as error:
             if not _is_repetition(error, "no-job"):
                 raise
+
+    async def skip_parked_jobs(self, log: str, name: str, timeout: float | None) -> int:
+        request = message(pb.SkipJobRequest, consumer=name, parked=True, log=log)
+        reply = await self._members.call("SkipJob", request, pb.SkipJobReply,
+                                         self._limit_s(timeout), writes=True)
+        return int(reply.skipped)
 
     async def timers(self, log: str, page: bytes,
                      timeout: float | None) -> tuple[list[Timer], bytes | None]:
@@ -360,7 +382,7 @@ class Core:
         self._check_not_in_callback("close")
         try:
             if self._slots:
-                await self._slots.close()
+                await self._slots.close(sys.exception() or getattr(sys, "last_value", None))
             await self.store_positions(may_suspend=True)
         finally:
             self._release()
@@ -551,12 +573,14 @@ def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
     jobs = JobCounts(c.jobs.waiting, c.jobs.open, c.jobs.parked, c.jobs.oldest_ms)
     return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag, c.shared,
                     c.ordered, c.lease_ms, c.attempts,
-                    jobs if c.shared and lag is not None else None)
+                    jobs if c.shared and lag is not None else None, c.time_limit_ms,
+                    tuple(c.backoff.delays_ms), c.dead_letter, c.paused)
 
 
 def _job_info(job: pb.JobInfo) -> JobInfo:
     return JobInfo(job.seq, "PARKED" if job.state == pb.PARKED else
-                   "LEASED" if job.state == pb.LEASED else "PENDING", job.attempts, job.time_us)
+                   "LEASED" if job.state == pb.LEASED else "PENDING", job.attempts, job.time_us,
+                   job.worker, job.reason, job.due_us, job.leased_us)
 
 
 def _timer(t: pb.Timer) -> Timer:
@@ -569,6 +593,12 @@ def _log_info(info: pb.LogInfo) -> LogInfo:
 
 
 _open_clients: dict[Core, None] = {}
+
+
+def has_workers() -> bool:
+    """Returns true if a client of this process has an open worker."""
+    return any(core._slots and core._slots.open and not core._members.owner.is_other()
+               for core in list(_open_clients))
 
 
 def _is_interrupted() -> bool:

@@ -17,6 +17,7 @@ Duration = float | timedelta  # a number is in seconds
 
 MAX_HEADERS, MAX_NAME_BYTES, MAX_HEADERS_BYTES = 1024, 1024, 64 << 10
 MAX_DELAY, MAX_JOB_DELAY = timedelta(days=3660), timedelta(hours=12)
+MAX_POLICY_TIME = timedelta(days=7)  # of a time limit, and of a step of a backoff
 MAX_DUE_MS = 253_402_300_799_999
 EPOCH, MILLISECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(milliseconds=1)
 

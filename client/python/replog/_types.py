@@ -207,13 +207,22 @@ class JobInfo:
 
     Attributes:
         state: "PENDING" if it waits for a worker, its delay, or an earlier job of its key.
-        attempts: The number of its leases so far.
+        attempts: The number of its failures, and a running lease.
+        worker: The process of its present or last lease. Like the next three, it is empty or 0
+            in the default log, and before version 0.6.
+        reason: Of its last failure.
+        due_us: The end of the delay of a pending job, in microseconds since 1970.
+        leased_us: The start of the lease of a leased job.
     """
 
     seq: int
     state: Literal["PENDING", "LEASED", "PARKED"]
     attempts: int
     time_us: int
+    worker: str = field(default="", compare=False)
+    reason: str = field(default="", compare=False)
+    due_us: int = field(default=0, compare=False)
+    leased_us: int = field(default=0, compare=False)
 
 
 @dataclass(frozen=True)
@@ -230,8 +239,12 @@ class Consumer:
         shared: True if workers share it. Each of its records is then a job; see `Log.work`.
         ordered: True if a job waits until all earlier ones with its key have ended.
         lease_ms: A job returns if its worker is silent for this time; 0 unless `shared`.
-        attempts: A job is parked after this number of leases; 0 unless `shared`.
+        attempts: A job is parked after this number of failures; 0 unless `shared`.
         jobs: None except for a shared consumer from `list_consumers`.
+        time_limit_ms: An attempt fails after this time, despite renewals; 0: no limit.
+        backoff_ms: The delays after the first, second, ... failure; the last one repeats.
+        dead_letter: The log to which parked jobs move, or "".
+        paused: True if it leases no jobs.
     """
 
     name: str
@@ -245,6 +258,10 @@ class Consumer:
     lease_ms: int = 0
     attempts: int = 0
     jobs: JobCounts | None = field(default=None, compare=False)
+    time_limit_ms: int = 0
+    backoff_ms: tuple[int, ...] = ()
+    dead_letter: str = ""
+    paused: bool = False
 
 
 @dataclass(frozen=True)

@@ -18,10 +18,14 @@ from ._members import Members
 from ._types import Appended
 
 CALL_GRACE_S = 1.0  # a call with the deadline of its append ends with a more precise error
+OUTAGES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL")
 
 
 class Append:
     """An append, from `submit` or a producer until it no longer has to be sent."""
+
+    # For the results of a job: returns the time at which the timeout begins during an outage.
+    patient_until: Callable[[], float] | None = None
 
     def __init__(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
                  future: Any, on_result: Callable[[], None] | None = None) -> None:
@@ -75,10 +79,13 @@ class Window:
         _windows.add(self)
 
     async def add(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
-                  in_callback: Callable[[], bool]) -> Any:
+                  in_callback: Callable[[], bool],
+                  patient_until: Callable[[], float] | None = None) -> Any:
         """Waits for space, queues an append, and returns its future."""
         io = self._members.io
         append = Append(options, records, timeout_s, is_patient, io.future())
+        if patient_until:
+            append.patient_until = patient_until
         with self.changed:
             if self.closed:
                 raise closed_error()
@@ -89,7 +96,7 @@ class Window:
         try:
             left_s = 0 if in_callback() else timeout_s
             while left_s > 0 and not await queued.wait(left_s):
-                left_s = self.answered + timeout_s - monotonic() if is_patient else 0
+                left_s = self._extended(append) - monotonic()
         except BaseException:
             append.future.cancel()  # nobody will receive it
             raise
@@ -101,6 +108,13 @@ class Window:
             raise closed_error() if self.closed else ReplogError("RESOURCE_EXHAUSTED", self.explain(
                 f"window is full with {len(self.appends)} unanswered appends: try later"))
         return append.future
+
+    def _extended(self, append: Append) -> float:
+        """Returns the deadline of an append, after the latest restart of its timeout."""
+        began, failure = self.answered if append.is_patient else -inf, self.last_failure
+        if append.patient_until and (not failure or failure.status in OUTAGES):
+            began = max(began, append.patient_until())
+        return max(append.deadline, began + append.timeout_s)
 
     def add_locked(self, append: Append) -> None:
         """Queues the batch of a producer, at once or when there is space. Does not wait."""
@@ -237,8 +251,8 @@ class Window:
         now = monotonic()
         is_full = self.last_failure and self.last_failure.status == "RESOURCE_EXHAUSTED"
         for append in self.appends:
-            if append.is_patient and not append.result:
-                append.deadline = max(append.deadline, self.answered + append.timeout_s)
+            if (append.is_patient or append.patient_until) and not append.result:
+                append.deadline = self._extended(append)
         for append in [a for a in (*self.appends, *self._waiting_batches_locked()) if a.due <= now]:
             text = self.explain(f"append was not answered within {append.timeout_s:g} s")
             if append.outcome == "unknown":

@@ -1,6 +1,7 @@
 """Workers of a shared consumer, and their jobs. aio.py has the other subclasses of their bases."""
 
 import contextlib
+import sys
 import weakref
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -12,10 +13,12 @@ from . import replog_pb2 as pb
 from ._batch import Condition, Write
 from ._checks import checked_real, checked_size
 from ._core import Core
+from ._endings import (CANCELLED, DONE, INTERRUPTED, RELEASE, UNUSED, Ending, ending_after, failure,
+                       raised)
 from ._errors import LeaseLost, ReplogError
 from ._extras import MAX_JOB_DELAY, Duration, duration_ms
 from ._io import run
-from ._leases import MAX_JOBS, Lease, Slot, Use, close_slots
+from ._leases import MAX_JOBS, Lease, Slot, check_none_lost, close_slots
 from ._records import decode_extras
 from ._types import Appended, HeaderPairs, last_header
 
@@ -24,7 +27,54 @@ if TYPE_CHECKING:
     from ._client import Log
 
 
-class BaseJob:
+class _Leased:
+    """The calls that a job and a batch share."""
+
+    _core: Core
+    _slot: Slot
+
+    def _all(self) -> Sequence["BaseJob"]:
+        raise NotImplementedError
+
+    async def _end(self, ending: Ending, timeout: float | None) -> None:
+        raise NotImplementedError
+
+    async def _fail(self, reason: str | BaseException, delay: Duration | None, retry: bool,
+                    timeout: float | None) -> None:
+        self._forbid_done(RELEASE)
+        await self._release(failure(reason)._replace(no_retry=not retry), delay, timeout)
+
+    async def _release(self, ending: Ending, delay: Duration | None, timeout: float | None) -> None:
+        self._forbid_done(Ending("release", ending.reason))
+        await self._end(ending._replace(delay_ms=_delay_ms(self._slot, delay)), timeout)
+
+    def _forbid_done(self, instead: Ending) -> None:
+        for job in self._all():
+            job._instead, job._lease.wants_done = instead, False
+
+    async def _send(self, leases: list[Lease], ending: Ending, timeout: float | None) -> None:
+        timeout_s = self._core._limit_s(timeout)
+        leases[0].check_open()
+        for lease in leases:
+            lease.wants_done = ending is DONE
+        await self._slot.tasks.run(partial(self._slot.end, leases, ending, timeout_s,
+                                           ending is DONE and timeout is None))
+
+    def _ending(self, error: BaseException | None) -> Ending | None:
+        return None if error is None else ending_after(error, self._slot.is_stopped)
+
+    async def _leave_unfinished(self, leases: list[Lease], ending: Ending) -> None:
+        """Ends jobs at the end of a block. An error would hide the first failure."""
+        if later := [lease for lease in leases if lease.wants_done or ending is CANCELLED]:
+            for lease in later:
+                lease.is_cancelled = ending is CANCELLED
+            self._slot.abandon(later)
+        if now := [lease for lease in leases if lease not in later]:
+            with contextlib.suppress(ReplogError):
+                await self._send(now, ending, None)
+
+
+class BaseJob(_Leased):
     """The fields and the protocol of a job."""
 
     headers: HeaderPairs = ()
@@ -34,7 +84,7 @@ class BaseJob:
     def __init__(self, worker: "BaseWorker", lease: Lease) -> None:
         self._worker, self._lease = worker, lease  # the worker stays open while its job exists
         self._core, self._slot = worker._core, worker._slot
-        self._needs_release = False  # a plain `done` would drop its results or its delay
+        self._instead: Ending | None = None  # of the `done` of its block, after a failed call
         self._n_ending = 0  # running calls that end it singly, which its batch must not overtake
         record = lease.job.record
         self.id: str = f"{record.seq}-{record.time_us}"
@@ -53,24 +103,24 @@ class BaseJob:
 
     @property
     def lost(self) -> bool:
-        """True once the cluster has refused the lease. The work is then in vain."""
+        """True once the cluster has refused the lease. `done` may still work; see there."""
         return self._lease.is_lost
 
     def header(self, name: str) -> bytes | None:
         """Returns the value of the last header with this name, or None."""
         return last_header(self.headers, name)
 
-    async def _release(self, delay: Duration | None, timeout: float | None) -> None:
-        self._needs_release |= delay is not None
-        await self._end("release", timeout, _delay_ms(self._slot, delay))
+    def _all(self) -> Sequence["BaseJob"]:
+        return [self]
 
     async def _done(self, writes: Sequence[Write], log: "Log | aio.Log | None",
                     conditions: Sequence[Condition], timeout: float | None) -> Appended | None:
-        self._needs_release |= bool(writes or conditions)
+        if writes or conditions:
+            self._forbid_done(RELEASE)
         if log is not None and getattr(log, "_core", None) is not self._core:
             raise TypeError(f"log is {log!r}: pass the client of the worker, or client.log(name)")
         if not (writes or conditions):
-            await self._end("done", timeout)
+            await self._end(DONE, timeout)
             return None
         slot, lease = self._slot, self._lease
         self._core.check_may_wait("done")
@@ -79,11 +129,15 @@ class BaseJob:
         try:
             self._n_ending += 1
             future = await self._core.submit(slot.log if log is None else log._log_name, writes,
-                                             conditions, "quorum", timeout, job)
+                                             conditions, "quorum", timeout, job,
+                                             slot.last_running if timeout is None else None)
             appended: Appended = future.result() if self._core.is_blocking() else await future
             self._forget(is_lost=False)
         except LeaseLost:
             self._forget(is_lost=True)
+            raise
+        except ReplogError as error:
+            self._instead = failure(error)
             raise
         finally:
             self._n_ending -= 1
@@ -94,27 +148,23 @@ class BaseJob:
         lease.is_ended, lease.is_given_back, lease.is_lost = True, False, is_lost
         self._slot.tasks.post(partial(self._slot.forget, [lease]))
 
-    async def _end(self, use: Use, timeout: float | None, delay_ms: int = 0) -> None:
-        timeout_s = self._core._limit_s(timeout)
-        self._lease.check_open()
+    async def _end(self, ending: Ending, timeout: float | None) -> None:
         try:
             self._n_ending += 1
-            await self._slot.tasks.run(partial(self._slot.end, [self._lease], use, timeout_s,
-                                               delay_ms))
+            await self._send([self._lease], ending, timeout)
         finally:
             self._n_ending -= 1
 
     def _is_ended_by_program(self) -> bool:
         return self._lease.is_ended and not self._lease.is_given_back
 
-    async def _leave(self, exception_type: type[BaseException] | None) -> None:
+    async def _leave(self, ending: Ending | None) -> None:
         if self._is_ended_by_program() or self._slot.members.owner.is_other():
             return
-        if exception_type is None and not self._needs_release:
-            await self._end("done", None)
+        if ending := ending or self._instead:
+            await self._leave_unfinished([self._lease], ending)
         else:
-            with contextlib.suppress(ReplogError):  # it would hide the first failure
-                await self._end("release", None)
+            await self._end(DONE, None)
 
 
 def _delay_ms(slot: Slot, delay: Duration | None) -> int:
@@ -129,11 +179,13 @@ def _delay_ms(slot: Slot, delay: Duration | None) -> int:
 AnyJob = TypeVar("AnyJob", bound=BaseJob)
 
 
-class BaseJobBatch(Sequence[AnyJob]):
+class BaseJobBatch(_Leased, Sequence[AnyJob]):
     """The jobs and the protocol of a batch."""
 
     def __init__(self, jobs: list[AnyJob]) -> None:
         self._jobs = jobs
+        self._is_accessed = self._is_all_reached = False
+        self._last: list[Lease] = []  # of its last call, whose repetition reports the same loss
         self._core, self._slot = jobs[0]._core, jobs[0]._slot
 
     def __repr__(self) -> str:
@@ -143,7 +195,16 @@ class BaseJobBatch(Sequence[AnyJob]):
         return len(self._jobs)
 
     def __iter__(self) -> Iterator[AnyJob]:
-        return iter(self._jobs)
+        if self._is_accessed:
+            yield from self._reach_all()
+            return
+        self._is_accessed = True
+        for job in self._jobs[1:]:
+            job._lease.is_reached = job._lease.is_ended
+        for job in self._jobs:
+            if job._lease.left is not UNUSED:
+                job._lease.is_reached = True
+                yield job
 
     @overload
     def __getitem__(self, index: int) -> AnyJob: ...
@@ -151,29 +212,50 @@ class BaseJobBatch(Sequence[AnyJob]):
     def __getitem__(self, index: slice) -> Sequence[AnyJob]: ...
 
     def __getitem__(self, index: int | slice) -> AnyJob | Sequence[AnyJob]:
-        return self._jobs[index]
+        return self._reach_all()[index]
 
-    async def _release(self, delay: Duration | None, timeout: float | None) -> None:
-        for job in self:
-            job._needs_release |= delay is not None
-        await self._end(self, "release", timeout, _delay_ms(self._slot, delay))
+    def _reach_all(self) -> list[AnyJob]:
+        if not self._is_all_reached:
+            self._is_accessed = self._is_all_reached = True
+            for job in self._jobs:
+                job._lease.is_reached = True
+        return self._jobs
 
-    async def _end(self, jobs: Sequence[AnyJob], use: Use, timeout: float | None,
-                   delay_ms: int = 0) -> None:
-        timeout_s = self._core._limit_s(timeout)
-        if leases := [job._lease for job in jobs
-                      if not (job._n_ending or job._is_ended_by_program())]:
-            leases[0].check_open()
-            await self._slot.tasks.run(partial(self._slot.end, leases, use, timeout_s, delay_ms))
+    def _all(self) -> Sequence[AnyJob]:
+        return [job for job in self._jobs if not (job._n_ending or job._is_ended_by_program())]
 
-    async def _leave(self, exception_type: type[BaseException] | None) -> None:
+    async def _reached(self, timeout: float | None) -> Sequence[AnyJob]:
+        """Gives back the jobs before which the only loop has ended, and returns the others."""
+        jobs = self._all()
+        if unused := [job._lease for job in jobs if not job._lease.is_reached]:
+            for lease in unused:
+                lease.leave(UNUSED)
+            with contextlib.suppress(ReplogError):  # their leases pass
+                await self._send(unused, UNUSED, timeout)
+            return [job for job in self._all() if job._lease.left is not UNUSED]
+        return jobs
+
+    async def _end(self, ending: Ending, timeout: float | None) -> None:
+        self._core._limit_s(timeout)
+        if ending.delay_ms:  # unused jobs would return at once
+            self._reach_all()
+        if leases := [job._lease for job in await self._reached(timeout)]:
+            self._last = leases
+            await self._send(leases, ending, timeout)
+        else:
+            check_none_lost(self._last)
+
+    async def _leave(self, ending: Ending | None) -> None:
         if self._slot.members.owner.is_other():
             return
-        with contextlib.suppress(ReplogError):  # it would hide the first failure
-            await self._end([job for job in self if exception_type or job._needs_release],
-                            "release", None)
-        if exception_type is None:
-            await self._end([job for job in self if not job._needs_release], "done", None)
+        groups: dict[Ending | None, list[Lease]] = {}
+        for job in await self._reached(None):
+            groups.setdefault(ending or job._instead, []).append(job._lease)
+        for unfinished in filter(None, groups):
+            await self._leave_unfinished(groups[unfinished], unfinished)
+        if leases := groups.get(None):
+            self._last = leases
+            await self._send(leases, DONE, None)
 
 
 class BaseWorker:
@@ -200,10 +282,11 @@ class BaseWorker:
     async def _next(self, max_jobs: int, timeout_s: float) -> list[Lease]:
         slot, has_waited = self._slot, False
         slot.members.check()
-        deadline = monotonic() + max(0.0, checked_real("timeout", timeout_s))
+        now = monotonic()
+        deadline = now + max(0.0, checked_real("timeout", timeout_s))
         slot.max_jobs = checked_size("max_jobs", max_jobs, MAX_JOBS)
         try:
-            slot.leave()
+            slot.ask(now)
             while not (leases := slot.claim()):
                 if slot.error:
                     raise slot.error
@@ -215,18 +298,19 @@ class BaseWorker:
         except BaseException:
             slot.tasks.post(slot.interrupt)
             raise
+        finally:
+            slot.asking_since = inf
         return leases
 
-    async def _close(self) -> None:
+    async def _close(self, error: BaseException | None) -> None:
         if not self._slot.members.owner.is_other():
             self._slot.members.io.check()
-            self._slot.is_stopped = True
-            await close_slots(self._slot.tasks, [self._slot])
+            await close_slots([self._slot], error)
             self._finalizer.detach()  # it would swallow a KeyboardInterrupt that arrives in it
 
 
 def _close_soon(slot: Slot) -> None:
-    slot.is_stopped = True
+    slot.shut(None)
     slot.tasks.spawn(slot.close)
 
 
@@ -234,12 +318,13 @@ class Job(BaseJob):
     """A record that is leased to a `Worker`, with the fields of a `Record` except `ends_batch`.
 
     The client renews the lease in the background. A `with` block calls `done` at its normal end,
-    unless it has ended the job itself. After an exception it calls `release`, and raises it again.
-    It also calls `release` if a `done` with results has failed, and the block has caught the error.
+    unless it has ended the job itself. After an exception it calls `fail`, or `give_back` for a
+    shutdown, and raises it again. It also calls `fail` if a `done` with results has failed, and the
+    block has caught the error.
 
     Attributes:
         id: An idempotency key for other systems. Unlike `seq`, it is not reused after a restore.
-        attempt: 1 for the first lease of the job.
+        attempt: 1 for the first lease of the job; rises with each failure.
         token: Rises with each lease of the job: a fencing token, valid within one cluster.
     """
 
@@ -250,25 +335,38 @@ class Job(BaseJob):
         `log` is the client of the worker or one of its handles; None: the log of the consumer.
         Returns the place of the results, or None if there are none.
 
+        Without `timeout`, it waits through any outage; once the worker is stopped, only for the
+        timeout of the client. It also works after the lease or the time limit has passed.
+
         Raises:
-            LeaseLost: The lease had ended, and nothing was appended.
+            LeaseLost: The job has ended or was leased again, and nothing was appended.
             ConditionFailed: One of `conditions` does not hold. The job stays leased.
             ReplogError: As for `Log.append`. The job stays leased, unless the outcome is unknown.
         """
         return run(self._done(writes, log, conditions, timeout))
 
-    def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
+    def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:
         """Reports a failure: the job returns after a delay, or is parked. May raise LeaseLost.
 
         In a named log, `delay` replaces the usual one: seconds or a timedelta, up to 12 hours.
         """
-        run(self._release(delay, timeout))
+        run(self._release(RELEASE, delay, timeout))
+
+    def fail(self, reason: str | BaseException, delay: Duration | None = None, *,
+             retry: bool = True, timeout: float | None = None) -> None:
+        """Is `release` with a reason, which is cut to 256 bytes. `retry` False parks the job."""
+        run(self._fail(reason, delay, retry, timeout))
+
+    def give_back(self, delay: Duration | None = None, *,
+                  timeout: float | None = None) -> None:
+        """Returns the job without using an attempt, unless its consumer has only one."""
+        run(self._release(INTERRUPTED, delay, timeout))
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
-        run(self._leave(exception_type))
+        run(self._leave(self._ending(raised(exception_type, details))))
 
 
 class JobBatch(BaseJobBatch[Job]):
@@ -276,21 +374,34 @@ class JobBatch(BaseJobBatch[Job]):
 
     Each job may also end singly, in any thread. A `with` block treats the others like that of a
     `Job`. If leases were lost, `done` and `release` end the other jobs, and raise LeaseLost.
+
+    If the only access was a loop that ended early, the jobs after it return as they were. They are
+    neither finished nor charged, except by a call with a delay.
     """
 
     def done(self, *, timeout: float | None = None) -> None:
         """Finishes all jobs that have not ended singly, and leases the next batch."""
-        run(self._end(self, "done", timeout))
+        run(self._end(DONE, timeout))
 
-    def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
-        """Releases all jobs that have not ended singly. `delay` is as in `Job.release`."""
-        run(self._release(delay, timeout))
+    def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:
+        """Is `Job.release` for all jobs that have not ended singly."""
+        run(self._release(RELEASE, delay, timeout))
+
+    def fail(self, reason: str | BaseException, delay: Duration | None = None, *,
+             retry: bool = True, timeout: float | None = None) -> None:
+        """Is `Job.fail` for all jobs that have not ended singly."""
+        run(self._fail(reason, delay, retry, timeout))
+
+    def give_back(self, delay: Duration | None = None, *,
+                  timeout: float | None = None) -> None:
+        """Is `Job.give_back` for all jobs that have not ended singly."""
+        run(self._release(INTERRUPTED, delay, timeout))
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
-        run(self._leave(exception_type))
+        run(self._leave(self._ending(raised(exception_type, details))))
 
 
 class Worker(BaseWorker):
@@ -330,8 +441,9 @@ class Worker(BaseWorker):
         """Stops the worker, releases an unfinished job, and returns one that was taken ahead.
 
         Waits for that up to 5 seconds. If it fails, the job returns when its lease has passed.
+        After `stop`, the job keeps its attempt, unless the caller is handling an exception.
         """
-        run(self._close())
+        run(self._close(sys.exception()))
 
     def __iter__(self) -> Iterator[Job]:
         return self if self._is_entered else self._each_job()
@@ -350,5 +462,5 @@ class Worker(BaseWorker):
         self._is_entered = True
         return self
 
-    def __exit__(self, *exception: object) -> None:
-        self.close()
+    def __exit__(self, exception_type: type[BaseException] | None = None, *details: object) -> None:
+        run(self._close(raised(exception_type, details)))

@@ -5,6 +5,7 @@
 """
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from math import inf
 from time import monotonic
@@ -13,11 +14,14 @@ from typing import Self, TypeVar
 from ._batch import Ack, Condition, Write
 from ._checks import checked_name, checked_number, checked_real, checked_size
 from ._core import Core
+from ._endings import DONE, INTERRUPTED, RELEASE, raised
 from ._extras import Duration, Headers, checked_extras
 from ._leases import MAX_JOBS
 from ._loop import Loop
 from ._producer import BaseProducer, Data, OnDone
 from ._reader import BaseReader, BaseScan
+from ._runner import GRACE_S, Runner
+from ._settings import Settings
 from ._tls import Tls
 from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position, Record, Session,
                      Timer, Truncation)
@@ -162,15 +166,25 @@ class Job(BaseJob):
         """
         return await self._done(writes, log, conditions, timeout)
 
-    async def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
+    async def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:
         """Reports a failure: the job returns after a delay, or is parked."""
-        await self._release(delay, timeout)
+        await self._release(RELEASE, delay, timeout)
+
+    async def fail(self, reason: str | BaseException, delay: Duration | None = None, *,
+                   retry: bool = True, timeout: float | None = None) -> None:
+        """Is `release` with a reason, which is cut to 256 bytes. `retry` False parks the job."""
+        await self._fail(reason, delay, retry, timeout)
+
+    async def give_back(self, delay: Duration | None = None, *,
+                        timeout: float | None = None) -> None:
+        """Returns the job without using an attempt, unless its consumer has only one."""
+        await self._release(INTERRUPTED, delay, timeout)
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
-        await self._leave(exception_type)
+        await self._leave(self._ending(raised(exception_type, details)))
 
 
 class JobBatch(BaseJobBatch[Job]):
@@ -178,17 +192,27 @@ class JobBatch(BaseJobBatch[Job]):
 
     async def done(self, *, timeout: float | None = None) -> None:
         """Finishes all jobs that have not ended singly, and leases the next batch."""
-        await self._end(self, "done", timeout)
+        await self._end(DONE, timeout)
 
-    async def release(self, *, delay: Duration | None = None, timeout: float | None = None) -> None:
-        """Releases all jobs that have not ended singly."""
-        await self._release(delay, timeout)
+    async def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:
+        """Is `Job.release` for all jobs that have not ended singly."""
+        await self._release(RELEASE, delay, timeout)
+
+    async def fail(self, reason: str | BaseException, delay: Duration | None = None, *,
+                   retry: bool = True, timeout: float | None = None) -> None:
+        """Is `Job.fail` for all jobs that have not ended singly."""
+        await self._fail(reason, delay, retry, timeout)
+
+    async def give_back(self, delay: Duration | None = None, *,
+                        timeout: float | None = None) -> None:
+        """Is `Job.give_back` for all jobs that have not ended singly."""
+        await self._release(INTERRUPTED, delay, timeout)
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
-        await self._leave(exception_type)
+        await self._leave(self._ending(raised(exception_type, details)))
 
 
 class Worker(BaseWorker):
@@ -208,24 +232,23 @@ class Worker(BaseWorker):
         """Iterates over batches of up to `max_jobs` jobs, at most 256. Waits only for the first."""
         checked_size("max_jobs", max_jobs, MAX_JOBS)
         batches: _Batches[JobBatch] = _Batches(lambda: self.poll_batch(max_jobs, inf))
-        return batches if self._is_entered else self._each_batch(batches)
+        return batches if self._is_entered else self._each(batches)
 
-    async def _each_batch(self, batches: AsyncIterator[JobBatch]) -> AsyncIterator[JobBatch]:
-        async with self:
-            async for batch in batches:
-                yield batch
+    async def _each(self, items: AsyncIterator[_Batch]) -> AsyncIterator[_Batch]:
+        """Closes the worker after a loop, whose exception does not reach a generator."""
+        self._is_entered, task = True, asyncio.current_task()
+        try:
+            async for item in items:
+                yield item
+        finally:
+            await self._close(asyncio.CancelledError() if task and task.cancelling() else None)
 
     async def close(self) -> None:
         """Stops the worker, releases an unfinished job, and returns one that was taken ahead."""
-        await self._close()
+        await self._close(sys.exception())
 
     def __aiter__(self) -> AsyncIterator[Job]:
-        return self if self._is_entered else self._each_job()
-
-    async def _each_job(self) -> AsyncIterator[Job]:
-        async with self:
-            while job := await self.poll(inf):
-                yield job
+        return self if self._is_entered else self._each(self)
 
     async def __anext__(self) -> Job:
         if job := await self.poll(inf):
@@ -236,8 +259,9 @@ class Worker(BaseWorker):
         self._is_entered = True
         return self
 
-    async def __aexit__(self, *exception: object) -> None:
-        await self.close()
+    async def __aexit__(self, exception_type: type[BaseException] | None = None,
+                        *details: object) -> None:
+        await self._close(raised(exception_type, details))
 
 
 class Log:
@@ -302,11 +326,30 @@ class Log:
     async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                               hold_limit_bytes: int = 0, shared: bool = False,
                               ordered: bool = False, lease_ms: int = 0, attempts: int = 0,
+                              time_limit: Duration | None = None, backoff: Sequence[Duration] = (),
+                              dead_letter: "str | Log | None" = None,
                               timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged."""
-        return await self._core.create_consumer(self._log_name, name, next_seq, hold,
-                                                hold_limit_bytes, shared, ordered, lease_ms,
-                                                attempts, timeout)
+        return await self._core.create_consumer(
+            self._log_name, name, next_seq, hold, hold_limit_bytes, shared, ordered,
+            Settings(lease_ms, attempts, time_limit, backoff, dead_letter), timeout)
+
+    async def set_consumer(self, name: str, *, lease_ms: int | None = None,
+                           attempts: int | None = None, time_limit: Duration | None = None,
+                           backoff: Sequence[Duration] | None = None,
+                           dead_letter: "str | Log | None" = None,
+                           timeout: float | None = None) -> Consumer:
+        """Changes a shared consumer of a named log, and keeps its jobs."""
+        settings = Settings(lease_ms, attempts, time_limit, backoff, dead_letter)
+        return await self._core.set_consumer(self._log_name, name, settings, timeout)
+
+    async def pause_consumer(self, name: str, *, timeout: float | None = None) -> Consumer:
+        """Lets a shared consumer of a named log lease no further jobs. Running ones continue."""
+        return await self._core.set_consumer(self._log_name, name, Settings(paused=True), timeout)
+
+    async def resume_consumer(self, name: str, *, timeout: float | None = None) -> Consumer:
+        """Ends the effect of `pause_consumer`."""
+        return await self._core.set_consumer(self._log_name, name, Settings(paused=False), timeout)
 
     async def commit_position(self, name: str, position: int | Position, *, seek: bool = False,
                               timeout: float | None = None) -> Consumer:
@@ -325,6 +368,17 @@ class Log:
         """Returns a `Worker` for a shared consumer, without a call to the cluster."""
         return Worker(self._core, self._log_name, name)
 
+    async def run(self, name: str, handler: Callable[[Job], Awaitable[object]], *,
+                  concurrency: int = 1, grace: Duration = GRACE_S,
+                  stop: asyncio.Event | None = None, signals: bool = True) -> None:
+        """Calls `handler` in a task for each job of a shared consumer, until a stop.
+
+        A handler is cancelled when its lease is lost, and after `grace`. Cancelling this call
+        gives the running jobs back at once.
+        """
+        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, grace, stop)
+        await runner.run(signals)
+
     async def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:
         """Returns the open and parked jobs of a shared consumer in the order of their seqs."""
         return await self._core.jobs(self._log_name, name, timeout)
@@ -335,8 +389,12 @@ class Log:
         return await self._core.retry_jobs(self._log_name, name, seq, timeout)
 
     async def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
-        """Ends an open or parked job without a worker."""
+        """Ends an unfinished job without a worker."""
         await self._core.skip_job(self._log_name, name, seq, timeout)
+
+    async def skip_parked_jobs(self, name: str, *, timeout: float | None = None) -> int:
+        """Ends all parked jobs, and returns their number. A lost reply makes that too low."""
+        return await self._core.skip_parked_jobs(self._log_name, name, timeout)
 
     async def timers(self, *, timeout: float | None = None) -> AsyncIterator[Timer]:
         """Iterates over the waiting timers of a named log, in the order in which they fire."""

@@ -16,11 +16,12 @@ import time
 import unittest
 import warnings
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from datetime import timedelta
 from typing import Any
 from unittest import mock
 
 import replog.aio
-from replog import Client, Condition, ConditionFailed, Consumer, LeaseLost, ReplogError, put
+from replog import Client, Condition, ConditionFailed, LeaseLost, ReplogError, put
 
 ENDPOINTS, PROXY = sys.argv.pop(1), sys.argv.pop(1)
 T = 30
@@ -48,6 +49,9 @@ class Awaited:
 
     def __getitem__(self, index: int) -> Any:
         return Awaited(self.inner[index])
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(Awaited, self.inner)
 
     async def __aiter__(self) -> AsyncIterator[Any]:
         jobs = iter(self.inner)
@@ -89,6 +93,9 @@ class Both(unittest.IsolatedAsyncioTestCase):
         """Returns the jobs that have used an attempt."""
         return {j.seq: (j.state, j.attempts) for j in self.own.jobs(self.name) if j.attempts}
 
+    def reasons(self) -> dict[int, str]:
+        return {j.seq: j.reason for j in self.own.jobs(self.name) if j.attempts}
+
     async def until(self, is_true: Callable[[], object]) -> None:
         async with asyncio.timeout(T):
             while not is_true():
@@ -110,7 +117,7 @@ class Both(unittest.IsolatedAsyncioTestCase):
             async with await worker.poll(T) as job:
                 self.assertEqual((job.seq, job.op, job.key, job.value, job.attempt, job.time_us),
                                  (seqs[0], "PUT", b"k0", b"v0", 1, next(self.own.read()).time_us))
-            self.assertEqual(self.states(), {seqs[1]: ("LEASED", 1)}, "it takes one job ahead")
+            self.assertEqual(self.states(), {})
             await self.fails("FAILED_PRECONDITION", "already done", job.done())
             with self.assertRaises(KeyError):
                 async with await worker.poll(T):
@@ -122,77 +129,12 @@ class Both(unittest.IsolatedAsyncioTestCase):
                 break  # leaves the worker open
             await self.fails("FAILED_PRECONDITION", "or released", left.__aexit__(None, None, None))
             await job.done()
-            await (await worker.poll(0)).done()
+            await (await worker.poll(T)).done()
         self.assertEqual(self.states(), dict.fromkeys(seqs[1:4], ("PARKED", 1)))
         self.assertIsNone(await worker.poll(T))
         async with self.log.work(self.name) as worker:
-            self.assertEqual((await worker.poll(T)).seq, seqs[6], "the unused job")
+            self.assertEqual((await worker.poll(T)).seq, seqs[6])
         self.assertEqual(self.states()[seqs[6]], ("PARKED", 1))
-
-    async def test_results_enter_a_log_only_with_the_lease(self) -> None:
-        seqs = self.start(3)
-        key = self.name
-        async with self.log.work(self.name) as worker:
-            job = await worker.poll(T)
-            with self.assertRaises(ConditionFailed):
-                await job.done(put(key, "0"), log=self.client, conditions=[Condition(key, 1)])
-            await self.fails("NOT_FOUND", "no log", job.done(put("", ""), log=self.client.log("x")))
-            await self.fails("INVALID_ARGUMENT", "empty", job.done(conditions=[Condition(key, 0)]))
-            with self.assertRaisesRegex(TypeError, "client of the worker"):
-                await job.done(put(key, "0"), log=self.own)
-            appended = await job.done(put(key, "1"), log=self.client)
-            for results in ([put(key, "2")], []):
-                async with await worker.poll(T) as job:
-                    self.own.skip_job(self.name, job.seq)
-                    error = await self.fails("ABORTED", f"lease of job {job.seq}",
-                                             job.done(*results, log=self.client))
-                    self.assertEqual((type(error), job.lost), (LeaseLost, True))
-            self.assertEqual(job.seq, seqs[2])
-            self.add(1)
-            own = await (await worker.poll(T)).done(put("", "next"))
-            self.assertEqual((await worker.poll(T)).seq, own.first_seq)
-        self.assertEqual([(r.seq, r.value) for r in self.admin.read(prefix=key)],
-                         [(appended.first_seq, b"1")])
-
-    async def test_the_default_log_has_jobs(self) -> None:
-        self.start(0)
-        client, name = self.client, self.name
-        seq = (await client.append(put("", ""))).first_seq
-        created = await client.create_consumer(name, next_seq=seq, shared=True, ordered=True,
-                                               lease_ms=60_000, attempts=2)
-        self.addCleanup(self.admin.delete_consumer, name)
-        self.assertEqual(created, Consumer(name, seq, True, 0, False, None, True, True, 60_000, 2))
-        async with client.work(name) as worker:
-            async with await worker.poll(T) as job:
-                (listed,) = await client.list_consumers()
-                self.assertEqual((listed, listed.jobs.open), (created, 1))
-                self.assertEqual([j.seq for j in await client.jobs(name)], [seq])
-                await job.done(put(name, "result"))
-            await client.skip_job(name, (await worker.poll(T)).seq)
-        self.assertEqual((await client.retry_jobs(name), await client.jobs(name)), (0, []))
-
-    async def test_parked_jobs_and_refusals(self) -> None:
-        seqs = self.start(3, attempts=1)
-        log, name = self.log, self.name
-        async with log.work(name) as worker:
-            for _ in seqs:
-                await (await worker.poll(T)).release()
-            self.assertIsNone(await worker.poll(0.01))
-        self.assertEqual([(j.seq, j.state, j.attempts) for j in await log.jobs(name)],
-                         [(seq, "PARKED", 1) for seq in seqs])
-        await self.fails("INVALID_ARGUMENT", "seq is 0", log.retry_jobs(name, 0))
-        self.assertEqual(await log.retry_jobs(name, seqs[0]), 1)
-        await self.fails("FAILED_PRECONDITION", "not parked", log.retry_jobs(name, seqs[0]))
-        self.assertEqual(await log.retry_jobs(name), 2)
-        await self.fails("NOT_FOUND", "no open", log.skip_job(name, 1))
-        await self.fails("INVALID_ARGUMENT", "shared=True", log.create_consumer("a", attempts=1))
-        for lease_ms in (-1, 1, 1 << 32):
-            await self.fails("INVALID_ARGUMENT", "lease_ms",
-                             log.create_consumer("a", shared=True, lease_ms=lease_ms))
-        self.assertEqual(await log.create_consumer("plain", next_seq=seqs[0]),
-                         Consumer("plain", seqs[0], False, 0, False))
-        await self.fails("FAILED_PRECONDITION", "shared", log.work("plain").poll(T))
-        await self.fails("NOT_FOUND", "missing", log.work("missing").poll(T))
 
     async def test_a_stop_ends_the_wait_or_lets_the_job_end(self) -> None:
         self.start(0)
@@ -237,41 +179,6 @@ class Both(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(self.states(), {seqs[n]: ("PARKED", 1) for n in (0, 3, 6, 7)})
         self.assertEqual([job.seq for job in self.own.work(self.name).poll_batch(9, T)], seqs[9:])
 
-    async def test_a_batch_is_renewed_after_the_loss_of_one_lease(self) -> None:
-        seqs = self.start(3, lease_ms=1500)
-        async with self.log.work(self.name) as worker:
-            batch = await worker.poll_batch(3, T)
-            for n in range(2):
-                self.own.skip_job(self.name, seqs[n])
-                await self.until(lambda n=n: batch[n].lost)
-            await self.fails("ABORTED", "2 of 3 jobs", batch.done())
-        self.assertEqual((batch[2].lost, self.states()), (False, {}))
-
-    async def test_calls_without_a_reply_are_repeated(self) -> None:
-        seqs = self.start(4, PROXY, attempts=1)
-
-        def lost(method: str) -> dict[str, object]:
-            return {"method": method, "grpc": 14, "after": 1}
-
-        async with self.log.work(self.name) as worker:
-            self.plan({"method": "Work", "grpc": 14}, {"method": "Work", "grpc": 8})
-            job = await worker.poll(T)
-            self.plan(lost("Work"))
-            await job.release()
-            job = await worker.poll(T)
-            self.plan(lost("AppendStream"))
-            await job.done(put(self.name, ""), log=self.client)
-            job = await worker.poll(T)
-            worker.stop()
-            self.plan(lost("Work"), lost("RetryJobs"), lost("SkipJob"))
-            await job.done()
-        self.assertEqual(await self.log.retry_jobs(self.name, seqs[0]), 1)
-        await self.log.skip_job(self.name, seqs[0])
-        self.assertEqual((self.states(), len(list(self.admin.read(prefix=self.name)))), ({}, 1))
-        self.plan({"method": "Work", "grpc": 12})
-        with self.assertRaisesRegex(ReplogError, "UNIMPLEMENTED.*shared consumers.*upgrade"):
-            await self.log.work(self.name).poll(T)
-
     async def test_a_block_releases_a_job_whose_results_have_failed(self) -> None:
         seqs = self.start(5, attempts=1)
         unmet = {"log": self.client, "conditions": [Condition(self.name, 1)]}
@@ -287,14 +194,6 @@ class Both(unittest.IsolatedAsyncioTestCase):
                     await job.done(*results, log=self.client)
         self.assertEqual(self.states(), dict.fromkeys(seqs[:3], ("PARKED", 1)))
 
-    async def test_a_repeated_done_takes_no_further_job(self) -> None:
-        seqs = self.start(5, PROXY, lease_ms=600_000)
-        async with self.log.work(self.name) as worker:
-            job = await worker.poll(T)
-            self.plan(*[{"method": "Work", "grpc": 14, "after": 1}] * 2)
-            await job.done()
-            self.assertEqual(self.states(), {seqs[1]: ("LEASED", 1)})
-
     async def test_a_lasting_refusal_is_logged_once(self) -> None:
         self.start(2, PROXY, lease_ms=600_000)
         refusals = [{"method": "Work", "grpc": 8, "outcome": "not-applied"}] * 3
@@ -307,21 +206,79 @@ class Both(unittest.IsolatedAsyncioTestCase):
         (line,) = logs.output
         self.assertRegex(line, f"^WARNING.*{self.name}.*RESOURCE_EXHAUSTED.*from the proxy")
 
-    async def test_a_lease_is_renewed_until_it_is_lost(self) -> None:
-        seqs = self.start(2, lease_ms=1500)
-        async with self.log.work(self.name) as first, self.log.work(self.name) as second:
-            job = await first.poll(T)
-            async with await second.poll(T):
-                seqs += self.add(1)
-            await self.work_for(1.7)
-            self.assertEqual(self.states(), dict.fromkeys(seqs[::2], ("LEASED", 1)))
-            self.assertFalse(job.lost)
-            self.own.skip_job(self.name, job.seq)
-            await self.until(lambda: job.lost)
-            await self.fails("ABORTED", "lease", job.release())
+    async def test_wrong_arguments(self) -> None:
+        self.start(1, attempts=1)
+        log, name = self.log, self.name
+        for text, call in (
+                ("seq is 0", log.retry_jobs(name, 0)),
+                ("shared=True", log.create_consumer("a", attempts=1)),
+                *(("lease_ms", log.create_consumer("a", shared=True, lease_ms=lease_ms))
+                  for lease_ms in (-1, 1, 1 << 32)),
+                ("named log", self.client.create_consumer("a", backoff=[0])),
+                ("named log", self.client.pause_consumer("a")),
+                ("default log", log.set_consumer(name, dead_letter=self.client)),
+                ("limit 7 days", log.set_consumer(name, time_limit=timedelta(days=8))),
+                ("limit 16", log.set_consumer(name, backoff=[1] * 17))):
+            await self.fails("INVALID_ARGUMENT", text, call)
+        with self.assertRaisesRegex(TypeError, "pass a list"):
+            await log.set_consumer(name, backoff="1s")
+        async with log.work(name) as worker, await worker.poll(T) as job:
+            with self.assertRaisesRegex(TypeError, "reason is 5"):
+                await job.fail(5)
+        self.assertEqual(self.states(), {job.seq: ("PARKED", 1)})
 
-    async def work_for(self, seconds: float) -> None:
-        await asyncio.sleep(seconds)
+    async def test_only_a_failure_costs_an_attempt(self) -> None:
+        self.start(9, backoff=[600])
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+        self.addCleanup(signal.signal, signal.SIGTERM, signal.SIG_DFL)
+        for act, stops, reason in (
+                (lambda: {}["k"], False, "KeyError: 'k'"), (lambda: {}["k"], True, "KeyError: 'k'"),
+                (sys.exit, False, "SystemExit"), (lambda: sys.exit(1), True, "SystemExit: 1"),
+                (sys.exit, True, None), (lambda: signal.raise_signal(signal.SIGTERM), False, None),
+                (lambda: signal.default_int_handler(0, None), False, None)):
+            for has_block in (True, False):
+                with self.assertRaises((KeyError, SystemExit, KeyboardInterrupt)):
+                    async with self.log.work(self.name) as worker:
+                        job = await worker.poll(T)
+                        async with job if has_block else contextlib.nullcontext():
+                            if stops:
+                                worker.stop()
+                            act()
+                self.assertEqual(self.reasons().get(job.seq), reason)
+
+    async def test_jobs_that_a_loop_has_not_reached_return_unused(self) -> None:
+        seqs = self.start(5, attempts=1)
+        async with self.log.work(self.name) as worker:
+            async with await worker.poll_batch(5, T) as batch:
+                for _ in batch:
+                    break
+            with self.assertRaises(KeyError):
+                async with await worker.poll_batch(5, T) as batch:
+                    for _ in batch:
+                        raise KeyError
+            next(iter(await worker.poll_batch(5, T)))
+            async with await worker.poll_batch(5, T) as batch:
+                self.assertEqual([next(iter(batch)).seq, batch[1].seq], seqs[3:])
+        self.assertEqual([(job.seq, job.state) for job in self.own.jobs(self.name)],
+                         [(seq, "PARKED") for seq in seqs[1:3]])
+
+    async def test_a_second_end_reports_the_lost_lease_again(self) -> None:
+        seqs = self.start(2)
+        async with self.log.work(self.name) as worker, await worker.poll_batch(2, T) as batch:
+            self.own.skip_job(self.name, seqs[0])
+            for end in (batch.done, batch.done, batch.release, batch[0].done, batch[0].give_back):
+                with self.assertRaises(LeaseLost):
+                    await end()
+
+    async def test_a_block_does_not_fail_a_job_whose_done_had_no_answer(self) -> None:
+        self.start(1, PROXY, attempts=1, lease_ms=600_000)
+        async with self.log.work(self.name) as worker:
+            with (self.assertRaisesRegex(ReplogError, "no answer"),
+                  mock.patch("replog._leases.backoff_s", return_value=1)):
+                async with await worker.poll(T) as job:
+                    self.plan({"method": "Work", "grpc": 14})
+                    await job.done(timeout=0.2)
+        self.assertEqual(self.own.jobs(self.name), [])
 
 
 class Tasks(Both):
@@ -353,7 +310,7 @@ class Tasks(Both):
         self.assertEqual(job.seq, seqs[0])
 
     async def test_a_task_may_be_cancelled_at_any_turn(self) -> None:
-        self.start(500, attempts=1, lease_ms=600_000)
+        self.start(500, lease_ms=600_000)
 
         async def work() -> None:
             async with self.log.work(self.name) as worker:
@@ -368,7 +325,33 @@ class Tasks(Both):
             task.cancel()
             await asyncio.wait([task])
             self.assertTrue(task.cancelled())
-            await self.until(lambda: ("LEASED", 1) not in self.states().values())
+            await self.until(lambda: "LEASED" not in dict(self.states().values()))
+
+    async def test_a_timeout_costs_an_attempt_and_a_shutdown_does_not(self) -> None:
+        seqs = self.start(4, backoff=[600])
+
+        async def hang(job: Any) -> None:
+            async with job:
+                await asyncio.Future()
+
+        async with self.log.work(self.name) as worker:
+            for _ in range(2):
+                with self.assertRaises(TimeoutError):
+                    await asyncio.wait_for(hang(await worker.poll(T)), 0.01)
+            await self.until(lambda: self.reasons() == dict.fromkeys(seqs[:2], "CancelledError"))
+
+        async def work(has_block: bool) -> None:
+            worker = self.log.work(self.name)
+            async with worker if has_block else contextlib.nullcontext():
+                async for job in worker:
+                    task.cancel()
+                    await hang(job)
+
+        for seq, has_block in zip(seqs[2:], (True, False)):
+            for reason in (None, "CancelledError"):
+                await asyncio.wait([task := asyncio.create_task(work(has_block))])
+                await self.until(lambda: ("LEASED", 1) not in self.states().values())
+                self.assertEqual(self.reasons().get(seq), reason)
 
     async def test_a_cancelled_wait_keeps_no_job(self) -> None:
         (seq,) = self.start(1, attempts=1, lease_ms=600_000)
@@ -386,9 +369,6 @@ class Threads(Both):
     @staticmethod
     def connect(*arguments: Any, **options: Any) -> Any:
         return Awaited(Client(*arguments, **options))
-
-    async def work_for(self, seconds: float) -> None:
-        time.sleep(seconds)
 
     @contextlib.contextmanager
     def alarm(self, seconds: float, handler: Callable[..., object]) -> Iterator[None]:
@@ -416,7 +396,7 @@ class Threads(Both):
         await self.until(lambda: self.states() == dict.fromkeys(seqs[2:4], ("PARKED", 1)))
 
     async def test_signals_leave_no_lease(self) -> None:
-        self.start(0, attempts=1, lease_ms=600_000)
+        self.start(0, lease_ms=600_000)
         warnings.filterwarnings("ignore", "coroutine .* never awaited")  # interrupted at its start
         gc.disable()  # a destructor would swallow the exception
         self.addCleanup(gc.enable)
@@ -429,7 +409,7 @@ class Threads(Both):
                 while job := worker.poll(T):
                     with job:
                         pass
-            await self.until(lambda: ("LEASED", 1) not in self.states().values())
+            await self.until(lambda: "LEASED" not in dict(self.states().values()))
 
     async def test_a_signal_that_another_thread_receives_stops_a_waiting_worker(self) -> None:
         self.start(0)
