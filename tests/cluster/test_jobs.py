@@ -5,7 +5,7 @@ import time
 
 import pytest
 from harness import SLOW, check, equal, wait
-from jobs import Jobs, seqs
+from jobs import Jobs, lost, seqs
 from named_logs import SMALL_WAL, Logs
 from operations import change, join, restored
 from stock_grpc import fails
@@ -20,10 +20,6 @@ def start(t, log, size=1, extra=()):
     if log:
         logs.create(log)
     return c, logs, Jobs(logs, log, first_seq=0 if log else logs.seqs("")[-1] + 1)
-
-
-def lost(reply):
-    return [(lease.seq, lease.finished) for lease in reply.lost]
 
 
 @in_both_logs
@@ -65,13 +61,13 @@ def test_a_failing_job_is_delayed_parked_retried_and_skipped(t, log):
         check(time.monotonic() - began >= delay_s - 0.01, f"a delay of {delay_s} s")
     last = jobs.one()  # its worker dies
     wait(lambda: jobs.listed() == [(bad, "PARKED", 3)], T, "the parked job")
-    equal(lost(jobs.work(done=[last])), [(bad, False)], "a lease that has passed")
     logs("Truncate", log=log, upto=bad)
     equal((jobs.take(), jobs.counts(), logs.seqs(log)[-1:]), ([], (0, 0, 1), [bad]), "while parked")
     equal(jobs("RetryJobs").retried, 1, "the retried jobs")
     fails(lambda: jobs("RetryJobs", seq=bad), "FAILED_PRECONDITION", "not parked")
     job = jobs.one()
     equal((job.record.seq, job.attempt), (bad, 1), "the retried job")
+    equal(lost(jobs.work(done=[last])), [(bad, False)], "the lease before the retry")
     jobs("SkipJob", seq=bad)
     fails(lambda: jobs("SkipJob", seq=bad), "NOT_FOUND", "no open or parked job")
     equal((lost(jobs.work(done=[job])), jobs.listed()), ([(bad, True)], []), "after the skip")
