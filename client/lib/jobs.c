@@ -175,8 +175,8 @@ uint64_t replog_jobs_leased(const replog_jobs *l) {
 }
 
 void replog_jobs_close(replog_jobs *l) {
-    if (!l) return;
-    if (!client_is_inherited(l->log.owner)) client_unref(l->log.owner);
+    if (!l || client_keep_inherited(l->log.owner, l)) return;
+    client_unref(l->log.owner);
     blob_unref(l->page);
     free(l);
 }

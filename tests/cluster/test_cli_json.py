@@ -7,6 +7,7 @@ import re
 from archives import archiving, await_backup, load, place
 from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
+from jobs import HOUR_MS, new_queue
 from operations import join, waits_at
 from stock_grpc import T, Stub
 
@@ -87,6 +88,16 @@ def records(c, run):
         run("consumer", *line.split())
 
 
+def job_settings(c, run) -> None:
+    jobs = new_queue(c).named("host:1")
+    run("consumer", *"set w --log q --time-limit 1h --backoff 1m --dead-letter b".split())
+    jobs.add(2)
+    jobs.fail(1, reason="bad", delay_ms=HOUR_MS)
+    jobs.one()
+    for line in ("jobs w", "pause w", "skip w --parked"):
+        run("consumer", *line.split(), "--log", "q")
+
+
 def members(t, c, run):
     join(c, t.node(2))
     wait(lambda: waits_at(c, 2), 20, "the new directory waits")
@@ -115,6 +126,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
         comparison.add(command, args[0] if args else None, objects)
 
     records(c, run)
+    job_settings(c, run)
     members(t, c, run)
     run("archive", "enable")
     await_backup(c)

@@ -4,6 +4,7 @@
  * Prints the key of each acknowledged append. Exits with status 1 if a check fails. */
 #include <dirent.h>
 #include <pthread.h>
+#include <replog/jobs.h>
 #include <replog/get_many.h>
 #include <replog/logs.h>
 #include <replog/records.h>
@@ -109,6 +110,8 @@ static void use_inherited(replog_client *c, replog_client *log, replog_reader *r
     REFUSED(replog_create_log_at(c, "a", NULL, 1, 0, NULL, NULL, &err));
     REFUSED(replog_count_timers(c, "a", 0, NULL, NULL, NULL, &err));
     REFUSED(replog_timers_open(log, &(replog_timers *){0}, &err));
+    REFUSED(replog_jobs_open(log, "w", 0, &(replog_jobs *){0}, &err));
+    REFUSED(replog_pause_consumer(log, "w", true, 0, &err));
     REFUSED(replog_cancel_timer(log, 1, 0, &err));
     REFUSED(replog_reader_open_at_offset(log, 0, NULL, &reader, &err));
     REFUSED(replog_producer_open(log, NULL, &(replog_producer *){0}, &err));
